@@ -35,6 +35,8 @@ export interface HostDiagnostics {
   readonly missingPrograms: readonly string[];
   /** Whether git is installed. It is needed only for Git sources. */
   readonly hasGit?: boolean;
+  /** Whether Docker's buildx plugin is installed. It is needed only for building images. */
+  readonly hasBuildx?: boolean;
   /** The active firewall. */
   readonly firewall: "firewalld" | "ufw" | undefined;
 }

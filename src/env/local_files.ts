@@ -9,9 +9,9 @@ export interface LocalFiles {
   kindOf(path: string): Promise<"file" | "directory" | undefined>;
   /**
    * Yields a file, or a directory tree with each directory before its contents. Symbolic links are not followed, and
-   * special files are skipped.
+   * special files are skipped. If `shouldEnter` returns false for a directory, its contents are not read.
    */
-  walk(path: string): AsyncIterable<LocalEntry>;
+  walk(path: string, shouldEnter?: (directory: string) => boolean): AsyncIterable<LocalEntry>;
   /** Replaces the file. */
   write(path: string, content: AsyncIterable<Uint8Array>, mode: number): Promise<void>;
   /** Creates a symbolic link, replacing any existing file or link. Throws if the path is a directory. */

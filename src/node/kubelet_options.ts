@@ -31,6 +31,7 @@ import type { StoragePlugin } from "./volumes/storage_plugin.ts";
 
 export interface KubeletOptions {
   readonly emptyTrash?: EvictionOptions["emptyTrash"];
+  readonly reclaimBuilds?: EvictionOptions["reclaimBuilds"];
   readonly client: Client;
   /** Set only on a server node: an admin client, which is allowed to set the Node's role and any label or taint. */
   readonly serverClient?: Client | undefined;

@@ -86,6 +86,9 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/deploy/start", "users", asCaller, "Starts a project"],
     ["POST /wherry/v1/deploy/follow", "users", "The user who started the run", "Streams the progress of a run"],
 
+    ["POST /wherry/v1/builds/:namespace", "admins", "`create` on `builds.wherry` in the namespace", "Builds an image, and streams its log"],
+    ["POST /wherry/v1/builds/:namespace/context", "admins", "The same, as the user who started the build", "Uploads a piece of a build's context"],
+
     ["GET /wherry/v1/sources", "users", asCaller, "Lists the Git sources"],
     ["POST /wherry/v1/sources", "admins", "`create` on `sources.wherry`", "Adds a Git source, which deploys with the caller's rights"],
     ["GET /wherry/v1/sources/:name", "users", asCaller, "Returns a source, without its credentials"],

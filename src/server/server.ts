@@ -13,6 +13,7 @@ import { openApiServer } from "./api/api_server.ts";
 import { serveKubelet } from "./api/kubelet_port.ts";
 import { createRequestFilters } from "./api/request_filters.ts";
 import { openApiAddress, startApiAddress } from "./api_address/api_address.ts";
+import { buildRoutes } from "./builds/open_builds.ts";
 import type { Config } from "./config/config.ts";
 import { dataRoute } from "./console/data/data_route.ts";
 import { saveClusterUid } from "./datastore/cluster_uid.ts";
@@ -107,7 +108,11 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
       meters,
       history,
       images: () => node?.images,
-      routes: [...sources.routes, dataRoute(api, datastore, rpc.caller, config, env, lifecycle)],
+      routes: [
+        ...sources.routes,
+        ...buildRoutes(api, datastore, rpc, config, env, lifecycle),
+        dataRoute(api, datastore, rpc.caller, config, env, lifecycle),
+      ],
       upgrades: startUpgrades(api, datastore, rpc.caller, config, env, lifecycle),
     },
     config,

@@ -1,3 +1,4 @@
+import type { BuilderHost } from "../additions/builds/node/builder.ts";
 import type { Git } from "../additions/sources/git/git.ts";
 import type { Installation } from "../additions/upgrade/node_protocol.ts";
 import type { Freezer } from "../additions/volumes/backup/freezer.ts";
@@ -35,6 +36,8 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly restic?: Restic;
   /** Loads the code that runs git. Absent in the simulator. */
   readonly git?: () => Promise<Git>;
+  /** Loads the code that runs builders. Absent in the simulator. */
+  readonly builderHost?: () => Promise<BuilderHost>;
   readonly freezer?: Freezer;
   /** The file operations for restoring volumes. Absent if `restic` is absent. */
   readonly restoreFiles?: RestoreFiles;

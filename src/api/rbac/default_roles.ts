@@ -187,6 +187,8 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on(allVerbs, "", "nodes/proxy"),
     on("list", "", "events"),
   ],
+  /** Wherry-specific. Lets a user build images. It is not part of `edit` or `admin`, and is bound to no one. */
+  "wherry:builder": [on("create", "wherry", "builds")],
   /** Wherry-specific. Lets a node create and delete the volumes on its own disk. */
   "wherry:local-path": [
     on(readWrite, "", "persistentvolumes"),

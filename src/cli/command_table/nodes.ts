@@ -25,6 +25,12 @@ export const nodesCommands: readonly CommandEntry[] = [
     ],
   },
   {
+    name: "build",
+    group: "nodes",
+    summary: "Build an image from a Dockerfile in the cluster",
+    load: () => import("../commands/images/build.ts"),
+  },
+  {
     name: "push",
     group: "nodes",
     summary: "Copy an image to the nodes without a registry",

@@ -231,6 +231,8 @@ export interface VerifyOptions {
   readonly architecture?: string;
   /** Layers to leave out of the copy, because the node has them. They must still be in the original. */
   readonly omitted?: ReadonlySet<string>;
+  /** Makes the copy contain only the first image, under this name. Use it for an archive from an untrusted source. */
+  readonly rename?: string;
 }
 
 /**
@@ -239,7 +241,7 @@ export interface VerifyOptions {
  */
 export async function* verifiedArchive(
   archive: AsyncIterable<Uint8Array>,
-  { architecture, omitted }: VerifyOptions = {},
+  { architecture, omitted, rename }: VerifyOptions = {},
 ): AsyncGenerator<Uint8Array> {
   const contents = noContents();
   try {
@@ -256,7 +258,10 @@ export async function* verifiedArchive(
     throw asArchiveError(error);
   }
   const images = archivedImages(contents, architecture);
-  const manifest = architecture === undefined ? undefined : replacementManifest(contents, images);
+  if (rename !== undefined) for (const path of entryPoints) contents.documents.delete(path);
+  const listed = rename === undefined ? images : images.slice(0, 1).map((image) => ({ ...image, names: [rename] }));
+  const manifest =
+    architecture === undefined && rename === undefined ? undefined : replacementManifest(contents, listed);
   if (manifest !== undefined) contents.documents.set("manifest.json", manifest);
   const trailingEntries = entryPoints.flatMap((path) => {
     const bytes = contents.documents.get(path);

@@ -46,6 +46,8 @@ export interface EvictionOptions {
   readonly dataDir: string;
   /** Purges deleted volumes from the trash until the threshold is no longer met. Never throws. */
   readonly emptyTrash?: ((threshold: Threshold) => Promise<void>) | undefined;
+  /** Stops the running image build, or else deletes the build caches. Returns false if there was nothing to free. */
+  readonly reclaimBuilds?: ((resource: "memory" | "disk") => Promise<boolean>) | undefined;
   pods(): readonly Observed<Pod>[];
   /** Terminates the pod permanently. */
   finish(uid: string, failure: PodFailure): void;
@@ -90,7 +92,7 @@ export class Eviction {
     while (!signal.aborted) {
       let delayMs = intervalMs;
       try {
-        const observations = await this.#observe();
+        const observations = await this.#observeWithoutBuilds();
         const evicted = await this.#sync(observations);
         if (this.#isMemoryLow(observations) && !this.#hasNoCandidate) delayMs = lowMemoryIntervalMs;
         if (evicted.length > 0) {
@@ -102,6 +104,28 @@ export class Eviction {
       }
       await (delayMs === intervalMs ? nextAlignedTick : sleep)(clock, delayMs, signal);
     }
+  }
+
+  /**
+   * Measures the node. If a threshold is met, first frees what image builds use, so that a build never causes a
+   * pressure condition or an eviction.
+   */
+  async #observeWithoutBuilds(): Promise<Observations> {
+    const { settings, clock, reclaimBuilds, log } = this.#options;
+    let observations = await this.#observe();
+    // The first pass may stop a build, and the second may delete the caches.
+    for (let pass = 0; pass < 2 && reclaimBuilds !== undefined; pass++) {
+      const { thresholds, transitionMs } = settings;
+      const signal = assess(thresholds, observations, this.#state, clock.monotonicMs(), transitionMs).starved?.threshold
+        .signal;
+      if (signal === undefined || signal === "pid.available") break;
+      const hasFreed = await reclaimBuilds(signal === "memory.available" ? "memory" : "disk").catch((error: unknown) =>
+        log.warn("cannot free the resources of image builds", { error: describeError(error) }),
+      );
+      if (!hasFreed) break;
+      observations = await this.#observe();
+    }
+    return observations;
   }
 
   async #observe(): Promise<Observations> {

@@ -1,5 +1,6 @@
 /** A node's configuration. read_config.ts creates it from flags, environment variables and the configuration file. */
 
+import type { BuildSettings } from "../../additions/builds/settings.ts";
 import type { OidcSettings } from "../../api/authentication/oidc_users.ts";
 import type { TolerationSeconds } from "../../kinds/core/pod/admission.ts";
 import type { NodeSettings } from "../../node/node_settings.ts";
@@ -98,6 +99,7 @@ export interface Config extends AddressSettings, NetworkSettings {
   readonly watchdogDevice: string;
   readonly disableUpgrade?: boolean | undefined;
   readonly node: NodeSettings;
+  readonly builds: BuildSettings;
   readonly logLevel: "debug" | "info" | "warn" | "error";
   readonly logFormat: "text" | "json";
 }

@@ -5,6 +5,7 @@ import { periodMs } from "../../node/eviction/settings.ts";
 import { acmeFlagShapes, acmeSettingsOf } from "./acme_flags.ts";
 import { addressFlagShapes, addressSettingsOf } from "./address_flags.ts";
 import { agentShape, checkAgentSettings } from "./agent_flags.ts";
+import { buildFlagShapes, buildSettingsOf } from "./build_flags.ts";
 import { type Config, componentNames, type DatastoreConfig } from "./config.ts";
 import { networkFlagShapes, networkSettingsOf } from "./network_flags.ts";
 import { nodeFlagShapes, nodeSettingsOf } from "./node_flags.ts";
@@ -111,6 +112,7 @@ const Settings = z.strictObject({
     .regex(/^(none|\/dev\/\S+)$/, "must be a device such as /dev/watchdog1, or none")
     .default("/dev/watchdog"),
   ...nodeFlagShapes,
+  ...buildFlagShapes,
   ...upgradeFlagShapes,
 });
 
@@ -251,6 +253,7 @@ export function readConfig(sources: ConfigSources): Config {
     watchdogDevice: values["watchdog-device"],
     disableUpgrade: values["disable-upgrade"] || undefined,
     node,
+    builds: buildSettingsOf(values),
     logLevel: values["log-level"],
     logFormat: values["log-format"],
   };

@@ -7,6 +7,7 @@ import { defaultDockerHost } from "../../additions/installation/local_node.ts";
 import { acmeFlags } from "./acme_flags.ts";
 import { addressFlags } from "./address_flags.ts";
 import { agentSetting } from "./agent_flags.ts";
+import { buildFlags } from "./build_flags.ts";
 import { evictionFlags } from "./eviction_flags.ts";
 import { ingressFlags } from "./ingress_flags.ts";
 import { labelFlags } from "./label_flags.ts";
@@ -208,6 +209,7 @@ export const upCommand: ServerCommand = {
     },
     { title: "Upgrades", settings: [disableUpgradeSetting] },
     { title: "Eviction and image garbage collection", settings: evictionFlags },
+    { title: "Image builds", settings: buildFlags },
     {
       title: "Audit log",
       settings: [

@@ -10,6 +10,7 @@ import type { HttpState } from "../../ingress/http_state.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import type { EvictionOptions } from "../../node/eviction/eviction.ts";
 import { ImageVolumes } from "../../node/image_volumes/image_volumes.ts";
 import { reclaimImageVolumes } from "../../node/image_volumes/reclaim.ts";
 import type { ImageOrigins } from "../../node/images/origins.ts";
@@ -56,6 +57,7 @@ interface KubeletDependencies {
    * throws.
    */
   readonly shrinkPool: () => Promise<void>;
+  readonly reclaimBuilds: EvictionOptions["reclaimBuilds"];
   readonly storagePlugins: readonly StoragePlugin[];
   readonly access: NodeAccess;
   readonly pods: Informer<Pod>;
@@ -80,6 +82,7 @@ export async function startKubelet(
     http,
     trash,
     shrinkPool,
+    reclaimBuilds,
     storagePlugins,
   }: KubeletDependencies,
   config: Config,
@@ -122,6 +125,7 @@ export async function startKubelet(
     resolvConf: async () => (await env.readHostInfo()).resolvConf,
     kernelFiles: env.kernelFiles,
     disks: env.diskStats,
+    reclaimBuilds,
     emptyTrash: async (threshold) => {
       await shrinkPool();
       await trash.relieve(threshold);

@@ -7,11 +7,13 @@ import type { Informer } from "../../client/informer.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import type { ImageExchange } from "../../node/images/exchange.ts";
 import { ImageOrigins } from "../../node/images/origins.ts";
 import type { ProxyController } from "../../proxy/controller.ts";
 import { portsOfOtherProcesses } from "../../proxy/http_ports.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
+import { startBuilds } from "../builds/start_builds.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
@@ -79,6 +81,8 @@ export async function startNode(
     pods,
     lifecycle,
   });
+  let exchange: ImageExchange | undefined;
+  const reclaimBuilds = startBuilds({ handlers, caller, runtime, images: () => exchange }, config, env);
   handlers.start();
   const kubeletDependencies = {
     access,
@@ -89,9 +93,11 @@ export async function startNode(
     fence,
     httpMetrics,
     http: () => http,
+    reclaimBuilds,
     ...volumes,
   };
   const { link, images, ready, forgetUsage } = await startKubelet(kubeletDependencies, config, env, lifecycle);
+  exchange = images;
   const kubelet = startNodeStats({ link, forgetUsage }, kubeletDependencies, config, env, lifecycle);
   if (!config.disable.includes("local-storage")) startLocalStorage(access, volumes.trash, config, env, lifecycle);
   return { kubelet, images, pods, runtime, ready };

@@ -240,6 +240,10 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       }),
       git: async () =>
         (await import("../../additions/sources/git/real/host_git.ts")).hostGit({ environment: process.env }),
+      builderHost: async () => {
+        const { dockerBuilderHost } = await import("../../additions/builds/node/real/docker_builder.ts");
+        return dockerBuilderHost({ dockerHost, dataDir: config.dataDir, clock: env.clock });
+      },
       restoreFiles: realRestoreFiles,
       readDeployInput: isolatedReader({ ...selfCommand("read-deploy-input"), clock: env.clock }),
       addressLink,

@@ -1,6 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { closedRouteFindings } from "../../../additions/diagnosis/closed_routes.ts";
 import { type Finding, severities } from "../../../additions/diagnosis/finding.ts";
+import { buildFindings } from "../../../additions/diagnosis/findings/build_findings.ts";
 import {
   type ClusterSnapshot,
   clusterFindings,
@@ -71,6 +72,7 @@ export function define(cli: Cli) {
         // The host checks already report current disk usage, so keep only the forecasts if the host was inspected.
         ...disks.filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
         ...closedRouteFindings(closedRoutes),
+        ...buildFindings(hostInfo?.hasBuildx),
         ...sourceFindings(sources, agent === undefined ? hostInfo?.hasGit : undefined),
       ]);
       // If an app is down, its finding already covers its failing pods, so the text output omits the per-pod findings.

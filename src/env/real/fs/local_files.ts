@@ -16,7 +16,7 @@ export const realLocalFiles: LocalFiles = {
     const stats = await stat(path).catch(ignoreMissing);
     return stats && (stats.isDirectory() ? "directory" : "file");
   },
-  walk: (path) => walk(path, ""),
+  walk: (path, shouldEnter = () => true) => walk(path, "", shouldEnter),
   async write(path, content, mode) {
     await pipeline(Readable.from(content), createWriteStream(path, { mode }));
   },
@@ -32,7 +32,11 @@ export const realLocalFiles: LocalFiles = {
   },
 };
 
-async function* walk(root: string, path: string): AsyncGenerator<LocalEntry> {
+async function* walk(
+  root: string,
+  path: string,
+  shouldEnter: (directory: string) => boolean,
+): AsyncGenerator<LocalEntry> {
   const fullPath = join(root, path);
   const stats = await lstat(fullPath);
   const modifiedAt = Math.floor(stats.mtimeMs / 1000);
@@ -41,6 +45,7 @@ async function* walk(root: string, path: string): AsyncGenerator<LocalEntry> {
   else if (stats.isFile()) yield { ...header, type: "file", size: stats.size, read: () => createReadStream(fullPath) };
   else if (stats.isDirectory()) {
     yield { ...header, type: "directory" };
-    for (const name of (await readdir(fullPath)).sort()) yield* walk(root, join(path, name));
+    if (!shouldEnter(path)) return;
+    for (const name of (await readdir(fullPath)).sort()) yield* walk(root, join(path, name), shouldEnter);
   }
 }

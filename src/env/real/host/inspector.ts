@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
-import { access, constants, readdir, readFile, readlink } from "node:fs/promises";
+import { readdir, readFile, readlink } from "node:fs/promises";
 import { request } from "node:http";
 import { hostname } from "node:os";
 import type {
@@ -14,6 +14,7 @@ import type {
 import { realDiskStats } from "../fs/disk_stats.ts";
 import { mountPoints } from "../fs/mounts.ts";
 import { parseRoutes } from "../net/route_table.ts";
+import { findBuildx, findProgram } from "./find_program.ts";
 import { run } from "./run_tool.ts";
 
 const readTextOrEmpty = (path: string) => readFile(path, "utf8").catch(() => "");
@@ -41,8 +42,9 @@ export const realHostInspector: HostInspector = {
       ...sockets,
       units: inspectUnits(),
       routes: parseRoutes(routes),
-      missingPrograms: await findMissingPrograms(["nft", "ip", "nsenter"]),
-      hasGit: (await findMissingPrograms(["git"])).length === 0,
+      missingPrograms: findMissingPrograms(["nft", "ip", "nsenter"]),
+      hasGit: findProgram("git") !== undefined,
+      hasBuildx: findBuildx() !== undefined,
       firewall: await activeFirewall(),
     };
   },
@@ -203,21 +205,8 @@ async function inspectSockets(): Promise<Pick<HostDiagnostics, "listening" | "in
   };
 }
 
-async function findMissingPrograms(programs: readonly string[]): Promise<string[]> {
-  const directories = [...new Set([...(process.env.PATH ?? "").split(":"), "/usr/sbin", "/sbin"])];
-  const isInstalled = async (program: string) => {
-    for (const directory of directories)
-      if (
-        await access(`${directory}/${program}`, constants.X_OK).then(
-          () => true,
-          () => false,
-        )
-      )
-        return true;
-    return false;
-  };
-  const found = await Promise.all(programs.map(async (program) => ((await isInstalled(program)) ? [] : [program])));
-  return found.flat();
+function findMissingPrograms(programs: readonly string[]): string[] {
+  return programs.filter((program) => findProgram(program) === undefined);
 }
 
 async function activeFirewall(): Promise<HostDiagnostics["firewall"]> {

@@ -101,6 +101,9 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
       return perNamespace((namespace) => ({ query: `namespace=${namespace}` }));
     case "history":
       return { ...perNamespace((namespace) => ({ query: `namespace=${namespace}` })), all: {} };
+    case "builds/:namespace":
+    case "builds/:namespace/context":
+      return perNamespace((namespace) => ({ path: path.replace(":namespace", namespace), body: {} }));
     case "deploy/inspect":
       return { "": { body: { files } } };
     case "deploy/preview":

@@ -1,0 +1,104 @@
+/** Builds an image through the API. The CLI and everything that deploys use this function. */
+import { gzipSync } from "node:zlib";
+import type { z } from "zod";
+import { query, type RestClient } from "../../client/rest/api_connection.ts";
+import { readLines } from "../../client/rest/watch.ts";
+import type { Clock } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { abortedWith } from "../../lib/abort.ts";
+import { concatBytes } from "../../lib/bytes.ts";
+import {
+  BuildEvent,
+  BuildFailed,
+  type BuildSpec,
+  type BuiltImage,
+  buildFailed,
+  buildsPath,
+  type ContextPiece,
+  pieceBytes,
+} from "./protocol.ts";
+
+export interface BuildRequest {
+  readonly namespace: string;
+  readonly spec: z.input<typeof BuildSpec>;
+  /** Returns the context's archive, as `packContext` creates it. Called when the build leaves the queue. */
+  archive(): AsyncIterable<Uint8Array>;
+  onEvent?(event: Exclude<BuildEvent, { type: "done" }>): void | Promise<void>;
+  /** Cancels the build. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** How long the server may be silent. It sends an empty line every 15 seconds. */
+const idleTimeoutMs = 60_000;
+
+/** Throws BuildFailed if the build fails or is superseded, and StatusError if the server rejects the request. */
+export async function buildImage(api: RestClient, clock: Clock, request: BuildRequest): Promise<BuiltImage> {
+  const stop = request.signal === undefined ? new AbortController() : abortedWith(request.signal);
+  const connectionLost = (cause: string) =>
+    buildFailed("NodeLost", `the build was cancelled, because the connection to the server was lost: ${cause}`);
+  const startIdleTimer = () => clock.schedule(idleTimeoutMs, () => stop.abort(connectionLost("it does not respond")));
+  const path = `${buildsPath}/${encodeURIComponent(request.namespace)}`;
+  let idleTimer = startIdleTimer();
+  async function* lines(response: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+    try {
+      yield* readLines(response);
+    } catch (error) {
+      throw connectionLost(describeError(error));
+    }
+  }
+  try {
+    for await (const line of lines(await api.stream({ method: "POST", path, body: request.spec }, stop.signal))) {
+      idleTimer.cancel();
+      const event = line === "" ? undefined : BuildEvent.safeParse(JSON.parse(line)).data;
+      if (event?.type === "done") {
+        if ("built" in event.outcome) return event.outcome.built;
+        throw new BuildFailed(event.outcome.failure);
+      }
+      if (event !== undefined) await request.onEvent?.(event);
+      if (event?.type === "upload")
+        uploadContext(api, request, event, stop.signal).catch((error: unknown) => stop.abort(error));
+      idleTimer = startIdleTimer();
+    }
+    throw connectionLost("the response ended early");
+  } catch (error) {
+    throw stop.signal.aborted ? stop.signal.reason : error;
+  } finally {
+    idleTimer.cancel();
+    stop.abort();
+  }
+}
+
+async function uploadContext(
+  api: RestClient,
+  { namespace, archive }: BuildRequest,
+  { id, node }: { readonly id: string; readonly node: string },
+  signal: AbortSignal,
+): Promise<void> {
+  const path = `${buildsPath}/${encodeURIComponent(namespace)}/context`;
+  try {
+    for await (const body of piecesOf(archive()))
+      await api.json({ method: "POST", path, query: query({ id, node }), body }, signal);
+  } catch (error) {
+    // The build has already ended, and its last event gives the reason.
+    if (!(error instanceof StatusError && error.code === 410)) throw error;
+  }
+}
+
+async function* piecesOf(archive: AsyncIterable<Uint8Array>): AsyncGenerator<ContextPiece> {
+  const encode = (bytes: Uint8Array) => gzipSync(bytes, { level: 1 }).toString("base64");
+  let pending: Uint8Array[] = [];
+  let pendingBytes = 0;
+  let offset = 0;
+  for await (const chunk of archive) {
+    pending.push(chunk);
+    pendingBytes += chunk.length;
+    if (pendingBytes < pieceBytes) continue;
+    let bytes = concatBytes(pending);
+    for (; bytes.length >= pieceBytes; bytes = bytes.subarray(pieceBytes), offset += pieceBytes)
+      yield { offset, data: encode(bytes.subarray(0, pieceBytes)), isLast: false };
+    pending = [bytes];
+    pendingBytes = bytes.length;
+  }
+  yield { offset, data: encode(concatBytes(pending)), isLast: true };
+}

@@ -1,0 +1,169 @@
+/** The server's part of a build: places it, relays its events, and makes the image available to every node. */
+import type { Client } from "../../../client/client.ts";
+import { describeError } from "../../../env/log.ts";
+import { type Node, nodeKind } from "../../../kinds/core/node.ts";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { callAll } from "../../rpc/call_all.ts";
+import type { NodeCaller } from "../../rpc/operation.ts";
+import { isBuildOf } from "../image_name.ts";
+import { type BuildJob, copyImage, prepareBuild, removeImages, runBuild } from "../operations.ts";
+import { type BuildEvent, BuildFailed, type BuiltImage, buildFailed, type Outcome } from "../protocol.ts";
+import { deniedAddresses } from "./denied_addresses.ts";
+import { architectureOf, type Candidate, chooseNode, isReady } from "./placement.ts";
+import { recordAndPrune } from "./retention.ts";
+
+export interface CoordinatorOptions {
+  /** A client with the server's own rights. */
+  readonly client: Client;
+  readonly caller: NodeCaller;
+  readonly nodeName: string;
+  /** The pod and Service CIDRs. */
+  readonly networks: readonly string[];
+  /** The names of all servers, including this one. */
+  serverNames(): readonly string[];
+  apiAddresses(): readonly string[];
+}
+
+export interface BuildRun {
+  readonly job: Omit<BuildJob, "deniedAddresses">;
+  readonly signal: AbortSignal;
+  send(event: BuildEvent): void;
+}
+
+const prepareTimeoutMs = 5000;
+const copyTimeoutMs = 30 * 60_000;
+const removeTimeoutMs = 30_000;
+
+/** Never throws. */
+export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun): Promise<Outcome> {
+  try {
+    const { items: nodes } = await options.client.listAll(nodeKind);
+    const ownNode = nodes.find(({ metadata }) => metadata.name === options.nodeName);
+    const node = chooseNode(await prepareNodes(options, run, nodes), ownNode && architectureOf(ownNode));
+    const built = await buildOnNode(options, run, node.metadata.name, nodes);
+    try {
+      await copyToServers(options, run, built.image, node, nodes);
+    } finally {
+      // Also record an image that could not be copied, so that it is removed eventually.
+      await retain(options, run, built.image, nodes);
+    }
+    return { built };
+  } catch (error) {
+    const failed = error instanceof BuildFailed ? error : buildFailed("BuilderFailed", describeError(error));
+    return { failure: failed.failure };
+  }
+}
+
+const namesOf = (nodes: readonly Observed<Node>[]) => nodes.map(({ metadata }) => metadata.name);
+
+async function prepareNodes(
+  { caller }: CoordinatorOptions,
+  { job, signal }: BuildRun,
+  nodes: readonly Observed<Node>[],
+): Promise<Candidate[]> {
+  const request = { namespace: job.namespace, key: job.spec.key };
+  const limits = { timeoutMs: prepareTimeoutMs, signal };
+  const outcomes = await Array.fromAsync(
+    callAll(caller, namesOf(nodes.filter(isReady)), prepareBuild, request, limits),
+  );
+  return nodes.map((node) => {
+    const outcome = outcomes.find(({ nodeName }) => nodeName === node.metadata.name);
+    if (outcome?.ok) return { node, status: outcome.result };
+    const problem = outcome === undefined ? "it is not ready" : describeError(outcome.error);
+    return { node, status: { problem, builds: 0, freeMemoryBytes: 0 } };
+  });
+}
+
+async function buildOnNode(
+  { client, caller, networks, apiAddresses }: CoordinatorOptions,
+  { job, signal, send }: BuildRun,
+  node: string,
+  nodes: readonly Observed<Node>[],
+): Promise<BuiltImage> {
+  const { items: services } = await client.listAll(serviceKind);
+  const denied = deniedAddresses({ networks, apiAddresses: apiAddresses(), nodes, services });
+  const outcome = await caller
+    .call(
+      node,
+      runBuild,
+      { ...job, deniedAddresses: denied },
+      {
+        signal,
+        onProgress(progress) {
+          if (progress.type === "queued") send({ type: "placed", node, ahead: progress.ahead });
+          else send(progress.type === "upload" ? { type: "upload", node, id: job.id } : progress);
+        },
+      },
+    )
+    .catch((error: unknown) => {
+      if (!(error instanceof StatusError && error.code === 503)) throw error;
+      const message = `the node ${node} stopped or became unreachable during the build. Build again (${error.message})`;
+      throw buildFailed("NodeLost", message);
+    });
+  if ("failure" in outcome) throw new BuildFailed(outcome.failure);
+  if (isBuildOf(outcome.built.image, job.namespace, job.spec.name)) return outcome.built;
+  throw buildFailed("BuilderFailed", `the node ${node} returned an invalid image name`);
+}
+
+/** Copies the image to the servers, because all nodes fetch missing images from there. */
+async function copyToServers(
+  { caller, serverNames }: CoordinatorOptions,
+  { signal, send }: BuildRun,
+  image: string,
+  source: Observed<Node>,
+  nodes: readonly Observed<Node>[],
+): Promise<void> {
+  const from = source.metadata.name;
+  const servers = nodes.filter(
+    (node) => serverNames().includes(node.metadata.name) && architectureOf(node) === architectureOf(source),
+  );
+  const targets = namesOf(servers.filter(isReady)).filter((name) => name !== from);
+  let isOnServer = serverNames().includes(from);
+  for await (const outcome of callAll(
+    caller,
+    targets,
+    copyImage,
+    { image, from },
+    { timeoutMs: copyTimeoutMs, signal },
+  )) {
+    if (outcome.ok) isOnServer = true;
+    else
+      send({
+        type: "warning",
+        message: `cannot copy the image to ${outcome.nodeName}: ${describeError(outcome.error)}`,
+      });
+  }
+  if (isOnServer) return;
+  if (servers.length > 0)
+    throw buildFailed(
+      "NodeLost",
+      `no server could copy the image from ${from}, so other nodes cannot run it. Build again`,
+    );
+  send({ type: "warning", message: `only ${from} can run the image, because no server runs pods of its architecture` });
+}
+
+async function retain(
+  { client, caller }: CoordinatorOptions,
+  { job, send }: BuildRun,
+  image: string,
+  nodes: readonly Observed<Node>[],
+): Promise<void> {
+  const remove = async (images: readonly string[]) => {
+    const calls = callAll(
+      caller,
+      namesOf(nodes.filter(isReady)),
+      removeImages,
+      { images },
+      { timeoutMs: removeTimeoutMs },
+    );
+    const results = (await Array.fromAsync(calls)).flatMap((outcome) => (outcome.ok ? [outcome.result] : []));
+    // If a node did not respond, the images stay in the record, and the next build tries again.
+    if (results.length < nodes.length) return [];
+    return images.filter((name) => !results.some(({ inUse }) => inUse.includes(name)));
+  };
+  await recordAndPrune({ client, remove }, { namespace: job.namespace, name: job.spec.name, image }).catch(
+    (error: unknown) => send({ type: "warning", message: `cannot remove old images: ${describeError(error)}` }),
+  );
+}

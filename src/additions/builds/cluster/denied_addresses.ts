@@ -1,0 +1,28 @@
+/** Lists the cluster's addresses, which a build must not reach. Pure. */
+
+import type { Node } from "../../../kinds/core/node.ts";
+import type { Service } from "../../../kinds/core/service.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { parseIpv4 } from "../../../lib/ipv4.ts";
+import { hostReportOf } from "../../wherry_api/node/host_report.ts";
+
+export interface ClusterAddresses {
+  /** The pod and Service CIDRs. */
+  readonly networks: readonly string[];
+  /** The servers' API addresses, which include servers that have no Node. */
+  readonly apiAddresses: readonly string[];
+  readonly nodes: readonly Observed<Node>[];
+  readonly services: readonly Observed<Service>[];
+}
+
+/** Omits IPv6 addresses, because a builder rejects all IPv6 traffic. */
+export function deniedAddresses({ networks, apiAddresses, nodes, services }: ClusterAddresses): string[] {
+  const addresses = [
+    ...apiAddresses,
+    ...nodes.flatMap(({ status }) => status.addresses?.map(({ address }) => address) ?? []),
+    ...nodes.flatMap((node) => hostReportOf(node)?.otherAddresses ?? []),
+    ...services.flatMap(({ spec }) => spec.externalIPs ?? []),
+    ...services.flatMap(({ status }) => status.loadBalancer?.ingress?.flatMap(({ ip }) => ip ?? []) ?? []),
+  ];
+  return [...new Set([...networks, ...addresses.filter((address) => parseIpv4(address) !== undefined)])];
+}

@@ -1,0 +1,51 @@
+/** Chooses the node for a build. Pure. */
+import type { Node } from "../../../kinds/core/node.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import type { BuildStatus } from "../operations.ts";
+import { buildFailed } from "../protocol.ts";
+
+/** If any node has this label, only such nodes build. Nodes cannot set labels with this prefix on themselves. */
+export const buildNodeLabel = "node-role.kubernetes.io/build";
+
+export interface Candidate {
+  readonly node: Observed<Node>;
+  readonly status: BuildStatus;
+}
+
+export const isReady = ({ status }: Observed<Node>): boolean =>
+  status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
+
+export const architectureOf = ({ metadata }: Observed<Node>): string | undefined =>
+  metadata.labels?.["kubernetes.io/arch"];
+
+const isBuildNode = ({ metadata }: Observed<Node>) => metadata.labels?.[buildNodeLabel] !== undefined;
+
+function problemOf({ node, status }: Candidate): string | undefined {
+  if (!isReady(node)) return "it is not ready";
+  if (node.spec.unschedulable) return "it is cordoned";
+  // A taint on a labelled node is meant to reserve the node for builds.
+  const taint = isBuildNode(node) ? undefined : node.spec.taints?.find(({ effect }) => effect !== "PreferNoSchedule");
+  return taint === undefined ? status.problem : `it has the taint ${taint.key}`;
+}
+
+/**
+ * Prefers nodes of this architecture, then the shortest queue, then the most free memory. Throws BuildFailed with each
+ * node's problem if no node can build.
+ */
+export function chooseNode(candidates: readonly Candidate[], architecture: string | undefined): Observed<Node> {
+  const labelled = candidates.filter(({ node }) => isBuildNode(node));
+  const eligible = labelled.length > 0 ? labelled : candidates;
+  const isForeign = ({ node }: Candidate) => Number(architectureOf(node) !== architecture);
+  const [best] = eligible
+    .filter((candidate) => problemOf(candidate) === undefined)
+    .sort(
+      (a, b) =>
+        isForeign(a) - isForeign(b) ||
+        a.status.builds - b.status.builds ||
+        b.status.freeMemoryBytes - a.status.freeMemoryBytes,
+    );
+  if (best !== undefined) return best.node;
+  const problems = eligible.map((candidate) => `\n  ${candidate.node.metadata.name}: ${problemOf(candidate)}`);
+  const subject = labelled.length > 0 ? `no node with the label ${buildNodeLabel}` : "no node";
+  throw buildFailed("NoNode", `${subject} can run the build:${problems.join("") || " the cluster has no nodes"}`);
+}

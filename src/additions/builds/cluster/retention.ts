@@ -1,0 +1,94 @@
+/** Records each built image, and removes the old images that nothing refers to. */
+import type { Client } from "../../../client/client.ts";
+import { controllerRevisionKind } from "../../../kinds/apps/controller_revision.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import { jobKind } from "../../../kinds/batch/job.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { builtImageName, builtImagesIn } from "../image_name.ts";
+
+/** The number of images that are kept for each name even if nothing refers to them: the newest, and five before it. */
+const keptImages = 6;
+const maxWriteAttempts = 5;
+
+export interface RetentionOptions {
+  readonly client: Client;
+  /** Removes the images from the nodes. Returns the images that no node has any more. */
+  remove(images: readonly string[]): Promise<readonly string[]>;
+}
+
+export interface RecordedBuild {
+  readonly namespace: string;
+  readonly name: string;
+  readonly image: string;
+}
+
+export async function recordAndPrune({ client, remove }: RetentionOptions, build: RecordedBuild): Promise<void> {
+  const recorded = await updateRecord(client, build, (images) => [
+    ...images.filter((image) => image !== build.image),
+    build.image,
+  ]);
+  const old = recorded.slice(0, -keptImages);
+  if (old.length === 0) return;
+  const referenced = await referencedImages(client, build.namespace);
+  const unused = old.filter((image) => !referenced.has(image));
+  const removed = unused.length === 0 ? [] : await remove(unused);
+  if (removed.length > 0)
+    await updateRecord(client, build, (images) => images.filter((image) => !removed.includes(image)));
+}
+
+/**
+ * Changes the list of a name's images, which is ordered from oldest to newest. The record is a ConfigMap in
+ * kube-system, so that the namespace's users cannot change what is removed. It stores only the tags.
+ */
+async function updateRecord(
+  client: Client,
+  { namespace, name }: RecordedBuild,
+  change: (images: readonly string[]) => string[],
+): Promise<string[]> {
+  const metadata = { namespace: "kube-system", name: `wherry-built-images-${namespace}` };
+  for (let attempt = 1; ; attempt++) {
+    const record = await client.get(configMapKind, metadata).catch((error: unknown) => {
+      if (!isNotFound(error)) throw error;
+    });
+    const tags = record?.data?.[name]?.match(/\S+/g) ?? [];
+    const images = change(tags.map((tag) => builtImageName(namespace, name, tag)));
+    const data = { ...record?.data, [name]: images.map((image) => image.split(":")[1]).join("\n") };
+    try {
+      if (record) await client.update(configMapKind, { ...record, data });
+      else await client.create(configMapKind, { metadata, data });
+      return images;
+    } catch (error) {
+      if (attempt === maxWriteAttempts || !(isConflict(error) || isAlreadyExists(error))) throw error;
+    }
+  }
+}
+
+/** Searches the workloads of all namespaces, and the ConfigMaps and Secrets of `namespace`. */
+async function referencedImages(client: Client, namespace: string): Promise<Set<string>> {
+  const lists = [
+    () => client.listAll(deploymentKind),
+    () => client.listAll(replicaSetKind),
+    () => client.listAll(replicationControllerKind),
+    () => client.listAll(statefulSetKind),
+    () => client.listAll(daemonSetKind),
+    () => client.listAll(controllerRevisionKind),
+    () => client.listAll(cronJobKind),
+    () => client.listAll(jobKind),
+    () => client.listAll(podKind),
+    () => client.listAll(configMapKind, { namespace }),
+  ];
+  const images: string[] = [];
+  for (const list of lists)
+    for (const object of (await list()).items) images.push(...builtImagesIn(JSON.stringify(object)));
+  for (const { data = {} } of (await client.listAll(secretKind, { namespace })).items)
+    for (const value of Object.values(data)) images.push(...builtImagesIn(Buffer.from(value, "base64").toString()));
+  return new Set(images);
+}

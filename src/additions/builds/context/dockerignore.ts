@@ -1,0 +1,92 @@
+/** The rules of `.dockerignore`, as in Docker's `moby/patternmatcher`. */
+import { posix } from "node:path";
+import { buildFailed } from "../protocol.ts";
+
+/** A wildcard, or a test for one character. "**\/" matches any number of directories, and a final "**" any text. */
+type Token = "*" | "**" | "**/" | ((character: string) => boolean);
+
+interface Pattern {
+  readonly isException: boolean;
+  readonly text: string;
+  readonly tokens: readonly Token[];
+}
+
+export class IgnoreRules {
+  readonly #patterns: readonly Pattern[];
+
+  /** Throws BuildFailed if a pattern is malformed. */
+  constructor(fileText: string) {
+    this.#patterns = fileText
+      .replace(/^\uFEFF/, "")
+      .split("\n")
+      .filter((line) => !line.startsWith("#") && line.trim() !== "")
+      .map((line) => parsePattern(line.trim()));
+  }
+
+  /** The last pattern that matches the path or one of its parent directories decides. */
+  excludes(path: string): boolean {
+    return this.#patterns.findLast(({ tokens }) => matchesPathOrParent(tokens, path))?.isException === false;
+  }
+
+  /** Returns false if nothing below this excluded directory can be included again, so that it need not be read. */
+  mayIncludeBelow(directory: string): boolean {
+    return this.#patterns.some(({ isException, text }) => {
+      const [literalStart = ""] = text.split(/[*?[\\]/);
+      const hasWildcard = literalStart !== text;
+      return (
+        isException &&
+        (literalStart.startsWith(`${directory}/`) || (hasWildcard && `${directory}/`.startsWith(literalStart)))
+      );
+    });
+  }
+}
+
+function parsePattern(line: string): Pattern {
+  const isException = line.startsWith("!");
+  const text = posix.normalize((isException ? line.slice(1) : line).trim()).replace(/^\/|\/$/g, "");
+  const malformed = () => buildFailed("InvalidContext", `the pattern "${line}" in .dockerignore is malformed`);
+  if (line === "!") throw malformed();
+  const parts = [...text.matchAll(/\*\*\/?|\\.|\[(?:\\.|[^\]\\])+\]|./gsu)];
+  const tokens = parts.map(({ 0: part, index }): Token => {
+    if (part === "*") return part;
+    if (part.startsWith("**")) return index + part.length === text.length ? "**" : "**/";
+    if (part === "?") return (character) => character !== "/";
+    if (part === "[" || part === "\\") throw malformed();
+    if (!part.startsWith("[")) {
+      const literal = part.replace(/^\\/, "");
+      return (character) => character === literal;
+    }
+    try {
+      const characterClass = new RegExp(part);
+      return (character) => characterClass.test(character);
+    } catch {
+      throw malformed();
+    }
+  });
+  return { isException, text, tokens };
+}
+
+/**
+ * Tracks every position in the path that the tokens can reach. A regular expression would take exponential time for
+ * some patterns, and servers match the patterns of Git repositories.
+ */
+function matchesPathOrParent(tokens: readonly Token[], path: string): boolean {
+  const characters = [...path];
+  let positions = [0];
+  for (const token of tokens) {
+    const [first] = positions;
+    if (first === undefined) return false;
+    if (typeof token === "function") {
+      positions = positions.filter((at) => at < characters.length && token(characters[at] ?? "")).map((at) => at + 1);
+      continue;
+    }
+    const starts = new Set(positions);
+    positions = [];
+    for (let at = first; at <= characters.length; at++) {
+      const isAfterSlash = characters[at - 1] === "/";
+      const extendsMatch = token === "*" ? !isAfterSlash && positions.at(-1) === at - 1 : isAfterSlash;
+      if (token === "**" || starts.has(at) || extendsMatch) positions.push(at);
+    }
+  }
+  return positions.some((at) => at === characters.length || characters[at] === "/");
+}

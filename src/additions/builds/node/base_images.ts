@@ -1,0 +1,24 @@
+/** Selects the node's images that are copied into a builder. Pure. */
+import { normalizedTag } from "../../../node/images/exchange.ts";
+import { builtImagePrefix } from "../image_name.ts";
+import type { BuildSpec } from "../protocol.ts";
+
+const maxImages = 32;
+/** Matches the word after `FROM`, `from=`, `syntax=` or `ARG NAME=`. */
+const mention = /(?:^[ \t]*FROM[ \t]+(?:--\S+[ \t]+)?|^[ \t]*ARG[ \t]+\w+=["']?|\bfrom=|\bsyntax ?= ?)([\w.:/@-]+)/gim;
+
+/**
+ * Returns the names that the build may use as images, except for other namespaces' builds. This is a text search, not
+ * a parser: if it misses a name, BuildKit pulls that image from its registry.
+ */
+export function mentionedImages({ dockerfile, args, contexts }: BuildSpec, namespace: string): string[] {
+  const words = [
+    ...[...dockerfile.matchAll(mention)].map(([, word = ""]) => word),
+    ...contexts.flatMap(({ image }) => image ?? []),
+    ...Object.values(args),
+  ];
+  const names = words.filter((word) => word.length < 512).flatMap((word) => normalizedTag(word) ?? []);
+  const isAllowed = (name: string) =>
+    !name.startsWith(builtImagePrefix) || name.startsWith(`${builtImagePrefix}${namespace}/`);
+  return [...new Set(names)].filter(isAllowed).slice(0, maxImages);
+}

@@ -1,0 +1,69 @@
+/** Turns BuildKit's output into the build's log: masks secrets, removes control characters and limits the size. */
+import { formatBytes } from "../../../lib/byte_size.ts";
+
+const maxLogLength = 4_000_000;
+const maxLineLength = 16_000;
+const maxTailLength = 64_000;
+/** Shorter lines of a secret are not masked, because they would match ordinary text. */
+const minMaskedLength = 4;
+const maxMaskedLines = 500;
+// biome-ignore lint/suspicious/noControlCharactersInRegex: it matches terminal escape sequences
+const controlCharacters = /\u001b\[[0-9;?]*[A-Za-z]|[\u0000-\u0008\u000b-\u001f\u007f-\u009f]/g;
+
+export class BuildLog {
+  readonly #decoder = new TextDecoder();
+  readonly #secretLines: readonly string[];
+  #partialLine = "";
+  #unread = "";
+  #length = 0;
+  #tail = "";
+
+  /** `secrets` are in base64. Each of their lines is masked separately, because BuildKit prefixes every line. */
+  constructor(secrets: readonly string[]) {
+    const lines = secrets.flatMap((secret) =>
+      Buffer.from(secret, "base64").toString().split("\n").slice(0, maxMaskedLines),
+    );
+    this.#secretLines = [...new Set(lines.map((line) => line.trim()))]
+      .filter((line) => line.length >= minMaskedLength)
+      .sort((a, b) => b.length - a.length);
+  }
+
+  write(bytes: Uint8Array): void {
+    const text = this.#partialLine + this.#decoder.decode(bytes, { stream: true });
+    const end = text.lastIndexOf("\n") + 1;
+    // Keep enough of a long line to recognize a secret that starts in the part that is shown.
+    this.#partialLine = text.slice(end, end + maxLineLength + (this.#secretLines[0]?.length ?? 0));
+    if (end > 0) this.#append(text.slice(0, end));
+  }
+
+  /** Completes the last line. */
+  end(): void {
+    if (this.#partialLine !== "") this.write(Buffer.from("\n"));
+  }
+
+  /** Returns the lines that were written since the last call. */
+  read(): string {
+    const text = this.#unread;
+    this.#unread = "";
+    return text;
+  }
+
+  /** The last lines of the output, even if the log has reached its limit. */
+  get tail(): string {
+    return this.#tail;
+  }
+
+  #append(lines: string): void {
+    const text = this.#secretLines
+      .reduce((masked, secret) => masked.replaceAll(secret, "***"), lines.replace(controlCharacters, ""))
+      .split("\n")
+      .map((line) => line.slice(0, maxLineLength))
+      .join("\n");
+    this.#tail = (this.#tail + text).slice(-maxTailLength);
+    if (this.#length > maxLogLength) return;
+    this.#length += text.length;
+    this.#unread += text;
+    if (this.#length > maxLogLength)
+      this.#unread += `The log has reached its limit of ${formatBytes(maxLogLength)}. Further output is not shown.\n`;
+  }
+}

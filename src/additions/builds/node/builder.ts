@@ -1,0 +1,41 @@
+/** The interface to a node's builder container. See "The builder" in ../DESIGN.md. */
+import type { BuildSpec, BuiltImage } from "../protocol.ts";
+
+export interface BuilderHost {
+  /** Returns why this host cannot build, with the next step. */
+  problem(): Promise<string | undefined>;
+  /** Starts a builder, and removes any earlier one. It does not wait for the builder's daemon. */
+  start(settings: BuilderSettings): Promise<Builder>;
+}
+
+export interface BuilderSettings {
+  /** An existing directory that holds the daemon's data between builds. */
+  readonly cacheDirectory: string;
+  readonly memoryBytes: number;
+  /** IPv4 addresses and CIDRs. */
+  readonly deniedAddresses: readonly string[];
+}
+
+/** `digest` identifies the image's layers and settings. */
+export type BuildResult = Omit<BuiltImage, "image"> & { readonly digest: string };
+
+/** After `remove`, all running and later calls fail. */
+export interface Builder {
+  /** Unpacks a context archive, which the caller must have checked. */
+  unpack(archive: AsyncIterable<Uint8Array>): Promise<void>;
+  /** Resolves when the daemon responds. Throws with the daemon's last output if it has exited. */
+  ready(): Promise<void>;
+  /** Returns the digest of an image's layers and settings, or undefined if the builder lacks the image. */
+  imageDigest(image: string): Promise<string | undefined>;
+  loadImage(archive: AsyncIterable<Uint8Array>): Promise<void>;
+  /** Runs BuildKit. Returns undefined if the build fails; the output then has the reason. */
+  build(spec: BuildSpec, onOutput: (bytes: Uint8Array) => void): Promise<BuildResult | undefined>;
+  /** Exports the image of the last `build`. */
+  saveResult(): Promise<AsyncIterable<Uint8Array>>;
+  /** Deletes the result, the copies of the context, and the least recently used cache entries above `keepBytes`. */
+  prune(keepBytes: number): Promise<void>;
+  /** Whether the kernel has killed one of the builder's processes for lack of memory. */
+  wasOomKilled(): Promise<boolean>;
+  /** Kills every process, and deletes the builder's files except for the cache. Safe to repeat. */
+  remove(): Promise<void>;
+}

@@ -1,0 +1,119 @@
+/** The commands and files inside a builder. Pure. */
+import { tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
+import { type BuildSpec, contextDirectory } from "../protocol.ts";
+
+export const daemonSocket = "/run/wherry-builder.sock";
+/** The directory in which the context's archive is unpacked. It is in the container's writable layer. */
+export const contextsRoot = "/contexts";
+/** The directory of the Dockerfile and the secrets. It is on a tmpfs. */
+export const inputsRoot = "/run/inputs";
+/** The name of the built image inside the builder. */
+export const resultTag = "wherry.invalid/result:build";
+
+/** The network of the build's steps. It is link-local, so that it cannot hide a host that a build may reach. */
+const stepNetwork = { cidr: "169.254.200.0/24", gateway: "169.254.200.1/24" };
+
+/**
+ * The nftables rules of the builder's network namespace. The `output` chain covers the daemon, and the `forward` chain
+ * covers the steps. The startup script fills the sets `resolvers` and `neighbours`.
+ */
+export function firewallRules(deniedAddresses: readonly string[]): string {
+  const denied = ["169.254.0.0/16", ...deniedAddresses].join(", ");
+  return `table inet builder {
+  set resolvers { type ipv4_addr; }
+  set neighbours { type ipv4_addr; flags interval; }
+  set denied { type ipv4_addr; flags interval; auto-merge; elements = { ${denied} } }
+  chain egress {
+    ct direction reply accept
+    ip daddr @resolvers meta l4proto { tcp, udp } th dport 53 accept
+    ip daddr @denied reject
+    ip daddr @neighbours reject
+    meta nfproto ipv6 reject
+  }
+  chain output { type filter hook output priority 0; oifname "lo" accept; jump egress; }
+  chain forward { type filter hook forward priority 0; iifname != "docker0" ct direction original drop; jump egress; }
+  chain input { type filter hook input priority 0; iifname != "lo" ct state new reject; }
+}
+table ip builder {
+  chain postrouting { type nat hook postrouting priority 100; ip saddr ${stepNetwork.cidr} masquerade; }
+}`;
+}
+
+/** The builder's first process. Its first argument is the firewall rules, and the others are flags for dockerd. */
+export const startupScript = `set -eu
+printf '%s\\n' "$1" | nft -f -
+shift
+while read -r keyword address _; do
+  case "$keyword $address" in
+    *:*) ;;
+    "nameserver "*) nft add element inet builder resolvers "{ $address }" ;;
+  esac
+done </etc/resolv.conf
+# The network of the host's docker0, which has the host itself and its other containers.
+for network in $(ip -4 route show scope link | cut -d ' ' -f 1); do
+  nft add element inet builder neighbours "{ $network }"
+done
+# With cgroups v2, a cgroup that has processes cannot pass its controllers on to the steps' cgroups.
+if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
+  mkdir /sys/fs/cgroup/daemon
+  for _ in $(seq 100); do
+    for pid in $(cat /sys/fs/cgroup/cgroup.procs); do echo "$pid" >/sys/fs/cgroup/daemon/cgroup.procs || true; done
+    sed 's/[^ ][^ ]*/+&/g' /sys/fs/cgroup/cgroup.controllers >/sys/fs/cgroup/cgroup.subtree_control && break
+  done 2>/dev/null
+fi
+ionice -c 2 -n 7 -p $$ || true
+dockerd --host unix://${daemonSocket} --group 0 --log-level error --bip ${stepNetwork.gateway} \\
+  --iptables=false --ip6tables=false --userland-proxy=false "$@" &
+daemon=$!
+# Standard input closes when Wherry exits, and the builder must not outlive the process that watches it.
+exec 3<&0
+{ read -r _ <&3 || true; kill -KILL "$daemon"; } &
+wait "$daemon"
+`;
+
+/** Unpacks the archive on standard input into `directory`. */
+export const unpackCommand = (directory: string): string[] => [
+  ...["sh", "-c", 'mkdir -p "$0" && exec tar --extract --numeric-owner --warning=no-timestamp -f - -C "$0"'],
+  directory,
+];
+
+/** The archive to unpack into `inputsRoot`. */
+export function inputsArchive({ dockerfile, secrets }: BuildSpec): Uint8Array[] {
+  const files: [path: string, content: Uint8Array][] = [
+    ["dockerfile/Dockerfile", Buffer.from(dockerfile)],
+    // This overrides the context's .dockerignore. The client has applied the rules, possibly from a different file.
+    ["dockerfile/Dockerfile.dockerignore", Buffer.from("# No rules.\n")],
+    ...Object.entries(secrets).map(([id, value]): [string, Uint8Array] => [
+      `secrets/${id}`,
+      Buffer.from(value, "base64"),
+    ]),
+  ];
+  return [
+    ...files.flatMap(([path, content]) => [
+      tarHeader({ path, type: "file", mode: 0o600, size: content.length }),
+      content,
+      tarPadding(content.length),
+    ]),
+    tarEnd,
+  ];
+}
+
+export function buildCommand({ args, target, secrets, contexts }: BuildSpec): string[] {
+  const sourceOf = (image: string | undefined, index: number) =>
+    image === undefined ? `${contextsRoot}/${contextDirectory(index)}` : `docker-image://${image}`;
+  return [
+    ...["ionice", "-t", "-c", "2", "-n", "7"],
+    ...[
+      "docker-buildx",
+      "build",
+      "--progress=plain",
+      `--tag=${resultTag}`,
+      `--file=${inputsRoot}/dockerfile/Dockerfile`,
+    ],
+    ...Object.entries(args).map(([name, value]) => `--build-arg=${name}=${value}`),
+    ...(target === undefined ? [] : [`--target=${target}`]),
+    ...Object.keys(secrets).map((id) => `--secret=id=${id},src=${inputsRoot}/secrets/${id}`),
+    ...contexts.map(({ name, image }, index) => `--build-context=${name}=${sourceOf(image, index)}`),
+    `${contextsRoot}/${contextDirectory()}`,
+  ];
+}

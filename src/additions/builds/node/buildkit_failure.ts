@@ -1,0 +1,31 @@
+/** Explains a failed build from the end of its log. Pure. */
+import type { Failure, FailureReason } from "../protocol.ts";
+
+const maxMessageLength = 1000;
+
+/** The first pattern that matches buildx's error gives the reason. */
+const reasons: readonly (readonly [RegExp, FailureReason])[] = [
+  [/^process ".*did not complete successfully/s, "StepFailed"],
+  [/no space left on device/i, "DiskFull"],
+  [
+    /parse error|unknown (instruction|flag)|target stage|no build stage|Dockerfile cannot be empty/i,
+    "InvalidDockerfile",
+  ],
+  [/failed to resolve source metadata|pull access denied|failed to do request/, "BaseImageUnavailable"],
+];
+
+export function buildKitFailure(logTail: string): Failure {
+  // The output of steps has a prefix, so only buildx itself writes lines that start like these.
+  const error = [...logTail.matchAll(/^(?:ERROR|error): (.*)$/gm)].at(-1)?.[1];
+  const location = [...logTail.matchAll(/^Dockerfile:(\d+)$/gm)].at(-1)?.[1];
+  if (error === undefined) {
+    const lastLine = logTail.trim().split("\n").at(-1)?.slice(0, maxMessageLength);
+    return { reason: "BuilderFailed", message: `the builder stopped unexpectedly. Its last output was: ${lastLine}` };
+  }
+  const cause = error.replace(/^(failed to (build|solve): )+/, "");
+  const reason = reasons.find(([pattern]) => pattern.test(cause))?.[1] ?? "StepFailed";
+  const summary = reason === "BaseImageUnavailable" ? "cannot get the base image: " : "";
+  const message = summary + cause.slice(0, maxMessageLength);
+  if (location === undefined) return { reason, message };
+  return { reason, message: `Dockerfile line ${location}: ${message}`, line: Number(location) };
+}

@@ -1,0 +1,42 @@
+/** Serves, copies and removes the built images of this node. No other image can be named here. */
+import { badRequest } from "../../../kinds/meta/status_error.ts";
+import { verifiedArchive } from "../../../lib/images/archive.ts";
+import type { ContainerRuntime } from "../../../node/container/runtime.ts";
+import type { NodeCaller } from "../../rpc/operation.ts";
+import { builtImagesIn } from "../image_name.ts";
+import { downloadBuiltImage } from "../operations.ts";
+
+type Runtime = Pick<ContainerRuntime, "imageStatus" | "saveImage" | "loadImage" | "removeImage">;
+
+function builtImage(name: string): string {
+  if (builtImagesIn(name)[0] !== name) throw badRequest(`"${name}" is not the name of a built image`);
+  return name;
+}
+
+export class BuiltImages {
+  readonly #runtime: Runtime;
+  readonly #caller: NodeCaller;
+
+  constructor(runtime: Runtime, caller: NodeCaller) {
+    this.#runtime = runtime;
+    this.#caller = caller;
+  }
+
+  archive(image: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+    return this.#runtime.saveImage(builtImage(image), signal);
+  }
+
+  /** Pulls the image from the node `from`. That node may be an agent, so its archive must not set any other tag. */
+  async copy(image: string, from: string, signal: AbortSignal): Promise<void> {
+    if ((await this.#runtime.imageStatus(builtImage(image))) !== undefined) return;
+    const archive = await this.#caller.stream(from, downloadBuiltImage, { image }, signal);
+    await this.#runtime.loadImage(verifiedArchive(archive, { rename: image }), signal);
+  }
+
+  /** Returns the images that Docker did not remove, because a container uses them. */
+  async remove(images: readonly string[]): Promise<string[]> {
+    const inUse: string[] = [];
+    for (const image of images) if (!(await this.#runtime.removeImage(builtImage(image)))) inUse.push(image);
+    return inUse;
+  }
+}

@@ -1,0 +1,77 @@
+/** The build caches of a node: one directory for each namespace UID. */
+import type { Clock } from "../../../env/clock.ts";
+import type { PodFiles } from "../../../node/host.ts";
+import type { DiskStats } from "../../../node/metrics/disk_stats.ts";
+
+export interface CacheOptions {
+  readonly directory: string;
+  readonly files: Pick<PodFiles, "makeDirectory" | "list" | "removeTree" | "moveDirectory" | "readFile" | "writeFile">;
+  readonly disks: Pick<DiskStats, "usedBytes">;
+  readonly clock: Clock;
+}
+
+export interface CacheUsage {
+  readonly name: string;
+  readonly bytes: number;
+  readonly lastUsedMs: number;
+}
+
+/** Keeps the most recently used caches that fit within the limit together, and returns the names of the others. */
+export function cachesToDelete(caches: readonly CacheUsage[], limitBytes: number): string[] {
+  let freeBytes = limitBytes;
+  return caches
+    .toSorted((a, b) => b.lastUsedMs - a.lastUsedMs)
+    .flatMap(({ name, bytes }) => {
+      if (bytes > freeBytes) return [name];
+      freeBytes -= bytes;
+      return [];
+    });
+}
+
+/** A cache is renamed to this before it is deleted, so that a crash cannot leave a partial cache in use. */
+const deletedName = "deleted";
+
+/** The caller must not run two methods at once, or delete a cache that a builder uses. */
+export class BuildCaches {
+  readonly #options: CacheOptions;
+
+  constructor(options: CacheOptions) {
+    this.#options = options;
+  }
+
+  /** Creates the namespace's cache if necessary, and returns the directory for its builder. */
+  async open(namespaceUid: string): Promise<string> {
+    const { files, directory, clock } = this.#options;
+    await files.makeDirectory(directory, 0o700);
+    await files.makeDirectory(`${directory}/${namespaceUid}/docker`, 0o710);
+    await files.writeFile(`${directory}/${namespaceUid}/last-used`, Buffer.from(String(clock.now())), 0o600);
+    return `${directory}/${namespaceUid}/docker`;
+  }
+
+  async delete(namespaceUid: string): Promise<void> {
+    const { files, directory } = this.#options;
+    await files.removeTree(`${directory}/${deletedName}`);
+    if (namespaceUid === deletedName) return;
+    await files.moveDirectory(`${directory}/${namespaceUid}`, `${directory}/${deletedName}`);
+    await files.removeTree(`${directory}/${deletedName}`);
+  }
+
+  /** Returns false if there was no cache. */
+  async deleteAll(): Promise<boolean> {
+    const names = await this.#options.files.list(this.#options.directory);
+    for (const name of names) await this.delete(name);
+    return names.length > 0;
+  }
+
+  async trim(limitBytes: number): Promise<void> {
+    const { files, disks, directory } = this.#options;
+    const names = await files.list(directory);
+    const sizes = await disks.usedBytes(names.map((name) => `${directory}/${name}`));
+    const usageOf = async (name: string): Promise<CacheUsage> => ({
+      name,
+      bytes: sizes.get(`${directory}/${name}`) ?? 0,
+      lastUsedMs: Number(Buffer.from((await files.readFile(`${directory}/${name}/last-used`, 32)) ?? []).toString()),
+    });
+    for (const name of cachesToDelete(await Promise.all(names.map(usageOf)), limitBytes)) await this.delete(name);
+  }
+}

@@ -1,0 +1,167 @@
+/** Runs one build on this node, from starting its builder to loading the image into the node's Docker. */
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { abortedWith } from "../../../lib/abort.ts";
+import { wholeMebibytes } from "../../../lib/byte_size.ts";
+import { humanDuration } from "../../../lib/duration.ts";
+import { verifiedArchive } from "../../../lib/images/archive.ts";
+import type { ContainerRuntime } from "../../../node/container/runtime.ts";
+import type { ImageExchange } from "../../../node/images/exchange.ts";
+import { checkedArchive } from "../context/checked_archive.ts";
+import { builtImageName, builtImagePrefix } from "../image_name.ts";
+import type { BuildJob, Progress } from "../operations.ts";
+import { BuildFailed, type BuiltImage, buildFailed, contextDirectory } from "../protocol.ts";
+import type { BuildSettings } from "../settings.ts";
+import { mentionedImages } from "./base_images.ts";
+import { BuildLog } from "./build_log.ts";
+import type { Builder, BuilderHost } from "./builder.ts";
+import { buildKitFailure } from "./buildkit_failure.ts";
+import type { BuildCaches } from "./cache.ts";
+import type { ContextUpload } from "./context_upload.ts";
+import { memoryLimitOf, type NodeResources, nodeLowOnDisk, outOfMemory, shortageOf } from "./resources.ts";
+
+export interface ExecuteOptions {
+  readonly nodeName: string;
+  readonly settings: BuildSettings;
+  readonly host: BuilderHost;
+  readonly caches: Pick<BuildCaches, "open" | "delete" | "deleteAll" | "trim">;
+  readonly runtime: Pick<ContainerRuntime, "imageStatus" | "loadImage">;
+  readonly images: Pick<ImageExchange, "offer" | "archive" | "fetch">;
+  readonly clock: Clock;
+  readonly log: Log;
+  measure(): Promise<NodeResources>;
+  /** The host's own IPv4 addresses. */
+  localAddresses(): readonly string[];
+}
+
+export interface RunningBuild {
+  readonly job: BuildJob;
+  readonly upload: ContextUpload;
+  /** Abort this with a BuildFailed to stop the build. */
+  readonly stop: AbortController;
+  report(progress: Progress): void;
+}
+
+/** How often the node's resources are checked, and the log is sent. */
+const watchIntervalMs = 250;
+
+/** Throws BuildFailed. The builder has been removed when the promise settles. */
+export async function executeBuild(options: ExecuteOptions, build: RunningBuild): Promise<BuiltImage> {
+  const { nodeName, settings, host, caches, clock } = options;
+  const { job, stop } = build;
+  const memory = memoryLimitOf(await options.measure(), settings.memoryBytes);
+  const builder = await host.start({
+    cacheDirectory: await caches.open(job.namespaceUid),
+    memoryBytes: memory.bytes,
+    deniedAddresses: [...job.deniedAddresses, ...options.localAddresses()],
+  });
+  const buildLog = new BuildLog(Object.values(job.spec.secrets));
+  const sendLog = () => {
+    const text = buildLog.read();
+    if (text !== "") build.report({ type: "log", text });
+  };
+  const removeBuilder = () =>
+    builder.remove().catch((error) => options.log.warn("cannot remove the builder", { error: describeError(error) }));
+  const timer = clock.schedule(settings.timeoutMs, () => stop.abort(timedOut(options)));
+  const watching = abortedWith(stop.signal);
+  const watcher = watchResources(options, stop, watching.signal, sendLog).then(removeBuilder);
+  let isCacheUsable = true;
+  try {
+    stop.signal.throwIfAborted();
+    buildLog.write(Buffer.from(`Building on ${nodeName} with ${wholeMebibytes(memory.bytes)}Mi of memory\n`));
+    build.report({ type: "upload" });
+    await builder.unpack(checkedArchive(build.upload.read(), uploadedDirectories(job)));
+    isCacheUsable = false;
+    await builder.ready();
+    isCacheUsable = true;
+    return await buildAndStore(options, build, builder, buildLog);
+  } catch (error) {
+    const wasStopped = stop.signal.aborted;
+    const isOom = !wasStopped && (await builder.wasOomKilled().catch(() => false));
+    const failed = isOom ? outOfMemory(nodeName, memory) : asFailure(nodeName, wasStopped ? stop.signal.reason : error);
+    // A daemon that was killed while it started says nothing about its cache.
+    isCacheUsable = failed.failure.reason !== "DiskFull" && (isCacheUsable || wasStopped || isOom);
+    throw failed;
+  } finally {
+    timer.cancel();
+    watching.abort();
+    await watcher;
+    buildLog.end();
+    sendLog();
+    if (!isCacheUsable) await caches.delete(job.namespaceUid);
+  }
+}
+
+export function asFailure(nodeName: string, error: unknown): BuildFailed {
+  if (error instanceof BuildFailed) return error;
+  const cause = describeError(error);
+  if (/no space left on device|ENOSPC/i.test(cause)) return nodeLowOnDisk(nodeName);
+  return buildFailed("BuilderFailed", `the build failed on ${nodeName}: ${cause}`);
+}
+
+function timedOut({ nodeName, settings }: ExecuteOptions): BuildFailed {
+  const limit = `its time limit of ${humanDuration(settings.timeoutMs)} on ${nodeName}`;
+  return buildFailed(
+    "TimedOut",
+    `the build exceeded ${limit}. To raise the limit, start that node with --build-timeout`,
+  );
+}
+
+function uploadedDirectories({ spec }: BuildJob): string[] {
+  const additional = spec.contexts.flatMap(({ image }, index) => (image === undefined ? contextDirectory(index) : []));
+  return [contextDirectory(), ...additional];
+}
+
+/** Stops the build if the node runs short of memory or disk space. Returns when `signal` is aborted. */
+async function watchResources(
+  { nodeName, clock, measure }: ExecuteOptions,
+  stop: AbortController,
+  signal: AbortSignal,
+  onTick: () => void,
+): Promise<void> {
+  while (!signal.aborted) {
+    const shortage = shortageOf(nodeName, await measure());
+    if (shortage !== undefined && !signal.aborted) stop.abort(shortage);
+    await sleep(clock, watchIntervalMs, signal);
+    onTick();
+  }
+}
+
+async function buildAndStore(
+  options: ExecuteOptions,
+  { job, stop }: RunningBuild,
+  builder: Builder,
+  buildLog: BuildLog,
+): Promise<BuiltImage> {
+  const { runtime, settings, log } = options;
+  try {
+    for (const name of mentionedImages(job.spec, job.namespace))
+      await copyBaseImage(options, builder, name, stop.signal);
+    const result = await builder.build(job.spec, (bytes) => buildLog.write(bytes));
+    buildLog.end();
+    if (result === undefined) throw new BuildFailed(buildKitFailure(buildLog.tail));
+    const { digest, ...details } = result;
+    const image = builtImageName(job.namespace, job.spec.name, digest);
+    if ((await runtime.imageStatus(image)) === undefined)
+      await runtime.loadImage(verifiedArchive(await builder.saveResult(), { rename: image }), stop.signal);
+    return { image, ...details };
+  } finally {
+    // BuildKit does not count base images, so leave room for them below the limit for the directory.
+    if (!stop.signal.aborted)
+      await builder
+        .prune(Math.floor(settings.cacheBytes / 2))
+        .catch((error) => log.debug("cannot prune the build cache", { error: describeError(error) }));
+  }
+}
+
+/** Copies a local image into the builder, if the node may share the image and the builder lacks that version. */
+async function copyBaseImage({ images, runtime }: ExecuteOptions, builder: Builder, name: string, signal: AbortSignal) {
+  // An earlier build may have run on another node.
+  if (name.startsWith(builtImagePrefix) && (await runtime.imageStatus(name)) === undefined)
+    await images.fetch(name, signal, () => {});
+  const offer = await images.offer(name);
+  if (offer === undefined || (offer.content !== undefined && offer.content === (await builder.imageDigest(name))))
+    return;
+  const archive = await images.archive(name, offer.id, signal);
+  if (archive !== undefined) await builder.loadImage(archive);
+}

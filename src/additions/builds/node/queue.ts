@@ -1,0 +1,135 @@
+/** The builds of one node. They run one at a time, in order of arrival. */
+import { describeError } from "../../../env/log.ts";
+import { aborted, abortedWith } from "../../../lib/abort.ts";
+import type { OperationContext } from "../../rpc/operation.ts";
+import type { BuildJob, BuildStatus, Progress } from "../operations.ts";
+import { type BuiltImage, buildFailed, type ContextPiece, type Outcome } from "../protocol.ts";
+import { buildEnded, ContextUpload } from "./context_upload.ts";
+import { asFailure, type ExecuteOptions, executeBuild, type RunningBuild } from "./execute.ts";
+import { freeMemoryBytes, minMemoryBytes, nodeLowOnDisk, nodeLowOnMemory, shortageOf } from "./resources.ts";
+
+const maxBuilds = 32;
+/** The limit for one namespace, so that it cannot fill the queue. */
+const maxNamespaceBuilds = 12;
+
+export class BuildQueue {
+  readonly #options: ExecuteOptions;
+  /** The running build and the waiting builds. */
+  readonly #builds = new Set<RunningBuild>();
+  #running: RunningBuild | undefined;
+  /** Resolves when all work that has been queued is finished. */
+  #idle: Promise<unknown> = Promise.resolve();
+  /** Resolves when the running build has stopped and the caches have been trimmed. */
+  #current: Promise<unknown> = Promise.resolve();
+
+  constructor(options: ExecuteOptions) {
+    this.#options = options;
+  }
+
+  /** Cancels the builds that have the key, and reports whether the node can take a build of this namespace. */
+  async prepare(namespace: string, key: string | undefined): Promise<BuildStatus> {
+    const { host, measure, nodeName } = this.#options;
+    this.#supersede(namespace, key);
+    const resources = await measure();
+    // A running build frees its memory and disk space before the next one starts.
+    const shortage = this.#builds.size === 0 ? shortageOf(nodeName, resources) : undefined;
+    return {
+      problem: (await host.problem()) ?? this.#queueProblem(namespace),
+      builds: this.#activeBuilds().length,
+      freeMemoryBytes: shortage === undefined ? freeMemoryBytes(resources) : 0,
+    };
+  }
+
+  async run(job: BuildJob, { signal, report }: OperationContext<Progress>): Promise<Outcome> {
+    const { nodeName, clock } = this.#options;
+    this.#supersede(job.namespace, job.spec.key);
+    const problem = this.#queueProblem(job.namespace);
+    if (problem !== undefined) return { failure: buildFailed("NoNode", `${nodeName}: ${problem}`).failure };
+    const stop = abortedWith(signal);
+    const build = { job, stop, report, upload: new ContextUpload(clock, stop.signal) };
+    report({ type: "queued", ahead: this.#activeBuilds().length });
+    this.#builds.add(build);
+    const result = this.#idle.then(() => this.#start(build));
+    this.#idle = result.catch(() => undefined).then(() => this.#current);
+    // A build that is cancelled in the queue fails at once. A running build fails when its builder has been removed.
+    const cancelled = aborted(stop.signal).then(() =>
+      this.#running === build ? result : Promise.reject(stop.signal.reason),
+    );
+    try {
+      return { built: await Promise.race([result, cancelled]) };
+    } catch (error) {
+      return { failure: asFailure(nodeName, error).failure };
+    } finally {
+      this.#builds.delete(build);
+      stop.abort();
+    }
+  }
+
+  async write(sender: Pick<BuildJob, "id" | "user" | "namespace">, piece: ContextPiece): Promise<void> {
+    const build = this.#running;
+    const { id, user, namespace } = sender;
+    if (build?.job.id !== id || build.job.user !== user || build.job.namespace !== namespace) throw buildEnded();
+    await build.upload.write(piece);
+  }
+
+  /**
+   * Stops the running build, so that no pod has to be evicted. If no build is running and the disk is short, deletes
+   * the caches. Returns false if there was nothing to free.
+   */
+  async reclaim(resource: "memory" | "disk"): Promise<boolean> {
+    const { nodeName, caches } = this.#options;
+    const build = this.#running;
+    if (build !== undefined && !build.stop.signal.aborted) {
+      build.stop.abort(resource === "memory" ? nodeLowOnMemory(nodeName) : nodeLowOnDisk(nodeName));
+      await this.#current;
+      return true;
+    }
+    if (resource === "memory" || this.#builds.size > 0) return false;
+    const deleted = this.#idle.then(() => caches.deleteAll());
+    this.#idle = deleted.catch(() => undefined);
+    return deleted;
+  }
+
+  #start(build: RunningBuild): Promise<BuiltImage> {
+    const { caches, settings, log } = this.#options;
+    build.stop.signal.throwIfAborted();
+    this.#running = build;
+    const result = this.#makeRoom().then(() => executeBuild(this.#options, build));
+    this.#current = result
+      .catch(() => undefined)
+      .then(() => {
+        this.#running = undefined;
+        return caches.trim(settings.cacheBytes);
+      })
+      .catch((error: unknown) => log.warn("cannot trim the build cache", { error: describeError(error) }));
+    return result;
+  }
+
+  /** Deletes the caches if the disk is short. Throws BuildFailed if the node still has no room for a build. */
+  async #makeRoom(): Promise<void> {
+    const { nodeName, caches, measure } = this.#options;
+    if (shortageOf(nodeName, await measure())?.failure.reason === "DiskFull") await caches.deleteAll();
+    const resources = await measure();
+    const shortage = shortageOf(nodeName, resources);
+    if (shortage !== undefined) throw shortage;
+    if (freeMemoryBytes(resources) < minMemoryBytes) throw nodeLowOnMemory(nodeName);
+  }
+
+  #activeBuilds(): RunningBuild[] {
+    return [...this.#builds].filter(({ stop }) => !stop.signal.aborted);
+  }
+
+  #queueProblem(namespace: string): string | undefined {
+    const builds = this.#activeBuilds();
+    const ownCount = builds.filter(({ job }) => job.namespace === namespace).length;
+    const isFull = builds.length >= maxBuilds || ownCount >= maxNamespaceBuilds;
+    return isFull ? "its build queue is full. Try again when a build has finished" : undefined;
+  }
+
+  #supersede(namespace: string, key: string | undefined): void {
+    if (key === undefined) return;
+    for (const { job, stop } of this.#builds)
+      if (job.namespace === namespace && job.spec.key === key)
+        stop.abort(buildFailed("Superseded", "the build was cancelled, because a newer build replaces it"));
+  }
+}

@@ -1,0 +1,297 @@
+/** Runs a builder as a container of the host's Docker, with the host's own programs mounted into it. */
+import { createHash } from "node:crypto";
+import { existsSync, realpathSync } from "node:fs";
+import { z } from "zod";
+import { type Clock, sleep } from "../../../../env/clock.ts";
+import { findBuildx, findProgram } from "../../../../env/real/host/find_program.ts";
+import { contentDigestOf } from "../../../../lib/images/inspection.ts";
+import type { RuntimeStream } from "../../../../node/container/runtime.ts";
+import { dockerError, statusOf } from "../../../../node/docker/errors.ts";
+import { pauseImage } from "../../../../node/docker/pause_image.ts";
+import { DockerConnection, slowRequestMs } from "../../../../node/docker/real/connection.ts";
+import { DockerImages } from "../../../../node/docker/real/images.ts";
+import { DockerProcesses } from "../../../../node/docker/real/processes.ts";
+import { Created, Inspected, InspectedImage } from "../../../../node/docker/responses.ts";
+import { jsonLines } from "../../../../node/docker/streams.ts";
+import type { BuildSpec } from "../../protocol.ts";
+import type { Builder, BuilderHost, BuilderSettings, BuildResult } from "../builder.ts";
+import {
+  buildCommand,
+  contextsRoot,
+  daemonSocket,
+  firewallRules,
+  inputsArchive,
+  inputsRoot,
+  resultTag,
+  startupScript,
+  unpackCommand,
+} from "../builder_commands.ts";
+import { portsAndVolumes } from "../image_config.ts";
+
+export interface DockerBuilderOptions {
+  readonly dockerHost: string;
+  readonly dataDir: string;
+  readonly clock: Clock;
+}
+
+/** The host's programs, libraries and trusted CAs. Each path that exists is mounted read-only. */
+const hostPaths = [
+  ...["/usr", "/bin", "/sbin", "/lib", "/lib64", "/etc/alternatives", "/etc/ld.so.cache", "/etc/protocols"],
+  ...["/etc/ssl/certs", "/etc/pki/tls/certs", "/etc/pki/ca-trust", "/etc/ca-certificates"],
+];
+const requiredPrograms = ["dockerd", "containerd", "runc", "nft", "ip", "tar", "ionice"];
+const maxProcesses = 4096;
+const daemonPollMs = 50;
+const maxErrorLength = 2000;
+
+const DaemonInfo = z.object({
+  RegistryConfig: z
+    .object({
+      Mirrors: z.array(z.string()).nullish(),
+      IndexConfigs: z.record(z.string(), z.object({ Secure: z.boolean() })).nullish(),
+    })
+    .nullish(),
+});
+
+export function dockerBuilderHost(options: DockerBuilderOptions): BuilderHost {
+  return {
+    async problem() {
+      if (!options.dockerHost.startsWith("unix:")) return "its Docker runs on another host";
+      if (findBuildx() === undefined)
+        return "Docker's buildx plugin is not installed. Install the package docker-buildx, or docker-buildx-plugin if Docker came from docker.com";
+      const missing = requiredPrograms.filter((program) => findProgram(program) === undefined);
+      return missing.length === 0 ? undefined : `Wherry cannot find ${missing.join(", ")} on its PATH`;
+    },
+    start: (settings) => new DockerBuilder(options).start(settings),
+  };
+}
+
+class DockerBuilder implements Builder {
+  readonly #clock: Clock;
+  readonly #host: DockerConnection;
+  readonly #processes: DockerProcesses;
+  /** A node always uses the same container name, so two daemons can never use one cache. */
+  readonly #name: string;
+  readonly #removed = new AbortController();
+  readonly #startedAtMs: number;
+  #id = "";
+  #pid = 0;
+  #attachment: RuntimeStream | undefined;
+  #connection: DockerConnection | undefined;
+  #hasExited = false;
+  /** The end of the output of the startup script and the daemon. */
+  #output = "";
+
+  constructor({ dockerHost, dataDir, clock }: DockerBuilderOptions) {
+    this.#clock = clock;
+    this.#host = new DockerConnection(dockerHost, clock);
+    const inspect = (id: string) => this.#inspect(id);
+    this.#processes = new DockerProcesses({ connection: this.#host, clock, isLocal: true, inspect });
+    this.#name = `wherry-builder-${createHash("sha256").update(dataDir).digest("hex").slice(0, 8)}`;
+    this.#startedAtMs = clock.now();
+  }
+
+  async start(settings: BuilderSettings): Promise<Builder> {
+    try {
+      const images = new DockerImages(this.#host);
+      if ((await images.status(pauseImage)) === undefined) await images.loadPause();
+      const info = DaemonInfo.parse(await this.#host.request("GET", "/info"));
+      await this.#createAndStart(containerBody(settings, info, { BlkioWeight: 10 })).catch((error: unknown) => {
+        // Docker does not detect every kernel that lacks I/O weights.
+        if (!/\b(io|blkio)(\.bfq)?\.weight/.test(String(error))) throw error;
+        return this.#createAndStart(containerBody(settings, info, {}));
+      });
+      this.#pid = (await this.#inspect(this.#id))?.State.Pid ?? 0;
+      return this;
+    } catch (error) {
+      await this.remove().catch(() => undefined);
+      throw dockerError("start the builder", error);
+    }
+  }
+
+  async #createAndStart(body: unknown): Promise<void> {
+    this.#attachment?.close();
+    await this.#removeContainer(this.#name);
+    const request = { query: { name: this.#name }, body, timeoutMs: slowRequestMs };
+    this.#id = Created.parse(await this.#host.request("POST", "/containers/create", request)).Id;
+    const attachment = await this.#processes.attach(this.#id, { stdin: true, tty: false });
+    this.#attachment = attachment;
+    await this.#host.request("POST", `/containers/${this.#id}/start`, { timeoutMs: slowRequestMs });
+    void this.#readOutput(attachment);
+  }
+
+  async #readOutput({ output }: RuntimeStream): Promise<void> {
+    try {
+      for await (const { bytes } of output)
+        this.#output = (this.#output + Buffer.from(bytes).toString()).slice(-maxErrorLength);
+    } catch {
+      // A lost connection also closes the builder's standard input, so the builder exits.
+    }
+    this.#hasExited = true;
+  }
+
+  unpack(archive: AsyncIterable<Uint8Array>): Promise<void> {
+    return this.#unpackInto(contextsRoot, archive);
+  }
+
+  async #unpackInto(directory: string, archive: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void> {
+    const tar = await this.#processes.exec(this.#id, { command: unpackCommand(directory), stdin: true, tty: false });
+    let errors = "";
+    const readErrors = async () => {
+      for await (const { bytes } of tar.output)
+        errors = (errors + Buffer.from(bytes).toString()).slice(-maxErrorLength);
+    };
+    const write = async () => {
+      for await (const chunk of archive) if (chunk.length > 0) await tar.writeStdin(chunk);
+      tar.endStdin();
+    };
+    try {
+      const reading = readErrors();
+      await Promise.race([reading, write().then(() => reading)]);
+      if ((await tar.exitCode) !== 0) throw new Error(`cannot unpack the context: ${errors.trim() || this.#output}`);
+    } finally {
+      tar.close();
+    }
+  }
+
+  /** The builder's daemon. Its socket is reached through /proc, so that no directory of the host is needed. */
+  get #daemon(): DockerConnection {
+    this.#connection ??= new DockerConnection(`unix:///proc/${this.#pid}/root${daemonSocket}`, this.#clock);
+    return this.#connection;
+  }
+
+  async ready(): Promise<void> {
+    const responds = () => this.#daemon.request("GET", "/version").then(Boolean, () => false);
+    while (!this.#hasExited && !this.#removed.signal.aborted) {
+      if (await responds()) return;
+      await sleep(this.#clock, daemonPollMs);
+    }
+    throw new Error(`the builder exited during its start: ${this.#output.trim()}`);
+  }
+
+  async imageDigest(image: string): Promise<string | undefined> {
+    return (await new DockerImages(this.#daemon).status(image))?.content;
+  }
+
+  loadImage(archive: AsyncIterable<Uint8Array>): Promise<void> {
+    return new DockerImages(this.#daemon).load(archive, this.#removed.signal);
+  }
+
+  async build(spec: BuildSpec, onOutput: (bytes: Uint8Array) => void): Promise<BuildResult | undefined> {
+    await this.#unpackInto(inputsRoot, inputsArchive(spec));
+    const buildx = await this.#processes.exec(this.#id, { command: buildCommand(spec), stdin: false, tty: false });
+    for await (const { bytes } of buildx.output) onOutput(bytes);
+    if ((await buildx.exitCode) !== 0) return undefined;
+    const image = InspectedImage.parse(await this.#daemon.request("GET", `/images/${resultTag}/json`));
+    return {
+      digest: contentDigestOf(image) ?? image.Id,
+      architecture: image.Architecture ?? "",
+      sizeBytes: image.Size,
+      ...portsAndVolumes(image.Config),
+    };
+  }
+
+  saveResult(): Promise<AsyncIterable<Uint8Array>> {
+    return new DockerImages(this.#daemon).save(resultTag, this.#removed.signal);
+  }
+
+  async prune(keepBytes: number): Promise<void> {
+    await new DockerImages(this.#daemon).remove(resultTag);
+    const prune = (path: string, query: Readonly<Record<string, unknown>>) =>
+      this.#daemon.request("POST", path, { query, timeoutMs: slowRequestMs, signal: this.#removed.signal });
+    await prune("/images/prune", {});
+    await prune("/build/prune", { all: true, filters: { type: ["source.local"] } });
+    // Docker 28 renamed keep-storage to reserved-space.
+    await prune("/build/prune", { all: true, "keep-storage": keepBytes, "reserved-space": keepBytes });
+  }
+
+  /** Reads Docker's events, because they outlive the container. */
+  async wasOomKilled(): Promise<boolean> {
+    const [since, until] = [this.#startedAtMs, this.#clock.now()].map((ms) => (ms / 1000).toFixed(3));
+    const query = { since, until, filters: { container: [this.#id], event: ["oom"] } };
+    return (await Array.fromAsync(jsonLines(await this.#host.stream("GET", "/events", { query })))).length > 0;
+  }
+
+  async remove(): Promise<void> {
+    this.#removed.abort();
+    this.#attachment?.close();
+    if (this.#id !== "") await this.#removeContainer(this.#id);
+  }
+
+  async #removeContainer(nameOrId: string): Promise<void> {
+    const deadlineMs = this.#clock.monotonicMs() + slowRequestMs;
+    for (;;) {
+      try {
+        const request = { query: { force: true }, timeoutMs: slowRequestMs };
+        return void (await this.#host.request("DELETE", `/containers/${nameOrId}`, request));
+      } catch (error) {
+        if (statusOf(error) === 404) return;
+        // 409 means that Docker is already removing the container.
+        if (statusOf(error) !== 409 || this.#clock.monotonicMs() > deadlineMs) throw error;
+        await sleep(this.#clock, daemonPollMs);
+      }
+    }
+  }
+
+  async #inspect(id: string): Promise<Inspected | undefined> {
+    try {
+      return Inspected.parse(await this.#host.request("GET", `/containers/${id}/json`));
+    } catch (error) {
+      if (statusOf(error) === 404) return undefined;
+      throw error;
+    }
+  }
+}
+
+/** The flags that give the builder's daemon the registry mirrors and insecure registries of the host's daemon. */
+function registryFlags({ RegistryConfig: config }: z.infer<typeof DaemonInfo>): string[] {
+  const insecure = Object.entries(config?.IndexConfigs ?? {}).filter(([, { Secure }]) => !Secure);
+  return [
+    ...(config?.Mirrors ?? []).map((url) => `--registry-mirror=${url}`),
+    ...insecure.map(([name]) => `--insecure-registry=${name}`),
+  ];
+}
+
+function containerBody(
+  { cacheDirectory, memoryBytes, deniedAddresses }: BuilderSettings,
+  info: z.infer<typeof DaemonInfo>,
+  ioWeight: { readonly BlkioWeight?: number },
+): unknown {
+  const readOnly = (Source: string, Target: string) => ({ Type: "bind", Source, Target, ReadOnly: true });
+  const programs = [...requiredPrograms.map((name) => [name, findProgram(name)]), ["docker-buildx", findBuildx()]];
+  return {
+    Image: pauseImage,
+    Entrypoint: ["/bin/sh", "-c", startupScript, "builder", firewallRules(deniedAddresses), ...registryFlags(info)],
+    Env: [
+      "PATH=/programs:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+      `DOCKER_HOST=unix://${daemonSocket}`,
+      "HOME=/run/home",
+      "BUILDX_NO_DEFAULT_ATTESTATIONS=1",
+      // Otherwise buildx would run git with the configuration of a .git directory in the context.
+      "BUILDX_GIT_INFO=0",
+    ],
+    OpenStdin: true,
+    StdinOnce: true,
+    AttachStdin: true,
+    HostConfig: {
+      Privileged: true,
+      AutoRemove: true,
+      CgroupnsMode: "private",
+      UsernsMode: "host",
+      NetworkMode: "bridge",
+      LogConfig: { Type: "none" },
+      Memory: memoryBytes,
+      MemorySwap: memoryBytes,
+      OomScoreAdj: 1000,
+      CpuShares: 2,
+      PidsLimit: maxProcesses,
+      ...ioWeight,
+      Tmpfs: { "/run": "exec", "/var/run": "exec", "/tmp": "exec" },
+      Mounts: [
+        ...hostPaths.filter((path) => existsSync(path)).map((path) => readOnly(path, path)),
+        ...programs.flatMap(([name, path]) => (path ? [readOnly(realpathSync(path), `/programs/${name}`)] : [])),
+        { Type: "bind", Source: cacheDirectory, Target: "/var/lib/docker" },
+      ],
+    },
+  };
+}

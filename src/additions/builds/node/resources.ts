@@ -1,0 +1,77 @@
+/** Decides how much memory a build may use, and when it must stop to protect the node's pods. Pure. */
+import { formatBytes, wholeMebibytes } from "../../../lib/byte_size.ts";
+import { amountOf, type Signal, type Threshold } from "../../../node/eviction/thresholds.ts";
+import type { FileSystemStats } from "../../../node/metrics/disk_stats.ts";
+import { type BuildFailed, buildFailed } from "../protocol.ts";
+
+const mebibyte = 1024 ** 2;
+/** The least memory with which a builder can run small steps. */
+export const minMemoryBytes = 128 * mebibyte;
+/** A build stops this far above an eviction threshold, so that the node never reaches the threshold. */
+const memoryMarginBytes = 32 * mebibyte;
+const diskMarginBytes = 512 * mebibyte;
+const inodeMargin = 10_000;
+
+export interface NodeResources {
+  readonly thresholds: readonly Threshold[];
+  readonly memoryBytes: number;
+  readonly availableMemoryBytes: number;
+  /** The file system of the data directory, which has the cache. */
+  readonly nodefs: FileSystemStats | undefined;
+  /** The file system of Docker's images, which has the context and the result. */
+  readonly imagefs: FileSystemStats | undefined;
+}
+
+function thresholdOf({ thresholds }: NodeResources, signal: Signal, capacity: number): number {
+  const matching = thresholds.filter((threshold) => threshold.signal === signal);
+  return Math.max(0, ...matching.map(({ minAvailable }) => amountOf(minAvailable, capacity)));
+}
+
+/** The memory that a build can use before it must stop. Negative if the node has too little already. */
+export function freeMemoryBytes(node: NodeResources): number {
+  return node.availableMemoryBytes - thresholdOf(node, "memory.available", node.memoryBytes) - memoryMarginBytes;
+}
+
+export interface MemoryLimit {
+  readonly bytes: number;
+  /** True if the node's free memory determines the limit, so that a higher setting would not help. */
+  readonly isLowered: boolean;
+}
+
+/** `configuredBytes` defaults to half of the node's memory. */
+export function memoryLimitOf(node: NodeResources, configuredBytes: number | undefined): MemoryLimit {
+  const wanted = configuredBytes ?? node.memoryBytes / 2;
+  // Leave a second margin, so that a build reaches its own limit before the node has to stop it.
+  const free = Math.max(minMemoryBytes, freeMemoryBytes(node) - memoryMarginBytes);
+  return { bytes: Math.floor(Math.min(wanted, free) / mebibyte) * mebibyte, isLowered: free < wanted };
+}
+
+const moveAdvice = "Free some memory there, or build on a larger node";
+
+export function outOfMemory(nodeName: string, { bytes, isLowered }: MemoryLimit): BuildFailed {
+  const limit = wholeMebibytes(bytes);
+  const advice = isLowered
+    ? `, which is all that the node had free. ${moveAdvice}`
+    : `. To raise the limit, start that node with a flag such as --build-memory ${2 * limit}Mi`;
+  return buildFailed("OutOfMemory", `the build ran out of memory: its limit on ${nodeName} is ${limit}Mi${advice}`);
+}
+
+export const nodeLowOnMemory = (nodeName: string): BuildFailed =>
+  buildFailed("OutOfMemory", `the node ${nodeName} is low on memory, and its pods have priority. ${moveAdvice}`);
+
+export const nodeLowOnDisk = (nodeName: string, detail = ""): BuildFailed =>
+  buildFailed("DiskFull", `the disk of the node ${nodeName} is nearly full${detail}. Free some space there`);
+
+/** Returns the failure with which a build must stop, if the node is close to an eviction threshold. */
+export function shortageOf(nodeName: string, node: NodeResources): BuildFailed | undefined {
+  for (const name of ["nodefs", "imagefs"] as const) {
+    const disk = node[name];
+    if (disk === undefined) continue;
+    const neededBytes = thresholdOf(node, `${name}.available`, disk.sizeBytes) + diskMarginBytes;
+    if (disk.availableBytes < neededBytes)
+      return nodeLowOnDisk(nodeName, `: builds must leave ${formatBytes(neededBytes)} free for pods`);
+    if (disk.inodes > 0 && disk.freeInodes < thresholdOf(node, `${name}.inodesFree`, disk.inodes) + inodeMargin)
+      return nodeLowOnDisk(nodeName, `: only ${disk.freeInodes} inodes are free`);
+  }
+  return freeMemoryBytes(node) < 0 ? nodeLowOnMemory(nodeName) : undefined;
+}

@@ -1,0 +1,80 @@
+/** The calls that a server makes to nodes for builds. */
+import { z } from "zod";
+import { BuildSpec, ContextPiece, Outcome } from "./protocol.ts";
+
+const Empty = z.object({});
+
+export const BuildStatus = z.object({
+  /** Why the node cannot build, with the next step. */
+  problem: z.string().optional(),
+  /** The number of running and queued builds. */
+  builds: z.int(),
+  /** The memory limit that a build would get now, if the node had no configured limit. */
+  freeMemoryBytes: z.number(),
+});
+export type BuildStatus = z.infer<typeof BuildStatus>;
+
+/** Cancels the node's builds that have `key`, and reports whether the node can take a new build. */
+export const prepareBuild = {
+  name: "build-prepare",
+  allowed: "servers",
+  request: z.object({ namespace: z.string(), key: z.string().optional() }),
+  result: BuildStatus,
+} as const;
+
+export const BuildJob = z.object({
+  id: z.string(),
+  user: z.string(),
+  namespace: z.string(),
+  namespaceUid: z.string().regex(/^[\w-]+$/),
+  spec: BuildSpec,
+  /** The IPv4 addresses and CIDRs that the build must not reach. */
+  deniedAddresses: z.array(z.union([z.ipv4(), z.cidrv4()])),
+});
+export type BuildJob = z.infer<typeof BuildJob>;
+
+const Progress = z.discriminatedUnion("type", [
+  z.object({ type: z.literal("queued"), ahead: z.int() }),
+  z.object({ type: z.literal("upload") }),
+  z.object({ type: z.literal("log"), text: z.string() }),
+]);
+export type Progress = z.infer<typeof Progress>;
+
+/** Queues and runs a build. Aborting the call cancels the build. */
+export const runBuild = {
+  name: "build-run",
+  allowed: "servers",
+  request: BuildJob,
+  result: Outcome,
+  progress: Progress,
+} as const;
+
+/** Fails with 410 unless the node is running a build with this ID, user and namespace. */
+export const writeContext = {
+  name: "build-context",
+  allowed: "servers",
+  request: BuildJob.pick({ id: true, user: true, namespace: true }).extend({ piece: ContextPiece }),
+  result: Empty,
+} as const;
+
+/** Makes a server pull a built image from the node `from`. */
+export const copyImage = {
+  name: "build-copy-image",
+  allowed: "servers",
+  request: z.object({ image: z.string(), from: z.string() }),
+  result: Empty,
+} as const;
+
+export const downloadBuiltImage = {
+  name: "build-image-archive",
+  allowed: "servers",
+  request: z.object({ image: z.string() }),
+} as const;
+
+/** Removes built images. The result lists the images that a container still uses. */
+export const removeImages = {
+  name: "build-remove-images",
+  allowed: "servers",
+  request: z.object({ images: z.array(z.string()) }),
+  result: z.object({ inUse: z.array(z.string()) }),
+} as const;

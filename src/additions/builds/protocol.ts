@@ -1,0 +1,114 @@
+/** The requests, events and limits of the build routes. */
+import { z } from "zod";
+
+export const buildsPath = "/wherry/v1/builds";
+
+/** The maximum size of a context's archive, including the additional contexts. */
+export const maxContextBytes = 1_000_000_000;
+export const maxContextEntries = 200_000;
+/** The size of one uploaded piece before compression. It must pass a slow link within the API's 60-second deadline. */
+export const pieceBytes = 512 * 1024;
+/** The maximum size of a request to either route. */
+export const maxRequestBytes = 1_000_000;
+
+const withoutNul = (maxLength: number) =>
+  z
+    .string()
+    .max(maxLength)
+    .regex(/^[^\0]*$/, "must not contain a NUL character");
+const identifier = z.string().regex(/^\w[\w.-]{0,127}$/, "must consist of letters, digits, '_', '.' and '-'");
+const imageReference = z.string().regex(/^\w[\w.:/@-]{0,510}$/, "must be an image name");
+
+export const BuildSpec = z.strictObject({
+  /** The last part of the image's repository, such as "web". */
+  name: z
+    .string()
+    .max(128)
+    .regex(/^[a-z0-9]+([._-][a-z0-9]+)*$/, "must be lower-case letters and digits, separated by '-', '_' or '.'"),
+  /** A build cancels the unfinished builds that have the same key in its namespace. */
+  key: z.string().min(1).max(256).optional(),
+  /** The text of the Dockerfile. */
+  dockerfile: z.string().max(256 * 1024),
+  args: z.record(identifier, withoutNul(32 * 1024)).default({}),
+  target: identifier.optional(),
+  /** The values for `RUN --mount=type=secret` in base64, by ID. */
+  secrets: z.record(identifier, z.base64()).default({}),
+  /** The additional contexts. The files of a context without an image are in the upload, under `contextDirectory`. */
+  contexts: z
+    .array(z.strictObject({ name: imageReference, image: imageReference.optional() }))
+    .max(32)
+    .default([]),
+});
+export type BuildSpec = z.infer<typeof BuildSpec>;
+
+/** The top-level directory of a context in the uploaded archive. `index` is undefined for the main context. */
+export const contextDirectory = (index?: number): string => (index === undefined ? "context" : `context-${index}`);
+
+/** A part of the context's tar archive. */
+export const ContextPiece = z.object({
+  /** The position of the piece in the archive. */
+  offset: z.int().min(0),
+  /** The bytes, compressed with gzip and encoded in base64. */
+  data: z.base64(),
+  isLast: z.boolean(),
+});
+export type ContextPiece = z.infer<typeof ContextPiece>;
+
+export const BuiltImage = z.object({
+  /** The immutable name to use in a pod. */
+  image: z.string(),
+  architecture: z.string(),
+  sizeBytes: z.number(),
+  /** The ports of EXPOSE, in ascending order. */
+  ports: z.array(z.object({ port: z.int(), protocol: z.enum(["TCP", "UDP", "SCTP"]) })),
+  /** The paths of VOLUME, sorted. */
+  volumes: z.array(z.string()),
+});
+export type BuiltImage = z.infer<typeof BuiltImage>;
+
+export type FailureReason =
+  | "InvalidContext"
+  | "ContextTooLarge"
+  | "InvalidDockerfile"
+  | "BaseImageUnavailable"
+  | "StepFailed"
+  | "OutOfMemory"
+  | "DiskFull"
+  | "TimedOut"
+  | "Superseded"
+  | "NoNode"
+  | "NodeLost"
+  | "BuilderFailed";
+
+/** `reason` is a `FailureReason`, or a reason that a later release has added. `line` is a line of the Dockerfile. */
+export const Failure = z.object({ reason: z.string(), message: z.string(), line: z.int().optional() });
+export type Failure = z.infer<typeof Failure>;
+
+export const Outcome = z.union([z.object({ built: BuiltImage }), z.object({ failure: Failure })]);
+export type Outcome = z.infer<typeof Outcome>;
+
+/** One line of the response. Clients ignore empty lines and unknown types. */
+export const BuildEvent = z.discriminatedUnion("type", [
+  /** `ahead` is the number of builds that run on the node before this one. */
+  z.object({ type: z.literal("placed"), node: z.string(), ahead: z.int() }),
+  /** The client must now upload the context. */
+  z.object({ type: z.literal("upload"), node: z.string(), id: z.string() }),
+  /** Complete lines, without control characters. The text comes from the user's code. */
+  z.object({ type: z.literal("log"), text: z.string() }),
+  z.object({ type: z.literal("warning"), message: z.string() }),
+  z.object({ type: z.literal("done"), outcome: Outcome }),
+]);
+export type BuildEvent = z.infer<typeof BuildEvent>;
+
+export class BuildFailed extends Error {
+  override readonly name = "BuildFailed";
+  readonly failure: Failure;
+
+  constructor(failure: Failure) {
+    super(failure.message);
+    this.failure = failure;
+  }
+}
+
+export const buildFailed = (reason: FailureReason, message: string): BuildFailed =>
+  new BuildFailed({ reason, message });

@@ -1,0 +1,34 @@
+import { Command, Option } from "@commander-js/extra-typings";
+import { maxContextBytes } from "../../../additions/builds/protocol.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
+import { readLocalBuild } from "../../builds/local_build.ts";
+import { showBuild } from "../../builds/show_build.ts";
+import type { Cli } from "../../cli.ts";
+import { collect } from "../../flags.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Build an image from a Dockerfile in the cluster, and print its name. Needs no local Docker")
+    .argument("[dir]", `Directory to upload, at most ${formatBytes(maxContextBytes)} after .dockerignore (default: .)`)
+    .option("--name <name>", "Name of the image, without a tag (default: the directory's name)")
+    .option("-f, --file <path>", "Path of the Dockerfile (default: DIR/Dockerfile)")
+    .option("--build-arg <name=value>", "Value for an ARG; may be repeated", collect)
+    .option("--target <stage>", "Stage to build (default: the last one)")
+    .option("--secret <spec>", "Build secret as id=NAME,src=FILE or id=NAME,env=VARIABLE; may be repeated", collect)
+    .option(
+      "--build-context <name=source>",
+      "Additional context: a directory, or docker-image://IMAGE; may be repeated",
+      collect,
+    )
+    .option("--key <key>", "Cancel the namespace's unfinished builds that were started with the same key")
+    .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]))
+    .addHelpText(
+      "after",
+      '\nThe log goes to standard error. The tag is derived from the image\'s content, so it never changes.\n\nExamples:\n  wherry build\n  wherry set image deployment/shop shop="$(wherry build ./shop)"',
+    )
+    .action(async (directory, { key, output, ...flags }) => {
+      const { spec, context } = await readLocalBuild(cli, directory ?? ".", flags);
+      const built = await showBuild(cli, { spec: { ...spec, key }, context });
+      await cli.print(output === "json" ? JSON.stringify(built, null, 4) : built.image);
+    });
+}

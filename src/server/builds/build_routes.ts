@@ -1,0 +1,97 @@
+/** The HTTP side of builds/cluster/coordinator.ts. */
+import { type CoordinatorOptions, coordinateBuild } from "../../additions/builds/cluster/coordinator.ts";
+import { writeContext } from "../../additions/builds/operations.ts";
+import { type BuildEvent, BuildSpec, ContextPiece, maxRequestBytes } from "../../additions/builds/protocol.ts";
+import { type Authorizer, authorize } from "../../api/authorization.ts";
+import type { Identity } from "../../api/core.ts";
+import { jsonResponse, methodNotAllowed, streamResponse } from "../../api/http/respond.ts";
+import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
+import type { Clock, Timer } from "../../env/clock.ts";
+import type { Log } from "../../env/log.ts";
+import { type Random, uuid } from "../../env/random.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import { abortedWith } from "../../lib/abort.ts";
+
+export interface BuildRouteOptions extends CoordinatorOptions {
+  readonly authorizer: Authorizer;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+  readonly stopSignal: AbortSignal;
+}
+
+/** The interval of empty lines in a response. Proxies close idle connections, and a step can be silent for minutes. */
+const keepAliveMs = 15_000;
+const bodyOptions: JsonBodyOptions = {
+  maxBytes: maxRequestBytes,
+  invalid: (issues) => badRequest(`the build request is invalid: ${describeIssues(issues.slice(0, 10))}`),
+};
+
+/** Returns the namespace in the request's path. Throws unless the caller may build there. */
+function authorizedNamespace({ authorizer }: BuildRouteOptions, request: Request, identity: Identity): string {
+  if (request.method !== "POST") throw methodNotAllowed();
+  const namespace = new URL(request.url).pathname.split("/")[4] ?? "";
+  if (!/^[a-z0-9-]{1,63}$/.test(namespace)) throw badRequest(`"${namespace}" is not a valid namespace`);
+  authorize(authorizer, { identity, verb: "create", group: "wherry", resource: "builds", namespace });
+  return namespace;
+}
+
+/** Streams a build's events. The build is cancelled if the client disconnects. */
+export async function serveBuild(options: BuildRouteOptions, request: Request, identity: Identity): Promise<Response> {
+  const namespace = authorizedNamespace(options, request, identity);
+  const spec = await readJson(request, BuildSpec, bodyOptions);
+  const { metadata } = await options.client.get(namespaceKind, { name: namespace });
+  if (metadata.deletionTimestamp !== undefined)
+    throw new StatusError(403, "Forbidden", `cannot build in the namespace ${namespace}, because it is being deleted`);
+  const job = { id: uuid(options.random), user: identity.name, namespace, namespaceUid: metadata.uid, spec };
+  const events = eventStream(options, async (send, signal) => {
+    const outcome = await coordinateBuild(options, { job, signal, send });
+    const result = "built" in outcome ? outcome.built.image : signal.aborted ? "Cancelled" : outcome.failure.reason;
+    options.log.info("a build has ended", { build: `${namespace}/${spec.name}`, user: identity.name, result });
+    send({ type: "done", outcome });
+  });
+  return streamResponse(events, [], "application/x-ndjson");
+}
+
+/** Passes a piece of the context to the node that runs the build. */
+export async function serveContext(options: BuildRouteOptions, request: Request, identity: Identity) {
+  const namespace = authorizedNamespace(options, request, identity);
+  const piece = await readJson(request, ContextPiece, bodyOptions);
+  const { searchParams } = new URL(request.url);
+  const [id, node] = [searchParams.get("id"), searchParams.get("node")];
+  if (!id || !node) throw badRequest('the parameters "id" and "node" of the upload event are required');
+  const body = { id, user: identity.name, namespace, piece };
+  return jsonResponse(200, await options.caller.call(node, writeContext, body, { signal: request.signal }));
+}
+
+/** Sends the events of `work` as lines of JSON. The node limits the log, so a slow client cannot use much memory. */
+function eventStream(
+  { clock, stopSignal }: BuildRouteOptions,
+  work: (send: (event: BuildEvent) => void, signal: AbortSignal) => Promise<void>,
+): ReadableStream<Uint8Array> {
+  const stop = abortedWith(stopSignal);
+  let timer: Timer | undefined;
+  let isClosed = false;
+  const close = () => {
+    isClosed = true;
+    timer?.cancel();
+    stop.abort();
+  };
+  return new ReadableStream<Uint8Array>({
+    start(controller) {
+      const writeLine = (line: string) => {
+        if (stop.signal.aborted) return;
+        controller.enqueue(new TextEncoder().encode(`${line}\n`));
+        timer?.cancel();
+        timer = clock.schedule(keepAliveMs, () => writeLine(""));
+      };
+      writeLine("");
+      void work((event) => writeLine(JSON.stringify(event)), stop.signal).finally(() => {
+        if (!isClosed) controller.close();
+        close();
+      });
+    },
+    cancel: close,
+  });
+}

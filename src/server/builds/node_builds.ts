@@ -1,0 +1,112 @@
+/** Connects the node's side of builds to its Docker, its disks and its operations. */
+import type { BuilderHost } from "../../additions/builds/node/builder.ts";
+import { BuiltImages } from "../../additions/builds/node/built_images.ts";
+import { BuildCaches } from "../../additions/builds/node/cache.ts";
+import { BuildQueue } from "../../additions/builds/node/queue.ts";
+import type { NodeResources } from "../../additions/builds/node/resources.ts";
+import {
+  copyImage,
+  downloadBuiltImage,
+  prepareBuild,
+  removeImages,
+  runBuild,
+  writeContext,
+} from "../../additions/builds/operations.ts";
+import type { NodeCaller, OperationContext } from "../../additions/rpc/operation.ts";
+import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import type { ImageExchange } from "../../node/images/exchange.ts";
+import { hostMemory } from "../../node/metrics/host_stats.ts";
+import type { Config } from "../config/config.ts";
+import type { ServerEnv } from "../server_env.ts";
+
+export interface NodeBuilds {
+  /** Each handler validates its request. */
+  readonly operations: Readonly<
+    Record<BuildOperationName, (body: unknown, context: OperationContext<unknown>) => Promise<unknown>>
+  >;
+  archive(body: unknown, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
+  readonly reclaim: BuildQueue["reclaim"];
+}
+
+type BuildOperationName = (
+  | typeof prepareBuild
+  | typeof runBuild
+  | typeof writeContext
+  | typeof copyImage
+  | typeof removeImages
+)["name"];
+
+interface Dependencies {
+  readonly caller: NodeCaller;
+  readonly runtime: ContainerRuntime;
+  readonly images: ImageExchange;
+  readonly cacheDirectory: string;
+}
+
+const noBuilderHost: BuilderHost = {
+  problem: async () => "its container runtime cannot build images",
+  start: () => Promise.reject(new Error("its container runtime cannot build images")),
+};
+
+export async function openNodeBuilds(
+  { caller, runtime, images, cacheDirectory }: Dependencies,
+  config: Config,
+  env: ServerEnv,
+): Promise<NodeBuilds> {
+  const { clock } = env;
+  const builtImages = new BuiltImages(runtime, caller);
+  const queue = new BuildQueue({
+    nodeName: config.nodeName,
+    settings: config.builds,
+    host: (await env.builderHost?.()) ?? noBuilderHost,
+    caches: new BuildCaches({ directory: cacheDirectory, files: env.podFiles, disks: env.diskStats, clock }),
+    runtime,
+    images,
+    clock,
+    log: env.log.with({ area: "builds" }),
+    measure: resourceMeter(runtime, config, env),
+    localAddresses: () => env.localAddresses?.() ?? [],
+  });
+  return {
+    operations: {
+      "build-prepare": (body) => {
+        const { namespace, key } = prepareBuild.request.parse(body);
+        return queue.prepare(namespace, key);
+      },
+      "build-run": (body, context) => queue.run(runBuild.request.parse(body), context),
+      "build-context": async (body) => {
+        const { piece, ...sender } = writeContext.request.parse(body);
+        await queue.write(sender, piece);
+        return {};
+      },
+      "build-copy-image": async (body, { signal }) => {
+        const { image, from } = copyImage.request.parse(body);
+        await builtImages.copy(image, from, signal);
+        return {};
+      },
+      "build-remove-images": async (body) => ({
+        inUse: await builtImages.remove(removeImages.request.parse(body).images),
+      }),
+    },
+    archive: (body, signal) => builtImages.archive(downloadBuiltImage.request.parse(body).image, signal),
+    reclaim: (resource) => queue.reclaim(resource),
+  };
+}
+
+/** Returns a function that measures the node's free memory and disk space, and never throws. */
+function resourceMeter(
+  runtime: ContainerRuntime,
+  { dataDir, node }: Config,
+  { kernelFiles, diskStats }: ServerEnv,
+): () => Promise<NodeResources> {
+  let imageDirectory: string | undefined;
+  return async () => {
+    imageDirectory ??= await runtime.imageDirectory().catch(() => undefined);
+    const [nodefs, imagefs] = await Promise.all([
+      diskStats.fileSystem(dataDir),
+      imageDirectory === undefined ? undefined : diskStats.fileSystem(imageDirectory),
+    ]);
+    const { MemTotal: memoryBytes = 0, MemAvailable: availableMemoryBytes = 0 } = hostMemory(kernelFiles);
+    return { thresholds: node.eviction.thresholds, memoryBytes, availableMemoryBytes, nodefs, imagefs };
+  };
+}

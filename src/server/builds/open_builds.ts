@@ -1,0 +1,45 @@
+/** The build routes of a server. Their code is loaded when the first build is requested. */
+import type { ApiServer } from "../api/api_server.ts";
+import type { CallerRoute } from "../api/caller_routes.ts";
+import type { Config } from "../config/config.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { Datastore } from "../members/membership.ts";
+import type { Rpc } from "../rpc/open_rpc.ts";
+import type { ServerEnv } from "../server_env.ts";
+
+export function buildRoutes(
+  api: ApiServer,
+  { servers }: Datastore,
+  { caller }: Rpc,
+  config: Config,
+  { clock, random, log }: ServerEnv,
+  { stopSignal }: Lifecycle,
+): CallerRoute[] {
+  const options = {
+    client: api.admin,
+    authorizer: api.core.authorizer,
+    caller,
+    clock,
+    random,
+    log: log.with({ area: "builds" }),
+    stopSignal,
+    nodeName: config.nodeName,
+    networks: [config.clusterCidr, config.serviceCidr],
+    serverNames: () => [config.nodeName, ...servers.otherNames()],
+    apiAddresses: () => [
+      ...[config.nodeIp, ...servers.others().map((url) => new URL(url).hostname)],
+      ...(config.apiAddress === undefined ? [] : [config.apiAddress]),
+    ],
+  };
+  const load = () => import("./build_routes.ts");
+  return [
+    {
+      path: "/wherry/v1/builds/:namespace",
+      handle: async (request, { identity }) => (await load()).serveBuild(options, request, identity),
+    },
+    {
+      path: "/wherry/v1/builds/:namespace/context",
+      handle: async (request, { identity }) => (await load()).serveContext(options, request, identity),
+    },
+  ];
+}

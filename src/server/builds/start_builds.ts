@@ -1,0 +1,55 @@
+/** Registers a node's build operations. Their code and schemas are loaded when the first one is called. */
+import { z } from "zod";
+import type { NodeCaller, OperationHandlers } from "../../additions/rpc/operation.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import type { EvictionOptions } from "../../node/eviction/eviction.ts";
+import type { ImageExchange } from "../../node/images/exchange.ts";
+import type { Config } from "../config/config.ts";
+import type { ServerEnv } from "../server_env.ts";
+import type { NodeBuilds } from "./node_builds.ts";
+
+export interface BuildDependencies {
+  readonly handlers: OperationHandlers;
+  readonly caller: NodeCaller;
+  readonly runtime: ContainerRuntime;
+  /** Returns undefined until the kubelet runs. */
+  images(): ImageExchange | undefined;
+}
+
+const operationNames = [
+  "build-prepare",
+  "build-run",
+  "build-context",
+  "build-copy-image",
+  "build-remove-images",
+] as const;
+
+/** Returns the function through which the eviction manager stops builds and deletes their caches. */
+export function startBuilds(
+  { handlers, images, ...dependencies }: BuildDependencies,
+  config: Config,
+  env: ServerEnv,
+): NonNullable<EvictionOptions["reclaimBuilds"]> {
+  const cacheDirectory = `${config.dataDir}/build-cache`;
+  let builds: Promise<NodeBuilds> | undefined;
+  const load = () => {
+    const exchange = images();
+    if (exchange === undefined) throw new StatusError(503, "ServiceUnavailable", "the node is starting");
+    builds ??= import("./node_builds.ts").then(({ openNodeBuilds }) =>
+      openNodeBuilds({ ...dependencies, images: exchange, cacheDirectory }, config, env),
+    );
+    return builds;
+  };
+  const unchecked = z.unknown();
+  const definition = { allowed: "servers", request: unchecked, result: unchecked, progress: unchecked } as const;
+  for (const name of operationNames)
+    handlers.handle({ ...definition, name }, async (body, context) => (await load()).operations[name](body, context));
+  handlers.serve({ ...definition, name: "build-image-archive" }, async (body, signal) =>
+    (await load()).archive(body, signal),
+  );
+  return async (resource) => {
+    const isUnused = builds === undefined && (await env.podFiles.list(cacheDirectory)).length === 0;
+    return !isUnused && (await load()).reclaim(resource);
+  };
+}
