@@ -26,7 +26,13 @@ export type DockerRelease = z.infer<typeof DockerRelease>;
 export const isDebian = existsSync("/etc/os-release") && /^ID=debian$/m.test(readFileSync("/etc/os-release", "utf8"));
 const keyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
 const newestSuite = "forky";
-const programs = ["dockerd", "docker-proxy", "containerd", "containerd-shim-runc-v2"];
+const dockerPrograms = ["dockerd", "docker-proxy", "containerd", "containerd-shim-runc-v2"];
+/** How to check that each program runs with this host's libraries. */
+const versionArguments: Readonly<Record<string, string>> = {
+  dockerd: "--version",
+  containerd: "--version",
+  "docker-buildx": "version",
+};
 
 /** The newest release is the default on Debian. Other distributions have no source for its packages. */
 export function selectedRelease(): DockerRelease {
@@ -48,15 +54,22 @@ export function dockerdCommand(release: DockerRelease = selectedRelease(), { cla
 /** A directory with the dockerd and containerd of a Debian release. Throws if the host is not Debian 12 or later. */
 export function debianDocker(suite: string): string {
   const directory = join(cacheDirectory, `docker-${suite}`);
-  if (!existsSync(directory)) download(suite, directory);
+  if (!existsSync(directory)) download(suite, ["docker.io", "containerd"], dockerPrograms, directory);
   return directory;
+}
+
+/** A PATH on which a node finds the newest dockerd and buildx. Throws if the host is not Debian 12 or later. */
+export function pathForBuilds(): string {
+  const directory = join(cacheDirectory, `buildx-${newestSuite}`);
+  if (!existsSync(directory)) download(newestSuite, ["docker-buildx"], ["docker-buildx"], directory);
+  return `${directory}:${debianDocker(newestSuite)}:${process.env.PATH}`;
 }
 
 function run(program: string, args: readonly string[], cwd?: string): string {
   return execFileSync(program, args, { cwd, encoding: "utf8", stdio: ["ignore", "pipe", "pipe"], timeout: 300_000 });
 }
 
-function download(suite: string, directory: string): void {
+function download(suite: string, packages: readonly string[], programs: readonly string[], directory: string): void {
   const sites = run("apt-get", ["indextargets", "--no-release-info", "--format", "$(REPO_URI)"]);
   const mirror = sites.split("\n").find((uri) => /\/debian\/?$/.test(uri) && !uri.includes("docker"));
   if (mirror === undefined || !existsSync(keyring))
@@ -73,14 +86,15 @@ function download(suite: string, directory: string): void {
       ...[`Dir::State::lists=${at("lists")}`, `Dir::State::status=${at("status")}`, "APT::Sandbox::User=root"],
       "Acquire::Languages=none",
     ].flatMap((setting) => ["-o", setting]);
-    for (const command of [["update"], ["download", "docker.io", "containerd"]])
+    for (const command of [["update"], ["download", ...packages]])
       run("apt-get", ["-qq", ...settings, ...command], scratch);
     for (const file of readdirSync(scratch).filter((name) => name.endsWith(".deb")))
       run("dpkg-deb", ["-x", at(file), at("root")]);
     for (const path of readdirSync(at("root/usr"), { recursive: true, encoding: "utf8" }))
       if (/^(s?bin|libexec)\//.test(path) && programs.includes(basename(path)))
         renameSync(at(`root/usr/${path}`), at(`bin/${basename(path)}`));
-    for (const program of ["dockerd", "containerd"]) run(at(`bin/${program}`), ["--version"]);
+    for (const program of programs.filter((name) => name in versionArguments))
+      run(at(`bin/${program}`), [versionArguments[program] ?? ""]);
     if (!existsSync(directory)) renameSync(at("bin"), directory);
   } finally {
     rmSync(scratch, { recursive: true, force: true });

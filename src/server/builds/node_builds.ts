@@ -65,7 +65,6 @@ export async function openNodeBuilds(
     clock,
     log: env.log.with({ area: "builds" }),
     measure: resourceMeter(runtime, config, env),
-    localAddresses: () => env.localAddresses?.() ?? [],
   });
   return {
     operations: {

@@ -12,7 +12,7 @@ export interface BuilderSettings {
   /** An existing directory that holds the daemon's data between builds. */
   readonly cacheDirectory: string;
   readonly memoryBytes: number;
-  /** IPv4 addresses and CIDRs. */
+  /** The IPv4 addresses and CIDRs that the builder must not reach, besides the host and its other containers. */
   readonly deniedAddresses: readonly string[];
 }
 

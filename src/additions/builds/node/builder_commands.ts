@@ -15,19 +15,17 @@ const stepNetwork = { cidr: "169.254.200.0/24", gateway: "169.254.200.1/24" };
 
 /**
  * The nftables rules of the builder's network namespace. The `output` chain covers the daemon, and the `forward` chain
- * covers the steps. The startup script fills the sets `resolvers` and `neighbours`.
+ * covers the steps. The startup script fills the set `resolvers`.
  */
 export function firewallRules(deniedAddresses: readonly string[]): string {
   const denied = ["169.254.0.0/16", ...deniedAddresses].join(", ");
   return `table inet builder {
   set resolvers { type ipv4_addr; }
-  set neighbours { type ipv4_addr; flags interval; }
   set denied { type ipv4_addr; flags interval; auto-merge; elements = { ${denied} } }
   chain egress {
     ct direction reply accept
     ip daddr @resolvers meta l4proto { tcp, udp } th dport 53 accept
     ip daddr @denied reject
-    ip daddr @neighbours reject
     meta nfproto ipv6 reject
   }
   chain output { type filter hook output priority 0; oifname "lo" accept; jump egress; }
@@ -49,10 +47,6 @@ while read -r keyword address _; do
     "nameserver "*) nft add element inet builder resolvers "{ $address }" ;;
   esac
 done </etc/resolv.conf
-# The network of the host's docker0, which has the host itself and its other containers.
-for network in $(ip -4 route show scope link | cut -d ' ' -f 1); do
-  nft add element inet builder neighbours "{ $network }"
-done
 # With cgroups v2, a cgroup that has processes cannot pass its controllers on to the steps' cgroups.
 if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
   mkdir /sys/fs/cgroup/daemon

@@ -25,7 +25,7 @@ export function buildKitFailure(logTail: string): Failure {
   const cause = error.replace(/^(failed to (build|solve): )+/, "");
   const reason = reasons.find(([pattern]) => pattern.test(cause))?.[1] ?? "StepFailed";
   const summary = reason === "BaseImageUnavailable" ? "cannot get the base image: " : "";
-  const message = summary + cause.slice(0, maxMessageLength);
+  const message = summary + cause.replace(/^dockerfile parse error on line \d+: /, "").slice(0, maxMessageLength);
   if (location === undefined) return { reason, message };
   return { reason, message: `Dockerfile line ${location}: ${message}`, line: Number(location) };
 }

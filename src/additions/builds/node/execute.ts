@@ -30,8 +30,6 @@ export interface ExecuteOptions {
   readonly clock: Clock;
   readonly log: Log;
   measure(): Promise<NodeResources>;
-  /** The host's own IPv4 addresses. */
-  localAddresses(): readonly string[];
 }
 
 export interface RunningBuild {
@@ -53,7 +51,7 @@ export async function executeBuild(options: ExecuteOptions, build: RunningBuild)
   const builder = await host.start({
     cacheDirectory: await caches.open(job.namespaceUid),
     memoryBytes: memory.bytes,
-    deniedAddresses: [...job.deniedAddresses, ...options.localAddresses()],
+    deniedAddresses: job.deniedAddresses,
   });
   const buildLog = new BuildLog(Object.values(job.spec.secrets));
   const sendLog = () => {

@@ -1,6 +1,6 @@
 /** Runs a builder as a container of the host's Docker, with the host's own programs mounted into it. */
 import { createHash } from "node:crypto";
-import { existsSync, realpathSync } from "node:fs";
+import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { z } from "zod";
 import { type Clock, sleep } from "../../../../env/clock.ts";
 import { findBuildx, findProgram } from "../../../../env/real/host/find_program.ts";
@@ -39,7 +39,7 @@ const hostPaths = [
   ...["/usr", "/bin", "/sbin", "/lib", "/lib64", "/etc/alternatives", "/etc/ld.so.cache", "/etc/protocols"],
   ...["/etc/ssl/certs", "/etc/pki/tls/certs", "/etc/pki/ca-trust", "/etc/ca-certificates"],
 ];
-const requiredPrograms = ["dockerd", "containerd", "runc", "nft", "ip", "tar", "ionice"];
+const requiredPrograms = ["dockerd", "containerd", "runc", "nft", "tar", "ionice"];
 const maxProcesses = 4096;
 const daemonPollMs = 50;
 const maxErrorLength = 2000;
@@ -52,6 +52,13 @@ const DaemonInfo = z.object({
     })
     .nullish(),
 });
+
+const DockerNetworks = z.array(
+  z.object({
+    Driver: z.string(),
+    IPAM: z.object({ Config: z.array(z.object({ Subnet: z.string().optional() })).nullish() }).nullish(),
+  }),
+);
 
 export function dockerBuilderHost(options: DockerBuilderOptions): BuilderHost {
   return {
@@ -91,8 +98,10 @@ class DockerBuilder implements Builder {
     this.#startedAtMs = clock.now();
   }
 
-  async start(settings: BuilderSettings): Promise<Builder> {
+  async start(requested: BuilderSettings): Promise<Builder> {
     try {
+      const deniedAddresses = [...requested.deniedAddresses, ...(await this.#hostAddresses())];
+      const settings = { ...requested, deniedAddresses };
       const images = new DockerImages(this.#host);
       if ((await images.status(pauseImage)) === undefined) await images.loadPause();
       const info = DaemonInfo.parse(await this.#host.request("GET", "/info"));
@@ -107,6 +116,15 @@ class DockerBuilder implements Builder {
       await this.remove().catch(() => undefined);
       throw dockerError("start the builder", error);
     }
+  }
+
+  /** The host's addresses on all interfaces, and the subnets of its other containers. */
+  async #hostAddresses(): Promise<string[]> {
+    const localRoutes = readFileSync("/proc/net/fib_trie", "utf8").matchAll(/\|-- ([\d.]+)\n\s+\/32 host LOCAL/g);
+    const subnets = DockerNetworks.parse(await this.#host.request("GET", "/networks"))
+      .filter(({ Driver }) => Driver === "bridge")
+      .flatMap(({ IPAM }) => IPAM?.Config?.flatMap(({ Subnet }) => (Subnet?.includes(".") ? Subnet : [])) ?? []);
+    return [...new Set([...localRoutes].map(([, address = ""]) => address)), ...subnets];
   }
 
   async #createAndStart(body: unknown): Promise<void> {

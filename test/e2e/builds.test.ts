@@ -1,0 +1,233 @@
+/**
+ * Tests `wherry build` with real BuildKit. An agent builds, a server runs the images, and a third host stands for the
+ * internet. Each build costs a few CPU-seconds, so one build checks several things.
+ */
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { type ChildProcess, spawn } from "node:child_process";
+import { mkdir, readdir, symlink, utimes, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { dockerdCommand, isDebian, pathForBuilds } from "../../scripts/docker_releases.ts";
+import { type CommandResult, eventually, must } from "./support/command.ts";
+import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
+import { executable } from "./support/node_under_test.ts";
+
+setDefaultTimeout(600_000);
+
+const [serverIp, agentIp, outsideIp] = ["192.0.2.11", "192.0.2.12", "192.0.2.20"];
+const secret = "correct-horse-battery";
+let network: TestNetwork;
+let server: DockerInNamespace;
+let agent: DockerInNamespace;
+let outside: DockerInNamespace;
+const webServers: ChildProcess[] = [];
+/** The image of the first build. */
+let shopImage = "";
+
+const docker = (host: DockerInNamespace, ...args: string[]) => must("docker", ["-H", `unix://${host.socket}`, ...args]);
+const builders = (host: DockerInNamespace) => docker(host, "ps", "--all", "--quiet", "--filter=name=wherry-builder");
+
+async function wherry(...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await server.wherry(...args);
+  if (code !== 0) throw new Error(`wherry ${args.join(" ")} exited with ${code}: ${stderr}`);
+  return stdout.trim();
+}
+
+/** Writes files with a fixed modification time, and returns their directory. */
+async function project(name: string, files: Readonly<Record<string, string>>): Promise<string> {
+  const directory = join(server.directory, "projects", name);
+  for (const [path, text] of Object.entries(files)) {
+    await mkdir(dirname(join(directory, path)), { recursive: true });
+    await writeFile(join(directory, path), text);
+    await utimes(join(directory, path), 1000, 1000);
+  }
+  return directory;
+}
+
+async function build(name: string, lines: readonly string[], ...flags: string[]): Promise<CommandResult> {
+  return server.wherry("build", await project(name, { Dockerfile: lines.join("\n") }), ...flags);
+}
+
+function serveHttp(host: DockerInNamespace): void {
+  const program = 'Bun.serve({ port: 8000, hostname: "0.0.0.0", fetch: () => new Response("hello") })';
+  webServers.push(spawn("nsenter", [`--net=/var/run/netns/${host.name}`, process.execPath, "-e", program]));
+}
+
+/** Starts a build that never ends, and waits until its step runs. */
+async function startEndlessBuild(...flags: string[]): Promise<{ readonly result: Promise<CommandResult> }> {
+  const result = build("endless", ["FROM busybox:1.36", "RUN sleep 86399"], ...flags);
+  await eventually(
+    "the step to run",
+    async () => (await docker(agent, "top", (await builders(agent)).trim())).includes("sleep 86399"),
+    300_000,
+  );
+  return { result };
+}
+
+async function buildShop(page: string): Promise<CommandResult> {
+  const directory = await project("shop", {
+    "docker/Containerfile": `FROM busybox:1.36 AS web
+ARG GREETING
+COPY . /www
+COPY --from=assets logo.txt /www/
+RUN --mount=type=secret,id=token --mount=type=cache,target=/cache \\
+    echo "token: $(cat /run/secrets/token)" && wc -c </run/secrets/token >/www/length && touch /cache/shop
+RUN echo "$GREETING" >/www/greeting
+EXPOSE 80 53/udp
+VOLUME /data
+STOPSIGNAL SIGKILL
+CMD ["httpd", "-f", "-h", "/www"]
+FROM web
+RUN false`,
+    ".dockerignore": "docker\n*.log\n!keep.log\n.dockerignore",
+    "index.html": page,
+    "debug.log": "",
+    "keep.log": "",
+  });
+  const other = await project("other", { "assets/logo.txt": "logo", token: secret });
+  return server.wherry(
+    ...["build", directory, "-f", `${directory}/docker/Containerfile`, "--target=web", "--build-arg=GREETING=a, b"],
+    ...[`--build-context=assets=${other}/assets`, `--secret=id=token,src=${other}/token`, "-o", "json"],
+  );
+}
+
+describe.skipIf(!isDebian)("wherry build (needs Debian's buildx)", () => {
+  beforeAll(async () => {
+    const program = ["env", `PATH=${pathForBuilds()}`, executable];
+    network = await TestNetwork.create("wherry-builds");
+    server = await DockerInNamespace.create("wherry-b1", { address: serverIp, network });
+    agent = await DockerInNamespace.create("wherry-b2", { address: agentIp, network });
+    outside = await DockerInNamespace.create("wherry-b3", { address: outsideIp, network });
+    for (const host of [agent, outside]) serveHttp(host);
+    // The outside host has no DNS server, so a lookup fails at once.
+    await Promise.all([server, agent].map((host) => host.startDocker([...dockerdCommand(), `--dns=${outsideIp}`])));
+    await Promise.all([agent.importImage("busybox:1.36"), server.startNode({ program, timeoutMs: 300_000 })]);
+    const token = await wherry("token", "create", "--role", "agent");
+    const flags = ["--agent", "--server", `https://${serverIp}:6443`, "--token", token, "--build-memory", "300Mi"];
+    await agent.startNode({ program, flags, timeoutMs: 300_000 });
+    await wherry("label", "node", agent.name, "node-role.kubernetes.io/build=");
+    await wherry("taint", "node", agent.name, "builds:NoSchedule");
+    await wherry("create", "namespace", "tenant");
+  }, 900_000);
+
+  afterAll(async () => {
+    for (const child of webServers) child.kill();
+    await Promise.all([server, agent, outside].map((host) => host?.destroy()));
+    await network?.destroy();
+  }, 900_000);
+
+  test("builds an image that runs on another node", async () => {
+    const { code, stdout, stderr } = await buildShop("one");
+    expect({ code, stderr }).toMatchObject({ code: 0, stderr: expect.stringContaining("Building on wherry-b2") });
+    const built = JSON.parse(stdout);
+    shopImage = built.image;
+    expect(built).toMatchObject({
+      image: expect.stringMatching(/^wherry\.invalid\/default\/shop:[0-9a-f]{32}$/),
+      ports: [
+        { port: 53, protocol: "UDP" },
+        { port: 80, protocol: "TCP" },
+      ],
+      volumes: ["/data"],
+    });
+    expect(stderr).toContain("token: ***");
+    expect(stderr).not.toContain(secret);
+    expect(await builders(agent)).toBe("");
+
+    await wherry("run", "shop", `--image=${shopImage}`, "--port=80", "--expose");
+    await wherry("wait", "pod/shop", "--for=condition=Ready", "--timeout=300s");
+    const files = await wherry("exec", "shop", "--", "sh", "-c", "ls -A /www; cat /www/greeting /www/length");
+    expect(files.split("\n")).toEqual(["greeting", "index.html", "keep.log", "length", "logo.txt", "a, b", "21"]);
+  });
+
+  test("keeps a secret out of the image and its history", async () => {
+    const archive = join(server.directory, "shop.tar");
+    await docker(server, "save", "-o", archive, shopImage);
+    expect(await Bun.file(archive).text()).not.toContain(secret);
+    expect(await docker(server, "history", "--no-trunc", shopImage)).not.toContain(secret);
+  });
+
+  test("changes the image's name only if the files change", async () => {
+    expect(JSON.parse((await buildShop("one")).stdout).image).toBe(shopImage);
+    // The file has the same size and modification time as before.
+    expect(JSON.parse((await buildShop("two")).stdout).image).not.toBe(shopImage);
+  });
+
+  test("lets a step reach other hosts, but nothing of the cluster", async () => {
+    const podIp = await wherry("get", "pod", "shop", "-o", "jsonpath={.status.podIP}");
+    const serviceIp = await wherry("get", "service", "shop", "-o", "jsonpath={.spec.clusterIP}");
+    const bridgeIp = await docker(agent, "network", "inspect", "bridge", "-f", "{{(index .IPAM.Config 0).Gateway}}");
+    const closed = [`${podIp}:80`, `${serviceIp}:80`, `${agentIp}:8000`, `${bridgeIp.trim()}:8000`];
+    for (const target of closed)
+      await eventually(`${target} to respond on the node`, () => agent.inside("curl", "-fsm2", `http://${target}`));
+    const directory = await project("probe", {
+      Dockerfile: `FROM busybox:1.36
+ADD http://${outsideIp}:8000/ /added
+COPY . /context
+RUN --mount=type=cache,target=/cache sh /context/probe.sh`,
+      "probe.sh": `for target in ${outsideIp}:8000 ${serverIp}:6443 ${closed.join(" ")}; do
+  if nc -w 5 \${target%:*} \${target#*:} </dev/null; then echo "= reached $target"; fi
+done
+echo "= sockets and credentials: [$(find /run /var /tmp -type s -o -name token)]"
+echo "= cache: [$(ls /cache)]"
+echo "= link: [$(cat /context/link 2>/dev/null)]"
+echo "= host addresses: $(ip address | grep -c ${agentIp})"
+echo "= OOM score: $(cat /proc/self/oom_score_adj)"`,
+    });
+    await symlink(join(await project("other", { token: secret }), "token"), join(directory, "link"));
+    const { code, stderr } = await server.wherry("build", directory, "-n", "tenant");
+    expect({ code, stderr }).toMatchObject({ code: 0 });
+    expect(stderr.match(/(?<=\d )= .*/g)).toEqual([
+      `= reached ${outsideIp}:8000`,
+      "= sockets and credentials: []",
+      "= cache: []",
+      "= link: []",
+      "= host addresses: 0",
+      "= OOM score: 1000",
+    ]);
+    expect(await readdir(join(agent.directory, "data", "build-cache"))).toHaveLength(2);
+  });
+
+  test("does not let ADD download from the node", async () => {
+    const { code, stderr } = await build("add", ["FROM scratch", `ADD http://${agentIp}:8000/ /file`]);
+    expect(stderr).toMatch(/^error: .*connection refused/m);
+    expect(code).toBe(1);
+  });
+
+  test("does not let FROM read another namespace's image", async () => {
+    const { code, stderr } = await build("reader", [`FROM ${shopImage}`], "-n", "tenant");
+    expect(stderr).toContain("error: Dockerfile line 1: cannot get the base image");
+    expect(code).toBe(1);
+  });
+
+  test("requires the right to build, which edit does not include", async () => {
+    await wherry("create", "rolebinding", "edit", "--clusterrole=edit", "--user=dev");
+    await wherry("create", "rolebinding", "build", "--clusterrole=wherry:builder", "--user=dev", "-n", "tenant");
+    const { stderr } = await build("denied", ["FROM scratch"], "--as=dev");
+    expect(stderr).toContain('cannot create resource "builds" in API group "wherry" in the namespace "default"');
+  });
+
+  test("stops a step that allocates without end, and restarts no pod", async () => {
+    const { stderr } = await build("greedy", ["FROM busybox:1.36", "RUN tail /dev/zero"]);
+    expect(stderr).toMatch(/error: the build ran out of memory: its limit on wherry-b2 is 300Mi.*--build-memory/);
+    expect(await wherry("get", "pod", "shop", "-o", "jsonpath={..restartCount}")).toBe("0");
+    expect(await builders(agent)).toBe("");
+  });
+
+  test("cancels an older build with the same key, and reports the line of a Dockerfile error", async () => {
+    const asDeveloper = ["--key=shop", "--as=dev", "-n", "tenant"];
+    const older = await startEndlessBuild(...asDeveloper);
+    const limits = "{{with .HostConfig}}{{.Memory}} {{.MemorySwap}} {{.CpuShares}}{{end}}";
+    expect(await docker(agent, "inspect", "-f", limits, (await builders(agent)).trim())).toBe(
+      "314572800 314572800 2\n",
+    );
+    const newer = await build("typo", ["FROM scratch", "RUNN true"], ...asDeveloper);
+    expect((await older.result).stderr).toContain("error: the build was cancelled, because a newer build replaces it");
+    expect(newer.stderr).toContain("error: Dockerfile line 2: unknown instruction: RUNN");
+  });
+
+  test("reports a node that is killed during a build, and leaves no builder behind", async () => {
+    const { result } = await startEndlessBuild();
+    await agent.stopNode("SIGKILL");
+    expect((await result).stderr).toContain("error: the node wherry-b2 stopped or became unreachable during the build");
+    await eventually("the builder to be removed", async () => (await builders(agent)) === "", 120_000);
+  });
+});
