@@ -33,6 +33,7 @@ export class NodeInTest {
   readonly docker: SimDocker;
   readonly network: SimPodNetwork;
   readonly files = new SimPodFiles();
+  reclaimBuilds = async (_resource: "memory" | "disk"): Promise<boolean> => false;
   /** The host's resolv.conf. */
   resolvConf = simHostInfo.resolvConf;
   readonly plugins = new SimPlugins(this.clock);
@@ -87,6 +88,7 @@ export class NodeInTest {
       client: this.client,
       pods,
       networkClient: this.client,
+      reclaimBuilds: (resource) => this.reclaimBuilds(resource),
       runtime: this.docker.forCluster("cluster"),
       podNetwork: this.network,
       clock: this.clock,

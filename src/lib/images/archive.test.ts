@@ -94,3 +94,9 @@ test("detects a failed unpack in the output of docker load", () => {
   expect(unpackFailure("Loaded image: a:1\n")).toBeUndefined();
   expect(unpackFailure("Loaded image: a:1\nError unpacking image a:1: no space left\n")?.image).toBe("a:1");
 });
+
+test.each(formats)("a renamed copy of a %s archive has no other name", async (_, files) => {
+  const contents = await scanArchive(verifiedArchive(chunksOf(tarOf(files("amd64"))), { rename: "renamed:1" }));
+  expect(archivedImages(contents).map(({ names }) => names)).toEqual([["renamed:1"]]);
+  expect(["index.json", "oci-layout", "repositories"].filter((path) => contents.sizes.has(path))).toEqual([]);
+});

@@ -154,3 +154,17 @@ test("the image file system is monitored for disk pressure, with a warning if it
   images = { ...stats, availableBytes: 0 };
   await node.until(() => nodeCondition("DiskPressure")?.status === "True", "the condition");
 });
+
+test("stops an image build instead of evicting a pod, and reports no pressure", async () => {
+  await startNode(["web", "10Mi"]);
+  const reclaimed: string[] = [];
+  node.reclaimBuilds = async (resource) => {
+    setFreeMemory(2000);
+    return reclaimed.push(resource) > 0;
+  };
+  setFreeMemory(50);
+  await node.clock.advance(30_000);
+  expect(reclaimed).toEqual(["memory"]);
+  expect(node.isReady("web")).toBe(true);
+  expect(nodeCondition("MemoryPressure")?.status).toBe("False");
+});

@@ -1,0 +1,60 @@
+import { expect, test } from "bun:test";
+import { defaultEvictionSettings } from "../../../node/eviction/settings.ts";
+import { BuildSpec } from "../protocol.ts";
+import { mentionedImages } from "./base_images.ts";
+import { firewallRules } from "./builder_commands.ts";
+import { cachesToDelete } from "./cache.ts";
+import { memoryLimitOf, type NodeResources, outOfMemory, shortageOf } from "./resources.ts";
+
+const mebibyte = 1024 ** 2;
+const disk = { sizeBytes: 20e9, freeBytes: 10e9, availableBytes: 10e9, inodes: 1e6, freeInodes: 1e6 };
+const nodeWith = (availableMebibytes: number): NodeResources => ({
+  thresholds: defaultEvictionSettings.thresholds,
+  memoryBytes: 1024 * mebibyte,
+  availableMemoryBytes: availableMebibytes * mebibyte,
+  nodefs: disk,
+  imagefs: disk,
+});
+
+test("the memory limit is half of the node's memory, or the free memory if that is less", () => {
+  expect(memoryLimitOf(nodeWith(900), undefined)).toEqual({ bytes: 512 * mebibyte, isLowered: false });
+  expect(memoryLimitOf(nodeWith(500), 2048 * mebibyte)).toEqual({ bytes: 336 * mebibyte, isLowered: true });
+});
+
+test("does not suggest a higher limit if the node has no more memory", () => {
+  expect(outOfMemory("n1", memoryLimitOf(nodeWith(500), undefined)).message).not.toContain("--build-memory");
+});
+
+test("a build stops before the node reaches an eviction threshold", () => {
+  const reasonOf = (changes: Partial<NodeResources>) =>
+    shortageOf("n1", { ...nodeWith(900), ...changes })?.failure.reason;
+  expect(reasonOf({})).toBeUndefined();
+  expect(reasonOf({ availableMemoryBytes: 120 * mebibyte })).toBe("OutOfMemory");
+  expect(reasonOf({ imagefs: { ...disk, availableBytes: 3.1e9 } })).toBe("DiskFull");
+  expect(reasonOf({ nodefs: { ...disk, freeInodes: 51_000 } })).toBe("DiskFull");
+});
+
+test("deletes the least recently used caches, and any cache that exceeds the limit alone", () => {
+  const caches = [11, 6, 5, 4].map((bytes, age) => ({ name: `${bytes}`, bytes, lastUsedMs: -age }));
+  expect(cachesToDelete(caches, 10)).toEqual(["11", "5"]);
+});
+
+test("copies the images that a build mentions, except for other namespaces' builds", () => {
+  const tag = "0".repeat(32);
+  const spec = BuildSpec.parse({
+    name: "web",
+    dockerfile: `ARG BASE=base:1\nFROM --platform=linux/amd64 busybox:1.36\nRUN apk add nginx\nCOPY --from=wherry.invalid/shop-2/db:${tag} / /`,
+    args: { OWN: `wherry.invalid/shop/db:${tag}` },
+    contexts: [{ name: "other", image: `wherry.invalid/bank/db:${tag}` }],
+  });
+  expect(mentionedImages(spec, "shop")).toEqual([
+    "docker.io/library/base:1",
+    "docker.io/library/busybox:1.36",
+    `wherry.invalid/shop/db:${tag}`,
+  ]);
+});
+
+test("the firewall rules always deny link-local addresses and IPv6", () => {
+  expect(firewallRules([])).toContain("elements = { 169.254.0.0/16 }");
+  expect(firewallRules([])).toContain("meta nfproto ipv6 reject");
+});

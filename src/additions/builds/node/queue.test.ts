@@ -1,0 +1,193 @@
+/** Runs a node's queue with fake builders in virtual time. test/e2e/builds.test.ts runs real builders. */
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import { gzipSync } from "node:zlib";
+import type { Log } from "../../../env/log.ts";
+import { tarEnd, tarHeader } from "../../../lib/tar.ts";
+import { VirtualClock } from "../../../sim/clock.ts";
+import { BuildSpec, type Outcome } from "../protocol.ts";
+import type { Builder } from "./builder.ts";
+import { BuildQueue } from "./queue.ts";
+
+const gibibyte = 1024 ** 3;
+const log: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => log };
+const archive = Buffer.concat([tarHeader({ path: "context", type: "directory", mode: 0o755, size: 0 }), tarEnd]);
+const piece = { offset: 0, data: gzipSync(archive).toString("base64"), isLast: true };
+
+let clock: VirtualClock;
+let queue: BuildQueue;
+let free: { memoryBytes: number; diskBytes: number };
+let caches: Set<string>;
+let builders: Set<Builder>;
+/** The function that completes each running build, by the build's name. */
+let running: Map<string, () => void>;
+let isCacheDamaged: boolean;
+
+function fakeBuilder(): Builder {
+  const removed = Promise.withResolvers<undefined>();
+  const builder: Builder = {
+    unpack: async (chunks) => void (await Array.fromAsync(chunks)),
+    ready: () => (isCacheDamaged ? Promise.reject(new Error("invalid database")) : Promise.resolve()),
+    imageDigest: async () => undefined,
+    loadImage: async () => {},
+    build({ name }) {
+      const finished = new Promise<void>((resolve) => running.set(name, resolve));
+      const result = { digest: "a".repeat(64), architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] };
+      return Promise.race([finished.then(() => result), removed.promise]).finally(() => running.delete(name));
+    },
+    saveResult: () => Promise.reject(new Error("the node has the image already")),
+    prune: async () => {},
+    wasOomKilled: async () => false,
+    async remove() {
+      builders.delete(builder);
+      removed.resolve(undefined);
+    },
+  };
+  builders.add(builder);
+  return builder;
+}
+
+beforeEach(() => {
+  clock = new VirtualClock();
+  free = { memoryBytes: gibibyte, diskBytes: 10 * gibibyte };
+  [caches, builders, running, isCacheDamaged] = [new Set(), new Set(), new Map(), false];
+  queue = new BuildQueue({
+    nodeName: "n1",
+    settings: { memoryBytes: undefined, timeoutMs: 120_000, cacheBytes: gibibyte },
+    host: { problem: async () => undefined, start: async () => fakeBuilder() },
+    caches: {
+      open: async (uid) => caches.add(uid) && uid,
+      delete: async (uid) => void caches.delete(uid),
+      deleteAll: async () => [...caches].map((uid) => caches.delete(uid)).length > 0,
+      trim: async () => {},
+    },
+    runtime: { imageStatus: async (id) => ({ id, tags: [], sizeBytes: 1, user: "" }), loadImage: async () => {} },
+    images: { offer: async () => undefined, archive: async () => undefined, fetch: async () => undefined },
+    clock,
+    log,
+    measure: async () => ({
+      thresholds: [],
+      memoryBytes: 2 * gibibyte,
+      availableMemoryBytes: free.memoryBytes,
+      nodefs: { sizeBytes: 20 * gibibyte, freeBytes: 0, availableBytes: free.diskBytes, inodes: 0, freeInodes: 0 },
+      imagefs: undefined,
+    }),
+  });
+});
+
+afterEach(() => expect(builders.size).toBe(0));
+
+interface StartOptions {
+  readonly namespace?: string;
+  readonly key?: string;
+  readonly uploads?: boolean;
+}
+
+function start(name: string, { namespace = "shop", key, uploads = true }: StartOptions = {}) {
+  const client = new AbortController();
+  const spec = BuildSpec.parse({ name, key, dockerfile: "" });
+  const job = { id: name, user: "ann", namespace, namespaceUid: namespace, spec, deniedAddresses: [] };
+  const outcome = queue.run(job, {
+    signal: client.signal,
+    report: ({ type }) => void (type === "upload" && uploads && queue.write(job, piece)),
+  });
+  const reasonOf = (result: Outcome) => ("built" in result ? "Built" : result.failure.reason);
+  return { job, client, reason: async () => reasonOf(await clock.complete(outcome, 600_000)) };
+}
+
+const untilRunning = (name: string) => clock.runUntil(() => running.has(name), 10_000);
+
+async function finish(name: string): Promise<void> {
+  await untilRunning(name);
+  expect(builders.size).toBe(1);
+  running.get(name)?.();
+}
+
+test("runs builds one at a time, in order of arrival", async () => {
+  const builds = ["a", "b", "c"].map((name) => start(name));
+  for (const name of ["a", "b", "c"]) await finish(name);
+  for (const build of builds) expect(await build.reason()).toBe("Built");
+});
+
+test("a key cancels running and queued builds, but only in its own namespace", async () => {
+  const first = start("first", { key: "web" });
+  await untilRunning("first");
+  const foreign = start("foreign", { key: "web", namespace: "bank" });
+  const second = start("second", { key: "web" });
+  const third = start("third", { key: "web" });
+  expect([await first.reason(), await second.reason()]).toEqual(["Superseded", "Superseded"]);
+  for (const name of ["foreign", "third"]) await finish(name);
+  expect([await foreign.reason(), await third.reason()]).toEqual(["Built", "Built"]);
+});
+
+test("removes the builder when the client disconnects, and keeps the cache", async () => {
+  const build = start("web");
+  await untilRunning("web");
+  build.client.abort();
+  await build.reason();
+  expect([...caches]).toEqual(["shop"]);
+});
+
+test("stops a build at its time limit, which excludes the time in the queue", async () => {
+  const [slow, next] = [start("slow"), start("next")];
+  expect(await slow.reason()).toBe("TimedOut");
+  await clock.advance(100_000);
+  await finish("next");
+  expect(await next.reason()).toBe("Built");
+});
+
+test("a stalled upload blocks the queue for only a minute", async () => {
+  const startedMs = clock.monotonicMs();
+  expect(await start("stalled", { uploads: false }).reason()).toBe("TimedOut");
+  expect(clock.monotonicMs() - startedMs).toBe(60_000);
+});
+
+test("accepts a context only from the user and namespace of the build", async () => {
+  const build = start("web", { uploads: false });
+  await clock.advance(1000);
+  for (const sender of [{ user: "bob" }, { namespace: "bank" }, { id: "other" }])
+    await expect(queue.write({ ...build.job, ...sender }, piece)).rejects.toMatchObject({ code: 410 });
+  await queue.write(build.job, { ...piece, data: "AAAA" });
+  expect(await build.reason()).toBe("InvalidContext");
+});
+
+test("stops a build when the node runs low on memory", async () => {
+  const build = start("web");
+  await untilRunning("web");
+  free.memoryBytes = 0;
+  expect(await build.reason()).toBe("OutOfMemory");
+  expect(await start("next").reason()).toBe("OutOfMemory");
+});
+
+test("stops a build that fills the disk, and deletes its cache", async () => {
+  const build = start("web");
+  await untilRunning("web");
+  free.diskBytes = 0;
+  expect(await build.reason()).toBe("DiskFull");
+  expect([...caches]).toEqual([]);
+});
+
+test("deletes a cache with which the builder cannot start", async () => {
+  isCacheDamaged = true;
+  expect(await start("web").reason()).toBe("BuilderFailed");
+  expect([...caches]).toEqual([]);
+});
+
+test("the eviction manager can stop the running build, and then delete the caches", async () => {
+  const build = start("web");
+  await untilRunning("web");
+  expect(await clock.complete(queue.reclaim("memory"), 1000)).toBe(true);
+  expect(await build.reason()).toBe("OutOfMemory");
+  expect([await queue.reclaim("memory"), await queue.reclaim("disk"), await queue.reclaim("disk")]).toEqual([
+    false,
+    true,
+    false,
+  ]);
+});
+
+test("one namespace cannot fill the queue", async () => {
+  const builds = Array.from({ length: 12 }, (_, index) => start(`web${index}`));
+  expect(await start("extra").reason()).toBe("NoNode");
+  expect((await queue.prepare("bank", undefined)).problem).toBeUndefined();
+  for (const { client } of builds) client.abort();
+  for (const build of builds) await build.reason();
+});
