@@ -3,7 +3,7 @@
 /** `.invalid` never resolves (RFC 2606), so no registry can serve other content under such a name. */
 export const builtImagePrefix = "wherry.invalid/";
 
-/** The number of hexadecimal digits in a tag. A tag must be too long to guess, because any pod may run a local image. */
+/** The number of hex digits in a tag. A tag must be too long to guess, because any pod may run a local image. */
 const tagLength = 32;
 
 export const builtImageName = (namespace: string, name: string, digest: string): string =>

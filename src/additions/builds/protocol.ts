@@ -11,6 +11,11 @@ export const pieceBytes = 512 * 1024;
 /** The maximum size of a request to either route. */
 export const maxRequestBytes = 1_000_000;
 
+/** The limit for the lines of all secrets. The node searches the log for each line. */
+const maxSecretLines = 5000;
+
+const lineCount = (secrets: Readonly<Record<string, string>>) =>
+  Object.values(secrets).flatMap((value) => Buffer.from(value, "base64").toString().split("\n")).length;
 const withoutNul = (maxLength: number) =>
   z
     .string()
@@ -32,7 +37,12 @@ export const BuildSpec = z.strictObject({
   args: z.record(identifier, withoutNul(32 * 1024)).default({}),
   target: identifier.optional(),
   /** The values for `RUN --mount=type=secret` in base64, by ID. */
-  secrets: z.record(identifier, z.base64()).default({}),
+  secrets: z
+    .record(identifier, z.base64())
+    .refine((secrets) => lineCount(secrets) <= maxSecretLines, {
+      error: `must have at most ${maxSecretLines} lines together`,
+    })
+    .default({}),
   /** The additional contexts. The files of a context without an image are in the upload, under `contextDirectory`. */
   contexts: z
     .array(z.strictObject({ name: imageReference, image: imageReference.optional() }))

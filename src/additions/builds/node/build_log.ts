@@ -6,7 +6,6 @@ const maxLineLength = 16_000;
 const maxTailLength = 64_000;
 /** Shorter lines of a secret are not masked, because they would match ordinary text. */
 const minMaskedLength = 4;
-const maxMaskedLines = 500;
 // biome-ignore lint/suspicious/noControlCharactersInRegex: it matches terminal escape sequences
 const controlCharacters = /\u001b\[[0-9;?]*[A-Za-z]|[\u0000-\u0008\u000b-\u001f\u007f-\u009f]/g;
 
@@ -20,9 +19,7 @@ export class BuildLog {
 
   /** `secrets` are in base64. Each of their lines is masked separately, because BuildKit prefixes every line. */
   constructor(secrets: readonly string[]) {
-    const lines = secrets.flatMap((secret) =>
-      Buffer.from(secret, "base64").toString().split("\n").slice(0, maxMaskedLines),
-    );
+    const lines = secrets.flatMap((secret) => Buffer.from(secret, "base64").toString().split("\n"));
     this.#secretLines = [...new Set(lines.map((line) => line.trim()))]
       .filter((line) => line.length >= minMaskedLength)
       .sort((a, b) => b.length - a.length);
@@ -50,20 +47,25 @@ export class BuildLog {
 
   /** The last lines of the output, even if the log has reached its limit. */
   get tail(): string {
-    return this.#tail;
+    return this.#clean(this.#tail);
   }
 
   #append(lines: string): void {
-    const text = this.#secretLines
+    this.#tail += lines;
+    if (this.#tail.length > maxTailLength)
+      this.#tail = this.#tail.slice(this.#tail.indexOf("\n", this.#tail.length - maxTailLength) + 1);
+    if (this.#length > maxLogLength) return;
+    this.#length += lines.length;
+    this.#unread += this.#clean(lines);
+    if (this.#length > maxLogLength)
+      this.#unread += `The log has reached its limit of ${formatBytes(maxLogLength)}. Further output is not shown.\n`;
+  }
+
+  #clean(lines: string): string {
+    return this.#secretLines
       .reduce((masked, secret) => masked.replaceAll(secret, "***"), lines.replace(controlCharacters, ""))
       .split("\n")
       .map((line) => line.slice(0, maxLineLength))
       .join("\n");
-    this.#tail = (this.#tail + text).slice(-maxTailLength);
-    if (this.#length > maxLogLength) return;
-    this.#length += text.length;
-    this.#unread += text;
-    if (this.#length > maxLogLength)
-      this.#unread += `The log has reached its limit of ${formatBytes(maxLogLength)}. Further output is not shown.\n`;
   }
 }
