@@ -1,10 +1,12 @@
 /** Runs the server's part of builds against nodes that return an image at once. */
+
 import { beforeEach, expect, test } from "bun:test";
 import { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { type Node, nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
+import { editable } from "../../../kinds/kind.ts";
 import { VirtualClock } from "../../../sim/clock.ts";
 import { FakeApi } from "../../../sim/fake_api.ts";
 import { SeededRandom } from "../../../sim/random.ts";
@@ -39,7 +41,10 @@ interface NodeOptions extends Partial<BuildStatus> {
 
 async function addNode(name: string, { labels = {}, spec = {}, run, ...status }: NodeOptions = {}): Promise<void> {
   const node = await client.create(nodeKind, { metadata: { name, labels }, spec });
-  await client.updateStatus(nodeKind, { ...node, status: { conditions: [{ type: "Ready", status: "True" }] } });
+  await client.updateStatus(nodeKind, {
+    ...editable(node),
+    status: { conditions: [{ type: "Ready", status: "True" }] },
+  });
   const stored = new Set<string>();
   images.set(name, stored);
   const handlers = nodes.node(name);

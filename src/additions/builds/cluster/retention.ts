@@ -1,4 +1,5 @@
 /** Records each built image, and removes the old images that nothing refers to. */
+
 import type { Client } from "../../../client/client.ts";
 import { controllerRevisionKind } from "../../../kinds/apps/controller_revision.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
@@ -11,6 +12,7 @@ import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
+import { editable } from "../../../kinds/kind.ts";
 import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { builtImageName, builtImagesIn } from "../image_name.ts";
 
@@ -62,7 +64,7 @@ async function updateRecord(
     const images = change(tags.map((tag) => builtImageName(namespace, name, tag)));
     const data = { ...record?.data, [name]: images.map((image) => image.split(":")[1]).join("\n") };
     try {
-      if (record) await client.update(configMapKind, { ...record, data });
+      if (record) await client.update(configMapKind, { ...editable(record), data });
       else await client.create(configMapKind, { metadata, data });
       return images;
     } catch (error) {
