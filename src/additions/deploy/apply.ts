@@ -75,16 +75,16 @@ export async function applyBundle(
 }
 
 async function checkAndExecute(
-  given: DeployContext,
+  baseContext: DeployContext,
   bundle: Bundle,
   options: ApplyBundleOptions,
   recorder: ReleaseRecorder | undefined,
 ): Promise<ApplyResult> {
-  const { context, errors } = collectingErrors(given);
-  const first = approved(await checkBundle(context, bundle, options), options.digest);
+  const { context, errors } = withErrorCollection(baseContext);
+  const first = requireApproved(await checkBundle(context, bundle, options), options.digest);
   await options.onPreviewed?.(first.preview);
   const run = async (locked: DeployContext, checked: CheckedPlan, created: readonly Manifest[]) => {
-    const preview = withCreated(checked.preview, first.preview, created);
+    const preview = withCreatedNamespaces(checked.preview, first.preview, created);
     for (const text of preview.notes) await context.report({ type: "note", text });
     const { namespace, project, projectName: name = project, generated = {} } = bundle;
     if (name !== undefined) await storeValues(locked.api, { namespace, name }, generated);
@@ -107,7 +107,7 @@ async function checkAndExecute(
             // Check again, because another deploy may have held the lock meanwhile, and because admission policies
             // cannot evaluate an object until its namespace exists.
             const isFinal = first.plan.record === undefined && created.length === 0 && !options.onPreviewed;
-            const last = isFinal ? first : approved(await checkBundle(locked, bundle, options), options.digest);
+            const last = isFinal ? first : requireApproved(await checkBundle(locked, bundle, options), options.digest);
             keep();
             return run(locked, last, created);
           }),
@@ -120,30 +120,30 @@ async function checkAndExecute(
     // Use each object's last manifest, because a plan can apply it twice. A project's published ports are checked with
     // its services instead.
     const last = new Map(manifestsOf(checked).map((one) => [keyOf(refOf(one)), one]));
-    const entrances = [...last.values()].filter((one) => !(isProject && isPublished(one)));
+    const exposedObjects = [...last.values()].filter((one) => !(isProject && isPublished(one)));
     await Promise.all([
       isProject && reportServices(context, checked),
-      reportEntrances(context, entrances, (one) => changed.includes(keyOf(refOf(one)))),
+      reportEntrances(context, exposedObjects, (one) => changed.includes(keyOf(refOf(one)))),
     ]);
   }
   return { isOk: errors.length === 0, errors, preview, record };
 }
 
 /** Wraps the context so that the text of each reported error is also collected in `errors`. */
-export function collectingErrors(given: DeployContext): { context: DeployContext; errors: readonly string[] } {
+export function withErrorCollection(baseContext: DeployContext): { context: DeployContext; errors: readonly string[] } {
   const errors: string[] = [];
   const report: DeployContext["report"] = (event) => {
     if (event.type === "error") errors.push(event.text);
-    return given.report(event);
+    return baseContext.report(event);
   };
-  return { context: { ...given, report }, errors };
+  return { context: { ...baseContext, report }, errors };
 }
 
 /**
  * Returns the plan unchanged. Throws DeployError if the plan has problems, or if it differs from the previewed plan
  * that `digest` identifies.
  */
-export function approved(checked: CheckedPlan, digest: string | undefined): CheckedPlan {
+export function requireApproved(checked: CheckedPlan, digest: string | undefined): CheckedPlan {
   const { preview, unconfirmed } = checked;
   const { problems } = preview;
   if (problems.length > 0) {
@@ -168,7 +168,7 @@ async function needsRecreation(checked: CheckedPlan, { mustRecreate }: PreviewOp
  * Returns the last preview, corrected to list the namespaces that this apply created as new. The last check ran after
  * they were created, so it saw them as existing.
  */
-function withCreated(last: Preview, first: Preview, created: readonly Manifest[]): Preview {
+function withCreatedNamespaces(last: Preview, first: Preview, created: readonly Manifest[]): Preview {
   const keys = created.map((one) => keyOf(refOf(one)));
   const changes = [
     ...first.changes.filter(({ object }) => keys.includes(keyOf(object))),

@@ -70,44 +70,44 @@ export const prerequisiteKinds: readonly string[] = [
 export const readInThisProcess: Reader = async (input) => (await import("./read/read.ts")).readInput(input);
 
 /**
- * Builds a bundle from parsed files by resolving each object's kind and namespace. `chosen` is the namespace that the
+ * Builds a bundle from parsed files by resolving each object's kind and namespace. `requestedNamespace` is the namespace that the
  * user asked for. If it is undefined, manifests without a namespace go to `fallback`.
  */
 export async function resolveBundle(
   api: RestClient,
   read: ReadResult,
-  chosen: string | undefined,
+  requestedNamespace: string | undefined,
   fallback = "default",
 ): Promise<Bundle> {
   const { problem, objects, project } = read;
   if (problem !== undefined) throw new DeployError(problem);
-  if (chosen && !/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/.test(chosen))
+  if (requestedNamespace && !/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/.test(requestedNamespace))
     throw new DeployError(
-      `"${chosen}" is not a valid namespace: use at most 63 lower-case letters, digits and hyphens`,
+      `"${requestedNamespace}" is not a valid namespace: use at most 63 lower-case letters, digits and hyphens`,
     );
-  const namespace = chosen || (project === undefined ? fallback : await findProjectNamespace(api, project));
+  const namespace = requestedNamespace || (project === undefined ? fallback : await findProjectNamespace(api, project));
   const kinds = new KindRegistry(allKinds);
   if (objects.some(({ object }) => kinds.byKind(object.apiVersion ?? "", object.kind ?? "") === undefined)) {
     const groups: DiscoveredGroup[] = [...(await discover(api, "/apis")), ...objects.flatMap(definedResources)];
     kinds.setCustom(customKinds(groups));
   }
-  const manifests = objects.map((one) => identify(kinds, one, namespace));
-  const seen = new Map<string, Manifest>();
+  const manifests = objects.map((one) => resolveManifest(kinds, one, namespace));
+  const manifestsByKey = new Map<string, Manifest>();
   for (const manifest of manifests) {
-    const what = `${manifest.kind.kind} ${manifest.name}`;
-    if (chosen && (manifest.namespace ?? chosen) !== chosen)
+    const displayName = `${manifest.kind.kind} ${manifest.name}`;
+    if (requestedNamespace && (manifest.namespace ?? requestedNamespace) !== requestedNamespace)
       throw new DeployError(
-        `${locationOf(manifest, "metadata.namespace")}: ${what} is in the namespace ${manifest.namespace}, but ${chosen} was chosen. Remove one of the two`,
+        `${locationOf(manifest, "metadata.namespace")}: ${displayName} is in the namespace ${manifest.namespace}, but ${requestedNamespace} was chosen. Remove one of the two`,
       );
-    const first = seen.get(keyOf(refOf(manifest)));
+    const first = manifestsByKey.get(keyOf(refOf(manifest)));
     if (first !== undefined)
-      throw new DeployError(`${locationOf(manifest)}: ${what} is already defined in ${locationOf(first)}`);
-    seen.set(keyOf(refOf(manifest)), manifest);
+      throw new DeployError(`${locationOf(manifest)}: ${displayName} is already defined in ${locationOf(first)}`);
+    manifestsByKey.set(keyOf(refOf(manifest)), manifest);
   }
   const { services = [], declared = [], generalNotes } = read;
   if (project === undefined)
     return { namespace, manifests: manifests.toSorted(byPrerequisites), services, declared, notes: read.notes };
-  const isElsewhere = !chosen && namespace !== projectNamespace(project);
+  const isElsewhere = !requestedNamespace && namespace !== projectNamespace(project);
   const notes = isElsewhere
     ? [`the project ${project} already runs in the namespace ${namespace}, and stays there`]
     : [];
@@ -134,7 +134,7 @@ export function composeBundle(composed: Composed, namespace: string, source: str
     declared,
     generalNotes,
     notes,
-    manifests: objects.map((object) => identify(kinds, { source, object }, namespace)),
+    manifests: objects.map((object) => resolveManifest(kinds, { source, object }, namespace)),
   };
 }
 
@@ -159,15 +159,15 @@ function byPrerequisites(a: Manifest, b: Manifest): number {
   return rank(a) - rank(b);
 }
 
-function identify(kinds: KindRegistry, read: ReadObject, fallback: string): Manifest {
+function resolveManifest(kinds: KindRegistry, read: ReadObject, fallback: string): Manifest {
   const { apiVersion = "", kind: kindName = "", metadata } = read.object;
   const kind = kinds.byKind(apiVersion, kindName);
   if (kind === undefined) {
-    const known = kinds.byName(kindName);
+    const similarKind = kinds.byName(kindName);
     const hint =
-      known === undefined
+      similarKind === undefined
         ? "Check the spelling, or install its CustomResourceDefinition"
-        : `Use apiVersion: ${known.apiVersion} and kind: ${known.kind}`;
+        : `Use apiVersion: ${similarKind.apiVersion} and kind: ${similarKind.kind}`;
     throw new DeployError(`${locationOf(read, "kind")}: the cluster has no kind ${kindName} in ${apiVersion}. ${hint}`);
   }
   const namespace = kind.namespaced ? metadata?.namespace || fallback : undefined;

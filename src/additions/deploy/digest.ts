@@ -12,7 +12,7 @@ import type { Change } from "./preview_types.ts";
  */
 export function digestOf({ objects }: Observed, { steps, hazards }: Plan, changes: readonly Change[]): string {
   const live = new Map(objects.map((one) => [keyOf(refOf(one)), one.object.metadata]));
-  const written = changes
+  const plannedWrites = changes
     // Ignore Namespaces, because an apply creates them before its last check.
     .filter(({ action, object }) => !/^(unchanged|orphan)$/.test(action) && object.kind !== "Namespace")
     .map(({ object, action, fields }) => {
@@ -23,6 +23,10 @@ export function digestOf({ objects }: Observed, { steps, hazards }: Plan, change
       return [keyOf(object), action, uid, version, fields.map(({ path, before }) => [path, before])];
     });
   const files = steps.flatMap((step) => (step.type === "apply" ? [canonicalJson(step.manifest.object)] : []));
-  const text = canonicalJson([files.sort(), written.map(canonicalJson).sort(), hazards.map(({ id }) => id).sort()]);
+  const text = canonicalJson([
+    files.sort(),
+    plannedWrites.map(canonicalJson).sort(),
+    hazards.map(({ id }) => id).sort(),
+  ]);
   return bytesToHex(sha256(new TextEncoder().encode(text)));
 }

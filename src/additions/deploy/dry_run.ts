@@ -49,7 +49,7 @@ export interface CheckedPlan {
 }
 
 /** A plan to check, with the cluster state that it was computed from. */
-export interface Subject {
+export interface PlanToCheck {
   readonly observed: Observed;
   readonly plan: Plan;
   readonly namespace: string;
@@ -77,8 +77,12 @@ export const isHidden = (object: AnyObject | undefined): boolean =>
  * Checks the plan and returns its preview. Failed checks are listed in the preview; this throws only if the cluster
  * fails to respond. No events are reported.
  */
-export function checkPlan(context: DeployContext, subject: Subject, options: PreviewOptions): Promise<CheckedPlan> {
-  return new DryRun(context, subject, options).run();
+export function checkPlan(
+  context: DeployContext,
+  planToCheck: PlanToCheck,
+  options: PreviewOptions,
+): Promise<CheckedPlan> {
+  return new DryRun(context, planToCheck, options).run();
 }
 
 /** The result of checking one step. */
@@ -92,7 +96,7 @@ const concurrency = 8;
 
 class DryRun {
   readonly #context: DeployContext;
-  readonly #subject: Subject;
+  readonly #planToCheck: PlanToCheck;
   readonly #options: PreviewOptions;
   readonly #warnings = new Set<string>();
   /** The RBAC permissions that the plan needs but that dry runs do not verify. */
@@ -100,14 +104,14 @@ class DryRun {
   /** Prerequisites, such as namespaces and CRDs, that do not exist yet because the plan would create them. */
   readonly #pending: Manifest[] = [];
 
-  constructor(context: DeployContext, subject: Subject, options: PreviewOptions) {
+  constructor(context: DeployContext, planToCheck: PlanToCheck, options: PreviewOptions) {
     this.#context = { ...context, report: (event) => void ("text" in event && this.#warnings.add(event.text)) };
-    this.#subject = subject;
+    this.#planToCheck = planToCheck;
     this.#options = options;
   }
 
   async run(): Promise<CheckedPlan> {
-    const { observed, plan, namespace, project, bundle } = this.#subject;
+    const { observed, plan, namespace, project, bundle } = this.#planToCheck;
     const implicit = bundle && implicitNamespace(bundle);
     const isMissing = implicit !== undefined && (await this.#isMissing(implicit));
     const steps: readonly Step[] = isMissing ? [{ type: "apply", manifest: implicit }, ...plan.steps] : plan.steps;
@@ -154,7 +158,7 @@ class DryRun {
 
   /** Returns one change per object. If an object has several steps, the last step's change is used. */
   #changesOf(results: readonly StepResult[]): Change[] {
-    const { observed, plan, bundle } = this.#subject;
+    const { observed, plan, bundle } = this.#planToCheck;
     const changes = new Map(results.flatMap(({ change }) => (change ? [[keyOf(change.object), change] as const] : [])));
     const hidden = observed.objects.filter(({ object }) => isHidden(object)).map((one) => keyOf(refOf(one)));
     for (const { object } of bundle === undefined ? [] : plan.kept)
@@ -171,11 +175,11 @@ class DryRun {
       // A "close" step applies a restricted version of an object that exposes a service. A "release" step removes owner
       // references from a PVC.
       if (step.type === "close") {
-        const live = liveObject(this.#subject.observed, step.manifest);
-        await applyObject(this.#context, step.manifest, { ...this.#dryRun(step.manifest), live });
+        const live = liveObject(this.#planToCheck.observed, step.manifest);
+        await applyObject(this.#context, step.manifest, { ...this.#dryRunOptions(step.manifest), live });
       }
       if (step.type === "release")
-        for (const owner of [step.target, ...ownersOf(this.#subject.observed, step.ownerUids)])
+        for (const owner of [step.target, ...ownersOf(this.#planToCheck.observed, step.ownerUids)])
           if (owner === step.target || owner.kind.kind === "StatefulSet") this.#requireRight("patch", owner);
       return {};
     } catch (failure) {
@@ -215,7 +219,7 @@ class DryRun {
 
   async #checkApply(step: Extract<Step, { type: "apply" }>): Promise<StepResult> {
     const { manifest } = step;
-    const { observed, plan } = this.#subject;
+    const { observed, plan } = this.#planToCheck;
     const live = liveObject(observed, manifest);
     const earlier = plan.steps
       .slice(0, Math.max(0, plan.steps.indexOf(step)))
@@ -228,7 +232,7 @@ class DryRun {
       return this.#checkReplacement(manifest, live);
     const isPrerequisite = prerequisiteKinds.includes(manifest.kind.kind);
     try {
-      const options = { ...this.#dryRun(manifest), live };
+      const options = { ...this.#dryRunOptions(manifest), live };
       const { before, object } = await applyObject(this.#context, manifest, options);
       if (before !== undefined)
         return await this.#compare(manifest, before, object, {
@@ -240,7 +244,7 @@ class DryRun {
       // Jobs are immutable, so a changed Job is deleted and created again, as in Compose.
       if (live?.kind === "Job" && cause instanceof StatusError && cause.message.includes("field is immutable"))
         return this.#checkReplacement(manifest, live);
-      if (!this.#needsPending(manifest, cause)) {
+      if (!this.#isCausedByPendingPrerequisite(manifest, cause)) {
         // Mark a failed prerequisite as pending, so that the objects that need it do not repeat its problem.
         if (isPrerequisite) this.#pending.push(manifest);
         throw error;
@@ -253,7 +257,7 @@ class DryRun {
   #mustReplace({ kind, object }: Manifest, live: AnyObject, mustRecreate: boolean): boolean {
     // Replace a workload that is still terminating, as after an interrupted deploy or removal.
     if (live.metadata?.deletionTimestamp !== undefined) return podTemplateOf(live) !== undefined;
-    if (this.#subject.project === undefined) return false;
+    if (this.#planToCheck.project === undefined) return false;
     // Applying again retries a failed Job, because the cause may have been external.
     if (kind.kind === "Job") return mustRecreate || hasFailed(live);
     const isHeadless = (service: AnyObject) => fieldOf(service, "spec", "clusterIP") === "None";
@@ -264,9 +268,9 @@ class DryRun {
     manifest: Manifest,
     before: AnyObject,
     after: AnyObject,
-    how: { readonly mustRestart: boolean; readonly mustWrite: boolean },
+    flags: { readonly mustRestart: boolean; readonly mustWrite: boolean },
   ): Promise<StepResult> {
-    const { project, bundle, plan } = this.#subject;
+    const { project, bundle, plan } = this.#planToCheck;
     if (before.metadata?.deletionTimestamp !== undefined)
       throw new DeployError("it is being deleted. Deploy again after it is gone");
     let fields: readonly FieldChange[] = fieldChanges(before, after);
@@ -274,11 +278,11 @@ class DryRun {
     if (project !== undefined)
       fields = await withChangedVariables(this.#context.api, manifest, bundle?.manifests ?? [], fields);
     if (resumption !== undefined) fields = [...fields, resumption.field];
-    const mustRestart = how.mustRestart && manifest.kind.kind !== "Job";
+    const mustRestart = flags.mustRestart && manifest.kind.kind !== "Job";
     if (mustRestart || resumption !== undefined) this.#requireRight("patch", manifest);
     const needsMembership = missingMembership(plan.record?.id, manifest, before) !== undefined;
     const mustWrite =
-      how.mustWrite || needsMembership || fields.length > 0 || !equalJson(lastApplied(before), lastApplied(after));
+      flags.mustWrite || needsMembership || fields.length > 0 || !equalJson(lastApplied(before), lastApplied(after));
     return {
       ...resultOf(manifest, fields.length === 0 ? "unchanged" : "change", fields),
       decision: { action: mustWrite || mustRestart ? "change" : "unchanged", mustRestart },
@@ -287,13 +291,13 @@ class DryRun {
 
   async #checkReplacement(manifest: Manifest, live: AnyObject): Promise<StepResult> {
     await this.#checkDelete({ ...manifest, object: live });
-    await createObject(this.#context.api, manifest, this.#dryRun(manifest)).catch((error: unknown) => {
+    await createObject(this.#context.api, manifest, this.#dryRunOptions(manifest)).catch((error: unknown) => {
       if (!isAlreadyExists(error)) throw error;
     });
     return resultOf(manifest, "replace", fieldChanges(anyObject(lastApplied(live)), manifest.object));
   }
 
-  #dryRun({ kind, name }: Target) {
+  #dryRunOptions({ kind, name }: Target) {
     return {
       dryRun: "server",
       resetsVariables: true,
@@ -306,7 +310,7 @@ class DryRun {
    * Whether the dry run failed only because an earlier object of the bundle does not exist yet. The server authorizes
    * and validates an object before it looks for the namespace.
    */
-  #needsPending({ kind }: Manifest, error: unknown): boolean {
+  #isCausedByPendingPrerequisite({ kind }: Manifest, error: unknown): boolean {
     if (!(error instanceof StatusError) || missingRight(error) !== undefined) return false;
     return this.#pending.some(({ kind: { kind: pendingKind }, name }) => {
       if (pendingKind === "CustomResourceDefinition") return isNotFound(error) && name === kind.custom?.definition;

@@ -43,7 +43,7 @@ function leavesOf({
 }: AnyObject): Map<string, string> {
   const { name: _name, namespace: _namespace, ...meta } = metadata ?? {};
   const { [lastAppliedAnnotation]: _applied, ...annotations } = meta.annotations ?? {};
-  const own = Object.entries({ ...meta, annotations }).filter(([key]) => !serverFields.includes(key));
+  const userMetadata = Object.entries({ ...meta, annotations }).filter(([key]) => !serverFields.includes(key));
   const leaves = new Map<string, string>();
   const visit = (path: string, value: unknown): void => {
     if (Array.isArray(value) && value.some(isRecord)) {
@@ -59,7 +59,7 @@ function leavesOf({
       leaves.set(path, typeof value === "string" ? value : stringifyJson(value));
     }
   };
-  if (metadata !== undefined) visit("metadata", Object.fromEntries(own));
+  if (metadata !== undefined) visit("metadata", Object.fromEntries(userMetadata));
   for (const [key, value] of Object.entries(rest)) visit(key, value);
   return leaves;
 }

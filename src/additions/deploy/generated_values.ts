@@ -33,7 +33,7 @@ const secretOf = ({ name, namespace }: ProjectName) => ({
   name: generatedValuesSecret(objectName(name)),
 });
 
-function asProblem(error: unknown): never {
+function rethrowAsDeployError(error: unknown): never {
   const right = missingRight(error);
   throw right === undefined ? error : new DeployError(`the generated variables cannot be kept, because ${right}`);
 }
@@ -60,16 +60,16 @@ export async function projectValues(
   project: ProjectName,
   variables: readonly Variable[],
   random: Random,
-  given: Readonly<Record<string, string | undefined>>,
+  userValues: Readonly<Record<string, string | undefined>>,
 ): Promise<Values> {
   if (!variables.some(({ generate }) => generate !== undefined)) return {};
   const [secret, record, address] = await Promise.all([
-    findSecret(api, project).catch(asProblem),
+    findSecret(api, project).catch(rethrowAsDeployError),
     readRecord(api, { type: "compose", ...project }),
     variables.some(({ generate }) => generate === "domain") ? nodeAddress(api) : undefined,
   ]);
   const inUse = record?.services.flatMap((service) => [...service.variables, ...(service.interpolated ?? [])]);
-  return generatedValues(variables, random, { given, stored: valuesOf(secret), address, inUse });
+  return generatedValues(variables, random, { given: userValues, stored: valuesOf(secret), address, inUse });
 }
 
 /** Returns a node's external IPv4 address, or a private address if no node has an external one. */
@@ -91,16 +91,16 @@ export async function readWithGenerated(
   api: RestClient,
   random: Random,
   read: (variables: Values) => Promise<ReadResult>,
-  given: Values,
+  userValues: Values,
   namespace: string | undefined,
 ): Promise<{ readonly read: ReadResult; readonly generated: Values }> {
-  const named = await readWithPlaceholders(read, given);
-  const { project: name, variables } = named;
+  const firstRead = await readWithPlaceholders(read, userValues);
+  const { project: name, variables } = firstRead;
   if (name === undefined || !variables.some(({ generate }) => generate !== undefined))
-    return { read: named, generated: {} };
+    return { read: firstRead, generated: {} };
   const project = { name, namespace: namespace || (await findProjectNamespace(api, name)) };
-  const generated = await projectValues(api, project, variables, random, given);
-  return { read: await read(withGenerated(given, generated)), generated };
+  const generated = await projectValues(api, project, variables, random, userValues);
+  return { read: await read(withGenerated(userValues, generated)), generated };
 }
 
 const placeholders: Random = { bytes: (length) => new Uint8Array(length), fraction: () => 0 };
@@ -111,11 +111,13 @@ const placeholders: Random = { bytes: (length) => new Uint8Array(length), fracti
  */
 export async function readWithPlaceholders(
   read: (variables: Values) => Promise<ReadResult>,
-  given: Values,
+  userValues: Values,
 ): Promise<ReadResult> {
-  const first = await read(given);
-  const values = generatedValues(first.variables, placeholders, { given, address: "192.0.2.1" });
-  return first.problem === undefined || Object.keys(values).length === 0 ? first : read(withGenerated(given, values));
+  const first = await read(userValues);
+  const values = generatedValues(first.variables, placeholders, { given: userValues, address: "192.0.2.1" });
+  return first.problem === undefined || Object.keys(values).length === 0
+    ? first
+    : read(withGenerated(userValues, values));
 }
 
 /**
@@ -124,17 +126,17 @@ export async function readWithPlaceholders(
  */
 export async function storeValues(api: RestClient, project: ProjectName, values: Values): Promise<void> {
   if (Object.keys(values).length === 0) return;
-  const present = await findSecret(api, project).catch(asProblem);
-  const stored = valuesOf(present);
+  const existingSecret = await findSecret(api, project).catch(rethrowAsDeployError);
+  const stored = valuesOf(existingSecret);
   const changed = Object.keys(values).filter((name) => stored[name] !== values[name]);
   if (changed.length === 0) return;
   if (changed.some((name) => stored[name]))
     throw new DeployError("nothing was changed, because another deploy has generated the variables first. Try again");
   const { namespace, name } = secretOf(project);
-  const metadata = present?.metadata ?? { name, labels: { [generatedValuesLabel]: objectName(project.name) } };
+  const metadata = existingSecret?.metadata ?? { name, labels: { [generatedValuesLabel]: objectName(project.name) } };
   const body = { apiVersion: "v1", kind: "Secret", metadata, stringData: { ...stored, ...values } };
-  const path = present ? resourcePath(secretKind, namespace, name) : resourcePath(secretKind, namespace);
-  await api.json({ method: present ? "PUT" : "POST", path, body }).catch(asProblem);
+  const path = existingSecret ? resourcePath(secretKind, namespace, name) : resourcePath(secretKind, namespace);
+  await api.json({ method: existingSecret ? "PUT" : "POST", path, body }).catch(rethrowAsDeployError);
 }
 
 export async function deleteValues(api: RestClient, project: ProjectName): Promise<void> {

@@ -13,7 +13,7 @@ import { isWorkload } from "./record/workloads.ts";
 import { waitForDeletion } from "./wait.ts";
 
 /** How many times to try the patch if another client changes the object between the read and the patch. */
-const attempts = 5;
+const maxPatchAttempts = 5;
 const deletionTimeoutMs = 5 * 60_000;
 
 export interface ApplyOptions {
@@ -56,9 +56,9 @@ export class ApplyFailed extends Error {
 export async function applyObject(
   context: DeployContext,
   manifest: Manifest,
-  given: ApplyOptions = {},
+  applyOptions: ApplyOptions = {},
 ): Promise<Applied> {
-  const options = { ...given, manager: given.manager ?? context.manager };
+  const options = { ...applyOptions, manager: applyOptions.manager ?? context.manager };
   const { kind, name, namespace, object, source } = manifest;
   const { dryRun = "none", warn } = options;
   if (name === "") throw new Error(`error when applying "${source}": cannot use generate name with apply`);
@@ -66,8 +66,8 @@ export async function applyObject(
   const modified = toWrite(object, options);
   const path = resourcePath(kind, namespace, name);
   for (let attempt = 1; ; attempt++) {
-    const isKnown = attempt === 1 && options.live?.apiVersion === kind.apiVersion;
-    const before = isKnown ? options.live : await findObject(api, path);
+    const canUseLive = attempt === 1 && options.live?.apiVersion === kind.apiVersion;
+    const before = canUseLive ? options.live : await findObject(api, path);
     if (before === undefined) {
       if (dryRun === "client") return { object: modified, operation: "created" };
       const created = await createObject(api, manifest, options).catch((cause: unknown) => {
@@ -96,7 +96,8 @@ export async function applyObject(
       });
       return { object: anyObject(patched), before, operation: "configured" };
     } catch (error) {
-      if (!isConflict(error) || attempt >= attempts || object.metadata?.resourceVersion !== undefined) throw error;
+      if (!isConflict(error) || attempt >= maxPatchAttempts || object.metadata?.resourceVersion !== undefined)
+        throw error;
     }
   }
 }

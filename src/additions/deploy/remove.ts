@@ -1,6 +1,6 @@
 /** Removes a Compose project or individual apps, for `compose down`, `delete -f` and the web console. */
 import { objectName } from "../compose/names.ts";
-import { type ApplyResult, approved, collectingErrors } from "./apply.ts";
+import { type ApplyResult, requireApproved, withErrorCollection } from "./apply.ts";
 import type { DeployContext } from "./context.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
 import { execute } from "./execute/execute.ts";
@@ -22,18 +22,19 @@ export async function previewRemoval(context: DeployContext, request: RemovalReq
 
 /** Performs the removal. Throws DeployError, and changes nothing, if the preview has problems. */
 export async function applyRemoval(
-  given: DeployContext,
+  baseContext: DeployContext,
   request: RemovalRequest,
   options: RemovalOptions = {},
 ): Promise<ApplyResult> {
-  const { context, errors } = collectingErrors(given);
+  const { context, errors } = withErrorCollection(baseContext);
   const { namespace, project: name } = request;
   return withLock(context, name === undefined ? undefined : { namespace, name }, async (locked) => {
-    const checked = approved(await checkRemoval(locked, request, options), options.digest);
+    const checked = requireApproved(await checkRemoval(locked, request, options), options.digest);
     for (const text of checked.preview.notes) await context.report({ type: "note", text });
     const record = await execute(locked, checked, options);
-    const isForgotten = request.forgets && !request.workloads && record === undefined && errors.length === 0;
-    if (name !== undefined && isForgotten && !mayHaveData(checked)) await deleteValues(locked.api, { namespace, name });
+    const isFullyRemoved = request.forgets && !request.workloads && record === undefined && errors.length === 0;
+    if (name !== undefined && isFullyRemoved && !mayHaveData(checked))
+      await deleteValues(locked.api, { namespace, name });
     if (errors.length === 0)
       for (const id of forgottenDeployments(checked, request)) await deleteReleases(locked.api, id);
     return { isOk: errors.length === 0, errors, preview: checked.preview, record };
@@ -44,8 +45,8 @@ export async function applyRemoval(
 function forgottenDeployments({ plan }: CheckedPlan, request: RemovalRequest): DeploymentId[] {
   const { namespace, project, forgets, workloads, keepsAttached } = request;
   if (project !== undefined) {
-    const isForgotten = (plan.record === undefined && !keepsAttached) || (forgets && workloads === undefined);
-    return isForgotten ? [{ type: "compose", name: project, namespace }] : [];
+    const isFullyRemoved = (plan.record === undefined && !keepsAttached) || (forgets && workloads === undefined);
+    return isFullyRemoved ? [{ type: "compose", name: project, namespace }] : [];
   }
   return plan.steps.flatMap((step): DeploymentId[] => {
     const name = step.type === "delete" ? step.target.object.metadata?.labels?.[savedFilesLabel] : undefined;

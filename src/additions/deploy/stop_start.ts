@@ -44,7 +44,7 @@ export async function checkRunState(api: RestClient, request: RunRequest): Promi
  * then it throws.
  */
 export function changeRunState(
-  given: DeployContext,
+  baseContext: DeployContext,
   request: RunRequest,
   { isDeploy = false, imagesFor, around = (_, perform) => perform() }: RunOptions = {},
 ): Promise<LiveObject[]> {
@@ -66,15 +66,15 @@ export function changeRunState(
     await runGroups(context, groups, run);
     return starting;
   };
-  const holder = isStop ? stopHolder : given.holder;
-  return withLock({ ...given, holder }, { namespace, name }, work, { takesOver: isStop || isDeploy });
+  const holder = isStop ? stopHolder : baseContext.holder;
+  return withLock({ ...baseContext, holder }, { namespace, name }, work, { takesOver: isStop || isDeploy });
 }
 
 async function awaitDependencies(context: DeployContext, workload: LiveObject, awaited: readonly LiveObject[]) {
-  const needs = await waitForDependencies(context, workload, awaited, new Map());
-  if (needs !== "met")
+  const result = await waitForDependencies(context, workload, awaited, new Map());
+  if (result !== "met")
     throw new Error(
-      `${workload.name} was not started because ${needs.failed} ${needs.problem ?? "failed"}. For details, run: wherry why ${needs.failed} -n ${workload.namespace}`,
+      `${workload.name} was not started because ${result.failed} ${result.problem ?? "failed"}. For details, run: wherry why ${result.failed} -n ${workload.namespace}`,
     );
 }
 

@@ -29,10 +29,10 @@ export class NeedsApproval extends SourceError {
  */
 export function requireNoProblems({ problems, hazards }: Preview, switches: readonly Hazard[] = []): void {
   const texts = hazards.map(hazardText);
-  const real = problems.filter((problem) => !texts.some((text) => problem.includes(text)));
-  if (real.length === 0) return;
-  const isDenied = real.some((problem) => /is forbidden|do not have the right/.test(problem));
-  throw new SourceError(isDenied ? "Forbidden" : "Invalid", [...switches.map(hazardText), ...real].join("\n"));
+  const otherProblems = problems.filter((problem) => !texts.some((text) => problem.includes(text)));
+  if (otherProblems.length === 0) return;
+  const isDenied = otherProblems.some((problem) => /is forbidden|do not have the right/.test(problem));
+  throw new SourceError(isDenied ? "Forbidden" : "Invalid", [...switches.map(hazardText), ...otherProblems].join("\n"));
 }
 
 /** Throws NeedsApproval if any hazard's ID is not in `allow`. `nextStep` tells the user how to confirm the hazards. */
@@ -68,9 +68,11 @@ export function switchHazards(before: DeploymentId | undefined, bundle: Bundle):
 export function unrecordedOwnerHazards(bundle: Bundle, others: readonly StoredSource[]): Hazard[] {
   const keys = new Set(bundle.manifests.map((manifest) => keyOf(refOf(manifest))));
   return others.flatMap(({ name, status }): Hazard[] => {
-    const taken = appliedObjects(status).find((object) => object.kind !== "Namespace" && keys.has(keyOf(object)));
-    if (taken === undefined || status.deployment !== undefined) return [];
-    const message = `${objectText(taken, "")} belongs to the Git source ${name}, and would be overwritten`;
+    const conflictingObject = appliedObjects(status).find(
+      (object) => object.kind !== "Namespace" && keys.has(keyOf(object)),
+    );
+    if (conflictingObject === undefined || status.deployment !== undefined) return [];
+    const message = `${objectText(conflictingObject, "")} belongs to the Git source ${name}, and would be overwritten`;
     return [{ id: `owner:source:${name}`, kind: "owner", message, remedy: "Use another namespace in the files" }];
   });
 }

@@ -21,7 +21,7 @@ export interface Permission {
  * Builds the RBAC permission for a Git source (a repository that Wherry deploys from). Sources are not API objects, but
  * RBAC rules can name them as the resource `sources` in the group `wherry`.
  */
-export const onSources = (verb: string, namespace: string, name?: string): Permission => ({
+export const sourcePermission = (verb: string, namespace: string, name?: string): Permission => ({
   verb,
   group: "wherry",
   resource: "sources",

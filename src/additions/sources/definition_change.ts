@@ -72,6 +72,6 @@ const unrelatedSettings = { intervalSeconds: 0, autoRollback: false };
  * Whether both definitions would deploy the same objects from a given commit. The poll interval, automatic rollback
  * and the credentials are ignored.
  */
-export const deploysAlike = (a: Draft, b: Draft): boolean =>
+export const deploysSameObjects = (a: Draft, b: Draft): boolean =>
   equalJson({ ...a.spec, ...unrelatedSettings }, { ...b.spec, ...unrelatedSettings }) &&
   equalJson(a.variables, b.variables);

@@ -40,10 +40,10 @@ export function driftOf(
     // although it matches Git.
     return paths.length === 0 ? [] : [{ object: plainObject(object), isMissing: false, fields: paths, override }];
   });
-  const left = changes.filter(
+  const removedFromGit = changes.filter(
     ({ object, action }) => (action === "orphan" || action === "delete") && !byKey.has(keyOf(object)),
   );
-  return { drift: drift.slice(0, 100), removed: left.map(({ object }) => plainObject(object)) };
+  return { drift: drift.slice(0, 100), removed: removedFromGit.map(({ object }) => plainObject(object)) };
 }
 
 /**
@@ -57,15 +57,16 @@ function overrideOf(
   { object, rollout }: LiveWorkload,
 ): Override | undefined {
   const target = `${manifest.kind.singular}/${manifest.name}`;
-  const run = (...args: readonly string[]) => command(args, manifest.namespace);
+  const commandFor = (...args: readonly string[]) => command(args, manifest.namespace);
   const sync = command(["source", "sync", sourceName]);
   const wanted = (...path: readonly string[]) => fieldOf(manifest.object, "spec", ...path);
   const actual = (...path: readonly string[]) => fieldOf(object, "spec", ...path);
-  const remove = (path: string) => run("patch", target, "--type=json", "-p", JSON.stringify([{ op: "remove", path }]));
+  const remove = (path: string) =>
+    commandFor("patch", target, "--type=json", "-p", JSON.stringify([{ op: "remove", path }]));
 
   const stop = stoppedBy(object) === stoppedBy(manifest.object) ? undefined : stoppedBy(object);
   if (stop === "replicas") {
-    const start = wanted("replicas") === undefined ? run("scale", target, "--replicas=1") : sync;
+    const start = wanted("replicas") === undefined ? commandFor("scale", target, "--replicas=1") : sync;
     return { field: "spec.replicas", message: "it is stopped", command: start };
   }
   if (stop === "suspend")
@@ -74,8 +75,8 @@ function overrideOf(
     return { field: "spec.template.spec.nodeSelector", message: "it is stopped", command: sync };
   if (rollout?.state === "held")
     return actual("paused") === true
-      ? { field: "spec.paused", message: rollout.reason, command: run("rollout", "resume", target) }
-      : { field: "spec.updateStrategy", message: rollout.reason, command: run("describe", target) };
+      ? { field: "spec.paused", message: rollout.reason, command: commandFor("rollout", "resume", target) }
+      : { field: "spec.updateStrategy", message: rollout.reason, command: commandFor("describe", target) };
 
   const prefix = { Pod: "/spec", CronJob: "/spec/jobTemplate/spec/template/spec" }[manifest.kind.kind];
   for (const list of ["containers", "initContainers"] as const)
@@ -85,11 +86,13 @@ function overrideOf(
       const path = `${prefix ?? "/spec/template/spec"}/${list}/${index}`;
       const field = (name: string) => `${list}[${container.name}].${name}`;
       const imported = importedNames(inGit, manifest, manifests);
-      const shadow = container.env?.find(({ name }) => imported.has(name) && !inGit.env?.some((e) => e.name === name));
-      if (shadow !== undefined) {
-        const unset = run("set", "env", target, "-c", container.name, `${shadow.name}-`);
-        const message = `its variable ${shadow.name} was set in the cluster, and overrides the value in Git`;
-        return { field: field(`env[${shadow.name}]`), message, command: unset };
+      const overridingVariable = container.env?.find(
+        ({ name }) => imported.has(name) && !inGit.env?.some((e) => e.name === name),
+      );
+      if (overridingVariable !== undefined) {
+        const unset = commandFor("set", "env", target, "-c", container.name, `${overridingVariable.name}-`);
+        const message = `its variable ${overridingVariable.name} was set in the cluster, and overrides the value in Git`;
+        return { field: field(`env[${overridingVariable.name}]`), message, command: unset };
       }
       // A pod's containers cannot be edited, so any extra settings come from admission.
       const keys = manifest.kind.kind === "Pod" ? [] : (["command", "args"] as const);
@@ -116,9 +119,11 @@ type Container = NonNullable<ReturnType<typeof podSpecOf>>["containers"][number]
 function importedNames({ envFrom }: Container, { namespace }: Manifest, manifests: readonly Manifest[]): Set<string> {
   const names = (envFrom ?? []).flatMap(({ secretRef, configMapRef, prefix = "" }) => {
     const [kind, name] = secretRef ? ["Secret", secretRef.name] : ["ConfigMap", configMapRef?.name];
-    const store = manifests.find((one) => one.kind.kind === kind && one.namespace === namespace && one.name === name);
-    const parts = [store?.object.data, store?.object.stringData].filter(isRecord);
-    return parts.flatMap(Object.keys).map((key) => prefix + key);
+    const envSource = manifests.find(
+      (one) => one.kind.kind === kind && one.namespace === namespace && one.name === name,
+    );
+    const dataMaps = [envSource?.object.data, envSource?.object.stringData].filter(isRecord);
+    return dataMaps.flatMap(Object.keys).map((key) => prefix + key);
   });
   return new Set(names);
 }

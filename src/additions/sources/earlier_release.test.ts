@@ -9,8 +9,8 @@ test.each([
   [undefined, "store", []],
 ])(
   "if an older Wherry release deployed the project %s, deploying it as %s needs the confirmations %j",
-  async (ran, name, ids) => {
+  async (deployedProject, name, ids) => {
     const bundle = await new Cluster().bundle({ name, services: service("db") });
-    expect(switchHazards(earlierDeployment(ran, bundle), bundle).map(({ id }) => id)).toEqual([...ids]);
+    expect(switchHazards(earlierDeployment(deployedProject, bundle), bundle).map(({ id }) => id)).toEqual([...ids]);
   },
 );

@@ -26,20 +26,20 @@ export function nextInventory(
   recorded: readonly RecordedObject[],
 ): Inventory {
   const uidsOf = (objects: readonly RecordedObject[]) => new Map(objects.map((object) => [keyOf(object), object.uid]));
-  const [old, now] = [uidsOf(before), uidsOf(recorded)];
+  const [oldUids, newUids] = [uidsOf(before), uidsOf(recorded)];
   return changes
-    .filter(({ object, action }) => action !== "delete" || now.has(keyOf(object)))
+    .filter(({ object, action }) => action !== "delete" || newUids.has(keyOf(object)))
     .map(({ object, action }) => {
       const key = keyOf(object);
-      const isCreated = action === "create" || (action === "replace" && old.get(key) !== undefined);
-      return { ...plainObject(object), uid: (isCreated ? now.get(key) : undefined) ?? old.get(key) };
+      const isCreated = action === "create" || (action === "replace" && oldUids.get(key) !== undefined);
+      return { ...plainObject(object), uid: (isCreated ? newUids.get(key) : undefined) ?? oldUids.get(key) };
     });
 }
 
 /** The objects of the source's applied commit. */
 export function appliedObjects({ objects, removed }: SourceStatus): Inventory {
-  const left = new Set(removed.map(keyOf));
-  return objects.filter((object) => !left.has(keyOf(object)));
+  const removedKeys = new Set(removed.map(keyOf));
+  return objects.filter((object) => !removedKeys.has(keyOf(object)));
 }
 
 /**

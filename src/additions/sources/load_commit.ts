@@ -7,11 +7,11 @@ import { describeError } from "../../env/log.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { type Bundle, readInThisProcess, resolveBundle } from "../deploy/bundle.ts";
 import { userManager } from "../deploy/change_author.ts";
-import { keepingGuests } from "../deploy/compose/running_services.ts";
+import { withRunningGuestsPreserved } from "../deploy/compose/running_services.ts";
 import { type DeployContext, DeployError } from "../deploy/context.ts";
 import { readWithGenerated } from "../deploy/generated_values.ts";
 import { limits } from "../deploy/read/input.ts";
-import { paced } from "../deploy/route/service.ts";
+import { withEventLoopYield } from "../deploy/route/service.ts";
 import { NeedsApproval } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
 import { commitFiles } from "./git/commit_files.ts";
@@ -46,10 +46,10 @@ export type Attempt = DeployContext & { readonly signal: AbortSignal };
  * Creates the context for one sync attempt, acting as the source's user. No request is sent after `signal` is aborted,
  * so a paused source or a former leader stops writing.
  */
-export function attemptOf(context: SourceContext, { user }: Draft, signal: AbortSignal): Attempt {
+export function createAttempt(context: SourceContext, { user }: Draft, signal: AbortSignal): Attempt {
   return {
     manager: userManager(user.name, "Git"),
-    api: paced(context.clientAs(user, signal), context.clock, signal),
+    api: withEventLoopYield(context.clientAs(user, signal), context.clock, signal),
     clock: context.clock,
     report: () => {},
     signal,
@@ -79,12 +79,12 @@ export async function loadCommit(
       notes = tree.notes;
       const paths = tree.path === "" ? undefined : [tree.path];
       const input = { files: tree.files, paths, type, profiles: spec.profiles, defaultProject: name };
-      const reader = keepingGuests(attempt.api, context.read ?? readInThisProcess, namespace);
+      const reader = withRunningGuestsPreserved(attempt.api, context.read ?? readInThisProcess, namespace);
       const readWith = (values: Draft["variables"]) => reader({ ...input, variables: values });
       const { read, generated } = await readWithGenerated(attempt.api, context.random, readWith, variables, namespace);
       // Unlike a Compose project, manifests may span several namespaces.
-      const chosen = read.project === undefined ? undefined : namespace;
-      const bundle = await resolveBundle(attempt.api, read, chosen, namespace ?? defaultNamespace);
+      const requiredNamespace = read.project === undefined ? undefined : namespace;
+      const bundle = await resolveBundle(attempt.api, read, requiredNamespace, namespace ?? defaultNamespace);
       const owner = { type: "source", name } as const;
       const owned =
         bundle.project === undefined
@@ -118,8 +118,8 @@ export function withoutSecrets(text: string, { variables }: Pick<Draft, "variabl
 }
 
 export function failureOf(error: unknown, draft: Draft, commit?: Commit): Failure {
-  const other = isForbidden(error) ? "Forbidden" : error instanceof DeployError ? "Invalid" : "ApplyFailed";
-  const reason = error instanceof SourceError ? error.reason : other;
+  const fallbackReason = isForbidden(error) ? "Forbidden" : error instanceof DeployError ? "Invalid" : "ApplyFailed";
+  const reason = error instanceof SourceError ? error.reason : fallbackReason;
   const failure = { reason, message: withoutSecrets(describeError(error), draft).slice(0, 4000), commit };
   if (!(error instanceof NeedsApproval)) return failure;
   // Do not mask this message: it contains names and commands, but no values.

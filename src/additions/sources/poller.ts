@@ -18,7 +18,7 @@ interface Loop {
 
 const afterStoreFailureMs = 5000;
 /** The maximum interval between workload health checks, regardless of the repository's poll interval. */
-const followMs = 60_000;
+const workloadCheckIntervalMs = 60_000;
 
 export class Poller {
   readonly #context: SyncContext;
@@ -93,9 +93,9 @@ export class Poller {
 
   async #runPaused(sync: SourceSync, source: StoredSource, signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#context;
-    for (let lastError = ""; !signal.aborted; await sleep(clock, followMs, signal)) {
+    for (let lastError = ""; !signal.aborted; await sleep(clock, workloadCheckIntervalMs, signal)) {
       const attempt = abortedWith(signal);
-      const error = await sync.takeUpPaused(source, attempt.signal).then(() => "", describeError);
+      const error = await sync.adoptWhilePaused(source, attempt.signal).then(() => "", describeError);
       attempt.abort();
       if (error === "" || signal.aborted) return;
       if (error !== lastError) log.warn("cannot record a paused Git source; retrying", { source: source.name, error });
@@ -108,7 +108,7 @@ export class Poller {
     const { clock, log } = this.#context;
     let lastError = "";
     let nextPollMs = clock.monotonicMs();
-    let rounds = 0;
+    let progressChecks = 0;
     while (!signal.aborted) {
       // Use a separate signal per iteration, so that aborting it frees the signals that requests derived from it.
       const poll = abortedWith(signal);
@@ -120,8 +120,8 @@ export class Poller {
       lastError = error;
       if (error !== "") nextPollMs = clock.monotonicMs() + afterStoreFailureMs;
       else if (isDue) nextPollMs = clock.monotonicMs() + source.definition.spec.intervalSeconds * 1000;
-      rounds = sync.isProgressing ? rounds + 1 : 0;
-      const waitMs = rounds === 0 ? followMs : Math.min(rounds * 200, 5000);
+      progressChecks = sync.isProgressing ? progressChecks + 1 : 0;
+      const waitMs = progressChecks === 0 ? workloadCheckIntervalMs : Math.min(progressChecks * 200, 5000);
       const untilPollMs = nextPollMs - clock.monotonicMs();
       await sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), signal);
       // Make the poll due now, because a timer may fire slightly early.

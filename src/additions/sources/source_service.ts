@@ -16,11 +16,11 @@ import {
   switchHazards,
   unrecordedOwnerHazards,
 } from "./commit_check.ts";
-import { onSources, type SourceContext, type User } from "./context.ts";
-import { deploysAlike, withChange } from "./definition_change.ts";
+import { type SourceContext, sourcePermission, type User } from "./context.ts";
+import { deploysSameObjects, withChange } from "./definition_change.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
 import { previousObjects } from "./inventory.ts";
-import { attemptOf, type Draft, failureOf, loadCommit, newestCommit } from "./load_commit.ts";
+import { createAttempt, type Draft, failureOf, loadCommit, newestCommit } from "./load_commit.ts";
 import { type Approval, defaultSettings, type NewSource, type SourceChange } from "./source.ts";
 import { SourceError } from "./source_error.ts";
 import { secretOfSource, sourceSecretType } from "./source_secrets.ts";
@@ -42,7 +42,7 @@ const maxSources = 200;
 const conflict = (message: string) => new StatusError(409, "Conflict", message, {});
 const invalid = (message: string) => new SourceError("Invalid", message);
 
-interface Check {
+interface CheckRequest {
   readonly name: string;
   readonly draft: Draft;
   /** Undefined for a new source. */
@@ -88,17 +88,21 @@ export class SourceService {
     parseRepositoryUrl(url);
     if (name === "") throw invalid("the URL does not end in a usable name. Give the source a name");
     const others = await listStoredSources(client);
-    const taken = new StatusError(409, "AlreadyExists", `a source named ${name} already exists. Choose another name`);
-    if (others.some((other) => other.name === name)) throw taken;
+    const nameTakenError = new StatusError(
+      409,
+      "AlreadyExists",
+      `a source named ${name} already exists. Choose another name`,
+    );
+    if (others.some((other) => other.name === name)) throw nameTakenError;
     if (others.length >= maxSources) throw conflict(`the cluster already has ${maxSources} sources. Remove one first`);
     const user = await userToRecord(this.#context, this.#caller);
     const empty = { version: 1 as const, namespace, type: request.type, user, credentials: {}, variables: {} };
     const draft = withChange({ ...empty, spec: { ...defaultSettings, url } }, request);
-    const revision = this.#revision();
+    const revision = this.#newRevision();
     const definition = await this.#check({ name, draft, defaultNamespace, revision, allow: request.allow }, signal);
     const data = { ...signedData(signingKey, name, definition), control: encodeValue({ revision }) };
     await client.create(secretKind, { metadata: secretOfSource(name), type: sourceSecretType, data }).catch((error) => {
-      throw isAlreadyExists(error) ? taken : error;
+      throw isAlreadyExists(error) ? nameTakenError : error;
     });
     return this.get(name, "create");
   }
@@ -108,7 +112,7 @@ export class SourceService {
     const source = await this.#getToChange(name);
     const user = await this.#nextUser(source, change.takeOver);
     const draft = withChange({ ...source.definition, user, type: typeOf(source) }, change);
-    const revision = this.#revision();
+    const revision = this.#newRevision();
     const definition = await this.#check({ name, draft, source, revision, allow: change.allow }, signal);
     return this.#replace(source, definition, revision);
   }
@@ -125,16 +129,18 @@ export class SourceService {
     const user = keepsUser ? source.definition.user : await this.#nextUser(source, request.takeOver);
     const { status, pausedBy } = source;
     const { commit, hazards } = status.error ?? {};
-    const show = `To see its state, run: wherry source show ${name}`;
+    const showHint = `To see its state, run: wherry source show ${name}`;
     if (pausedBy !== undefined) throw conflict(`the source is paused. Run: wherry source resume ${name}`);
     if (commit === undefined || hazards === undefined || status.revision !== source.revision)
-      throw conflict(`no commit of the source is waiting for approval. ${show}`);
+      throw conflict(`no commit of the source is waiting for approval. ${showHint}`);
     if (!commit.id.startsWith(request.commit))
-      throw conflict(`the commit ${shortCommit(commit)} is waiting for approval, and not ${request.commit}. ${show}`);
+      throw conflict(
+        `the commit ${shortCommit(commit)} is waiting for approval, and not ${request.commit}. ${showHint}`,
+      );
     const ids = hazards.map(({ id }) => id);
     const unseen = ids.find((id) => request.hazards?.includes(id) === false);
-    if (unseen !== undefined) throw conflict(`the commit also has the hazard ${unseen}. ${show}`);
-    const revision = this.#revision();
+    if (unseen !== undefined) throw conflict(`the commit also has the hazard ${unseen}. ${showHint}`);
+    const revision = this.#newRevision();
     const approval = { commit: commit.id, revision, hazards: ids };
     this.#context.log.info("a commit was approved", { source: name, commit: commit.id, user: this.#caller.name });
     return this.#replace(source, { ...source.definition, user, approval }, revision);
@@ -166,17 +172,17 @@ export class SourceService {
   }
 
   #replace(source: StoredSource, definition: Definition, revision: string): Promise<StoredSource> {
-    return this.#modify(source.name, "update", (present) => {
-      if (present.uid !== source.uid || !equalJson(present.definition, source.definition))
+    return this.#modify(source.name, "update", (current) => {
+      if (current.uid !== source.uid || !equalJson(current.definition, source.definition))
         throw conflict("the source was changed by another request. Try again");
-      return { definition, control: { revision, pausedBy: present.pausedBy } };
+      return { definition, control: { revision, pausedBy: current.pausedBy } };
     });
   }
 
   sync(name: string): Promise<StoredSource> {
     return this.#modify(name, "patch", ({ pausedBy }) => {
       if (pausedBy !== undefined) throw conflict(`the source is paused. Run: wherry source resume ${name}`);
-      return { control: { revision: this.#revision() } };
+      return { control: { revision: this.#newRevision() } };
     });
   }
 
@@ -198,7 +204,7 @@ export class SourceService {
       if (pausedBy === undefined) return { control: { revision } };
       if (!this.#isAdmin() && ![user.name, pausedBy].includes(this.#caller.name))
         throw new SourceError("Forbidden", `${pausedBy} paused the source. Ask them or an administrator to resume it`);
-      return { control: { revision: this.#revision() } };
+      return { control: { revision: this.#newRevision() } };
     });
   }
 
@@ -217,9 +223,9 @@ export class SourceService {
    * Validates a draft definition by fetching the newest commit and previewing it as the caller. Returns the complete
    * definition.
    */
-  async #check(check: Check, signal: AbortSignal): Promise<Definition> {
+  async #check(check: CheckRequest, signal: AbortSignal): Promise<Definition> {
     const { name, draft, source, defaultNamespace, revision, allow = [] } = check;
-    const attempt = attemptOf(this.#context, draft, signal);
+    const attempt = createAttempt(this.#context, draft, signal);
     try {
       const ref = await newestCommit(this.#context, draft, signal);
       const load = (one: Draft) => loadCommit(this.#context, attempt, name, one, ref, defaultNamespace);
@@ -235,30 +241,31 @@ export class SourceService {
       if (project === undefined && Object.keys(draft.variables).length + draft.spec.profiles.length > 0)
         throw invalid("variables and profiles apply only to Compose files, but the path has manifests. Remove them");
       const others = (await listStoredSources(this.#context.client)).filter((other) => other.name !== name);
-      const twin = others.find(
+      const duplicateSource = others.find(
         ({ definition }) =>
           project !== undefined && definition.project === project && definition.namespace === namespace,
       );
-      if (twin !== undefined)
+      if (duplicateSource !== undefined)
         throw invalid(
-          `the source ${twin.name} already deploys the project ${project} to ${namespace}. Use another namespace`,
+          `the source ${duplicateSource.name} already deploys the project ${project} to ${namespace}. Use another namespace`,
         );
       const statuses = others.map(({ status }) => status);
       const previous = previousObjects(source?.status.objects ?? [], statuses);
       const checked = await preview(attempt, bundle, { previous, prunes: draft.spec.prune, allow });
-      const own =
+      const sourceHazards =
         source === undefined ? unrecordedOwnerHazards(bundle, others) : switchHazards(source.status.deployment, bundle);
-      requireNoProblems(checked, own);
+      requireNoProblems(checked, sourceHazards);
       // If the change does not affect the deployed objects, ignore the commit's hazards: the change neither requires
       // nor grants their confirmation.
-      const isUnrelated = source !== undefined && allow.length === 0 && deploysAlike(source.definition, draft);
-      const found = isUnrelated ? [] : [...own, ...checked.hazards];
+      const isUnrelated = source !== undefined && allow.length === 0 && deploysSameObjects(source.definition, draft);
+      const found = isUnrelated ? [] : [...sourceHazards, ...checked.hazards];
       const hazards = [...new Map(found.map((hazard) => [hazard.id, hazard])).values()];
       const ids = hazards.map(({ id }) => id);
       const flags = ids.map((id) => `--allow ${id}`).join(" ");
       requireConfirmed(hazards, allow, `Nothing was changed. To accept that, add: ${flags}`);
       // The stored project must not change before the commit that renames it is approved.
-      if (isUnrelated && own.length > 0) return { ...source.definition, ...draft, namespace, approval: undefined };
+      if (isUnrelated && sourceHazards.length > 0)
+        return { ...source.definition, ...draft, namespace, approval: undefined };
       const approval = ids.length === 0 ? undefined : { commit: commit.id, revision, hazards: ids };
       return { ...draft, namespace, project, type: project === undefined ? "manifests" : "compose", approval };
     } catch (error) {
@@ -275,29 +282,29 @@ export class SourceService {
   async #modify(
     name: string,
     verb: string,
-    plan: (present: StoredSource) => { readonly control: Control; readonly definition?: Definition },
+    plan: (current: StoredSource) => { readonly control: Control; readonly definition?: Definition },
   ): Promise<StoredSource> {
     const { client, signingKey } = this.#context;
     for (let attempt = 1; ; attempt++) {
-      const present = await this.get(name, verb);
-      const { control, definition } = plan(present);
+      const current = await this.get(name, verb);
+      const { control, definition } = plan(current);
       const data = { control: encodeValue(control), ...(definition && signedData(signingKey, name, definition)) };
-      const patch = { metadata: { resourceVersion: present.resourceVersion }, data };
+      const patch = { metadata: { resourceVersion: current.resourceVersion }, data };
       try {
         const secret = await client.patch(secretKind, secretOfSource(name), "application/merge-patch+json", patch);
-        return readStoredSource(secret) ?? present;
+        return readStoredSource(secret) ?? current;
       } catch (error) {
         if (!isConflict(error) || attempt === 5) throw error;
       }
     }
   }
 
-  #revision(): string {
+  #newRevision(): string {
     return nameSuffix(this.#context.random, 10);
   }
 
   #may(verb: string, namespace: string, name?: string): boolean {
-    return this.#context.isAllowed(this.#caller, onSources(verb, namespace, name));
+    return this.#context.isAllowed(this.#caller, sourcePermission(verb, namespace, name));
   }
 
   #authorize(verb: string, namespace: string, name?: string): void {

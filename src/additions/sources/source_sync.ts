@@ -28,7 +28,7 @@ import { appliedObjects, inventoryAfterRollback, nextInventory, plainObject, pre
 import { lastLogLines } from "./last_log_lines.ts";
 import {
   type Attempt,
-  attemptOf,
+  createAttempt,
   failureOf,
   type LoadedCommit,
   loadCommit,
@@ -44,7 +44,7 @@ import { authorizeSource } from "./source_user.ts";
 import { requireNoNewStop, StoppedError, stopsOf } from "./stops.ts";
 import { encodeValue, type StoredSource, typeOf } from "./stored_source.ts";
 import { verdictOf } from "./trial.ts";
-import { type LiveWorkload, readWorkloads, rolloutsOf, takenEntrances, vanishedFailures } from "./workloads.ts";
+import { hostAndPortConflicts, type LiveWorkload, readWorkloads, rolloutsOf, vanishedFailures } from "./workloads.ts";
 
 export interface SyncContext extends SourceContext {
   /** The statuses of all other sources. */
@@ -60,7 +60,7 @@ export class SourceSync {
   readonly #context: SyncContext;
   /** The current status. Only this instance writes the status, so this copy is never older than the stored status. */
   #status: SourceStatus;
-  #stored: string;
+  #storedStatusJson: string;
   #newest: { readonly revision: string; readonly loaded: LoadedCommit | RejectedCommit } | undefined;
   /** The applied commit, which drift is measured against. */
   #current: LoadedCommit | undefined;
@@ -77,7 +77,7 @@ export class SourceSync {
   constructor(context: SyncContext, { status }: StoredSource) {
     this.#context = context;
     this.#status = status;
-    this.#stored = comparable(status);
+    this.#storedStatusJson = comparable(status);
   }
 
   /** Whether a workload is still rolling out the applied commit. */
@@ -90,7 +90,7 @@ export class SourceSync {
    * cannot be stored or `signal` is aborted.
    */
   async poll(source: StoredSource, signal: AbortSignal): Promise<void> {
-    const attempt = attemptOf(this.#context, source.definition, signal);
+    const attempt = createAttempt(this.#context, source.definition, signal);
     this.#failure = undefined;
     this.#hasPollFailed = true;
     await this.#run(source, signal, async () => {
@@ -108,7 +108,7 @@ export class SourceSync {
   /** Checks the workloads between two polls, without contacting the repository. Throws in the same cases as `poll`. */
   async follow(source: StoredSource, signal: AbortSignal): Promise<void> {
     if (this.#hasPollFailed) return;
-    const attempt = attemptOf(this.#context, source.definition, signal);
+    const attempt = createAttempt(this.#context, source.definition, signal);
     await this.#run(source, signal, async () => {
       const wasProgressing = this.isProgressing;
       const workloads = await this.#checkWorkloads(attempt);
@@ -121,10 +121,10 @@ export class SourceSync {
    * For a paused source, adopts the objects applied by an older Wherry release, without changing any workload. If this
    * throws, the caller must retry.
    */
-  async takeUpPaused(source: StoredSource, signal: AbortSignal): Promise<void> {
+  async adoptWhilePaused(source: StoredSource, signal: AbortSignal): Promise<void> {
     if (!this.#isFromEarlierRelease) return;
     await authorizeSource(this.#context, source);
-    await this.#adoptEarlierObjects(source, attemptOf(this.#context, source.definition, signal));
+    await this.#adoptEarlierObjects(source, createAttempt(this.#context, source.definition, signal));
   }
 
   get #isFromEarlierRelease(): boolean {
@@ -213,7 +213,7 @@ export class SourceSync {
    * Returns the IDs of the approved hazards. An approval is valid for one commit, and only until the next completed
    * apply.
    */
-  #allowed({ definition: { approval }, revision }: StoredSource, commit: Commit): readonly string[] {
+  #approvedHazardIds({ definition: { approval }, revision }: StoredSource, commit: Commit): readonly string[] {
     const isUnused = approval?.revision === revision && this.#status.applied?.revision !== revision;
     return isUnused && approval.commit === commit.id ? approval.hazards : [];
   }
@@ -227,7 +227,7 @@ export class SourceSync {
     const { name, definition, revision } = source;
     const { commit, bundle } = loaded;
     const { applied: before, objects, deployment, history = [] } = this.#status;
-    const allow = this.#allowed(source, commit);
+    const allow = this.#approvedHazardIds(source, commit);
     const options = { ...this.#options(source), allow };
     const { unfinished } = this.#status;
     const isRetry = unfinished?.commitId === commit.id && unfinished.revision === revision;
@@ -303,15 +303,17 @@ export class SourceSync {
     const appliedAt = this.#status.applied?.at ?? "";
     const workloads = await readWorkloads(api, appliedObjects(this.#status), nowMs);
     const failures = vanishedFailures(this.#status.rollouts, workloads);
-    const unknown = (this.#status.awaitedJobs ?? []).filter(
+    const unresolvedJobs = (this.#status.awaitedJobs ?? []).filter(
       ({ object }) => !failures.some((one) => keyOf(one.object) === keyOf(object)),
     );
-    const jobs = await checkExpiringJobs(api, unknown, workloads, nowMs);
-    const taken = await takenEntrances(api, appliedObjects(this.#status));
-    const rollouts = [...failures, ...jobs.rollouts, ...taken, ...rolloutsOf(workloads, appliedAt, nowMs)].slice(
-      0,
-      100,
-    );
+    const jobs = await checkExpiringJobs(api, unresolvedJobs, workloads, nowMs);
+    const portConflicts = await hostAndPortConflicts(api, appliedObjects(this.#status));
+    const rollouts = [
+      ...failures,
+      ...jobs.rollouts,
+      ...portConflicts,
+      ...rolloutsOf(workloads, appliedAt, nowMs),
+    ].slice(0, 100);
     this.#update({
       rollouts: rollouts.length === 0 ? undefined : rollouts,
       awaitedJobs: jobs.awaited.length === 0 ? undefined : jobs.awaited,
@@ -398,8 +400,8 @@ export class SourceSync {
     if (first === undefined) return undefined;
     const lines = failing.map(({ object, message }) => `${objectText(object, definition.namespace)}: ${message}`);
     const { kind, name, namespace } = first.object;
-    const why = `For the cause, run: ${command(["why", `${kind.toLowerCase()}/${name}`], namespace)}`;
-    const error = new SourceError("Degraded", [...lines.slice(0, 10), why].join("\n"));
+    const whyHint = `For the cause, run: ${command(["why", `${kind.toLowerCase()}/${name}`], namespace)}`;
+    const error = new SourceError("Degraded", [...lines.slice(0, 10), whyHint].join("\n"));
     return failureOf(error, definition, this.#status.applied?.commit);
   }
 
@@ -429,12 +431,12 @@ export class SourceSync {
   async #store({ name, uid }: StoredSource): Promise<void> {
     const { client, clock } = this.#context;
     const text = comparable(this.#status);
-    if (text === this.#stored) return;
+    if (text === this.#storedStatusJson) return;
     const status = encodeValue({ ...this.#status, changedAt: rfc3339(clock.now()) });
     // The UID prevents writing to a new source of the same name.
     const patch = { metadata: { uid }, data: { status } };
     await client.patch(secretKind, secretOfSource(name), "application/merge-patch+json", patch);
-    this.#stored = text;
+    this.#storedStatusJson = text;
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { serviceAccountKind } from "../../kinds/core/service_account.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { onSources, type SourceContext, type User } from "./context.ts";
+import { type SourceContext, sourcePermission, type User } from "./context.ts";
 import { SourceError } from "./source_error.ts";
 import type { StoredSource } from "./stored_source.ts";
 
@@ -52,7 +52,7 @@ export async function authorizeSource(context: SourceContext, source: StoredSour
   const uid = await serviceAccountUid(context, user);
   if (uid !== undefined && uid !== user.uid)
     throw new SourceError("Forbidden", `the source runs as ${user.name}, which was deleted. ${takeOver}`);
-  if (!context.isAllowed(user, onSources("create", namespace)))
+  if (!context.isAllowed(user, sourcePermission("create", namespace)))
     throw new SourceError(
       "Forbidden",
       `the source runs as ${user.name}, who may no longer create sources in the namespace ${namespace}. ${takeOver}`,

@@ -4,7 +4,7 @@
  */
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Bundle } from "../deploy/bundle.ts";
-import { notedImages } from "../deploy/execute/pinned_images.ts";
+import { recordedImages } from "../deploy/execute/pinned_images.ts";
 import { refOf } from "../deploy/manifest.ts";
 import { observeObjects } from "../deploy/record/observe.ts";
 import { isWorkload } from "../deploy/record/workloads.ts";
@@ -18,13 +18,13 @@ export async function stopsOf(api: RestClient, { project, manifests }: Bundle): 
   if (project === undefined) return [];
   const workloads = await observeObjects(api, manifests.filter(({ kind }) => isWorkload(kind)).map(refOf));
   return workloads.flatMap(({ object }) => {
-    const noted = notedImages(object);
-    return noted === undefined ? [] : `${object.metadata?.uid}/${noted.generation}`;
+    const stopInfo = recordedImages(object);
+    return stopInfo === undefined ? [] : `${object.metadata?.uid}/${stopInfo.generation}`;
   });
 }
 
-/** Throws StoppedError if a service was stopped since `known` was returned by `stopsOf`. */
-export async function requireNoNewStop(api: RestClient, bundle: Bundle, known: readonly string[]): Promise<void> {
-  if ((await stopsOf(api, bundle)).some((stop) => !known.includes(stop)))
+/** Throws StoppedError if a service was stopped since `knownStops` was returned by `stopsOf`. */
+export async function requireNoNewStop(api: RestClient, bundle: Bundle, knownStops: readonly string[]): Promise<void> {
+  if ((await stopsOf(api, bundle)).some((stop) => !knownStops.includes(stop)))
     throw new StoppedError("a service was stopped");
 }

@@ -81,11 +81,11 @@ export function readStoredSource({ metadata, type, data = {} }: Observed<Secret>
     ...(decodeValue(Control, data.control) ?? { revision: "unknown" }),
     status: decodeValue(SourceStatus, data.status) ?? SourceStatus.parse({}),
     isSigned(key) {
-      const [given, expected] = [
+      const [actual, expected] = [
         Buffer.from(data.signature ?? "", "base64"),
         signatureOf(key, name, data.definition ?? ""),
       ];
-      return given.length === expected.length && timingSafeEqual(given, expected);
+      return actual.length === expected.length && timingSafeEqual(actual, expected);
     },
   };
 }

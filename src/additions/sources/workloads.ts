@@ -46,24 +46,25 @@ export async function readWorkloads(
     if (object !== undefined) found.push({ ref: plainObject(ref), object });
   }
   const workloads: LiveWorkload[] = [];
-  for (const [namespace, own] of Map.groupBy(found, ({ ref }) => ref.namespace)) {
-    const parts = await Promise.all([
+  for (const [namespace, namespaceWorkloads] of Map.groupBy(found, ({ ref }) => ref.namespace)) {
+    const podsAndReplicaSets = await Promise.all([
       readList(api, podKind, namespace),
       readList(api, replicaSetKind, namespace),
     ]).catch((error: unknown) => (isForbidden(error) ? undefined : Promise.reject(error)));
-    const [pods = [], replicaSets = []] = parts ?? [];
-    const of = (kind: string) => own.filter(({ ref }) => ref.kind === kind).map(({ object }) => object);
+    const [pods = [], replicaSets = []] = podsAndReplicaSets ?? [];
+    const objectsOfKind = (kind: string) =>
+      namespaceWorkloads.filter(({ ref }) => ref.kind === kind).map(({ object }) => object);
     // Safe cast: each object was read from the path of its kind.
     const lists = {
-      deployments: of("Deployment"),
-      statefulSets: of("StatefulSet"),
-      daemonSets: of("DaemonSet"),
-      jobs: of("Job"),
+      deployments: objectsOfKind("Deployment"),
+      statefulSets: objectsOfKind("StatefulSet"),
+      daemonSets: objectsOfKind("DaemonSet"),
+      jobs: objectsOfKind("Job"),
     } as unknown as ClusterObjects;
     const apps = clusterApps({ ...lists, pods, replicaSets, cronJobs: [], services: [], ingresses: [] }, nowMs);
-    for (const workload of own) {
+    for (const workload of namespaceWorkloads) {
       const health = apps.find(({ uid }) => uid === workload.object.metadata?.uid)?.status;
-      workloads.push({ ...workload, rollout: health?.rollout, health: parts && health });
+      workloads.push({ ...workload, rollout: health?.rollout, health: podsAndReplicaSets && health });
     }
   }
   return workloads;
@@ -109,12 +110,12 @@ function isBroken({ state, ready, wanted, failingPods }: Health, nowMs: number):
 }
 
 /** Returns a failure for each Ingress or Service whose host or port is already in use elsewhere. */
-export async function takenEntrances(api: RestClient, objects: readonly SourceObject[]): Promise<Rollout[]> {
-  const taken: Rollout[] = [];
+export async function hostAndPortConflicts(api: RestClient, objects: readonly SourceObject[]): Promise<Rollout[]> {
+  const conflicts: Rollout[] = [];
   for (const object of objects) {
     const outcome = await entranceOutcome(api, object);
     if (typeof outcome !== "string")
-      taken.push({ object: plainObject(object), isFailing: true, message: outcome.problem });
+      conflicts.push({ object: plainObject(object), isFailing: true, message: outcome.problem });
   }
-  return taken;
+  return conflicts;
 }

@@ -1,5 +1,5 @@
 import type { Manifest } from "../../additions/deploy/manifest.ts";
-import { looksComposed } from "../../additions/deploy/read/text.ts";
+import { looksLikeComposeFile } from "../../additions/deploy/read/text.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { DiskError } from "../../env/disk.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
@@ -47,7 +47,7 @@ export async function readManifests(
       try {
         // Accept a Compose file only if it was named explicitly: a manifest directory may contain an unrelated one.
         const isExplicit = path === source || path === "STDIN";
-        if (isExplicit && looksComposed(text)) {
+        if (isExplicit && looksLikeComposeFile(text)) {
           composeFiles.push({ path, text });
           continue;
         }

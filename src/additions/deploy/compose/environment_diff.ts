@@ -5,7 +5,8 @@ import { isRecord } from "../../../lib/record.ts";
 import type { FieldChange } from "../field_diff.ts";
 import { type Manifest, podSpecOf } from "../manifest.ts";
 
-const secretName = /^(.*\.(?:containers|initContainers)\[(.+)\]\.env\[(.+)\])\.valueFrom\.secretKeyRef\.name$/;
+const secretRefPathPattern =
+  /^(.*\.(?:containers|initContainers)\[(.+)\]\.env\[(.+)\])\.valueFrom\.secretKeyRef\.name$/;
 
 /**
  * Reduces a workload's diff to the environment variables whose values really changed, so that an accidental password
@@ -15,17 +16,17 @@ const secretName = /^(.*\.(?:containers|initContainers)\[(.+)\]\.env\[(.+)\])\.v
 export async function withChangedVariables(
   api: RestClient,
   { namespace, object }: Manifest,
-  all: readonly Manifest[],
+  manifests: readonly Manifest[],
   fields: readonly FieldChange[],
 ): Promise<readonly FieldChange[]> {
   const { containers = [], initContainers = [] } = podSpecOf(object) ?? {};
   const oldSecrets = new Map<string, AnyObject | undefined>();
   const shown: FieldChange[] = [];
   for (const field of fields) {
-    const [, path, container, variable] = secretName.exec(field.path) ?? [];
+    const [, path, container, variable] = secretRefPathPattern.exec(field.path) ?? [];
     const env = [...containers, ...initContainers].find(({ name }) => name === container)?.env;
     const key = env?.find(({ name }) => name === variable)?.valueFrom?.secretKeyRef?.key;
-    const secret = all.find(({ kind, name }) => kind === secretKind && name === field.after)?.object;
+    const secret = manifests.find(({ kind, name }) => kind === secretKind && name === field.after)?.object;
     if (path === undefined || key === undefined || secret === undefined || field.before === undefined) {
       shown.push(field);
       continue;

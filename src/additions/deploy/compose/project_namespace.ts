@@ -28,8 +28,10 @@ async function labelledObjects(api: RestClient, namespace: string | undefined, p
 async function exactName(api: RestClient, namespace: string, name: string, objects: readonly AnyObject[]) {
   const record = await readRecord(api, { type: "compose", name, namespace });
   if (record !== undefined) return record.id.name;
-  const present = await findObject(api, resourcePath(namespaceKind, undefined, namespace)).catch(undefinedIfHidden);
-  return derivedProjectName(objectName(name), [...objects, { ...present, kind: "Namespace" }]);
+  const namespaceObject = await findObject(api, resourcePath(namespaceKind, undefined, namespace)).catch(
+    undefinedIfHidden,
+  );
+  return derivedProjectName(objectName(name), [...objects, { ...namespaceObject, kind: "Namespace" }]);
 }
 
 /**
@@ -62,7 +64,7 @@ export async function recordedNamespace(
  * project has objects in any other namespace.
  */
 export async function findProjectNamespace(api: RestClient, project: string): Promise<string> {
-  const own = projectNamespace(project);
+  const ownNamespace = projectNamespace(project);
   const labelled = await labelledObjects(api, undefined, project);
   const used = new Set<string>();
   for (const [namespace, objects] of Map.groupBy(labelled, ({ metadata }) => metadata?.namespace ?? "")) {
@@ -71,20 +73,24 @@ export async function findProjectNamespace(api: RestClient, project: string): Pr
     if (name === undefined || !isOtherProject(name, project)) used.add(namespace);
   }
   if (used.size === 0 && (await recordedNamespace(api, project)) === "default") return "default";
-  const [other, another] = used.has(own) ? [] : [...used].sort();
-  if (another !== undefined)
+  const [firstNamespace, secondNamespace] = used.has(ownNamespace) ? [] : [...used].sort();
+  if (secondNamespace !== undefined)
     throw new DeployError(`the project ${project} runs in several namespaces (${[...used].join(", ")}): choose one`);
-  if (other === "default") return other;
+  if (firstNamespace === "default") return firstNamespace;
   // Do not pick another namespace just because it has labelled objects: a user of that namespace could have set the
   // label in order to receive the project's Secrets.
-  if (other !== undefined)
+  if (firstNamespace !== undefined)
     throw new DeployError(
-      `the project ${project} already has objects in the namespace ${other}. To continue there, choose that namespace (-n ${other}). For a separate copy, choose ${own}`,
+      `the project ${project} already has objects in the namespace ${firstNamespace}. To continue there, choose that namespace (-n ${firstNamespace}). For a separate copy, choose ${ownNamespace}`,
     );
-  const present = await findObject(api, resourcePath(namespaceKind, undefined, own)).catch(undefinedIfHidden);
-  const { labels, annotations } = present?.metadata ?? {};
-  const owner = namespaceProject({ labels: labels ?? {}, annotations: annotations ?? {} });
-  if (owner !== undefined && owner !== project)
-    throw new DeployError(`the namespace ${own} belongs to the project ${owner}: choose another name or namespace`);
-  return own;
+  const namespaceObject = await findObject(api, resourcePath(namespaceKind, undefined, ownNamespace)).catch(
+    undefinedIfHidden,
+  );
+  const { labels, annotations } = namespaceObject?.metadata ?? {};
+  const owningProject = namespaceProject({ labels: labels ?? {}, annotations: annotations ?? {} });
+  if (owningProject !== undefined && owningProject !== project)
+    throw new DeployError(
+      `the namespace ${ownNamespace} belongs to the project ${owningProject}: choose another name or namespace`,
+    );
+  return ownNamespace;
 }

@@ -28,7 +28,7 @@ export async function runningServices(api: RestClient, project: string, namespac
  * Wraps `reader` so that inactive guests that are already running stay in their pods: if there are any, the project is
  * read again with the list of running services. `namespace` is the namespace that the user chose, if any.
  */
-export function keepingGuests(api: RestClient, reader: Reader, namespace: string | undefined): Reader {
+export function withRunningGuestsPreserved(api: RestClient, reader: Reader, namespace: string | undefined): Reader {
   return async (input) => {
     const first = await reader(input);
     const { project, inactiveGuests = [] } = first;

@@ -99,9 +99,9 @@ export async function releaseClaim(
   // First set StatefulSets to retain their claims, because their controller would add the references again.
   for (const owner of owners.filter(({ kind }) => kind.kind === "StatefulSet")) {
     const { metadata } = anyObject(await patch(owner, { metadata: { uid: owner.object.metadata?.uid }, spec }));
-    const isSeen = (set: AnyObject | undefined) =>
+    const isGenerationObserved = (set: AnyObject | undefined) =>
       set === undefined || Number(fieldOf(set, "status", "observedGeneration")) >= Number(metadata?.generation);
-    if (!(await waitForObject(context, owner, 30_000, isSeen)))
+    if (!(await waitForObject(context, owner, 30_000, isGenerationObserved)))
       throw new Error(`the controller of ${owner.name} has not seen that its volumes are to be kept. Try again`);
   }
   for (let attempt = 0; attempt < releaseAttempts; attempt++) {

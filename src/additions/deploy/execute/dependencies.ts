@@ -24,24 +24,24 @@ const hintDelayMs = 20_000;
 
 /**
  * Waits for the `depends_on` conditions of a service, as `docker compose up` does. Dependencies that are not in `all`
- * are ignored. `leftOut` maps each service that failed or was not applied to the cause.
+ * are ignored. `failedServices` maps each service that failed or was not applied to the cause.
  */
 export async function waitForDependencies(
   context: DeployContext,
   { object, namespace, name: dependent }: Pick<Manifest, "object" | "namespace" | "name">,
   all: readonly Workload[],
-  leftOut: ReadonlyMap<string, UnmetDependency>,
+  failedServices: ReadonlyMap<string, UnmetDependency>,
 ): Promise<"met" | UnmetDependency> {
   for (const [name, condition] of Object.entries(dependenciesOf(object))) {
-    const cause = leftOut.get(name);
+    const cause = failedServices.get(name);
     if (cause !== undefined) return cause;
-    const needed = all.find((one) => one.name === name && isWorkload(one.kind));
-    if (needed === undefined) continue;
+    const dependency = all.find((one) => one.name === name && isWorkload(one.kind));
+    if (dependency === undefined) continue;
     const hint = context.clock.schedule(hintDelayMs, () => {
       const text = `still waiting for ${name}, for up to ${timeoutOf(condition) / 60_000} minutes. For details, run: wherry why ${name} -n ${namespace}`;
       void context.report({ type: "progress", text });
     });
-    const result = await waitForCondition(context, needed, condition, dependent).finally(() => hint.cancel());
+    const result = await waitForCondition(context, dependency, condition, dependent).finally(() => hint.cancel());
     if (result !== "met") return result;
   }
   return "met";
@@ -52,18 +52,18 @@ const timeoutOf = (condition: string) =>
 
 async function waitForCondition(
   context: DeployContext,
-  needed: Workload,
+  dependency: Workload,
   condition: string,
   dependent: string,
 ): Promise<"met" | UnmetDependency> {
   const { clock } = context;
-  const { name } = needed;
+  const { name } = dependency;
   const untilMs = clock.monotonicMs() + timeoutOf(condition);
   const timedOut = (state: string) => ({
     failed: name,
     problem: `is still not ${state} after ${timeoutOf(condition) / 60_000} minutes`,
   });
-  const start = await awaitOutcome(context, () => workloadOutcome(context, needed), untilMs);
+  const start = await awaitOutcome(context, () => workloadOutcome(context, dependency), untilMs);
   if (start === "pending") return timedOut("started");
   if (start !== "ok") {
     await context.report({ type: "error", text: `${name}: ${start.problem}` });
@@ -72,17 +72,22 @@ async function waitForCondition(
   if (condition === "service_started") return "met";
   const needsCompletion = condition === "service_completed_successfully";
   let [isFailed, isAnnounced] = [false, false];
-  const isKnown = await waitForObject(context, needed, Math.max(1000, untilMs - clock.monotonicMs()), async (live) => {
-    // A dependency that shares a pod with a service later in the plan does not exist yet, which is not a failure. A
-    // dependency that is deleted during the wait counts as failed.
-    isFailed = live === undefined ? isAnnounced : hasFailed(live);
-    if (live === undefined || isFailed || isMet(live, needsCompletion)) return true;
-    if (!isAnnounced)
-      await context.report({ type: "progress", text: `waiting for ${name}, which ${dependent} depends on` });
-    isAnnounced = true;
-    return false;
-  });
-  if (!isKnown) return timedOut(needsCompletion ? "complete" : "healthy");
+  const isSettled = await waitForObject(
+    context,
+    dependency,
+    Math.max(1000, untilMs - clock.monotonicMs()),
+    async (live) => {
+      // A dependency that shares a pod with a service later in the plan does not exist yet, which is not a failure. A
+      // dependency that is deleted during the wait counts as failed.
+      isFailed = live === undefined ? isAnnounced : hasFailed(live);
+      if (live === undefined || isFailed || isMet(live, needsCompletion)) return true;
+      if (!isAnnounced)
+        await context.report({ type: "progress", text: `waiting for ${name}, which ${dependent} depends on` });
+      isAnnounced = true;
+      return false;
+    },
+  );
+  if (!isSettled) return timedOut(needsCompletion ? "complete" : "healthy");
   return isFailed ? { failed: name } : "met";
 }
 

@@ -32,9 +32,9 @@ export const entranceTimeoutMs = 12_000;
  * may not read.
  */
 export async function entranceOutcome(api: RestClient, ref: ObjectRef): Promise<Outcome> {
-  const is = ({ apiVersion, kind }: Pick<ObjectRef, "apiVersion" | "kind">) =>
+  const isKind = ({ apiVersion, kind }: Pick<ObjectRef, "apiVersion" | "kind">) =>
     apiVersion === ref.apiVersion && kind === ref.kind;
-  const check = is(ingressKind) ? hostsOutcome : is(serviceKind) ? addressOutcome : undefined;
+  const check = isKind(ingressKind) ? hostsOutcome : isKind(serviceKind) ? addressOutcome : undefined;
   return (await check?.(api, ref).catch(undefinedIfHidden)) ?? "ok";
 }
 
@@ -43,22 +43,22 @@ export async function entranceOutcome(api: RestClient, ref: ObjectRef): Promise<
  * object immediately. If a host is rejected, only an Event shows who already uses it.
  */
 async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef): Promise<Outcome> {
-  const [ingress, own] = await Promise.all([
+  const [ingress, namespaceObject] = await Promise.all([
     findObject(api, resourcePath(ingressKind, namespace, name)),
     readObject(api, namespaceKind, undefined, namespace).catch(undefinedIfHidden),
   ]);
-  const roles = own && recordedHosts(own);
+  const hostRoles = namespaceObject && recordedHosts(namespaceObject);
   const hosts = listAt(ingress, "spec", "rules").map((rule) => String(fieldOf(rule, "host") ?? "").toLowerCase());
-  const ungrantedHosts = hosts.filter((host) => host !== "" && (roles?.get(host) ?? "fallback") === "fallback");
+  const ungrantedHosts = hosts.filter((host) => host !== "" && (hostRoles?.get(host) ?? "fallback") === "fallback");
   // For rules without a host, conflicts are detected per path. An Ingress that has an address serves at least one rule.
-  const subjects = hosts.includes("") ? [...ungrantedHosts, "the path"] : ungrantedHosts;
-  if (subjects.length === 0) return "ok";
+  const messagePrefixes = hosts.includes("") ? [...ungrantedHosts, "the path"] : ungrantedHosts;
+  if (messagePrefixes.length === 0) return "ok";
   const fieldSelector = `involvedObject.uid=${ingress?.metadata?.uid}`;
   const [last] = (await readList(api, eventKind, namespace, { fieldSelector }))
     .filter(
       ({ reason, message }) =>
         reason === rejectionEndedReason ||
-        (reason === hostTakenReason && subjects.some((subject) => message?.startsWith(`${subject} `))),
+        (reason === hostTakenReason && messagePrefixes.some((subject) => message?.startsWith(`${subject} `))),
     )
     .sort((a, b) => Date.parse(b.lastTimestamp ?? "") - Date.parse(a.lastTimestamp ?? ""));
   if (last?.reason === hostTakenReason) return { problem: last.message ?? "", mayPass: true };
@@ -75,10 +75,10 @@ async function addressOutcome(api: RestClient, { namespace, name }: ObjectRef): 
   );
   if (failed !== undefined) {
     const ports = spec.ports?.map(({ port }) => port).join(", ");
-    const hold = failed.message?.includes("a process on ")
+    const portHoldHint = failed.message?.includes("a process on ")
       ? ". A node holds a port for up to five minutes after its process exits. The port is then published automatically"
       : "";
-    return { problem: `cannot publish ${ports}: ${failed.message}${hold}`, mayPass: true };
+    return { problem: `cannot publish ${ports}: ${failed.message}${portHoldHint}`, mayPass: true };
   }
   if (spec.type === "LoadBalancer") return loadBalancer?.ingress?.length ? "ok" : "pending";
   return spec.externalIPs?.length && !conditions.some(({ type }) => type === heldPortsCondition) ? "pending" : "ok";

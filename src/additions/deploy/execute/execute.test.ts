@@ -48,7 +48,7 @@ async function startCluster(sim: Simulation) {
     const files = new Map([["app.yaml", { bytes: Buffer.from(text) }]]);
     return resolveBundle(api, await readInThisProcess({ files, namespace: "shop" }), "shop");
   };
-  const begin = async (text: string, options: ApplyBundleOptions = {}, client = api) =>
+  const startDeploy = async (text: string, options: ApplyBundleOptions = {}, client = api) =>
     applyBundle(contextOf(client), { ...(await load(text)), name: "shop" }, options);
   const list = async (path: string) => listItems(await run(api.json({ method: "GET", path })));
   const containers = () => [...node.engine.containers.values()].filter(({ config }) => config.pod.namespace === "shop");
@@ -56,7 +56,7 @@ async function startCluster(sim: Simulation) {
   let writers = 0;
   /** The last argument of each container that has started, in order. */
   const starts: string[] = [];
-  const seen = new Set<unknown>();
+  const startedContainers = new Set<unknown>();
   node.engine.listen((event) => {
     if (event === "cut" || event.type !== "started") return;
     const running = containers().filter(({ state }) => state === "running");
@@ -64,8 +64,8 @@ async function startCluster(sim: Simulation) {
       writers,
       running.filter(({ config }) => JSON.stringify(config.mounts).includes('"/data"')).length,
     );
-    for (const container of running.filter((one) => !seen.has(one))) {
-      seen.add(container);
+    for (const container of running.filter((one) => !startedContainers.has(one))) {
+      startedContainers.add(container);
       starts.push(container.config.args?.at(-1) ?? "");
     }
   });
@@ -75,9 +75,9 @@ async function startCluster(sim: Simulation) {
     starts,
     run,
     contextOf,
-    begin,
+    begin: startDeploy,
     list,
-    up: (text: string, options?: ApplyBundleOptions, client?: RestClient) => run(begin(text, options, client)),
+    up: (text: string, options?: ApplyBundleOptions, client?: RestClient) => run(startDeploy(text, options, client)),
     preview: async (text: string) => run(preview(contextOf(), await run(load(text)))),
     names: async (path: string) => (await list(path)).map(({ metadata }) => metadata?.name),
     running: () => containers().flatMap(({ state, config }) => (state === "running" ? config.name : [])),
@@ -212,18 +212,21 @@ test("never routes a new port or Ingress to the previous version of a service", 
     await cluster.up(project({ migrate: job("exit", "0"), app: afterJob }));
     const labels = { "traefik.http.routers.a.rule": "Host(`shop.test`)" };
     const app = { ...afterJob, image: "nginx:2", ports: ["8080:80"], labels };
-    const entrances = async () => [
+    const exposedObjectNames = async () => [
       ...(await cluster.names(paths.services)).filter((name) => name === "app-published"),
       ...(await cluster.names("/apis/networking.k8s.io/v1/namespaces/shop/ingresses")),
     ];
     expect((await cluster.up(project({ migrate: job("exit", "1"), app }))).isOk).toBe(false);
-    expect(await entrances()).toEqual([]);
+    expect(await exposedObjectNames()).toEqual([]);
     await cluster.patch(`${paths.deployments}/app`, { spec: { paused: true } });
     const text = project({ migrate: job("exit", "0"), app });
     expect((await cluster.up(text)).errors).toContainEqual(expect.stringContaining("the previous version of app"));
-    expect(await entrances()).toEqual([]);
+    expect(await exposedObjectNames()).toEqual([]);
     await cluster.patch(`${paths.deployments}/app`, { spec: { paused: false } });
-    expect([(await cluster.up(text)).errors, await entrances()]).toEqual([[], ["app-published", "app-routes"]]);
+    expect([(await cluster.up(text)).errors, await exposedObjectNames()]).toEqual([
+      [],
+      ["app-published", "app-routes"],
+    ]);
   });
 }, 60_000);
 
@@ -284,11 +287,11 @@ test("a spec change in the cluster invalidates the preview digest, but a status 
 test("applying manifests deletes a removed stringData key and replaces a changed Job", async () => {
   await simulate(9, async (sim) => {
     const cluster = await startCluster(sim);
-    const text = (keys: string, word: string) => `
+    const text = (keys: string, argument: string) => `
 {apiVersion: v1, kind: Secret, metadata: {name: keys}, stringData: {${keys}}}
 ---
 {apiVersion: batch/v1, kind: Job, metadata: {name: once}, spec: {template: {spec: {restartPolicy: Never,
-  containers: [{name: c, image: "nginx:1", args: [sim, print, ${word}]}]}}}}`;
+  containers: [{name: c, image: "nginx:1", args: [sim, print, ${argument}]}]}}}}`;
     await cluster.up(text("current: a, revoked: b", "one"));
     await cluster.patch(`${paths.secrets}/keys`, { stringData: { added: "c" } });
     expect((await cluster.up(text("current: a", "two"))).errors).toEqual([]);

@@ -23,7 +23,7 @@ import { deleteRecord, writeRecord } from "../record/store.ts";
 import { deleteAndWait, ownersOf, releaseClaim } from "./deletion.ts";
 import { type UnmetDependency, waitForDependencies } from "./dependencies.ts";
 import { pullImages } from "./pull.ts";
-import { recordAt } from "./record_state.ts";
+import { recordForProgress } from "./record_state.ts";
 import { isUpToDate, waitForRollout } from "./rollout.ts";
 import { restartedTemplate } from "./run_steps.ts";
 import { resumptionOf } from "./stopped.ts";
@@ -72,7 +72,7 @@ class Execution {
    * The first object that could not be deleted. It blocks new pods, because it may still write to their volumes or
    * bypass a restriction.
    */
-  #leftover: Target | undefined;
+  #undeletedObject: Target | undefined;
   #mayWriteRecord = true;
 
   constructor(context: DeployContext, checked: CheckedPlan, options: ExecuteOptions) {
@@ -94,7 +94,7 @@ class Execution {
       await this.#saveRecord();
       await this.#options.onRecorded?.();
     }
-    for (const group of inGroups(plan.steps)) {
+    for (const group of groupSteps(plan.steps)) {
       const isOk = await this.#startAll(group);
       if (!isOk && group[0]?.type === "release") break;
     }
@@ -109,12 +109,12 @@ class Execution {
   }
 
   #start(step: Step): Promise<boolean> {
-    const result = this.#results.get(step) ?? this.#try(step);
+    const result = this.#results.get(step) ?? this.#tryStep(step);
     this.#results.set(step, result);
     return result;
   }
 
-  async #try(step: Step): Promise<boolean> {
+  async #tryStep(step: Step): Promise<boolean> {
     const context = this.#context;
     const { observed } = this.#checked;
     try {
@@ -130,7 +130,7 @@ class Execution {
     } catch (error) {
       context.signal?.throwIfAborted();
       if (step.type === "apply") this.#failed.push(step.manifest);
-      if (step.type === "delete") this.#leftover ??= step.target;
+      if (step.type === "delete") this.#undeletedObject ??= step.target;
       const { name, object } = targetOf(step);
       if (podTemplateOf(object) !== undefined && !this.#failedServices.has(name))
         this.#failedServices.set(name, { failed: name });
@@ -162,9 +162,9 @@ class Execution {
    */
   async #close(step: StepOf<"close">): Promise<void> {
     const applies = this.#checked.plan.steps.filter((one) => one.type === "apply");
-    const opening = applies.find((one) => keyOfStep(one) === keyOfStep(step));
-    const isSafe = opening?.publishes?.every((workload) => isUpToDate(this.#checked, workload));
-    if (opening !== undefined && isSafe && (await this.#start(opening))) return;
+    const finalApply = applies.find((one) => keyOfStep(one) === keyOfStep(step));
+    const isSafe = finalApply?.publishes?.every((workload) => isUpToDate(this.#checked, workload));
+    if (finalApply !== undefined && isSafe && (await this.#start(finalApply))) return;
     await this.#write(step.manifest, false);
   }
 
@@ -175,7 +175,7 @@ class Execution {
     const { action, mustRestart } = decisions.get(step) ?? { action: "change" };
     const live = liveObject(observed, manifest);
     const hasPods = podTemplateOf(manifest.object) !== undefined;
-    if (hasPods && action !== "unchanged") this.#checkNeeds(manifest);
+    if (hasPods && action !== "unchanged") this.#checkPrerequisites(manifest);
     if (hasPods) await this.#awaitDependencies(manifest);
     for (const workload of step.publishes ?? []) {
       if (this.#failed.includes(workload))
@@ -190,7 +190,7 @@ class Execution {
         ? ({ object: live, before: live, operation: "unchanged" } as const)
         : await this.#write(manifest, action === "create" || action === "replace");
     this.#applied.set(keyOfStep(step), applied.object.metadata?.uid);
-    const isStarted = await this.#run(manifest, applied, mustRestart === true);
+    const isStarted = await this.#resumeOrRestart(manifest, applied, mustRestart === true);
     await context.report({
       type: "object",
       object: refOf(manifest),
@@ -229,10 +229,10 @@ class Execution {
    * Throws if the new pods must not be created: an object that they need or that protects them could not be applied, or
    * an old object could not be deleted.
    */
-  #checkNeeds({ object }: Manifest): void {
+  #checkPrerequisites({ object }: Manifest): void {
     const isNeeded = (other: AnyObject) => uses(object, other) || (other.kind !== "Service" && selects(other, object));
     const missing = this.#failed.find((one) => isNeeded(one.object));
-    const cause = missing ?? this.#leftover;
+    const cause = missing ?? this.#undeletedObject;
     if (cause !== undefined)
       throw new Error(
         `it was not applied, because the ${cause.kind.kind} ${cause.name} could not be ${missing ? "applied" : "deleted"}`,
@@ -241,12 +241,12 @@ class Execution {
 
   async #awaitDependencies(manifest: Manifest): Promise<void> {
     const { name, namespace } = manifest;
-    const needs = await waitForDependencies(this.#context, manifest, this.#manifests, this.#failedServices);
-    if (needs === "met") return;
+    const dependencyResult = await waitForDependencies(this.#context, manifest, this.#manifests, this.#failedServices);
+    if (dependencyResult === "met") return;
     // Mark the dependency as failed too, so that its other dependents do not wait for it again.
-    for (const service of [name, needs.failed]) this.#failedServices.set(service, needs);
+    for (const service of [name, dependencyResult.failed]) this.#failedServices.set(service, dependencyResult);
     throw new Error(
-      `${name} was not applied because ${needs.failed} ${needs.problem ?? "failed"}. For details, run: wherry why ${needs.failed} -n ${namespace}`,
+      `${name} was not applied because ${dependencyResult.failed} ${dependencyResult.problem ?? "failed"}. For details, run: wherry why ${dependencyResult.failed} -n ${namespace}`,
     );
   }
 
@@ -254,7 +254,11 @@ class Execution {
    * Resumes a stopped service, or restarts the pods of an unchanged service if `mustRestart` is set. Returns whether it
    * did either.
    */
-  async #run({ kind, namespace, name }: Manifest, { before, object }: Applied, mustRestart: boolean): Promise<boolean> {
+  async #resumeOrRestart(
+    { kind, namespace, name }: Manifest,
+    { before, object }: Applied,
+    mustRestart: boolean,
+  ): Promise<boolean> {
     const { api, clock } = this.#context;
     const hasSamePods = equalJson(fieldOf(before, "spec", "template"), fieldOf(object, "spec", "template"));
     const patches = [
@@ -270,7 +274,11 @@ class Execution {
     const { api } = this.#context;
     const { plan, observed } = this.#checked;
     const pending = new Set(plan.steps.filter((step) => !this.#succeeded.has(step)).map(keyOfStep));
-    const record = recordAt(observed.record, plan.record, { applied: this.#applied, deleted: this.#deleted, pending });
+    const record = recordForProgress(observed.record, plan.record, {
+      applied: this.#applied,
+      deleted: this.#deleted,
+      pending,
+    });
     if (record === undefined) {
       if (observed.record !== undefined) await deleteRecord(api, observed.record.id);
     } else if (this.#mayWriteRecord && !(await writeRecord(api, record))) {
@@ -301,7 +309,7 @@ function isNeededToPull({ kind, object }: Manifest, pulls: readonly StepOf<"pull
  * Groups the steps that run concurrently. Consecutive deletions form one group, in which each deletion waits only for
  * the objects in its `after` field. Every other step is a group by itself.
  */
-function inGroups(steps: readonly Step[]): Step[][] {
+function groupSteps(steps: readonly Step[]): Step[][] {
   const groups: Step[][] = [];
   for (const step of steps) {
     const last = groups.at(-1);

@@ -99,27 +99,28 @@ class Lock {
   async acquire(takesOver: boolean): Promise<boolean> {
     const { api, clock, signal } = this.#context;
     const startMs = clock.monotonicMs();
-    let seen: { readonly version: string | undefined; readonly atMs: number } | undefined;
+    let lastObserved: { readonly version: string | undefined; readonly atMs: number } | undefined;
     while (clock.monotonicMs() - startMs < timeoutMs) {
       signal?.throwIfAborted();
-      let present: AnyObject | undefined;
+      let currentLease: AnyObject | undefined;
       try {
-        present = await findObject(api, this.#path);
-        if (present === undefined) return await this.#take(undefined);
-        if (seen === undefined) await this.#report("progress", `waiting for another deploy of ${this.#name.name}`);
-        const [version, nowMs] = [present.metadata?.resourceVersion, clock.monotonicMs()];
-        if (seen === undefined || seen.version !== version) seen = { version, atMs: nowMs };
-        const isExpired = nowMs - seen.atMs >= expiryMs;
+        currentLease = await findObject(api, this.#path);
+        if (currentLease === undefined) return await this.#take(undefined);
+        if (lastObserved === undefined)
+          await this.#report("progress", `waiting for another deploy of ${this.#name.name}`);
+        const [version, nowMs] = [currentLease.metadata?.resourceVersion, clock.monotonicMs()];
+        if (lastObserved === undefined || lastObserved.version !== version) lastObserved = { version, atMs: nowMs };
+        const isExpired = nowMs - lastObserved.atMs >= expiryMs;
         if (isExpired || (takesOver && nowMs - startMs >= takeoverMs)) {
-          await this.#take(present);
+          await this.#take(currentLease);
           if (!isExpired) this.#sharedUntilMs = clock.monotonicMs() + expiryMs;
-          if (takesOver) await this.#reportPendingCommit(present);
+          if (takesOver) await this.#reportPendingCommit(currentLease);
           return true;
         }
       } catch (error) {
         const right = isForbidden(error) ? missingRight(error) : undefined;
         if (right !== undefined) await this.#report("note", `simultaneous deploys are not detected, because ${right}`);
-        if (isForbidden(error) || (isNotFound(error) && present === undefined)) return false;
+        if (isForbidden(error) || (isNotFound(error) && currentLease === undefined)) return false;
         if (!isConflict(error) && !isAlreadyExists(error) && !isNotFound(error)) throw error;
       }
       await sleep(clock, pollMs, signal);
@@ -157,16 +158,16 @@ class Lock {
   guarded(): DeployContext {
     const { api, clock, signal } = this.#context;
     const lost = this.#lost.signal;
-    const json = async (request: ApiRequest, own?: AbortSignal) => {
+    const json = async (request: ApiRequest, requestSignal?: AbortSignal) => {
       if (request.method !== "GET") {
         if (clock.monotonicMs() - this.#renewedAtMs >= validMs) await this.#renew();
         lost.throwIfAborted();
       }
-      return api.json(request, own);
+      return api.json(request, requestSignal);
     };
     return {
       ...this.#context,
-      api: { server: api.server, json, stream: (request, own) => api.stream(request, own) },
+      api: { server: api.server, json, stream: (request, requestSignal) => api.stream(request, requestSignal) },
       signal: signal === undefined ? lost : AbortSignal.any([signal, lost]),
     };
   }
@@ -179,18 +180,18 @@ class Lock {
     await this.#context.api.json({ method: "DELETE", path: this.#path, body }).catch(() => undefined);
   }
 
-  async #take(present: AnyObject | undefined): Promise<true> {
-    await this.#write(present, present === undefined ? 0 : transitionsOf(present) + 1);
+  async #take(currentLease: AnyObject | undefined): Promise<true> {
+    await this.#write(currentLease, currentLease === undefined ? 0 : transitionsOf(currentLease) + 1);
     return true;
   }
 
   #renew(): Promise<void> {
     const renew = async () => {
-      const present = await findObject(this.#context.api, this.#path);
-      const isSame = present !== undefined && present.metadata?.uid === this.#lease?.metadata?.uid;
-      if (isSame && transitionsOf(present) === transitionsOf(this.#lease))
-        return this.#write(present, transitionsOf(present));
-      const successor = holderOf(present) === stopHolder ? "a stop" : "a newer deploy";
+      const currentLease = await findObject(this.#context.api, this.#path);
+      const isSame = currentLease !== undefined && currentLease.metadata?.uid === this.#lease?.metadata?.uid;
+      if (isSame && transitionsOf(currentLease) === transitionsOf(this.#lease))
+        return this.#write(currentLease, transitionsOf(currentLease));
+      const successor = holderOf(currentLease) === stopHolder ? "a stop" : "a newer deploy";
       this.#lost.abort(new LockLostError(`stopped, because ${successor} of ${this.#name.name} has taken over`));
     };
     this.#renewal ??= renew().finally(() => {
@@ -199,15 +200,15 @@ class Lock {
     return this.#renewal;
   }
 
-  async #write(present: AnyObject | undefined, leaseTransitions: number): Promise<void> {
+  async #write(currentLease: AnyObject | undefined, leaseTransitions: number): Promise<void> {
     const { api, clock, manager = "wherry", holder = manager } = this.#context;
     const startMs = clock.monotonicMs();
     const renewTime = rfc3339Micro(clock.now());
     const spec = { holderIdentity: holder, leaseDurationSeconds: expiryMs / 1000, leaseTransitions, renewTime };
-    const metadata = present?.metadata ?? { name: this.#leaseName };
+    const metadata = currentLease?.metadata ?? { name: this.#leaseName };
     const body = { apiVersion: leaseKind.apiVersion, kind: leaseKind.kind, metadata, spec };
     const request: ApiRequest =
-      present === undefined
+      currentLease === undefined
         ? { method: "POST", path: resourcePath(leaseKind, this.#name.namespace), body }
         : { method: "PUT", path: this.#path, body };
     this.#lease = anyObject(await api.json(request));

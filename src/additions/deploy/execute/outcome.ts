@@ -70,8 +70,9 @@ const statusesOf = ({ status }: Observed<Pod>) => [
  * node controller clears only Ready.
  */
 export function isOnLostNode({ spec, status }: Observed<Pod>): boolean {
-  const holds = (type: string) => status.conditions?.some((one) => one.type === type && one.status === "True");
-  return holds("ContainersReady") === true && !holds("Ready") && !spec.readinessGates?.length;
+  const isConditionTrue = (type: string) =>
+    status.conditions?.some((one) => one.type === type && one.status === "True");
+  return isConditionTrue("ContainersReady") === true && !isConditionTrue("Ready") && !spec.readinessGates?.length;
 }
 
 export const lostNodeText = ({ spec }: Observed<Pod>) => `its node ${spec.nodeName} is not responding`;
@@ -97,8 +98,9 @@ export async function workloadOutcome(context: DeployContext, manifest: Workload
   const live = pods.filter((pod) => !isRejected(pod));
   if (live.length === 0) return { problem: pods.at(-1)?.status.message ?? "" };
   for (const pod of live) {
-    const unplaced = pod.status.conditions?.find(({ reason }) => reason === "Unschedulable")?.message;
-    if (unplaced !== undefined) return { problem: `its pod cannot be scheduled: ${unplaced}`, mayPass: true };
+    const unschedulableMessage = pod.status.conditions?.find(({ reason }) => reason === "Unschedulable")?.message;
+    if (unschedulableMessage !== undefined)
+      return { problem: `its pod cannot be scheduled: ${unschedulableMessage}`, mayPass: true };
     for (const { state, lastState } of statusesOf(pod)) {
       const { reason = "", message = reason } = state?.waiting ?? {};
       if (failedStarts.test(reason)) return { problem: message, mayPass: reason.startsWith("Create") };

@@ -46,7 +46,7 @@ export const inspectThroughApi =
 /**
  * Returns the images that the `stop` command recorded in the workload's annotation, if the workload is still stopped.
  */
-export function notedImages(workload: AnyObject): LastImages | undefined {
+export function recordedImages(workload: AnyObject): LastImages | undefined {
   const text = workload.metadata?.annotations?.[lastImagesAnnotation];
   try {
     return text !== undefined && isStopped(workload) ? LastImages.safeParse(JSON.parse(text)).data : undefined;
@@ -57,9 +57,9 @@ export function notedImages(workload: AnyObject): LastImages | undefined {
 
 /** The images that `stop` recorded. Empty if the workload has changed since the stop. */
 function imagesBeforeStop({ object }: LiveObject): LastImages["containers"] {
-  const noted = notedImages(object);
-  return noted !== undefined && Number(object.metadata?.generation ?? 0) <= noted.generation + 1
-    ? noted.containers
+  const recorded = recordedImages(object);
+  return recorded !== undefined && Number(object.metadata?.generation ?? 0) <= recorded.generation + 1
+    ? recorded.containers
     : [];
 }
 
@@ -79,19 +79,19 @@ export async function findRanImage(
   container: ImageSpec,
   { node, id }: { readonly node: string; readonly id: string },
 ): Promise<{ readonly reference: string } | "tagged" | "missing" | "unknown"> {
-  const isPulled = isPulledAtStart(container);
-  const tagged = isPulled ? undefined : await inspect(node, container.image);
-  if (tagged === "unknown") return "unknown";
-  if (tagged?.id === id) return "tagged";
-  const ran = await inspect(node, id);
-  if (ran === "unknown") return "unknown";
-  if (ran !== undefined && ran.id === tagged?.id) return "tagged";
+  const isAlwaysPulled = isPulledAtStart(container);
+  const taggedImage = isAlwaysPulled ? undefined : await inspect(node, container.image);
+  if (taggedImage === "unknown") return "unknown";
+  if (taggedImage?.id === id) return "tagged";
+  const previousImage = await inspect(node, id);
+  if (previousImage === "unknown") return "unknown";
+  if (previousImage !== undefined && previousImage.id === taggedImage?.id) return "tagged";
   // `id` is Docker's image ID for a Compose service, but can be a registry digest for other containers.
-  const digest = id.includes("@") ? id : ran?.pulledAs;
+  const digest = id.includes("@") ? id : previousImage?.pulledAs;
   // Prefer a digest, because other nodes can pull a digest, but not an ID.
-  const reference = ran?.digests[0] ?? (isPulled ? digest : (ran?.id ?? digest));
+  const reference = previousImage?.digests[0] ?? (isAlwaysPulled ? digest : (previousImage?.id ?? digest));
   if (reference !== undefined) return { reference };
-  return isPulled ? "unknown" : "missing";
+  return isAlwaysPulled ? "unknown" : "missing";
 }
 
 /**
@@ -112,13 +112,13 @@ export async function pinnedImages(
     for (const { name, node, id } of running.length > 0 ? running : imagesBeforeStop(workload)) {
       const { image, imagePullPolicy } = containersOf(workload.object).find((one) => one.name === name) ?? {};
       if (image === undefined || images.has(name)) continue;
-      const ran = await findRanImage(inspect, { image, imagePullPolicy }, { node, id });
-      if (ran === "tagged" || ran === "unknown") continue;
-      if (ran === "missing")
+      const previousImage = await findRanImage(inspect, { image, imagePullPolicy }, { node, id });
+      if (previousImage === "tagged" || previousImage === "unknown") continue;
+      if (previousImage === "missing")
         throw new DeployError(
           `nothing was changed, because ${name} ran an image that ${node} no longer has, and would get the current ${image}. To accept that, ${howToUpdate}`,
         );
-      images.set(name, ran.reference);
+      images.set(name, previousImage.reference);
       const text = `${name} keeps its image, although ${image} ${isPulledAtStart({ image, imagePullPolicy }) ? "may be" : "is"} now another one. To update it, ${howToUpdate}`;
       await report({ type: "note", text });
     }

@@ -61,9 +61,12 @@ export async function pullImages(
     (nodes.length === 0 ? [undefined] : nodes).map((node) => pullOn(context, manifest, { ...spec, containers }, node)),
   );
   for (const result of results) if (result.status === "rejected") throw result.reason;
-  const [obstacle] = results.flatMap((result) => (result.status === "fulfilled" ? (result.value ?? []) : []));
-  if (obstacle !== undefined)
-    await context.report({ type: "note", text: `${images} is pulled only after ${manifest.name} stops: ${obstacle}` });
+  const [skipReason] = results.flatMap((result) => (result.status === "fulfilled" ? (result.value ?? []) : []));
+  if (skipReason !== undefined)
+    await context.report({
+      type: "note",
+      text: `${images} is pulled only after ${manifest.name} stops: ${skipReason}`,
+    });
 }
 
 /**
@@ -89,7 +92,7 @@ async function pullOn(
   node: string | undefined,
 ): Promise<string | undefined> {
   const { api } = context;
-  let obstacle: string | undefined;
+  let skipReason: string | undefined;
   for (const resources of resourceChoices) {
     const body = pullPod(name, spec, node, resources);
     let pod: AnyObject;
@@ -97,7 +100,7 @@ async function pullOn(
       pod = anyObject(await api.json({ method: "POST", path: resourcePath(podKind, namespace), body, warn: () => {} }));
     } catch (error) {
       if (!(error instanceof StatusError) || error.code >= 500) throw error;
-      obstacle ??= missingRight(error) ?? describeError(error);
+      skipReason ??= missingRight(error) ?? describeError(error);
       continue;
     }
     const target = { kind: podKind, namespace, name: pod.metadata?.name ?? "" };
@@ -108,7 +111,7 @@ async function pullOn(
       await deleteObject(api, target, { grace: 0 }).catch(() => undefined);
     }
   }
-  return obstacle;
+  return skipReason;
 }
 
 /** The pod that pulls the images. It meets the restricted level of Pod Security. */

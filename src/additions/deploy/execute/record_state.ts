@@ -17,7 +17,7 @@ export interface Progress {
  * and services whose workload is pending, keep their entries from `before`. An object that has not been created yet is
  * listed without a UID.
  */
-export function recordAt(
+export function recordForProgress(
   before: DeploymentRecord | undefined,
   planned: DeploymentRecord | undefined,
   { applied, deleted, pending }: Progress,
@@ -32,8 +32,8 @@ export function recordAt(
   }
   for (const one of before?.objects ?? [])
     if (pending.has(keyOf(one)) && !objects.has(keyOf(one))) objects.set(keyOf(one), one);
-  const waiting = [...objects.values()].filter((one) => pending.has(keyOf(one)) && isWorkloadKind(one.kind));
-  const old = (before?.services ?? []).filter(({ workload }) => waiting.some(({ name }) => name === workload));
+  const pendingWorkloads = [...objects.values()].filter((one) => pending.has(keyOf(one)) && isWorkloadKind(one.kind));
+  const old = (before?.services ?? []).filter(({ workload }) => pendingWorkloads.some(({ name }) => name === workload));
   const isOld = ({ name, workload }: (typeof old)[number]) =>
     old.some((one) => one.name === name && (base.id.type === "compose" || one.workload === workload));
   const services = [...(planned?.services ?? []).filter((one) => !isOld(one)), ...old];

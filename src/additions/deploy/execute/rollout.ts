@@ -10,7 +10,7 @@ import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import { waitForObject } from "../wait.ts";
 import { awaitOutcome, workloadOutcome } from "./outcome.ts";
 
-const [quietMs, timeoutMs] = [5000, 5 * 60_000];
+const [progressMessageDelayMs, timeoutMs] = [5000, 5 * 60_000];
 
 /**
  * Whether all pods have the current version. Terminating pods do not count, because they get no new connections. A Job
@@ -43,7 +43,7 @@ export function isUpToDate({ observed, decisions, preview }: CheckedPlan, worklo
  */
 export async function waitForRollout(context: DeployContext, workload: Manifest): Promise<void> {
   const { name, namespace } = workload;
-  if (await waitForObject(context, workload, quietMs, hasOnlyCurrentPods)) return;
+  if (await waitForObject(context, workload, progressMessageDelayMs, hasOnlyCurrentPods)) return;
   await context.report({ type: "progress", text: `waiting for the new version of ${name} before it is published` });
   const untilMs = context.clock.monotonicMs() + timeoutMs;
   const outcome = await awaitOutcome(context, () => workloadOutcome(context, workload), untilMs);

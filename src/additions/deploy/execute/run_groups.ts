@@ -35,14 +35,14 @@ export async function runGroups(context: DeployContext, groups: RunPlan["groups"
   // A failed stop may have partly taken effect, so that service is still started. Only services whose stop was skipped
   // are not started.
   const untouched = failures.flatMap(({ step, isSkipped }) => (isSkipped ? [step.target] : []));
-  const due = starts.filter(({ target }) => !untouched.includes(target));
-  const unstarted = await runSteps(due, dependsOn, perform);
-  if (failures.length + unstarted.length === 0) return;
+  const startsToRun = starts.filter(({ target }) => !untouched.includes(target));
+  const startFailures = await runSteps(startsToRun, dependsOn, perform);
+  if (failures.length + startFailures.length === 0) return;
   context.signal?.throwIfAborted();
-  const lines = [...failures, ...unstarted].map(({ text }) => text);
+  const lines = [...failures, ...startFailures].map(({ text }) => text);
   const stopped = await stoppedNames(
     context,
-    unstarted.map(({ step }) => step.target),
+    startFailures.map(({ step }) => step.target),
   );
   if (stopped.length > 0)
     lines.push(`These services are still stopped: ${stopped.join(", ")}. Fix the cause, and then start them`);
@@ -58,15 +58,15 @@ async function runSteps(
   const run = async (step: RunStep): Promise<Failure | undefined> => {
     const awaited = [...results].flatMap(([earlier, result]) => (waitsFor(step, earlier) ? [result] : []));
     const cause = (await Promise.all(awaited)).find((failure) => failure !== undefined);
-    const undone = `${step.target.name} was not ${step.type === "stop" ? "stopped" : "started"} because`;
+    const messagePrefix = `${step.target.name} was not ${step.type === "stop" ? "stopped" : "started"} because`;
     if (cause !== undefined)
-      return { step, isSkipped: true, text: `${undone} ${cause.step.target.name} did not ${step.type}` };
+      return { step, isSkipped: true, text: `${messagePrefix} ${cause.step.target.name} did not ${step.type}` };
     try {
       await perform(step);
       return undefined;
     } catch (error) {
       const right = missingRight(error);
-      return { step, isSkipped: false, text: right === undefined ? describeError(error) : `${undone} ${right}` };
+      return { step, isSkipped: false, text: right === undefined ? describeError(error) : `${messagePrefix} ${right}` };
     }
   };
   for (const step of steps) results.set(step, run(step));

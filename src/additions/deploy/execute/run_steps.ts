@@ -38,8 +38,8 @@ export async function stopWorkload(
   graceSeconds: number | undefined,
 ): Promise<void> {
   const stopping = stopPatch(target.object);
-  const noted = JSON.stringify({ generation: target.object.metadata?.generation ?? 0, containers: images });
-  const annotations = { ...stopping?.metadata?.annotations, [lastImagesAnnotation]: noted };
+  const lastImagesJson = JSON.stringify({ generation: target.object.metadata?.generation ?? 0, containers: images });
+  const annotations = { ...stopping?.metadata?.annotations, [lastImagesAnnotation]: lastImagesJson };
   // Skip the patch if the workload is already stopped, because the earlier stop recorded its images.
   if (stopping !== undefined) await patch(context, target, { ...stopping, metadata: { annotations } });
   const done = new AbortController();
@@ -81,7 +81,7 @@ export async function startWorkload(
   if (found === undefined) throw new Error(`${name} was not started, because it has been deleted`);
   const live = { ...target, object: { ...found, kind: kind.kind } };
   const isReplaced = replacesPods || containersOf(live.object).some((one) => images.has(one.name));
-  if (isReplaced && isKind(live, "Job")) return runAgain(context, live, images);
+  if (isReplaced && isKind(live, "Job")) return recreateJob(context, live, images);
   const resumption = startPatch(live.object);
   if (resumption !== undefined) await waitForOldWriters(context, live, live.object);
   if (isReplaced) {
@@ -101,7 +101,11 @@ function withImages(workload: AnyObject, images: ReadonlyMap<string, string>) {
 }
 
 /** Re-creates the Job from its last applied configuration, because the stored Job has fields that depend on its UID. */
-async function runAgain(context: DeployContext, job: LiveObject, images: ReadonlyMap<string, string>): Promise<void> {
+async function recreateJob(
+  context: DeployContext,
+  job: LiveObject,
+  images: ReadonlyMap<string, string>,
+): Promise<void> {
   const original = lastApplied(job.object);
   if (original === undefined) throw new Error(`${job.name} cannot run again without its file. Use: wherry compose up`);
   const applied = anyObject(original);

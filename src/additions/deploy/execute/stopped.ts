@@ -24,9 +24,12 @@ export const isStopped = (workload: AnyObject): boolean => stoppedBy(workload) !
 
 /** Whether a Job or a pod has completed or failed. */
 export function isFinished(object: AnyObject): boolean {
-  const isEnd = (one: unknown) => /^(Complete|Failed) True$/.test(`${fieldOf(one, "type")} ${fieldOf(one, "status")}`);
+  const isTerminalCondition = (one: unknown) =>
+    /^(Complete|Failed) True$/.test(`${fieldOf(one, "type")} ${fieldOf(one, "status")}`);
   const phase = String(fieldOf(object, "status", "phase"));
-  return /^(Succeeded|Failed)$/.test(phase) || [fieldOf(object, "status", "conditions")].flat().some(isEnd);
+  return (
+    /^(Succeeded|Failed)$/.test(phase) || [fieldOf(object, "status", "conditions")].flat().some(isTerminalCondition)
+  );
 }
 
 export interface Resumption {

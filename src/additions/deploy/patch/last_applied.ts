@@ -7,9 +7,9 @@ export const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configu
 
 /** Returns the object with a copy of itself in kubectl's last-applied-configuration annotation. */
 export function withLastApplied(object: AnyObject): AnyObject {
-  const given = withoutLastApplied(object);
-  const annotations = { ...given.metadata?.annotations, [lastAppliedAnnotation]: `${goJson(given)}\n` };
-  return { ...given, metadata: { ...given.metadata, annotations } };
+  const stripped = withoutLastApplied(object);
+  const annotations = { ...stripped.metadata?.annotations, [lastAppliedAnnotation]: `${goJson(stripped)}\n` };
+  return { ...stripped, metadata: { ...stripped.metadata, annotations } };
 }
 
 /**

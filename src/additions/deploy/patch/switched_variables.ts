@@ -10,15 +10,15 @@ const sourceOf = ({ valueFrom }: Values) => (isRecord(valueFrom) ? Object.keys(v
  * Otherwise the patched variable would have two sources, which is invalid.
  */
 export function withSwitchedVariables(original: Values | undefined, current: Values): Values | undefined {
-  const merge = (old: unknown, now: unknown, key: string): unknown => {
-    if (isRecord(old) && isRecord(now))
-      return Object.fromEntries(Object.entries(old).map(([name, value]) => [name, merge(value, now[name], name)]));
-    if (!Array.isArray(old) || !Array.isArray(now) || !["containers", "initContainers", "env"].includes(key))
+  const merge = (old: unknown, live: unknown, key: string): unknown => {
+    if (isRecord(old) && isRecord(live))
+      return Object.fromEntries(Object.entries(old).map(([name, value]) => [name, merge(value, live[name], name)]));
+    if (!Array.isArray(old) || !Array.isArray(live) || !["containers", "initContainers", "env"].includes(key))
       return old;
     return old.filter(isRecord).map((item) => {
-      const same = now.filter(isRecord).find(({ name }) => name === item.name);
-      if (key !== "env") return merge(item, same, "");
-      return same !== undefined && sourceOf(same) !== sourceOf(item) ? same : item;
+      const liveItem = live.filter(isRecord).find(({ name }) => name === item.name);
+      if (key !== "env") return merge(item, liveItem, "");
+      return liveItem !== undefined && sourceOf(liveItem) !== sourceOf(item) ? liveItem : item;
     });
   };
   return original?.spec === undefined ? original : { ...original, spec: merge(original.spec, current.spec, "") };

@@ -17,16 +17,18 @@ export function threeWayPatch(
 ): Record<string, unknown> | undefined {
   const patch: Record<string, unknown> = {};
   for (const [key, wanted] of Object.entries(modified)) {
-    const now = current[key];
+    const currentValue = current[key];
     if (wanted === null || wanted === undefined) {
-      if (now !== null && now !== undefined && key !== "creationTimestamp") patch[key] = null;
+      if (currentValue !== null && currentValue !== undefined && key !== "creationTimestamp") patch[key] = null;
       continue;
     }
     const field = fieldOf(schema, key);
-    if (now === undefined || now === null) patch[key] = wanted;
-    else if (isRecord(wanted) && isRecord(now)) mapPatch(patch, key, original?.[key], wanted, now, field);
-    else if (Array.isArray(wanted) && Array.isArray(now)) listPatch(patch, key, original?.[key], wanted, now, field);
-    else if (wanted !== now) patch[key] = wanted;
+    if (currentValue === undefined || currentValue === null) patch[key] = wanted;
+    else if (isRecord(wanted) && isRecord(currentValue))
+      mapPatch(patch, key, original?.[key], wanted, currentValue, field);
+    else if (Array.isArray(wanted) && Array.isArray(currentValue))
+      listPatch(patch, key, original?.[key], wanted, currentValue, field);
+    else if (wanted !== currentValue) patch[key] = wanted;
   }
   for (const key of Object.keys(original ?? {}))
     if (modified[key] === undefined && current[key] !== undefined && current[key] !== null) patch[key] = null;
@@ -38,15 +40,15 @@ function mapPatch(
   key: string,
   original: unknown,
   wanted: Values,
-  now: Values,
+  currentValue: Values,
   field: Field | undefined,
 ): void {
   const strategy = field?.options.patchStrategy ?? "";
   if (strategy === "replace") {
-    if (!isSameJson(wanted, now)) patch[key] = wanted;
+    if (!isSameJson(wanted, currentValue)) patch[key] = wanted;
     return;
   }
-  const inner = threeWayPatch(isRecord(original) ? original : undefined, wanted, now, typeOf(field));
+  const inner = threeWayPatch(isRecord(original) ? original : undefined, wanted, currentValue, typeOf(field));
   if (inner === undefined) return;
   patch[key] = strategy.includes("retainKeys") ? { ...inner, $retainKeys: Object.keys(wanted).sort() } : inner;
 }
@@ -56,55 +58,56 @@ function listPatch(
   key: string,
   original: unknown,
   wanted: readonly unknown[],
-  now: readonly unknown[],
+  currentValue: readonly unknown[],
   field: Field | undefined,
 ): void {
   const { patchStrategy = "", patchMergeKey = "" } = field?.options ?? {};
   const before: readonly unknown[] = Array.isArray(original) ? original : [];
   if (!patchStrategy.includes("merge")) {
-    if (!isSameJson(wanted, now)) patch[key] = wanted;
+    if (!isSameJson(wanted, currentValue)) patch[key] = wanted;
     return;
   }
   if (patchMergeKey === "") {
-    const added = wanted.filter((value) => !now.includes(value));
-    const removed = before.filter((value) => !wanted.includes(value) && now.includes(value));
+    const added = wanted.filter((value) => !currentValue.includes(value));
+    const removed = before.filter((value) => !wanted.includes(value) && currentValue.includes(value));
     if (added.length > 0) patch[key] = added;
     if (removed.length > 0) patch[`$deleteFromPrimitiveList/${key}`] = removed;
     if (added.length + removed.length > 0) patch[`$setElementOrder/${key}`] = wanted;
     return;
   }
   const items = (list: readonly unknown[]) => list.filter(isRecord);
-  const named = (list: readonly unknown[], name: unknown) => items(list).find((item) => item[patchMergeKey] === name);
+  const findByMergeKey = (list: readonly unknown[], name: unknown) =>
+    items(list).find((item) => item[patchMergeKey] === name);
   const type = typeOf(field);
   const itemType: Type = type.type === "list" ? type.item : type;
-  const isOwn = (item: Values) => named([...wanted, ...before], item[patchMergeKey]) !== undefined;
-  const own = items(now).filter(isOwn);
+  const isManaged = (item: Values) => findByMergeKey([...wanted, ...before], item[patchMergeKey]) !== undefined;
+  const managedItems = items(currentValue).filter(isManaged);
   const hasDuplicates = (list: readonly Values[]) =>
     new Set(list.map((item) => item[patchMergeKey])).size < list.length;
   // Replace a list with duplicate merge keys, such as ports that differ only in protocol. A merge would keep only one.
-  if ([items(wanted), items(before), own].some(hasDuplicates)) {
+  if ([items(wanted), items(before), managedItems].some(hasDuplicates)) {
     const isCurrent = (item: Values, at: number) =>
-      threeWayPatch(items(before)[at], item, own[at] ?? {}, itemType) === undefined;
-    if (own.length !== wanted.length || !items(wanted).every(isCurrent))
-      patch[key] = [...wanted, ...items(now).filter((item) => !isOwn(item)), { $patch: "replace" }];
+      threeWayPatch(items(before)[at], item, managedItems[at] ?? {}, itemType) === undefined;
+    if (managedItems.length !== wanted.length || !items(wanted).every(isCurrent))
+      patch[key] = [...wanted, ...items(currentValue).filter((item) => !isManaged(item)), { $patch: "replace" }];
     return;
   }
   const changes: unknown[] = [];
   for (const item of items(wanted)) {
     const name = item[patchMergeKey];
-    const currentItem = named(now, name);
+    const currentItem = findByMergeKey(currentValue, name);
     if (currentItem === undefined) {
       changes.push(item);
       continue;
     }
-    const inner = threeWayPatch(named(before, name), item, currentItem, itemType);
+    const inner = threeWayPatch(findByMergeKey(before, name), item, currentItem, itemType);
     if (inner === undefined) continue;
     const retained = patchStrategy.includes("retainKeys") ? { $retainKeys: Object.keys(item).sort() } : {};
     changes.push({ ...inner, ...retained, [patchMergeKey]: name });
   }
   for (const item of items(before)) {
     const name = item[patchMergeKey];
-    if (named(wanted, name) === undefined && named(now, name) !== undefined)
+    if (findByMergeKey(wanted, name) === undefined && findByMergeKey(currentValue, name) !== undefined)
       changes.push({ $patch: "delete", [patchMergeKey]: name });
   }
   if (changes.length === 0) return;

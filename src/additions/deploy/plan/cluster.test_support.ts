@@ -108,8 +108,8 @@ export class Cluster {
     return { ...read, owner: source === undefined ? undefined : { type: "source", name: source } };
   }
 
-  async plan(version: Version, given?: Bundle): Promise<Plan> {
-    const bundle = given ?? (await this.bundle(version));
+  async plan(version: Version, existingBundle?: Bundle): Promise<Plan> {
+    const bundle = existingBundle ?? (await this.bundle(version));
     return planDeploy(await observe(this.api, bundle, version), bundle, version);
   }
 
@@ -187,13 +187,13 @@ async function project(version: Version): Promise<Bundle> {
 }
 
 /** One step of a test scenario (a "history"): a version to deploy, or a function that changes the cluster. */
-export type Event = Version | ((cluster: Cluster) => void);
-export const down: Event = (cluster) => cluster.down();
-export const restore: Event = (cluster) => cluster.renewUids();
-export const upgrade: Event = (cluster) => cluster.dropRecords();
+export type HistoryStep = Version | ((cluster: Cluster) => void);
+export const down: HistoryStep = (cluster) => cluster.down();
+export const restoreFromBackup: HistoryStep = (cluster) => cluster.renewUids();
+export const dropDeploymentRecords: HistoryStep = (cluster) => cluster.dropRecords();
 
 /** Runs the steps of `history` in order, and returns the plan of the last deploy. */
-export async function planAfter(history: readonly Event[], cluster = new Cluster()): Promise<Plan> {
+export async function planAfter(history: readonly HistoryStep[], cluster = new Cluster()): Promise<Plan> {
   let plan: Plan | undefined;
   for (const event of history)
     if (typeof event === "function") event(cluster);
@@ -203,18 +203,19 @@ export async function planAfter(history: readonly Event[], cluster = new Cluster
 }
 
 /** A test case: its title, its steps, and the hazard IDs expected for the last deploy. */
-export type Case = readonly [string, readonly Event[], readonly string[]];
+export type Case = readonly [string, readonly HistoryStep[], readonly string[]];
 
-export const hazardsAfter = async (history: readonly Event[]): Promise<string[]> =>
+export const hazardsAfter = async (history: readonly HistoryStep[]): Promise<string[]> =>
   (await planAfter(history)).hazards.map(({ id }) => id);
 
-export const service = (name: string, more = "", image = "app:1"): string => `${name}: {image: "${image}", ${more}}`;
-export const mounting = (name: string, ...volumes: string[]): string =>
+export const service = (name: string, extraFields = "", image = "app:1"): string =>
+  `${name}: {image: "${image}", ${extraFields}}`;
+export const serviceWithVolumes = (name: string, ...volumes: string[]): string =>
   service(name, `volumes: ${JSON.stringify(volumes)}`);
 
 export const workload = (name: string, container = "", pod = "", label = name): string =>
   `{apiVersion: apps/v1, kind: Deployment, metadata: {name: ${name}}, spec: {template: {metadata: {labels: {app: ${label}}}, spec: {containers: [{name: main, image: "app:1", ${container}}], ${pod}}}}}`;
-export const onClaim = (name: string, claim: string): string =>
+export const workloadWithPvc = (name: string, claim: string): string =>
   workload(
     name,
     "volumeMounts: [{name: v, mountPath: /data}]",

@@ -54,12 +54,12 @@ export const titleOfService = ({ project }: Bundle, { name, workload }: Recorded
  */
 export function nextServices({ manifests, services }: Bundle, { objects }: Observed) {
   const keys = new Set(manifests.map(targetKey));
-  const around = [
+  const referencedObjects = [
     ...manifests,
     ...objects.filter((one) => !keys.has(targetKey(one)) && /Secret|ConfigMap/.test(one.kind.kind)),
   ];
   return manifests.filter(isTopWorkload).flatMap((manifest) =>
-    servicesOf(manifest, around).map((service): { manifest: Manifest; next: RecordedService } => {
+    servicesOf(manifest, referencedObjects).map((service): { manifest: Manifest; next: RecordedService } => {
       const info = services.find(({ name, workload }) => name === service.name && workload === service.workload);
       if (info === undefined) return { manifest, next: service };
       const mounts = [
@@ -86,18 +86,21 @@ export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChang
   const all = nextServices(bundle, observed);
   const isSame = (a: RecordedService, b: RecordedService) =>
     bundle.project === undefined ? serviceKey(a) === serviceKey(b) : a.name === b.name;
-  const departed = earlier.filter((one) => !all.some(({ next }) => isSame(one, next)) && !isDeclared(bundle, one.name));
+  const removedServices = earlier.filter(
+    (one) => !all.some(({ next }) => isSame(one, next)) && !isDeclared(bundle, one.name),
+  );
   // A service may be renamed back to a name that the record still has.
-  const continues = ({ manifest, next }: (typeof all)[number]) =>
+  const existedBefore = ({ manifest, next }: (typeof all)[number]) =>
     earlier.some(
       (one) => isSame(one, next) && (!one.isRemoved || objects.some((live) => targetKey(live) === targetKey(manifest))),
     );
-  const added = all.filter((one) => !continues(one)).map(({ next }) => next);
+  const added = all.filter((one) => !existedBefore(one)).map(({ next }) => next);
   return all.map(({ manifest, next }) => {
-    const same = earlier.find((one) => isSame(one, next));
-    const candidates = same === undefined ? departed : departed.filter(({ isRemoved }) => !isRemoved);
-    const before = (added.includes(next) ? renamedFrom(next, candidates, added) : undefined) ?? same;
-    return { manifest, next, before, isRenamed: before !== same };
+    const sameNameService = earlier.find((one) => isSame(one, next));
+    const candidates =
+      sameNameService === undefined ? removedServices : removedServices.filter(({ isRemoved }) => !isRemoved);
+    const before = (added.includes(next) ? renamedFrom(next, candidates, added) : undefined) ?? sameNameService;
+    return { manifest, next, before, isRenamed: before !== sameNameService };
   });
 }
 
@@ -123,10 +126,15 @@ const dataOf = (service: RecordedService) =>
  * Returns the removed service that `next` was most likely renamed from, if any. The files do not mark renames, so
  * candidates are scored by what they share with `next`.
  */
-function renamedFrom(next: RecordedService, departed: readonly RecordedService[], added: readonly RecordedService[]) {
-  const isOnlyPair = added.length === 1 && departed.filter(({ isRemoved }) => !isRemoved).length === 1;
+function renamedFrom(
+  next: RecordedService,
+  removedServices: readonly RecordedService[],
+  added: readonly RecordedService[],
+) {
+  const isOnlyPair = added.length === 1 && removedServices.filter(({ isRemoved }) => !isRemoved).length === 1;
   const score = (old: RecordedService, candidate = next) => {
-    const shares = (of: (service: RecordedService) => string[]) => of(old).some((key) => of(candidate).includes(key));
+    const shares = (keysOf: (service: RecordedService) => string[]) =>
+      keysOf(old).some((key) => keysOf(candidate).includes(key));
     if (old.isRemoved) return shares(dataOf) ? 2 : 0;
     const isSameWorkload = old.workload === candidate.workload && old.namespace === candidate.namespace;
     const evidence: readonly [boolean, number][] = [
@@ -137,8 +145,8 @@ function renamedFrom(next: RecordedService, departed: readonly RecordedService[]
       [shares(settingsOf), 1],
       [isOnlyPair, 1],
     ];
-    return evidence.reduce((sum, [isGiven, weight]) => sum + (isGiven ? weight : 0), 0);
+    return evidence.reduce((sum, [applies, weight]) => sum + (applies ? weight : 0), 0);
   };
   const isBestMatch = (old: RecordedService) => added.every((other) => score(old, other) <= score(old));
-  return departed.filter((old) => score(old) >= 2 && isBestMatch(old)).sort((a, b) => score(b) - score(a))[0];
+  return removedServices.filter((old) => score(old) >= 2 && isBestMatch(old)).sort((a, b) => score(b) - score(a))[0];
 }

@@ -3,20 +3,20 @@ import { findProjectNamespace } from "../compose/project_namespace.ts";
 import {
   Cluster,
   claim,
-  type Event,
-  mounting,
+  dropDeploymentRecords,
+  type HistoryStep,
   planAfter,
   secret,
   service,
-  upgrade,
+  serviceWithVolumes,
   workload,
 } from "./cluster.test_support.ts";
 
 const port = (name: string, text = "80:80", image = "app:1") => service(name, `ports: ["${text}"]`, image);
-const routed = (name: string, more = "") =>
-  service(name, `expose: ["80"], labels: {traefik.http.routers.a.rule: "Host(\`shop.test\`)", ${more}}`);
+const routed = (name: string, extraFields = "") =>
+  service(name, `expose: ["80"], labels: {traefik.http.routers.a.rule: "Host(\`shop.test\`)", ${extraFields}}`);
 const files = (...services: string[]) => ({ services: services.join(", ") });
-const db = (name: string, more = "") => service(name, `volumes: ["data:/data"], ${more}`);
+const db = (name: string, extraFields = "") => service(name, `volumes: ["data:/data"], ${extraFields}`);
 
 const recreated = (image: string, type = "Recreate") => ({
   manifests: [workload("db").replace("app:1", image).replace("spec: {", `spec: {strategy: {type: ${type}}, `)],
@@ -26,13 +26,13 @@ const recreated = (image: string, type = "Recreate") => ({
  * Each case has a title, a sequence of deploys, and the expected steps of the last plan. Steps that apply ClusterIP
  * Services, NetworkPolicies or PVCs are omitted.
  */
-const cases: [string, Event[], string[]][] = [
+const cases: [string, HistoryStep[], string[]][] = [
   ["a manifest's new image", [recreated("app:1"), recreated("app:2")], ["pull db", "apply db"]],
   ["a rolling update", [recreated("app:1", "RollingUpdate"), recreated("app:2", "RollingUpdate")], ["apply db"]],
   ["a removed port", [files(port("web")), files(service("web"))], ["delete web-published", "apply web"]],
   [
     "a port that moves to an address",
-    [files(port("web")), upgrade, files(port("web", "127.0.0.1:81:80"))],
+    [files(port("web")), dropDeploymentRecords, files(port("web", "127.0.0.1:81:80"))],
     ["delete web-published", "apply web"],
   ],
   [
@@ -104,7 +104,7 @@ test.each(cases)("plans the steps for %s", async (_, history, expected) => {
 });
 
 const path = "/api/v1/namespaces/shop/secrets/keys";
-const prunings: [string, (cluster: Cluster) => void, string | undefined][] = [
+const pruneCases: [string, (cluster: Cluster) => void, string | undefined][] = [
   ["its own Secret", () => {}, undefined],
   [
     "a Secret that another tool applied",
@@ -121,7 +121,7 @@ const prunings: [string, (cluster: Cluster) => void, string | undefined][] = [
   ],
 ];
 
-test.each(prunings)("decides whether to prune %s", async (_, change, reason) => {
+test.each(pruneCases)("decides whether to prune %s", async (_, change, reason) => {
   for (const owner of [{}, { source: "shop" }]) {
     const cluster = new Cluster();
     const { record } = await cluster.deploy({ ...owner, manifests: [secret("a: b"), claim("data"), workload("app")] });
@@ -139,7 +139,10 @@ test.each(prunings)("decides whether to prune %s", async (_, change, reason) => 
 
 test("an unchanged deploy writes nothing, and reads only deployment records outside its namespace", async () => {
   const cluster = new Cluster();
-  const version = { services: `${mounting("db", "data:/data", "./files:/files")}, ${port("web")}`, node: "n1" };
+  const version = {
+    services: `${serviceWithVolumes("db", "data:/data", "./files:/files")}, ${port("web")}`,
+    node: "n1",
+  };
   await cluster.deploy(version);
   cluster.requests.length = 0;
   await cluster.deploy(version);
@@ -149,7 +152,7 @@ test("an unchanged deploy writes nothing, and reads only deployment records outs
 
 test("infers a corrupt or unreadable deployment record from the running objects", async () => {
   const record = "/api/v1/namespaces/shop/configmaps/wherry-project.shop";
-  const faults: Event[] = [
+  const faults: HistoryStep[] = [
     (one) => one.put(record, { ...one.objects.get(record), data: { "record.json": "{" } }),
     (one) => Object.assign(one, { isForbidden: (request: { path: string }) => request.path.includes("configmaps") }),
   ];
@@ -189,10 +192,10 @@ test("does not throw on a field of the wrong type, leaving validation to the API
     { apiVersion: "networking.k8s.io/v1", kind: "NetworkPolicy", spec: { podSelector: selector, ingress: [{}] } },
     { apiVersion: "v1", kind: "Service", spec: { type: "LoadBalancer", selector: { a: "b" }, ports: [{}] } },
   ].map((object) => ({ ...object, metadata: { name: "a" } }));
-  const damaged = (value: unknown): unknown[] => [
+  const malformedVariants = (value: unknown): unknown[] => [
     ...[{ a: 1 }, 7, null],
     ...Object.entries(typeof value === "object" && value !== null ? value : {}).flatMap(([key, inner]) =>
-      damaged(inner).map((other) => Object.assign(structuredClone(value as object), { [key]: other })),
+      malformedVariants(inner).map((other) => Object.assign(structuredClone(value as object), { [key]: other })),
     ),
   ];
   const cluster = new Cluster();
@@ -200,7 +203,7 @@ test("does not throw on a field of the wrong type, leaving validation to the API
   const bundle = await cluster.bundle({ manifests: objects.map((one) => JSON.stringify(one)) });
   const failures: string[] = [];
   for (const changed of bundle.manifests)
-    for (const spec of damaged(changed.object.spec)) {
+    for (const spec of malformedVariants(changed.object.spec)) {
       const manifests = bundle.manifests.map((one) =>
         one === changed ? { ...one, object: { ...one.object, spec } } : one,
       );

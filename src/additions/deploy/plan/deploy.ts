@@ -25,10 +25,10 @@ import { removalSteps } from "./removal_steps.ts";
 import { withRollingUpdates } from "./rolling_updates.ts";
 import { orderedSteps } from "./steps.ts";
 
-export function planDeploy(observed: Observed, given: Bundle, options: PlanOptions = {}): Plan {
-  const { bundle: withData, notes } = keepData(observed, given);
+export function planDeploy(observed: Observed, originalBundle: Bundle, options: PlanOptions = {}): Plan {
+  const { bundle: withData, notes } = keepData(observed, originalBundle);
   const bundle = withRollingUpdates(observed, withData);
-  const comparison = compare(observed, bundle, given, options);
+  const comparison = compare(observed, bundle, originalBundle, options);
   const leftovers = leftoversOf(comparison);
   const { superseded, closed, environments, orphans } = leftovers;
 
@@ -59,8 +59,8 @@ export function planDeploy(observed: Observed, given: Bundle, options: PlanOptio
     .filter((one) => !deleted.includes(one))
     .map((one): KeptObject => {
       const object = refOf(one);
-      const needed = removal.kept.find((other) => keyOf(other.object) === keyOf(object))?.reason;
-      return { object, reason: whyNotPruned(comparison, one) ?? needed ?? "orphans are removed only on request" };
+      const keptReason = removal.kept.find((other) => keyOf(other.object) === keyOf(object))?.reason;
+      return { object, reason: whyNotPruned(comparison, one) ?? keptReason ?? "orphans are removed only on request" };
     });
   return {
     steps,
@@ -77,10 +77,15 @@ export function planDeploy(observed: Observed, given: Bundle, options: PlanOptio
   };
 }
 
-function compare(observed: Observed, bundle: Bundle, given: Bundle, { only, ...options }: PlanOptions): Comparison {
+function compare(
+  observed: Observed,
+  bundle: Bundle,
+  originalBundle: Bundle,
+  { only, ...options }: PlanOptions,
+): Comparison {
   // Evaluate the `only` filter on the original manifests, because it matches PVC names from before `keepData` renamed
   // them.
-  const chosen = new Set(given.manifests.filter((one) => only?.(one) !== false).map((one) => one.given));
+  const chosen = new Set(originalBundle.manifests.filter((one) => only?.(one) !== false).map((one) => one.given));
   const selected = bundle.manifests.filter((one) => chosen.has(one.given));
   const services = serviceChanges(observed, bundle);
   const live = new Map(observed.objects.map((one) => [targetKey(one), one]));
@@ -92,12 +97,12 @@ function compare(observed: Observed, bundle: Bundle, given: Bundle, { only, ...o
 function sharedNameNotes({ observed, bundle, selected }: Comparison): string[] {
   if (bundle.project === undefined) return [];
   const namesOf = ({ name, object }: LiveObject) => [name, ...dnsAliasesOf({ metadata: object.metadata ?? {} })];
-  const ours = new Set(selected.filter((one) => isKind(one, "Service")).flatMap(namesOf));
+  const projectDnsNames = new Set(selected.filter((one) => isKind(one, "Service")).flatMap(namesOf));
   return observed.objects
     .filter((one) => isKind(one, "Service") && projectOf(one) !== bundle.project)
     .flatMap((other) =>
       namesOf(other)
-        .filter((name) => ours.has(name))
+        .filter((name) => projectDnsNames.has(name))
         .map(
           (name) =>
             `the name ${name} also resolves to the Service ${other.name}, which is not part of the project. Apply the project in a separate namespace`,

@@ -9,19 +9,19 @@ const withSpec = (object: AnyObject, fields: object): AnyObject => ({
   spec: { ...(isRecord(object.spec) ? object.spec : {}), ...fields },
 });
 
-const listedIn = (object: AnyObject) => [...portsOf(object), ...routesOf(object)];
+const portsAndRoutes = (object: AnyObject) => [...portsOf(object), ...routesOf(object)];
 
-function openIn(object: AnyObject | undefined): string[] {
+function openPortsAndRoutes(object: AnyObject | undefined): string[] {
   if (object === undefined) return [];
   const ports = listAt(object, "spec", "ports").filter((one) => fieldOf(one, "targetPort") !== closedTarget);
-  return listedIn(withSpec(object, { ports }));
+  return portsAndRoutes(withSpec(object, { ports }));
 }
 
-export const opensSomething = (next: AnyObject, live: AnyObject | undefined): boolean =>
-  listedIn(next).some((one) => !openIn(live).includes(one));
+export const opensPortOrRoute = (next: AnyObject, live: AnyObject | undefined): boolean =>
+  portsAndRoutes(next).some((one) => !openPortsAndRoutes(live).includes(one));
 
-export const closesSomething = (next: AnyObject, live: AnyObject): boolean =>
-  listedIn(live).some((one) => !listedIn(next).includes(one));
+export const closesPortOrRoute = (next: AnyObject, live: AnyObject): boolean =>
+  portsAndRoutes(live).some((one) => !portsAndRoutes(next).includes(one));
 
 /**
  * Returns a copy of `next` in which any port or route that is not already open in `live` is closed. The object is
@@ -29,7 +29,7 @@ export const closesSomething = (next: AnyObject, live: AnyObject): boolean =>
  * added to it.
  */
 export function withoutOpenings(next: AnyObject, live: AnyObject): AnyObject {
-  const opens = (fields: object) => opensSomething(withSpec(next, fields), live);
+  const opens = (fields: object) => opensPortOrRoute(withSpec(next, fields), live);
   const entries = (key: string) => listAt(next, "spec", key).filter(isRecord);
   if (next.kind === "Service") {
     const ports = entries("ports").map((one) => (opens({ ports: [one] }) ? { ...one, targetPort: closedTarget } : one));

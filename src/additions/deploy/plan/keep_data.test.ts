@@ -1,36 +1,51 @@
 import { expect, test } from "bun:test";
-import { Cluster, down, type Event, mounting, planAfter, service, upgrade } from "./cluster.test_support.ts";
+import {
+  Cluster,
+  down,
+  dropDeploymentRecords,
+  type HistoryStep,
+  planAfter,
+  service,
+  serviceWithVolumes,
+} from "./cluster.test_support.ts";
 import { podTemplateOf } from "./usage.ts";
 
-const named = { services: mounting("db", "data:/data") };
-const byName = { services: mounting("db", "pg:/data"), volumes: "pg: {name: shop_data}" };
-const bound = (name = "db") => ({ services: mounting(name, "./data:/data"), prunes: true });
-const onServer = { ...bound(), node: "n1" };
-const newDb = { services: `${mounting("db", "./other:/data")}, ${bound("pg").services}`, prunes: true };
+const withNamedVolume = { services: serviceWithVolumes("db", "data:/data") };
+const byName = { services: serviceWithVolumes("db", "pg:/data"), volumes: "pg: {name: shop_data}" };
+const withBindMount = (name = "db") => ({ services: serviceWithVolumes(name, "./data:/data"), prunes: true });
+const onServer = { ...withBindMount(), node: "n1" };
+const newDb = {
+  services: `${serviceWithVolumes("db", "./other:/data")}, ${withBindMount("pg").services}`,
+  prunes: true,
+};
 
 /**
  * Each case has a title, a sequence of deploys, and the PVCs or host paths (with their node) that the pods mount
  * afterwards. A "key" is a volume's key in the Compose file, and the "record" is the stored description of the previous
  * deploy. "Laptop" and "server" are where the deploy command runs: outside the cluster or on a node.
  */
-const cases: [string, Event[], string[]][] = [
-  ["a renamed key with the volume's name", [named, byName], ["data"]],
-  ["a renamed key, after down", [named, down, byName], ["data"]],
-  ["a renamed key, without a record", [named, upgrade, byName], ["data"]],
-  ["a renamed key, after down without a record", [named, down, upgrade, byName], ["data"]],
-  ["a renamed key that is renamed back", [byName, named], ["shop-data"]],
-  ["a renamed service", [bound(), bound("pg")], ["db-data"]],
-  ["a renamed service, after down", [bound(), down, bound("pg")], ["db-data"]],
-  ["a renamed service, without a record", [bound(), upgrade, bound("pg")], ["db-data"]],
-  ["a new service with the old name", [bound(), bound("pg"), newDb], ["db-data-2", "db-data"]],
-  ["the server after a laptop", [bound(), onServer], ["db-data"]],
-  ["the server after a laptop, without a record", [bound(), upgrade, onServer], ["db-data"]],
-  ["a laptop after the server", [onServer, { ...bound(), directory: "/home" }], ["/app/data n1"]],
-  ["a laptop after the server, without a record", [onServer, upgrade, bound()], ["/app/data n1"]],
-  ["a laptop after down on the server", [onServer, down, bound()], ["/app/data n1"]],
+const cases: [string, HistoryStep[], string[]][] = [
+  ["a renamed key with the volume's name", [withNamedVolume, byName], ["data"]],
+  ["a renamed key, after down", [withNamedVolume, down, byName], ["data"]],
+  ["a renamed key, without a record", [withNamedVolume, dropDeploymentRecords, byName], ["data"]],
+  ["a renamed key, after down without a record", [withNamedVolume, down, dropDeploymentRecords, byName], ["data"]],
+  ["a renamed key that is renamed back", [byName, withNamedVolume], ["shop-data"]],
+  ["a renamed service", [withBindMount(), withBindMount("pg")], ["db-data"]],
+  ["a renamed service, after down", [withBindMount(), down, withBindMount("pg")], ["db-data"]],
+  ["a renamed service, without a record", [withBindMount(), dropDeploymentRecords, withBindMount("pg")], ["db-data"]],
+  ["a new service with the old name", [withBindMount(), withBindMount("pg"), newDb], ["db-data-2", "db-data"]],
+  ["the server after a laptop", [withBindMount(), onServer], ["db-data"]],
+  ["the server after a laptop, without a record", [withBindMount(), dropDeploymentRecords, onServer], ["db-data"]],
+  ["a laptop after the server", [onServer, { ...withBindMount(), directory: "/home" }], ["/app/data n1"]],
+  ["a laptop after the server, without a record", [onServer, dropDeploymentRecords, withBindMount()], ["/app/data n1"]],
+  ["a laptop after down on the server", [onServer, down, withBindMount()], ["/app/data n1"]],
   [
     "an image's VOLUME that is listed",
-    [{ services: service("db") }, (one) => one.addImageVolume("db", "/data"), { services: mounting("db", "/data") }],
+    [
+      { services: service("db") },
+      (one) => one.addImageVolume("db", "/data"),
+      { services: serviceWithVolumes("db", "/data") },
+    ],
     ["db.image"],
   ],
 ];

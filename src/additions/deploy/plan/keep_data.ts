@@ -104,8 +104,8 @@ function withNodeSelectorFor({ objects }: Observed, manifest: Manifest, from: Ba
   const live = findIn(objects, manifest.kind.kind, manifest.namespace, manifest.name);
   const { volumes = [] } = podTemplateOf(manifest.object)?.spec ?? {};
   const needsHost = volumes.some(({ hostPath }) => hostPath?.type) || portsOf(manifest.object).length > 0;
-  const wasPlaced = podTemplateOf(live?.object ?? {})?.spec.nodeSelector?.[hostnameLabel] !== undefined;
-  return needsHost || wasPlaced ? manifest : withNode(manifest, undefined);
+  const wasPinned = podTemplateOf(live?.object ?? {})?.spec.nodeSelector?.[hostnameLabel] !== undefined;
+  return needsHost || wasPinned ? manifest : withNode(manifest, undefined);
 }
 
 function withTemplateKept({ objects }: Observed, manifest: Manifest, changes: readonly ServiceChange[]): Manifest {
@@ -135,7 +135,7 @@ class DataLocator {
   readonly #observed: Observed;
   readonly #bundle: Bundle;
   readonly #changes: readonly ServiceChange[];
-  readonly #known: RecordedData[];
+  readonly #knownData: RecordedData[];
 
   constructor(observed: Observed, bundle: Bundle, changes: readonly ServiceChange[]) {
     this.#observed = observed;
@@ -153,7 +153,7 @@ class DataLocator {
         return old === undefined ? [] : [{ ...old, identity: mount.identity }];
       }),
     );
-    this.#known = [
+    this.#knownData = [
       ...[...mounts, ...inferred].flatMap((one) =>
         one.identity && holdsData(one) ? [{ identity: one.identity, backing: one.backing }] : [],
       ),
@@ -164,13 +164,14 @@ class DataLocator {
   backingOf(change: ServiceChange, mount: RecordedMount): Backing {
     const { identity, backing } = mount;
     if (identity === undefined) return backing;
-    const known = this.#known.find((one) => isSameIdentity(one.identity, identity))?.backing;
+    const knownBacking = this.#knownData.find((one) => isSameIdentity(one.identity, identity))?.backing;
     const isBind = identity.type === "path";
-    if (known?.type === "claim") {
-      if (backing.type === "claim") return { ...backing, name: known.name };
-      if (isBind && backing.type === "hostPath" && !mount.isFile) return known;
+    if (knownBacking?.type === "claim") {
+      if (backing.type === "claim") return { ...backing, name: knownBacking.name };
+      if (isBind && backing.type === "hostPath" && !mount.isFile) return knownBacking;
     }
-    if (known?.type === "hostPath" && known.node !== undefined && isBind && backing.type === "claim") return known;
+    if (knownBacking?.type === "hostPath" && knownBacking.node !== undefined && isBind && backing.type === "claim")
+      return knownBacking;
     if (backing.type !== "claim" || backing.isExternal) return backing;
     return this.#listedImageVolume(change, mount) ?? this.#unusedClaim(identity, backing);
   }
@@ -187,7 +188,7 @@ class DataLocator {
     const isOnClaim = ({ backing }: Pick<Mount, "backing">) => backing.type === "claim" && backing.name === claim;
     const shared = this.#observed.others
       .flatMap(({ id, data = [] }) => (id.namespace === namespace ? data.filter(isOnClaim) : []))
-      .concat(this.#known.filter(isOnClaim))
+      .concat(this.#knownData.filter(isOnClaim))
       .filter(({ identity }) => identity.type === "volume" && this.#isMounted(identity));
     return projectOf(live) === project || shared.length === 0;
   }
@@ -254,17 +255,19 @@ class DataLocator {
    * never share a PVC.
    */
   #unusedClaim(identity: DataIdentity, backing: Backing & { type: "claim" }): Backing {
-    const holder = (name: string) =>
-      this.#known.find((one) => one.backing.type === "claim" && one.backing.name === name);
-    const other = holder(backing.name)?.identity;
+    const findDataOnClaim = (name: string) =>
+      this.#knownData.find((one) => one.backing.type === "claim" && one.backing.name === name);
+    const other = findDataOnClaim(backing.name)?.identity;
     if (other === undefined || !(this.#isMounted(other) || (other.type === "path" && identity.type === "path")))
       return backing;
     const isTaken = (name: string) =>
-      holder(name) || this.#claim(name) || findIn(this.#bundle.manifests, claimKind, this.#bundle.namespace, name);
+      findDataOnClaim(name) ||
+      this.#claim(name) ||
+      findIn(this.#bundle.manifests, claimKind, this.#bundle.namespace, name);
     let number = 2;
     while (isTaken(`${backing.name.slice(0, 58)}-${number}`)) number++;
     const unused = { ...backing, name: `${backing.name.slice(0, 58)}-${number}` };
-    this.#known.push({ identity, backing: unused });
+    this.#knownData.push({ identity, backing: unused });
     return unused;
   }
 }

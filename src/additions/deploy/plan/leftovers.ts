@@ -31,22 +31,22 @@ export function leftoversOf(comparison: Comparison): Leftovers {
   const { project, namespace } = bundle;
   const current = new Set(bundle.manifests.map(targetKey));
   const recorded = new Set(observed.record?.objects.map(keyOf));
-  const left = observed.objects.filter(
+  const notInFiles = observed.objects.filter(
     (one) => !current.has(targetKey(one)) && comparison.options.scope?.(one) !== false,
   );
   if (project === undefined) {
     const previous = new Set(comparison.options.previous?.map(keyOf));
-    const orphans = left.filter((one) => recorded.has(targetKey(one)) || previous.has(targetKey(one)));
+    const orphans = notInFiles.filter((one) => recorded.has(targetKey(one)) || previous.has(targetKey(one)));
     return { superseded: [], closed: [], policies: [], environments: [], orphans };
   }
-  const own = left.filter((one) => projectOf(one) === project && one.namespace === namespace);
+  const projectObjects = notInFiles.filter((one) => projectOf(one) === project && one.namespace === namespace);
   const applied = changes.map(({ next }) => next.name);
-  const workloads = own.filter((one) => isServiceOf(project, one));
+  const workloads = projectObjects.filter((one) => isServiceOf(project, one));
   const superseded = workloads.filter(({ name }) => applied.includes(name));
   const replaced = [...selected, ...superseded];
   const isGeneratedFor = (name: string, pattern: RegExp) => applied.includes(pattern.exec(name)?.[1] ?? "");
   const newRoutes = selected.flatMap(({ object }) => routesOf(object));
-  const closed = own.filter((one) => {
+  const closed = projectObjects.filter((one) => {
     if (isKind(one, "Service"))
       return (
         (recorded.has(targetKey(one)) || /-(published|image-port)$/.test(one.name)) &&
@@ -56,12 +56,14 @@ export function leftoversOf(comparison: Comparison): Leftovers {
     if (!isKind(one, "Ingress") || !pattern.test(one.name)) return false;
     return isGeneratedFor(one.name, pattern) || routesOf(one.object).some((route) => newRoutes.includes(route));
   });
-  const policies = own.filter((one) => isKind(one, "NetworkPolicy") && isGeneratedFor(one.name, /^(.+)-networks$/));
-  const environments = own.filter(({ object }) => object.metadata?.labels?.[environmentLabel] !== undefined);
+  const policies = projectObjects.filter(
+    (one) => isKind(one, "NetworkPolicy") && isGeneratedFor(one.name, /^(.+)-networks$/),
+  );
+  const environments = projectObjects.filter(({ object }) => object.metadata?.labels?.[environmentLabel] !== undefined);
   const inactive = workloads.filter(
     (one) => !superseded.includes(one) && servicesOf(one, []).some(({ name }) => isDeclared(bundle, name)),
   );
-  const unusedVolumes = imageVolumeClaims(own, namespace, project)
+  const unusedVolumes = imageVolumeClaims(projectObjects, namespace, project)
     .filter(({ service, workload, path, claim }) => {
       const next = services.find((one) => one.next.name === service)?.next;
       const backing = next?.mounts.find((mount) => mount.path === path)?.backing ?? { type: "imageVolume" };
@@ -69,16 +71,16 @@ export function leftoversOf(comparison: Comparison): Leftovers {
       return next === undefined ? !isDeclared(bundle, service) : next.workload !== workload || !isUsed;
     })
     .map(({ claim }) => claim);
-  const sorted = new Set([...superseded, ...closed, ...policies, ...environments]);
+  const classified = new Set([...superseded, ...closed, ...policies, ...environments]);
   const users = [...inactive, ...bundle.manifests].map(({ object }) => object);
-  const orphans = own.filter((one) => {
+  const orphans = projectObjects.filter((one) => {
     if (isKind(one, "PersistentVolumeClaim") && unusedVolumes.includes(one.name)) return true;
-    const isOfOthers = belongsToAny(
+    const isStillNeeded = belongsToAny(
       one.object,
       isKind(one, "PersistentVolumeClaim") ? users : users.slice(0, inactive.length),
     );
     const isSkipped = bundle.manifests.some((manifest) => manifest.name === one.name && workloads.includes(one));
-    return recorded.has(targetKey(one)) && !sorted.has(one) && !isOfOthers && !isSkipped;
+    return recorded.has(targetKey(one)) && !classified.has(one) && !isStillNeeded && !isSkipped;
   });
   return { superseded, closed, policies, environments, orphans };
 }
@@ -109,12 +111,12 @@ export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: 
   if (other !== undefined) return `the deployment ${other.id.name} also has it`;
   const isSource = bundle.owner?.type === "source";
   const appliers = appliersOf(object);
-  const stranger = appliers
+  const foreignManager = appliers
     .filter((manager) => !isRollbackManager(manager))
     .find((manager) =>
       isSource ? !isGitManager(manager) : bundle.project === undefined && !manager.endsWith(" (console)"),
     );
-  if (stranger !== undefined) return `${stranger} has applied it since`;
+  if (foreignManager !== undefined) return `${foreignManager} has applied it since`;
   const entry = (isSource ? options.previous : observed.record?.objects)?.find((one) => keyOf(one) === key);
   // A Compose project never adopts objects that lack its label, so every object from its previous deploy is safe to
   // prune.

@@ -7,11 +7,11 @@ import type { DeploymentRecord, RecordedData, RecordedObject, RecordedService } 
 import { imageVolumeClaims, isSameBacking, serviceKey, withImageVolumes } from "../record/services.ts";
 import { targetKey } from "../record/workloads.ts";
 import { type Comparison, deploymentIdOf, isDeclared } from "./comparison.ts";
-import { rivalFor } from "./hazards/owner.ts";
+import { displacedDeployment } from "./hazards/owner.ts";
 import { isSameIdentity } from "./keep_data.ts";
 import type { LiveObject } from "./plan.ts";
 
-const byKey = <T>(items: readonly T[], key: (item: T) => string): T[] =>
+const sortedByKey = <T>(items: readonly T[], key: (item: T) => string): T[] =>
   items.toSorted((a, b) => (key(a) < key(b) ? -1 : 1));
 
 export function nextRecord(
@@ -27,9 +27,9 @@ export function nextRecord(
     version: 1,
     id,
     owner: bundle.owner ?? { type: "user" },
-    objects: byKey(objectsAfter(comparison, orphans, deleted), keyOf),
-    services: byKey(services, serviceKey),
-    data: byKey(dataAfter(comparison, services), ({ backing }) => (backing.type === "claim" ? backing.name : "")),
+    objects: sortedByKey(objectsAfter(comparison, orphans, deleted), keyOf),
+    services: sortedByKey(services, serviceKey),
+    data: sortedByKey(dataAfter(comparison, services), ({ backing }) => (backing.type === "claim" ? backing.name : "")),
   };
 }
 
@@ -38,20 +38,20 @@ function objectsAfter(comparison: Comparison, orphans: readonly LiveObject[], de
   const recorded = new Map(observed.record?.objects.map((one) => [keyOf(one), one]));
   const applied = selected.map((manifest): RecordedObject => {
     const [live, entry] = [liveOf(manifest), recorded.get(targetKey(manifest))];
-    const rival = live && rivalFor(comparison, manifest, live);
+    const displaced = live && displacedDeployment(comparison, manifest, live);
     return {
       ...refOf(manifest),
       uid: live?.object.metadata?.uid,
       isAdopted:
         (bundle.project === undefined && live !== undefined && (entry === undefined || entry.isAdopted)) || undefined,
-      takeovers: rival === undefined ? entry?.takeovers : rival.takeovers + 1,
+      takeovers: displaced === undefined ? entry?.takeovers : displaced.takeovers + 1,
     };
   });
   const replaced = new Set([...selected, ...deleted].map(targetKey));
-  const left = new Set(orphans.map(targetKey));
+  const orphanKeys = new Set(orphans.map(targetKey));
   const others = [...recorded]
     .filter(([key]) => !replaced.has(key))
-    .map(([key, entry]): RecordedObject => ({ ...entry, isOrphan: left.has(key) || undefined }));
+    .map(([key, entry]): RecordedObject => ({ ...entry, isOrphan: orphanKeys.has(key) || undefined }));
   return [...applied, ...others];
 }
 

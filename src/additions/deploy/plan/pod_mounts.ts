@@ -10,7 +10,7 @@ type Fields = Record<string, unknown>;
 
 const recordsAt = (value: unknown, key: string): Fields[] => listAt(value, key).filter(isRecord);
 
-function edited(manifest: Manifest, edit: (podSpec: Fields) => void): Manifest {
+function withEditedPodSpec(manifest: Manifest, edit: (podSpec: Fields) => void): Manifest {
   const object = structuredClone(manifest.object);
   const podSpec = fieldOf(object, "spec", "template", "spec");
   if (isRecord(podSpec)) edit(podSpec);
@@ -26,21 +26,21 @@ export function withBacking(manifest: Manifest, service: string, path: string, b
     backing.type === "hostPath"
       ? { hostPath: { path: backing.path, type: "DirectoryOrCreate" } }
       : { persistentVolumeClaim: { claimName: fieldOf(backing, "name") } };
-  return edited(manifest, (podSpec) => {
+  return withEditedPodSpec(manifest, (podSpec) => {
     const containers = [...recordsAt(podSpec, "initContainers"), ...recordsAt(podSpec, "containers")];
     const container = containers.find(({ name }) => name === service);
     if (container === undefined) return;
-    const own = recordsAt(container, "volumeMounts");
-    const mount = own.find(({ mountPath }) => cleanPath(mountPath) === path) ?? { mountPath: path };
-    const others = containers.flatMap((one) => recordsAt(one, "volumeMounts")).filter((one) => one !== mount);
-    const isExclusive = mount.name !== undefined && !others.some(({ name }) => name === mount.name);
+    const containerMounts = recordsAt(container, "volumeMounts");
+    const mount = containerMounts.find(({ mountPath }) => cleanPath(mountPath) === path) ?? { mountPath: path };
+    const otherMounts = containers.flatMap((one) => recordsAt(one, "volumeMounts")).filter((one) => one !== mount);
+    const isExclusive = mount.name !== undefined && !otherMounts.some(({ name }) => name === mount.name);
     let volumes = recordsAt(podSpec, "volumes");
-    const same = volumes.find(({ name: _, ...rest }) => JSON.stringify(rest) === JSON.stringify(source));
-    if (isExclusive && same?.name !== mount.name)
+    const matchingVolume = volumes.find(({ name: _, ...rest }) => JSON.stringify(rest) === JSON.stringify(source));
+    if (isExclusive && matchingVolume?.name !== mount.name)
       volumes = volumes.flatMap((one) =>
-        one.name !== mount.name ? [one] : same ? [] : [{ name: one.name, ...source }],
+        one.name !== mount.name ? [one] : matchingVolume ? [] : [{ name: one.name, ...source }],
       );
-    if (same !== undefined) mount.name = same.name;
+    if (matchingVolume !== undefined) mount.name = matchingVolume.name;
     else if (!isExclusive) {
       let index = volumes.length;
       while (volumes.some(({ name }) => name === `v${index}`)) index++;
@@ -48,13 +48,13 @@ export function withBacking(manifest: Manifest, service: string, path: string, b
       volumes.push({ name: mount.name, ...source });
     }
     podSpec.volumes = volumes;
-    container.volumeMounts = own.includes(mount) ? own : [...own, mount];
+    container.volumeMounts = containerMounts.includes(mount) ? containerMounts : [...containerMounts, mount];
   });
 }
 
 /** Pins the pod to `node`, or unpins it if `node` is undefined. */
 export function withNode(manifest: Manifest, node: string | undefined): Manifest {
-  return edited(manifest, (podSpec) => {
+  return withEditedPodSpec(manifest, (podSpec) => {
     const { [hostnameLabel]: _, ...rest } = isRecord(podSpec.nodeSelector) ? podSpec.nodeSelector : {};
     if (node === undefined && Object.keys(rest).length === 0) Reflect.deleteProperty(podSpec, "nodeSelector");
     else podSpec.nodeSelector = node === undefined ? rest : { [hostnameLabel]: node, ...rest };

@@ -13,8 +13,8 @@ const shop = { "compose.wherry.io/project": "shop" };
 
 type Labels = Record<string, string>;
 type Fields = { metadata?: object; labels?: Labels; spec?: unknown };
-type Used = { claims?: string[]; secrets?: string[] };
-type WorkloadFields = Used & { kind?: string; labels?: Labels; spec?: object; needs?: string };
+type PodDependencies = { claims?: string[]; secrets?: string[] };
+type WorkloadFields = PodDependencies & { kind?: string; labels?: Labels; spec?: object; needs?: string };
 
 function live(kindName: string, name: string, { metadata = {}, labels = shop, ...fields }: Fields = {}): LiveObject {
   const kind = kinds.byName(kindName);
@@ -28,7 +28,7 @@ function live(kindName: string, name: string, { metadata = {}, labels = shop, ..
   return { kind, namespace: "shop", name, object };
 }
 
-const podSpec = ({ claims = [], secrets = [] }: Used) => ({
+const podSpec = ({ claims = [], secrets = [] }: PodDependencies) => ({
   containers: [{ name: "main", envFrom: secrets.map((name) => ({ secretRef: { name } })) }],
   volumes: claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } })),
 });
@@ -41,7 +41,7 @@ const workload = (
     metadata: needs ? { annotations: { "compose.wherry.io/depends-on": `{"${needs}":"service_started"}` } } : {},
     spec: { ...spec, template: { metadata: { labels: { app: name } }, spec: podSpec(used) } },
   });
-const podOf = (name: string, used: Used) =>
+const podOf = (name: string, used: PodDependencies) =>
   live("Pod", `${name}-abc-1`, {
     labels: { app: name, "pod-template-hash": "abc" },
     metadata: { ownerReferences: [{ kind: "ReplicaSet", name: `${name}-abc`, uid: "set" }] },
@@ -110,17 +110,17 @@ const deletions = ({ steps }: Pick<Plan, "steps">) => steps.filter((step) => ste
 const deletedBy = (plan: Pick<Plan, "steps">) => deletions(plan).map(({ target }) => title(ref(target)));
 const keptBy = ({ kept }: Pick<Plan, "kept">) =>
   Object.fromEntries(kept.map(({ object, reason }) => [title(object), reason]));
-const afterOf = (plan: Pick<Plan, "steps">, name: string) =>
+const prerequisitesOf = (plan: Pick<Plan, "steps">, name: string) =>
   deletions(plan)
     .find(({ target }) => title(ref(target)) === name)
     ?.after?.map(title);
 const manifestOf = (one: LiveObject) => ({ ...one, source: "compose.yaml", given: one.object });
-const down = (objects: LiveObject[], request: Partial<RemovalRequest> = {}, fields: Partial<Observed> = {}) =>
+const planDown = (objects: LiveObject[], request: Partial<RemovalRequest> = {}, fields: Partial<Observed> = {}) =>
   planRemoval(observed(objects, fields), { namespace: "shop", project: "shop", ...request });
 
 describe("removing a project", () => {
   test("deletes Ingresses first, then workloads in reverse dependency order, and NetworkPolicies last", () => {
-    const plan = down(project);
+    const plan = planDown(project);
     expect(deletedBy(plan)).toEqual([
       "Service web-published",
       "Ingress web-routes",
@@ -132,17 +132,17 @@ describe("removing a project", () => {
       "NetworkPolicy db-networks",
       "NetworkPolicy web-networks",
     ]);
-    expect(afterOf(plan, "Deployment db")).toEqual(["Deployment web"]);
-    expect(afterOf(plan, "Secret password")).toEqual(["Deployment web", "Deployment db"]);
-    expect(afterOf(plan, "NetworkPolicy db-networks")).toContain("Deployment db");
+    expect(prerequisitesOf(plan, "Deployment db")).toEqual(["Deployment web"]);
+    expect(prerequisitesOf(plan, "Secret password")).toEqual(["Deployment web", "Deployment db"]);
+    expect(prerequisitesOf(plan, "NetworkPolicy db-networks")).toContain("Deployment db");
   });
 
   test("keeps the deployment record while the project still has data", () => {
-    expect(down(project).record).toMatchObject({
+    expect(planDown(project).record).toMatchObject({
       objects: [{ name: "data" }],
       services: [{ name: "db", ports: [], mounts: [{ identity: { name: "shop_data" } }] }],
     });
-    expect(down(project, { volumes: true }).record).toBeUndefined();
+    expect(planDown(project, { volumes: true }).record).toBeUndefined();
   });
 
   const bind = (backing: Mount["backing"]): Mount => ({
@@ -154,7 +154,7 @@ describe("removing a project", () => {
     const directory = bind({ type: "hostPath", path: "/srv/data", node: "n1" });
     const record = recordOf(project, { services: [dbService([directory])] });
     const mountsAfter = (declared: Mount) =>
-      down(project, { volumes: true, declaredMounts: [declared] }, { record }).record?.services[0]?.mounts;
+      planDown(project, { volumes: true, declaredMounts: [declared] }, { record }).record?.services[0]?.mounts;
     expect(mountsAfter({ ...mount("shop_cache", "cache"), path: "/cache" })).toEqual([directory]);
     expect(mountsAfter(directory)).toBeUndefined();
   });
@@ -164,11 +164,11 @@ describe("removing a project", () => {
     const request = { volumes: true, keepsBindMounts: true };
     const recorded = (mounts: Mount[]) => ({ record: recordOf(project, { services: [dbService(mounts)] }) });
     for (const plan of [
-      down(project, request, recorded([bound])),
-      down(project, { ...request, declaredMounts: [bound] }, recorded([])),
+      planDown(project, request, recorded([bound])),
+      planDown(project, { ...request, declaredMounts: [bound] }, recorded([])),
     ])
       expect(keptBy(plan)["PersistentVolumeClaim data"]).toMatch(/bind mount/);
-    expect(deletedBy(down(project, request))).toContain("PersistentVolumeClaim data");
+    expect(deletedBy(planDown(project, request))).toContain("PersistentVolumeClaim data");
   });
 
   test.each([true, false])(
@@ -176,12 +176,12 @@ describe("removing a project", () => {
     (isWritable) => {
       const bind: Mount = { path: "/data", isWritable, backing: { type: "hostPath", path: "/srv/data" } };
       const record = recordOf([db], { services: [dbService([bind])] });
-      expect(down([db], {}, { record }).record !== undefined).toBe(isWritable);
+      expect(planDown([db], {}, { record }).record !== undefined).toBe(isWritable);
     },
   );
 
   test("removing one service deletes only what no other service needs", () => {
-    const plan = down(project, { workloads: [ref(db)] });
+    const plan = planDown(project, { workloads: [ref(db)] });
     expect(deletedBy(plan)).toEqual(["Deployment db", "Service db", "NetworkPolicy db-networks"]);
     expect(keptBy(plan)).toEqual({ "Secret password": "the Deployment web uses it" });
   });
@@ -189,15 +189,17 @@ describe("removing a project", () => {
   test("deletes the saved Compose files and a user-created Ingress only if `forgets` is set", () => {
     const saved = live("Secret", "wherry-deploy-shop", { labels: { "wherry.io/deployed-files": "shop" } });
     const objects = [...project, saved, ingress("own", ["web"], {})];
-    const extra = deletedBy(down(objects, { forgets: true })).filter((one) => !deletedBy(down(objects)).includes(one));
+    const extra = deletedBy(planDown(objects, { forgets: true })).filter(
+      (one) => !deletedBy(planDown(objects)).includes(one),
+    );
     expect(extra.sort()).toEqual(["Ingress own", "Secret wherry-deploy-shop"]);
   });
 
   test("asks for confirmation if a Git source manages the project, and rejects a similarly named project", () => {
     const owned = recordOf(project, { owner: { type: "source", name: "prod" } });
-    expect(down(project, {}, { record: owned }).hazards).toMatchObject([{ id: "owner:source:prod" }]);
+    expect(planDown(project, {}, { record: owned }).hazards).toMatchObject([{ id: "owner:source:prod" }]);
     const similar = recordOf(project, { id: { type: "compose", name: "shop_", namespace: "shop" } });
-    expect(down(project, {}, { record: undefined, others: [similar] }).problems).toEqual([
+    expect(planDown(project, {}, { record: undefined, others: [similar] }).problems).toEqual([
       expect.stringContaining("belong to the project shop_"),
     ]);
   });
@@ -234,9 +236,9 @@ describe.each([
       /list/,
     ],
   ])("decides whether to delete a PVC: %s", (_, objects, request, fields, reason) => {
-    const plan = down(objects, { ...scope, volumes: true, ...request }, fields);
+    const plan = planDown(objects, { ...scope, volumes: true, ...request }, fields);
     expect(deletedBy(plan).includes("PersistentVolumeClaim data")).toBe(reason === undefined);
-    if (reason === undefined) expect(afterOf(plan, "PersistentVolumeClaim data")).toEqual(["Deployment db"]);
+    if (reason === undefined) expect(prerequisitesOf(plan, "PersistentVolumeClaim data")).toEqual(["Deployment db"]);
     else expect(keptBy(plan)["PersistentVolumeClaim data"]).toMatch(reason);
   });
 });
@@ -246,18 +248,22 @@ describe("a StatefulSet with the PVC retention policy Delete", () => {
     persistentVolumeClaimRetentionPolicy: { whenDeleted: "Delete" },
     volumeClaimTemplates: [{ metadata: { name: "data" } }],
   };
-  const set = workload("db", { kind: "StatefulSet", labels: {}, spec, secrets: ["password"] });
-  const around = [live("Secret", "password", { labels: {} }), policy("db", {}), service("db", "db", undefined, {})];
-  const objects = [set, ...around, claim("data-db-0", { labels: {} })];
+  const statefulSet = workload("db", { kind: "StatefulSet", labels: {}, spec, secrets: ["password"] });
+  const relatedObjects = [
+    live("Secret", "password", { labels: {} }),
+    policy("db", {}),
+    service("db", "db", undefined, {}),
+  ];
+  const objects = [statefulSet, ...relatedObjects, claim("data-db-0", { labels: {} })];
 
   test("is not pruned, and neither are its Secret, NetworkPolicy and Service", () => {
-    const plan = removalSteps(observed(objects), [...around, set]);
+    const plan = removalSteps(observed(objects), [...relatedObjects, statefulSet]);
     expect(plan.steps).toEqual([]);
     expect(Object.keys(keptBy(plan))).toHaveLength(4);
   });
 
   test("is detached from its PVCs before deletion if the user keeps the volumes", () => {
-    const plan = down(objects, { project: undefined, workloads: [ref(set)] });
+    const plan = planDown(objects, { project: undefined, workloads: [ref(statefulSet)] });
     expect(plan.steps[0]).toMatchObject({ type: "release", target: { name: "data-db-0" } });
     expect(deletedBy(plan)).toEqual(["StatefulSet db", "Service db"]);
   });
@@ -279,7 +285,7 @@ describe("pruning during an update", () => {
   test("removes an updated workload's policy only after the update", () => {
     const plan = removalSteps(observed(project), [policy("db"), policy("web")], [manifestOf(db)]);
     expect(deletedBy(plan)).toEqual(["NetworkPolicy db-networks"]);
-    expect(afterOf(plan, "NetworkPolicy db-networks")).toEqual(["Deployment db"]);
+    expect(prerequisitesOf(plan, "NetworkPolicy db-networks")).toEqual(["Deployment db"]);
   });
 });
 
@@ -288,7 +294,7 @@ test("deleting an app keeps a Service and an Ingress that also route to another 
   const canary = live("Deployment", "canary", { labels: {}, spec: b.object.spec });
   const routes = [ingress("both", ["a", "b"], {}), ingress("only-a", ["a"], {}), ingress("only-b", ["b"], {})];
   const objects = [a, b, canary, service("a", "a", undefined, {}), service("b", "b", undefined, {}), ...routes];
-  const plan = down(objects, { project: undefined, workloads: [ref(a), ref(b)] });
+  const plan = planDown(objects, { project: undefined, workloads: [ref(a), ref(b)] });
   expect(deletedBy(plan)).toEqual(["Ingress only-a", "Deployment a", "Deployment b", "Service a"]);
   expect(Object.keys(keptBy(plan))).toEqual(["Ingress both", "Service b"]);
 });
@@ -299,7 +305,7 @@ test("the saved files of named manifests are deleted with their last workload", 
   const others = [recordOf(apps, { id: { type: "manifests", name: "tools", namespace: "shop" } })];
   const deleted = (removed: typeof apps, forgets: boolean) =>
     deletedBy(
-      down(
+      planDown(
         [...apps, saved],
         { project: undefined, workloads: removed.map(ref), forgets },
         { record: undefined, others },

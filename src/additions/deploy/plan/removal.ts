@@ -59,13 +59,16 @@ export function planRemoval(observed: Observed, request: RemovalRequest): Plan {
 function scopeOf({ objects: all, record }: Observed, request: RemovalRequest): Scope {
   const objects = all.filter(({ namespace }) => namespace === request.namespace);
   const project = request.project === undefined ? undefined : objectName(request.project);
-  const ofProject = ofKinds(objects, "Deployment", "DaemonSet", "Job").filter(
+  const projectWorkloads = ofKinds(objects, "Deployment", "DaemonSet", "Job").filter(
     (one) => project !== undefined && projectOf(one) === project,
   );
-  const named = request.workloads?.map((one) => keyOf({ ...one, namespace: request.namespace }));
-  const eligible = project === undefined ? objects.filter(({ object }) => podTemplateOf(object)) : ofProject;
-  const workloads = named === undefined ? ofProject : eligible.filter((one) => named.includes(keyOf(refOf(one))));
-  const isEntireProject = project !== undefined && workloads.length === ofProject.length;
+  const requestedKeys = request.workloads?.map((one) => keyOf({ ...one, namespace: request.namespace }));
+  const eligible = project === undefined ? objects.filter(({ object }) => podTemplateOf(object)) : projectWorkloads;
+  const workloads =
+    requestedKeys === undefined
+      ? projectWorkloads
+      : eligible.filter((one) => requestedKeys.includes(keyOf(refOf(one))));
+  const isEntireProject = project !== undefined && workloads.length === projectWorkloads.length;
   return { request, record, objects, project, workloads, isEntireProject };
 }
 
@@ -137,7 +140,7 @@ function claimsToDelete(scope: Scope): Selection {
   return { deleted, kept };
 }
 
-const isOn = ({ backing }: Mount, claim: LiveObject) => backing.type === "claim" && backing.name === claim.name;
+const mountsClaim = ({ backing }: Mount, claim: LiveObject) => backing.type === "claim" && backing.name === claim.name;
 const isExternal = ({ backing }: Mount) => backing.type === "claim" && backing.isExternal === true;
 const mountsIn = (services: readonly RecordedService[] = []) => services.flatMap(({ mounts }) => mounts);
 
@@ -147,10 +150,10 @@ const mountsIn = (services: readonly RecordedService[] = []) => services.flatMap
  */
 function declarationsOf({ request, record }: Scope, claim: LiveObject): Mount[] {
   const identities = mountsIn(record?.services)
-    .filter((mount) => isOn(mount, claim))
+    .filter((mount) => mountsClaim(mount, claim))
     .flatMap(({ identity }) => (identity === undefined ? [] : [canonicalJson(identity)]));
   return (request.declaredMounts ?? []).filter(
-    (mount) => isOn(mount, claim) || (mount.identity && identities.includes(canonicalJson(mount.identity))),
+    (mount) => mountsClaim(mount, claim) || (mount.identity && identities.includes(canonicalJson(mount.identity))),
   );
 }
 
@@ -166,7 +169,9 @@ function isRequested(scope: Scope, claim: LiveObject): boolean {
   return (
     names.includes(imageVolumeOf(claim.object)?.service ?? "") ||
     declarationsOf(scope, claim).length > 0 ||
-    mountsIn(record?.services.filter(({ workload }) => names.includes(workload))).some((mount) => isOn(mount, claim))
+    mountsIn(record?.services.filter(({ workload }) => names.includes(workload))).some((mount) =>
+      mountsClaim(mount, claim),
+    )
   );
 }
 
@@ -174,7 +179,7 @@ function whyClaimStays(scope: Scope, claim: LiveObject): string | undefined {
   const { request, record, project, workloads } = scope;
   const owners = project === undefined ? workloads.map(projectOf) : [project];
   const declared = declarationsOf(scope, claim);
-  const recorded = mountsIn(record?.services).filter((mount) => isOn(mount, claim));
+  const recorded = mountsIn(record?.services).filter((mount) => mountsClaim(mount, claim));
   if (!owners.includes(projectOf(claim)) || (declared.length > 0 ? declared : recorded).some(isExternal))
     return "it is an external volume";
   if (request.declaredMounts !== undefined && declared.length === 0 && imageVolumeOf(claim.object) === undefined)
@@ -242,7 +247,7 @@ function nextRecord({ request, record, objects }: Scope, deleted: readonly LiveO
         mount.isWritable &&
         (!request.volumes || request.declaredMounts?.some(({ path }) => path === mount.path) === false)
       );
-    return claims.some((claim) => isOn(mount, claim));
+    return claims.some((claim) => mountsClaim(mount, claim));
   };
   const services = record.services.flatMap((service) => {
     if (running.some(({ name }) => name === service.workload)) return [service];

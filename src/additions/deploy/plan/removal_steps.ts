@@ -47,7 +47,7 @@ export function removalSteps(
     const after = prerequisites(target, ordered.slice(0, index), applied, observed).map(refOf);
     return { type: "delete", target, ...(after.length === 0 ? {} : { after }) };
   });
-  return { steps: [...releases(observed, deleted), ...deletions], kept };
+  return { steps: [...releaseSteps(observed, deleted), ...deletions], kept };
 }
 
 /** Returns the objects that remain after `gone` is deleted and the garbage collector has deleted its dependents. */
@@ -78,7 +78,7 @@ function whyItOwnsData(observed: Observed, { object }: LiveObject): string | und
   return ownsData ? "its volumes would be deleted with it" : undefined;
 }
 
-function releases(observed: Observed, deleted: readonly LiveObject[]): Step[] {
+function releaseSteps(observed: Observed, deleted: readonly LiveObject[]): Step[] {
   const keys = new Set(deleted.map(keyOfTarget));
   return claimsIn(observed)
     .filter((claim) => !keys.has(keyOfTarget(claim)))
@@ -106,7 +106,7 @@ function whyNeeded(
   if (nextUser !== undefined) return `${titleOf(nextUser)} uses it`;
   const appliedKeys = new Set(applied.map(keyOfTarget));
   const isApplied = (one: LiveObject) => appliedKeys.has(keyOfTarget(one));
-  const current = remaining.filter((one) => !isHistory(one, object));
+  const current = remaining.filter((one) => !isObsoleteUser(one, object));
   const unchanged = withoutDependents(current, objects.filter(isApplied));
   const selected = unchanged.find((one) => selects(object, one.object));
   if (selected !== undefined) return `it applies to ${titleOf(selected)}`;
@@ -120,7 +120,7 @@ function whyNeeded(
  * Whether the object is a finished pod or an old ReplicaSet, and therefore does not count as a user of `needed`. Always
  * false if `needed` is a Compose service's environment Secret, because a rollback needs that Secret.
  */
-function isHistory({ object }: LiveObject, needed: AnyObject): boolean {
+function isObsoleteUser({ object }: LiveObject, needed: AnyObject): boolean {
   if (needed.metadata?.labels?.[environmentLabel] !== undefined) return false;
   if (object.kind === "Pod") return ["Succeeded", "Failed"].includes(String(fieldOf(object, "status", "phase")));
   return object.kind === "ReplicaSet" && fieldOf(object, "spec", "replicas") === 0;
@@ -133,12 +133,12 @@ function isEntrance({ object }: LiveObject): boolean {
 }
 
 function inDeletionOrder(objects: readonly LiveObject[]): LiveObject[] {
-  const rest = objects.filter((one) => !isEntrance(one) && !hasPods(one));
+  const otherObjects = objects.filter((one) => !isEntrance(one) && !hasPods(one));
   const rank = ({ kind }: LiveObject) => ["PersistentVolumeClaim", "NetworkPolicy"].indexOf(kind.kind);
   return [
     ...objects.filter(isEntrance),
     ...dependentsFirst(objects.filter(hasPods)),
-    ...rest.toSorted((a, b) => rank(a) - rank(b)),
+    ...otherObjects.toSorted((a, b) => rank(a) - rank(b)),
   ];
 }
 
@@ -164,9 +164,9 @@ function prerequisites(
   if (isEntrance(target)) return [];
   if (hasPods(target)) return earlier.filter((one) => dependsOn(one, target));
   const isPolicy = target.kind.kind === "NetworkPolicy";
-  const needing = new Set(objects.filter(({ object }) => isNeededBy(target.object, object)).map(keyOfTarget));
+  const userKeys = new Set(objects.filter(({ object }) => isNeededBy(target.object, object)).map(keyOfTarget));
   return [
-    ...earlier.filter((one) => needing.has(keyOfTarget(one)) || (isPolicy && isEntrance(one))),
-    ...applied.filter((one) => needing.has(keyOfTarget(one)) || (isPolicy && one.kind === target.kind)),
+    ...earlier.filter((one) => userKeys.has(keyOfTarget(one)) || (isPolicy && isEntrance(one))),
+    ...applied.filter((one) => userKeys.has(keyOfTarget(one)) || (isPolicy && one.kind === target.kind)),
   ];
 }

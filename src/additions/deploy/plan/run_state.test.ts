@@ -1,19 +1,19 @@
 import { expect, test } from "bun:test";
 import { HazardError } from "../context.ts";
 import { checkRunState } from "../stop_start.ts";
-import { Cluster, type Event, mounting, planAfter, service } from "./cluster.test_support.ts";
+import { Cluster, type HistoryStep, planAfter, service, serviceWithVolumes } from "./cluster.test_support.ts";
 import type { RunRequest } from "./run_state.ts";
 
 const shop = { namespace: "shop", project: "shop" };
 const pathOf = (name: string) => `/apis/apps/v1/namespaces/shop/deployments/${name}`;
 const stop =
-  (name: string): Event =>
+  (name: string): HistoryStep =>
   ({ objects }) =>
     void Object.assign(objects.get(pathOf(name))?.spec ?? {}, { replicas: 0 });
 
-const on = (name: string) => ({ services: mounting(name, "data:/data") });
-const both = { services: `${on("db").services}, ${on("worker").services}` };
-const onNode = { services: mounting("db", "/srv/db:/data"), node: "n1" };
+const withVolume = (name: string) => ({ services: serviceWithVolumes(name, "data:/data") });
+const twoServicesOnOneVolume = { services: `${withVolume("db").services}, ${withVolume("worker").services}` };
+const onNode = { services: serviceWithVolumes("db", "/srv/db:/data"), node: "n1" };
 const copy = { ...onNode, name: "blog", namespace: "blog" };
 const backup = service("backup", 'volumes: ["data:/source"]', "backup:1");
 
@@ -22,23 +22,28 @@ const backup = service("backup", 'volumes: ["data:/source"]', "backup:1");
  * "orphan" is a service that was removed from the Compose file but still exists; its "successor" is its renamed
  * replacement.
  */
-const cases: [string, Event[], string[], string[]][] = [
-  ["an orphan beside its successor", [on("db"), stop("db"), on("pg")], ["db"], ["writer:db:pg"]],
-  ["an orphan with its successor", [on("db"), stop("db"), on("pg"), stop("pg")], ["db", "pg"], ["writer:db:pg"]],
-  ["a service beside its orphan", [on("db"), on("pg"), stop("pg")], ["pg"], ["writer:pg:db"]],
-  ["a service whose orphan stays stopped", [on("db"), stop("db"), on("pg"), stop("pg")], ["pg"], []],
-  ["services that run already", [on("db"), on("pg")], ["db", "pg"], []],
-  ["services of one file", [both, stop("db")], ["db"], []],
+const cases: [string, HistoryStep[], string[], string[]][] = [
+  ["an orphan beside its successor", [withVolume("db"), stop("db"), withVolume("pg")], ["db"], ["writer:db:pg"]],
+  [
+    "an orphan with its successor",
+    [withVolume("db"), stop("db"), withVolume("pg"), stop("pg")],
+    ["db", "pg"],
+    ["writer:db:pg"],
+  ],
+  ["a service beside its orphan", [withVolume("db"), withVolume("pg"), stop("pg")], ["pg"], ["writer:pg:db"]],
+  ["a service whose orphan stays stopped", [withVolume("db"), stop("db"), withVolume("pg"), stop("pg")], ["pg"], []],
+  ["services that run already", [withVolume("db"), withVolume("pg")], ["db", "pg"], []],
+  ["services of one file", [twoServicesOnOneVolume, stop("db")], ["db"], []],
   [
     "an orphan that is another app",
-    [{ services: `${on("db").services}, ${backup}` }, on("db"), stop("db")],
+    [{ services: `${withVolume("db").services}, ${backup}` }, withVolume("db"), stop("db")],
     ["db"],
     [],
   ],
   ["a copy in another project", [onNode, stop("db"), copy], ["db"], ["writer:db:db"]],
   [
     "a copy in the parent directory",
-    [onNode, stop("db"), { ...copy, services: mounting("db", "/srv:/data") }],
+    [onNode, stop("db"), { ...copy, services: serviceWithVolumes("db", "/srv:/data") }],
     ["db"],
     ["writer:db:db"],
   ],
@@ -63,8 +68,8 @@ test.each(cases)("checks for two writers on one volume when starting %s", async 
 });
 
 const chain = { services: `${service("app", "depends_on: [db]")}, ${service("db")}, ${service("off", "scale: 0")}` };
-const renamed = [on("db"), stop("db"), on("pg"), stop("pg")];
-const plans: [string, Event[], Omit<RunRequest, keyof typeof shop>, string[]][] = [
+const renamed = [withVolume("db"), stop("db"), withVolume("pg"), stop("pg")];
+const plans: [string, HistoryStep[], Omit<RunRequest, keyof typeof shop>, string[]][] = [
   ["stop", [chain], { action: "stop" }, ["stop app", "stop db"]],
   ["start", [chain, stop("app"), stop("db")], { action: "start" }, ["start db", "start app"]],
   ["start of what runs", [chain], { action: "start" }, []],
@@ -86,11 +91,14 @@ test.each(plans)("plans the steps for: %s", async (_, history, request, expected
 
 test("does not re-run a finished Job after a renamed service has taken over its volume", async () => {
   const cluster = new Cluster();
-  const finish: Event = ({ objects }) =>
+  const finish: HistoryStep = ({ objects }) =>
     void Object.assign(objects.get("/apis/batch/v1/namespaces/shop/jobs/db") ?? {}, {
       status: { conditions: [{ type: "Complete", status: "True" }] },
     });
-  await planAfter([{ services: service("db", 'volumes: ["data:/data"], restart: "no"') }, finish, on("pg")], cluster);
+  await planAfter(
+    [{ services: service("db", 'volumes: ["data:/data"], restart: "no"') }, finish, withVolume("pg")],
+    cluster,
+  );
   const restart = checkRunState(cluster.api, { ...shop, action: "restart", workloads: ["db"] });
   await expect(restart).rejects.toThrow("db would start beside pg");
 });

@@ -6,7 +6,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { type Manifest, refOf } from "../manifest.ts";
 import { containersOf, isActive, isKind, isTopWorkload } from "../record/workloads.ts";
 import type { Comparison } from "./comparison.ts";
-import { closesSomething, opensSomething, withoutOpenings } from "./entrances.ts";
+import { closesPortOrRoute, opensPortOrRoute, withoutOpenings } from "./entrances.ts";
 import { isEntrance, type Leftovers } from "./leftovers.ts";
 import type { LiveObject, Step } from "./plan.ts";
 import { backendNames, selects } from "./usage.ts";
@@ -37,30 +37,30 @@ export function orderedSteps(
     ]),
   ];
   const late = [
-    ...closed.map(deletion),
+    ...closed.map(deleteStep),
     ...removals.filter(({ target }) => !closed.includes(target)),
-    ...policies.map(deletion),
+    ...policies.map(deleteStep),
   ].filter(({ target }) => !early.includes(target));
   const closing = selected.flatMap((manifest) => closingStep(comparison, manifest) ?? []);
   const remaining = selected.filter((one) => !closing.some((step) => step.type === "apply" && step.manifest === one));
   const pulled = selected.filter((manifest) => needsPull(comparison, manifest, early));
   return [
     ...pulled.map((manifest): Step => ({ type: "pull", manifest })),
-    ...early.filter((one) => !isTopWorkload(one)).map(deletion),
+    ...early.filter((one) => !isTopWorkload(one)).map(deleteStep),
     ...closing,
-    ...early.filter(isTopWorkload).map(deletion),
+    ...early.filter(isTopWorkload).map(deleteStep),
     ...publishingLast(comparison, inApplyOrder(remaining)),
     ...late.map((step) => ({ ...step, after: [...selected.map(refOf), ...(step.after ?? [])] })),
   ];
 }
 
-const deletion = (target: LiveObject): Deletion => ({ type: "delete", target });
-const application = (manifest: Manifest): Step => ({ type: "apply", manifest });
+const deleteStep = (target: LiveObject): Deletion => ({ type: "delete", target });
+const applyStep = (manifest: Manifest): Step => ({ type: "apply", manifest });
 
 /** Returns the project's existing workloads that the manifest would expose through a new port or route. */
-function publishedBy({ bundle, selected, liveOf }: Comparison, manifest: Manifest): Manifest[] {
+function workloadsExposedBy({ bundle, selected, liveOf }: Comparison, manifest: Manifest): Manifest[] {
   const { object } = manifest;
-  if (bundle.project === undefined || !isEntrance(manifest) || !opensSomething(object, liveOf(manifest)?.object))
+  if (bundle.project === undefined || !isEntrance(manifest) || !opensPortOrRoute(object, liveOf(manifest)?.object))
     return [];
   const backends = selected.filter((one) => isKind(one, "Service") && backendNames(object).includes(one.name));
   return selected
@@ -73,20 +73,20 @@ function publishedBy({ bundle, selected, liveOf }: Comparison, manifest: Manifes
  * An old version of a service may lack authentication.
  */
 function publishingLast(comparison: Comparison, manifests: readonly Manifest[]): Step[] {
-  const steps = manifests.map((manifest) => ({ manifest, publishes: publishedBy(comparison, manifest) }));
+  const steps = manifests.map((manifest) => ({ manifest, publishes: workloadsExposedBy(comparison, manifest) }));
   const position = ({ manifest, publishes }: (typeof steps)[number]) =>
     Math.max(manifests.indexOf(manifest), ...publishes.map((one) => manifests.indexOf(one) + 0.5));
   return steps
     .toSorted((a, b) => position(a) - position(b))
-    .map((step) => (step.publishes.length === 0 ? application(step.manifest) : { type: "apply", ...step }));
+    .map((step) => (step.publishes.length === 0 ? applyStep(step.manifest) : { type: "apply", ...step }));
 }
 
 /** Returns the step that closes the ports or routes that the manifest removes, or undefined if it removes none. */
 function closingStep(comparison: Comparison, manifest: Manifest): Step | undefined {
   const live = comparison.liveOf(manifest)?.object;
-  if (live === undefined || !isKind(manifest, "Service", "Ingress") || !closesSomething(manifest.object, live))
+  if (live === undefined || !isKind(manifest, "Service", "Ingress") || !closesPortOrRoute(manifest.object, live))
     return undefined;
-  if (publishedBy(comparison, manifest).length === 0) return application(manifest);
+  if (workloadsExposedBy(comparison, manifest).length === 0) return applyStep(manifest);
   return { type: "close", manifest: { ...manifest, object: withoutOpenings(manifest.object, live) } };
 }
 

@@ -167,10 +167,10 @@ export const belongsToAny = (object: AnyObject, workloads: readonly AnyObject[])
 
 /** Whether Kubernetes deletes `object` with `owner`, directly or through a Deployment's ReplicaSet. */
 export function isOwnedBy(object: AnyObject, owner: AnyObject): boolean {
-  const set = `${nameOf(owner)}-${object.metadata?.labels?.["pod-template-hash"]}`;
+  const replicaSetName = `${nameOf(owner)}-${object.metadata?.labels?.["pod-template-hash"]}`;
   return listAt(object, "metadata", "ownerReferences").some((reference) =>
     fieldOf(reference, "kind") === "ReplicaSet" && owner.kind === "Deployment"
-      ? fieldOf(reference, "name") === set && isInSameNamespace(object, owner)
+      ? fieldOf(reference, "name") === replicaSetName && isInSameNamespace(object, owner)
       : fieldOf(reference, "uid") === owner.metadata?.uid,
   );
 }
@@ -179,7 +179,9 @@ export function isOwnedBy(object: AnyObject, owner: AnyObject): boolean {
 export function dependenciesOf(workload: AnyObject): Readonly<Record<string, string>> {
   try {
     const needs: unknown = JSON.parse(workload.metadata?.annotations?.[dependsOnAnnotation] ?? "{}");
-    return Object.fromEntries(Object.entries(isRecord(needs) ? needs : {}).map(([name, how]) => [name, String(how)]));
+    return Object.fromEntries(
+      Object.entries(isRecord(needs) ? needs : {}).map(([name, condition]) => [name, String(condition)]),
+    );
   } catch {
     return {}; // Any user can edit the annotation.
   }

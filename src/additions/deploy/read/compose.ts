@@ -6,7 +6,7 @@ import { type Project, readProject } from "../../compose/project.ts";
 import { inactiveGuests, withRunningGuests } from "../../compose/selection.ts";
 import { DeployError } from "../context.ts";
 import { locationOf } from "../location.ts";
-import { type DeployInput, type ReadResult, unreadable } from "./input.ts";
+import { type DeployInput, failedRead, type ReadResult } from "./input.ts";
 import { fieldLines } from "./lines.ts";
 import { textOf } from "./text.ts";
 import { absolute, TreeFiles, withRelativePaths } from "./tree_files.ts";
@@ -24,9 +24,9 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
     if (!(error instanceof ComposeError || error instanceof DeployError)) throw error;
     for (const [path, text] of texts) {
       const mistake = pasteMistake(text);
-      if (mistake !== undefined) return unreadable(`${path} is not valid YAML: ${mistake}`);
+      if (mistake !== undefined) return failedRead(`${path} is not valid YAML: ${mistake}`);
     }
-    return unreadable(located(withRelativePaths(error.message).replace(/:$/, ""), texts));
+    return failedRead(withFileLocation(withRelativePaths(error.message).replace(/:$/, ""), texts));
   });
   const included = [...files.texts].flatMap(([path, text]) => (/\.ya?ml$/.test(path) ? [text] : []));
   const missingTexts = [...files.missingTexts].filter((path) => result.problem?.includes(path));
@@ -39,11 +39,13 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
 }
 
 async function convert(input: DeployInput, texts: ReadonlyMap<string, string>, files: TreeFiles): Promise<ReadResult> {
-  const project = withRunningGuests(await namedProject(input, texts, files), input.running ?? []);
-  const built = Object.entries(project.services).find(([, { build, image }]) => build !== undefined && !image);
-  if (built !== undefined)
+  const project = withRunningGuests(await readNamedProject(input, texts, files), input.running ?? []);
+  const buildOnlyService = Object.entries(project.services).find(
+    ([, { build, image }]) => build !== undefined && !image,
+  );
+  if (buildOnlyService !== undefined)
     throw new DeployError(
-      `services.${built[0]}.build: the cluster does not build images. Push the image to a registry and set image, or run wherry compose up --build on a host with Docker`,
+      `services.${buildOnlyService[0]}.build: the cluster does not build images. Push the image to a registry and set image, or run wherry compose up --build on a host with Docker`,
     );
   const { objects, notes, builds, services, declared, generalNotes } = await composedObjects(project, {
     files,
@@ -66,7 +68,7 @@ async function convert(input: DeployInput, texts: ReadonlyMap<string, string>, f
   };
 }
 
-async function namedProject(
+async function readNamedProject(
   input: DeployInput,
   texts: ReadonlyMap<string, string>,
   files: TreeFiles,
@@ -92,11 +94,11 @@ async function namedProject(
 }
 
 /** Adds the file and line to a message that starts with a key, such as "services.web.ports: ...". */
-function located(message: string, texts: ReadonlyMap<string, string>): string {
+function withFileLocation(message: string, texts: ReadonlyMap<string, string>): string {
   const field = /^(?:services|volumes|networks|configs|secrets)\.[^\s:,]+/.exec(message)?.[0];
   if (field === undefined) return message;
-  const owner = /^[^.]+\.[^.[]+/.exec(field)?.[0] ?? field;
+  const topLevelEntry = /^[^.]+\.[^.[]+/.exec(field)?.[0] ?? field;
   const all = [...texts].map(([source, text]) => ({ source, lines: fieldLines(text)[0] ?? {} }));
-  const file = all.findLast(({ lines }) => field in lines) ?? all.find(({ lines }) => owner in lines);
+  const file = all.findLast(({ lines }) => field in lines) ?? all.find(({ lines }) => topLevelEntry in lines);
   return file === undefined ? message : `${locationOf(file, field)}: ${message}`;
 }

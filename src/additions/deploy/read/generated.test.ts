@@ -60,9 +60,9 @@ test("rejects a template until its secrets are generated, and then reuses the st
 test("a user-provided domain replaces the generated domain and gets a TLS certificate", async () => {
   const { variables } = await read({});
   const stored = generatedValues(variables, random, { address });
-  const given = { SERVICE_FQDN_SHOP: "shop.example.com" };
+  const userValues = { SERVICE_FQDN_SHOP: "shop.example.com" };
   expect(
-    await routes(withGenerated(given, generatedValues(variables, random, { given, stored, address }))),
+    await routes(withGenerated(userValues, generatedValues(variables, random, { given: userValues, stored, address }))),
   ).toMatchObject(
     Array(2).fill({
       metadata: { annotations: { "wherry.io/tls": "auto" } },

@@ -30,26 +30,27 @@ export interface GenerateOptions {
 export function generatedValues(
   variables: readonly Variable[],
   random: Random,
-  { given = {}, stored = {}, inUse = [], address }: GenerateOptions = {},
+  { given: userValues = {}, stored = {}, inUse = [], address }: GenerateOptions = {},
 ): Record<string, string> {
-  const chosen = new Set([
-    ...Object.keys(given).flatMap((name) => (given[name] ? domainId(name) : [])),
+  const userSetIds = new Set([
+    ...Object.keys(userValues).flatMap((name) => (userValues[name] ? domainId(name) : [])),
     ...variables.flatMap(({ name, isInEnvFile }) => (isInEnvFile ? domainId(name) : [])),
   ]);
   // Drop a stored value that would override the user's value, which may be in .env or in another variable for the same
   // domain (SERVICE_URL_X and SERVICE_FQDN_X).
-  const isOverridden = (name: string) => chosen.has(domainId(name)) && (domainId(name) !== name || !given[name]);
+  const isOverridden = (name: string) =>
+    userSetIds.has(domainId(name)) && (domainId(name) !== name || !userValues[name]);
   const values = Object.fromEntries(Object.entries(stored).filter(([name]) => !isOverridden(name)));
   const storedDomains = Object.keys(values).map(domainId);
   for (const { name, generate } of variables) {
-    if (generate === undefined || chosen.has(domainId(name)) || values[name]) continue;
+    if (generate === undefined || userSetIds.has(domainId(name)) || values[name]) continue;
     const generator = generatorOf(name);
     if (generator !== undefined && inUse.includes(name)) continue;
     if (generator !== undefined) values[name] = randomValue(generator, random);
     else if (/^\d+(\.\d+){3}$/.test(address ?? "") && !storedDomains.includes(domainId(name))) {
       const label = name.replace(/^SERVICE_[A-Z]+_|_\d+$/g, "").toLowerCase();
-      const words = label.match(/[a-z0-9]+/g) ?? ["app"];
-      const host = `${words.join("-").slice(0, 50)}-${nameSuffix(random, 8)}.${address}.sslip.io`;
+      const nameParts = label.match(/[a-z0-9]+/g) ?? ["app"];
+      const host = `${nameParts.join("-").slice(0, 50)}-${nameSuffix(random, 8)}.${address}.sslip.io`;
       values[name] = name.startsWith("SERVICE_URL_") ? `http://${host}` : host;
       // Variables for the same domain share one hostname, unless their names end in different ports.
       if (!variables.some((other) => hasOtherPort(name, other.name))) storedDomains.push(domainId(name));
@@ -64,8 +65,8 @@ function hasOtherPort(a: string, b: string): boolean {
 }
 
 /** Merges the generated values into the user's variables. A non-empty user value takes precedence. */
-export function withGenerated<T extends Values>(given: T, generated: Readonly<Record<string, string>>): T {
-  return { ...given, ...Object.fromEntries(Object.entries(generated).filter(([name]) => !given[name])) };
+export function withGenerated<T extends Values>(userValues: T, generated: Readonly<Record<string, string>>): T {
+  return { ...userValues, ...Object.fromEntries(Object.entries(generated).filter(([name]) => !userValues[name])) };
 }
 
 const lowercase = "abcdefghijklmnopqrstuvwxyz";

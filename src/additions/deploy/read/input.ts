@@ -88,7 +88,7 @@ export interface ReadResult {
 /** Parses the input files. Invalid input is reported in `problem`; the reader throws only on an internal failure. */
 export type Reader = (input: DeployInput) => Promise<ReadResult>;
 
-export const unreadable = (problem: string): ReadResult => ({
+export const failedRead = (problem: string): ReadResult => ({
   problem,
   objects: [],
   notes: [],

@@ -29,6 +29,6 @@ export function fieldLines(text: string): Record<string, number>[] {
 /** Extracts the line numbers of one item of a Kubernetes List, with paths relative to the item. */
 export function itemLines(lines: Readonly<Record<string, number>>, index: number): Record<string, number> {
   const prefix = `items[${index}]`;
-  const own = Object.entries(lines).filter(([path]) => path.startsWith(prefix));
-  return Object.fromEntries(own.map(([path, line]) => [path.slice(prefix.length + 1), line]));
+  const itemEntries = Object.entries(lines).filter(([path]) => path.startsWith(prefix));
+  return Object.fromEntries(itemEntries.map(([path, line]) => [path.slice(prefix.length + 1), line]));
 }

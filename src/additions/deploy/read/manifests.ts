@@ -21,12 +21,12 @@ export async function readManifests(source: string, text: string): Promise<ReadO
     const lines = allLines[at] ?? {};
     if (value === null) return [];
     if (!isRecord(value) || !String(value.kind).endsWith("List") || !Array.isArray(value.items))
-      return [checked(source, value, lines)];
-    return value.items.map((item, index) => checked(source, item, itemLines(lines, index)));
+      return [validateManifest(source, value, lines)];
+    return value.items.map((item, index) => validateManifest(source, item, itemLines(lines, index)));
   });
 }
 
-function checked(source: string, value: unknown, lines: Record<string, number>): ReadObject {
+function validateManifest(source: string, value: unknown, lines: Record<string, number>): ReadObject {
   const reject = (field: string, cause: string) => new DeployError(`${locationOf({ source, lines }, field)}: ${cause}`);
   if (!isRecord(value) || (value.apiVersion === undefined && value.kind === undefined))
     throw reject("", "expected a manifest with apiVersion and kind, or a Compose file with services");
@@ -36,14 +36,19 @@ function checked(source: string, value: unknown, lines: Record<string, number>):
   if (metadata.generateName && !metadata.name)
     throw reject("metadata.generateName", "an object with generateName cannot be applied again: set metadata.name");
   const { apiVersion, kind } = value;
-  const texts = { apiVersion, kind, "metadata.name": metadata.name, "metadata.namespace": metadata.namespace || "-" };
-  for (const [field, text] of Object.entries(texts)) {
+  const stringFields = {
+    apiVersion,
+    kind,
+    "metadata.name": metadata.name,
+    "metadata.namespace": metadata.namespace || "-",
+  };
+  for (const [field, text] of Object.entries(stringFields)) {
     if (text === undefined || text === null || text === "") throw reject(field, `${field} is missing`);
     if (typeof text !== "string") throw reject(field, `${field} must be a string: put it in quotes`);
     if (field.startsWith("metadata") && /^\.\.?$|\//.test(text)) throw reject(field, `${field} cannot be "${text}"`);
   }
   for (const field of ["labels", "annotations"])
     if (!isRecord(metadata[field] ?? {})) throw reject(`metadata.${field}`, `metadata.${field} must be a map`);
-  const own = Object.entries(metadata).filter(([field]) => !serverFields.includes(field));
-  return { source, object: anyObject({ ...value, metadata: Object.fromEntries(own) }), lines };
+  const userMetadata = Object.entries(metadata).filter(([field]) => !serverFields.includes(field));
+  return { source, object: anyObject({ ...value, metadata: Object.fromEntries(userMetadata) }), lines };
 }

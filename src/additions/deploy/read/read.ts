@@ -1,6 +1,6 @@
 import { DeployError } from "../context.ts";
 import { readCompose } from "./compose.ts";
-import { type DeployInput, limits, type ReadObject, type ReadResult, treeProblem, unreadable } from "./input.ts";
+import { type DeployInput, failedRead, limits, type ReadObject, type ReadResult, treeProblem } from "./input.ts";
 import { readManifests } from "./manifests.ts";
 import { selectFiles } from "./select.ts";
 import { textOf } from "./text.ts";
@@ -12,15 +12,15 @@ import { textOf } from "./text.ts";
 export async function readInput(input: DeployInput): Promise<ReadResult> {
   try {
     const problem = treeProblem(input.files);
-    if (problem !== undefined) return unreadable(problem);
+    if (problem !== undefined) return failedRead(problem);
     const { type, paths, notes } = selectFiles(input.files, input.paths, input.type);
     const result = type === "compose" ? await readCompose(input, paths) : await readAllManifests(input, paths);
     checkSize(result.objects);
     return { ...result, type, notes: [...notes, ...result.notes].slice(0, limits.objects) };
   } catch (error) {
-    if (error instanceof DeployError) return unreadable(error.message);
+    if (error instanceof DeployError) return failedRead(error.message);
     if (error instanceof RangeError)
-      return unreadable("the files are nested too deeply, refer to each other in a cycle, or expand to too much text");
+      return failedRead("the files are nested too deeply, refer to each other in a cycle, or expand to too much text");
     throw error;
   }
 }

@@ -1,7 +1,7 @@
 /** Selects the Compose files or manifests to deploy from a set of uploaded files. */
 import { DeployError } from "../context.ts";
 import type { FileTree, InputType } from "./input.ts";
-import { looksComposed } from "./text.ts";
+import { looksLikeComposeFile } from "./text.ts";
 
 export interface Selection {
   readonly type: InputType;
@@ -18,63 +18,66 @@ const overrideNames = ["compose", "docker-compose"].flatMap((name) => [
 
 const typeTexts = { compose: "is a Compose project", manifests: "consists of manifests" };
 
-const looseText = (files: FileTree, path: string) => new TextDecoder().decode(files.get(path)?.bytes);
+const decodeLeniently = (files: FileTree, path: string) => new TextDecoder().decode(files.get(path)?.bytes);
 const looksLikeManifest = (text: string) => /\bapiVersion\b|^["']?kind["']?\s*:/m.test(text) || text.includes("\0");
 /**
- * Whether the text looks like a Compose file. Unlike `looksComposed`, this also accepts JSON, and YAML in which every
+ * Whether the text looks like a Compose file. Unlike `looksLikeComposeFile`, this also accepts JSON, and YAML in which every
  * line is indented.
  */
 const isCompose = (text: string) =>
-  looksComposed(text) || (/(^|[{,])[ \t]*["']?services["']?[ \t]*:/m.test(text) && !looksLikeManifest(text));
+  looksLikeComposeFile(text) || (/(^|[{,])[ \t]*["']?services["']?[ \t]*:/m.test(text) && !looksLikeManifest(text));
 
-export function selectFiles(files: FileTree, paths: readonly string[] = [], only?: InputType): Selection {
-  const parts = (paths.length === 0 ? [""] : paths).map((given): Selection => {
-    const segments = given.split("/").filter((part) => part !== "" && part !== ".");
-    if (given.startsWith("/") || segments.includes(".."))
-      throw new DeployError(`the path ${given} is outside the project's files: use a relative path without ".."`);
-    const path = segments.join("/");
-    if (!files.has(path)) return selectDirectory(files, path, only);
-    const type = isCompose(looseText(files, path)) ? "compose" : "manifests";
-    if (only !== undefined && type !== only)
+export function selectFiles(files: FileTree, paths: readonly string[] = [], requiredType?: InputType): Selection {
+  const selections = (paths.length === 0 ? [""] : paths).map((requestedPath): Selection => {
+    const segments = requestedPath.split("/").filter((part) => part !== "" && part !== ".");
+    if (requestedPath.startsWith("/") || segments.includes(".."))
       throw new DeployError(
-        `${path} is ${type === "compose" ? "a Compose file" : "not a Compose file"}, but this deployment ${typeTexts[only]}. Restore the file, or deploy it separately`,
+        `the path ${requestedPath} is outside the project's files: use a relative path without ".."`,
+      );
+    const path = segments.join("/");
+    if (!files.has(path)) return selectDirectory(files, path, requiredType);
+    const type = isCompose(decodeLeniently(files, path)) ? "compose" : "manifests";
+    if (requiredType !== undefined && type !== requiredType)
+      throw new DeployError(
+        `${path} is ${type === "compose" ? "a Compose file" : "not a Compose file"}, but this deployment ${typeTexts[requiredType]}. Restore the file, or deploy it separately`,
       );
     return { type, paths: [path], notes: [] };
   });
-  const [compose, manifests] = ["compose", "manifests"].map((type) => parts.find((part) => part.type === type));
+  const [compose, manifests] = ["compose", "manifests"].map((type) => selections.find((part) => part.type === type));
   if (compose !== undefined && manifests !== undefined)
     throw new DeployError(
       `${compose.paths[0]} is a Compose file and ${manifests.paths[0]} is not: deploy Compose files and manifests separately`,
     );
   return {
     type: compose === undefined ? "manifests" : "compose",
-    paths: [...new Set(parts.flatMap((part) => part.paths))],
-    notes: parts.flatMap((part) => part.notes),
+    paths: [...new Set(selections.flatMap((part) => part.paths))],
+    notes: selections.flatMap((part) => part.notes),
   };
 }
 
-function selectDirectory(files: FileTree, directory: string, only: InputType | undefined): Selection {
+function selectDirectory(files: FileTree, directory: string, requiredType: InputType | undefined): Selection {
   const prefix = directory === "" ? "" : `${directory}/`;
-  const present = (names: readonly string[]) => names.map((name) => prefix + name).filter((path) => files.has(path));
-  const [main] = present(composeNames);
-  if (main !== undefined && only !== "manifests")
-    return { type: "compose", paths: [main, ...present(overrideNames).slice(0, 1)], notes: [] };
+  const existingPaths = (names: readonly string[]) =>
+    names.map((name) => prefix + name).filter((path) => files.has(path));
+  const [main] = existingPaths(composeNames);
+  if (main !== undefined && requiredType !== "manifests")
+    return { type: "compose", paths: [main, ...existingPaths(overrideNames).slice(0, 1)], notes: [] };
   const below = [...files.keys()].filter((path) => path.startsWith(prefix)).sort();
   if (below.length === 0 && directory !== "") throw new DeployError(`the path ${directory} does not exist`);
   const candidates = below.filter(
     (path) => /\.(ya?ml|json)$/i.test(path) && !/(^|\/)\./.test(path.slice(prefix.length)),
   );
   const template = candidates.find((path) => /(^|\/)(kustomization\.ya?ml|Chart\.yaml)$/.test(path));
-  if (template !== undefined && only !== "compose")
+  if (template !== undefined && requiredType !== "compose")
     throw new DeployError(
       `${template} needs ${template.endsWith("Chart.yaml") ? "Helm" : "Kustomize"}, which Wherry does not run: deploy the rendered manifests instead`,
     );
-  const composeFiles = main === undefined ? [] : present([...composeNames, ...overrideNames]);
+  const composeFiles = main === undefined ? [] : existingPaths([...composeNames, ...overrideNames]);
   const manifests = candidates.filter(
-    (path) => !composeFiles.includes(path) && looksLikeManifest(looseText(files, path)),
+    (path) => !composeFiles.includes(path) && looksLikeManifest(decodeLeniently(files, path)),
   );
   const skipped = candidates.filter((path) => !manifests.includes(path));
-  if (manifests.length > 0 && only !== "compose") {
+  if (manifests.length > 0 && requiredType !== "compose") {
     const notes = skipped
       .slice(0, 20)
       .map(
@@ -83,11 +86,11 @@ function selectDirectory(files: FileTree, directory: string, only: InputType | u
       );
     return { type: "manifests", paths: manifests, notes };
   }
-  const composed = skipped.filter((path) => isCompose(looseText(files, path)));
+  const composed = skipped.filter((path) => isCompose(decodeLeniently(files, path)));
   const location = directory === "" ? "the files" : directory;
-  if (only === "manifests" || (only === "compose" && composed.length === 0))
+  if (requiredType === "manifests" || (requiredType === "compose" && composed.length === 0))
     throw new DeployError(
-      `there is no ${only === "compose" ? "Compose file" : "manifest"} in ${location}, but this deployment ${typeTexts[only]}. Restore its files, or deploy the new ones separately`,
+      `there is no ${requiredType === "compose" ? "Compose file" : "manifest"} in ${location}, but this deployment ${typeTexts[requiredType]}. Restore its files, or deploy the new ones separately`,
     );
   if (composed.length === 1) return { type: "compose", paths: composed, notes: [] };
   throw new DeployError(

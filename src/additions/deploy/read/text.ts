@@ -17,7 +17,7 @@ export function textOf(path: string, bytes: Uint8Array): string {
  * YAML alias limit that applies to manifests. Top-level keys other than `services` also match, because an override file
  * may have no services.
  */
-export function looksComposed(text: string): boolean {
+export function looksLikeComposeFile(text: string): boolean {
   return (
     /^(services|include|volumes|networks|configs|secrets):/m.test(text) && !/^["']?(apiVersion|kind)\b/m.test(text)
   );

@@ -16,12 +16,12 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
   const found = new Map<string, Variable>();
   const isCoolify = texts.some(isCoolifyTemplate);
   /** The names that are used somewhere without a default. */
-  const bare = new Set<string>();
+  const withoutDefault = new Set<string>();
   const domains = new Set<string>();
   const add = (name: string, isNeeded: boolean, fallback?: string) => {
-    if (!fallback) bare.add(name);
-    const known = found.get(name);
-    if (builtIn.includes(name) || (known !== undefined && (known.isNeeded || !isNeeded))) return;
+    if (!fallback) withoutDefault.add(name);
+    const existing = found.get(name);
+    if (builtIn.includes(name) || (existing !== undefined && (existing.isNeeded || !isNeeded))) return;
     found.set(name, { name, isNeeded, fallback, isInEnvFile: inEnvFile.has(name) });
   };
   for (const text of texts)
@@ -37,8 +37,9 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
       },
       Scalar: (position, { value }) => {
         if (position === "key" || typeof value !== "string") return;
-        for (const [, braced, operator, word, name = braced] of value.matchAll(reference))
-          if (name !== undefined) add(name, operator !== "-" && operator !== "+", operator === "-" ? word : undefined);
+        for (const [, braced, operator, operand, name = braced] of value.matchAll(reference))
+          if (name !== undefined)
+            add(name, operator !== "-" && operator !== "+", operator === "-" ? operand : undefined);
       },
     });
   const ids = new Set([...domains].map(domainId));
@@ -52,7 +53,7 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
       // A Coolify template declares a domain with one variable (such as SERVICE_URL_APP). Omit the related variables
       // (such as SERVICE_FQDN_APP), because their values are derived from the declared one.
       if (ids.has(id)) return [];
-      const generate = bare.has(name) ? generatorOf(name)?.type : undefined;
+      const generate = withoutDefault.has(name) ? generatorOf(name)?.type : undefined;
       return [generate === undefined ? variable : { ...variable, isNeeded: false, generate }];
     })
     .slice(0, maxVariables);

@@ -25,8 +25,8 @@ export async function recordApplied(writer: Writer, bundle: Bundle, options: Pla
   const observed = await observe(writer.api, bundle, options);
   const plan = planDeploy(observed, bundle, options);
   // Older releases left generated variables empty. If they were recorded as set, they would never be generated.
-  const isWhatRuns = plan.hazards.length === 0 && Object.keys(bundle.generated ?? {}).length === 0;
-  await store(writer, observed, isWhatRuns ? plan.record : observed.record);
+  const planMatchesCluster = plan.hazards.length === 0 && Object.keys(bundle.generated ?? {}).length === 0;
+  await store(writer, observed, planMatchesCluster ? plan.record : observed.record);
 }
 
 /**

@@ -46,7 +46,7 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
   const data = (stored?.data ?? []).filter((one) => exists(one.backing, id.namespace));
   const claims = imageVolumeClaims(objects, id.namespace, project);
   const running = workloads
-    .flatMap((workload) => servicesOf(workload, objects).map((service) => onItsNode(service, workload, objects)))
+    .flatMap((workload) => servicesOf(workload, objects).map((service) => withHostPathNode(service, workload, objects)))
     .map((service) => withStoredFields(service, stored?.services ?? [], data));
   const isRunning = (service: RecordedService) =>
     running.some((one) =>
@@ -67,7 +67,7 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
   const name = recorded.length + services.length === 0 ? id.name : stored?.id.name;
   if (stored !== undefined)
     return { ...stored, id: { ...id, name: name ?? id.name }, objects: recorded, services, data };
-  const named = [...workloads, ...objects.filter((one) => isKind(one, "Namespace") && one.name === id.namespace)];
+  const nameSources = [...workloads, ...objects.filter((one) => isKind(one, "Namespace") && one.name === id.namespace)];
   const isFromGit = workloads.length > 0 && workloads.every(({ object }) => appliersOf(object).some(isGitManager));
   return {
     version: 1,
@@ -77,7 +77,7 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
         (project &&
           derivedProjectName(
             project,
-            named.map(({ object }) => object),
+            nameSources.map(({ object }) => object),
           )) ||
         id.name,
     },
@@ -132,7 +132,11 @@ function dataExists({ objects, stored }: RecordSources, project: string | undefi
 }
 
 /** For a service that is not pinned to a node, sets the node of its hostPath mounts to the node of its only pod. */
-function onItsNode(service: RecordedService, workload: LiveObject, objects: readonly LiveObject[]): RecordedService {
+function withHostPathNode(
+  service: RecordedService,
+  workload: LiveObject,
+  objects: readonly LiveObject[],
+): RecordedService {
   if (projectOf(workload) === undefined || !service.mounts.some(({ backing }) => backing.type === "hostPath"))
     return service;
   const [pod, ...more] = objects.filter((one) => isKind(one, "Pod") && isOwnedBy(one.object, workload.object));
@@ -152,8 +156,10 @@ function withStoredFields(
 ): RecordedService {
   const stored = services.find((one) => serviceKey(one) === serviceKey(live));
   const mounts = live.mounts.map((mount): RecordedMount => {
-    const same = stored?.mounts.find((one) => one.path === mount.path && isSameBacking(one.backing, mount.backing));
-    if (same !== undefined) return { ...same, ...mount, backing: same.backing };
+    const storedMount = stored?.mounts.find(
+      (one) => one.path === mount.path && isSameBacking(one.backing, mount.backing),
+    );
+    if (storedMount !== undefined) return { ...storedMount, ...mount, backing: storedMount.backing };
     return { ...mount, ...data.find(({ backing }) => isSameBacking(backing, mount.backing)) };
   });
   const omitted = stored?.mounts.filter(

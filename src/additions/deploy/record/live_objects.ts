@@ -31,7 +31,7 @@ export class LiveObjects {
   readonly unreadable: Listing[] = [];
   readonly #api: RestClient;
   readonly #found = new Map<string, LiveObject>();
-  readonly #complete: Listing[] = [];
+  readonly #unfilteredListings: Listing[] = [];
 
   constructor(api: RestClient) {
     this.#api = api;
@@ -45,8 +45,10 @@ export class LiveObjects {
   list(listings: readonly Listing[]): Promise<void> {
     return inParallel(listings, async (listing) => {
       const { kind, namespace, labelSelector } = listing;
-      const list = await readAnyList(this.#api, kind, namespace, { labelSelector }).catch(this.#hidden(listing));
-      if (list !== undefined && labelSelector === undefined) this.#complete.push(listing);
+      const list = await readAnyList(this.#api, kind, namespace, { labelSelector }).catch(
+        this.#errorHandlerFor(listing),
+      );
+      if (list !== undefined && labelSelector === undefined) this.#unfilteredListings.push(listing);
       for (const object of list?.items ?? [])
         this.#add(
           { kind, namespace: object.metadata?.namespace ?? namespace, name: object.metadata?.name ?? "" },
@@ -61,16 +63,16 @@ export class LiveObjects {
       (one) =>
         /^(?!\.\.?$)[^/%?#]+$/.test(one.name) &&
         !this.#found.has(targetKey(one)) &&
-        !this.#complete.some(({ kind, namespace }) => kind === one.kind && namespace === one.namespace),
+        !this.#unfilteredListings.some(({ kind, namespace }) => kind === one.kind && namespace === one.namespace),
     );
     return inParallel(missing, async ({ kind, namespace, name }) => {
       const path = resourcePath(kind, namespace, name);
-      const object = await findObject(this.#api, path).catch(this.#hidden({ kind, namespace }));
+      const object = await findObject(this.#api, path).catch(this.#errorHandlerFor({ kind, namespace }));
       if (object !== undefined) this.#add({ kind, namespace, name }, object);
     });
   }
 
-  #hidden(listing: Listing) {
+  #errorHandlerFor(listing: Listing) {
     return (error: unknown) => {
       if (isForbidden(error)) this.unreadable.push(listing);
       return undefinedIfHidden(error);

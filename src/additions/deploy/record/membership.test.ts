@@ -4,7 +4,7 @@ import { appliedByAnnotation } from "./membership.ts";
 import type { DeploymentRecord } from "./record.ts";
 import { writeRecord } from "./store.ts";
 
-const ledger = workload("ledger", "env: [{name: PRIVATE_NAME, value: x}]").replace("app:1", "private:1");
+const otherWorkload = workload("ledger", "env: [{name: PRIVATE_NAME, value: x}]").replace("app:1", "private:1");
 
 async function deploy(cluster: Cluster, version: Version): Promise<DeploymentRecord> {
   const { record } = await cluster.deploy(version);
@@ -21,10 +21,10 @@ test.each(cases)(
   async ({ namespace, source, isNear }) => {
     const cluster = new Cluster();
     // In another namespace, a deployment of the same name is another deployment.
-    const theirs = await deploy(cluster, {
+    const otherRecord = await deploy(cluster, {
       name: namespace === "shop" ? "books" : "shop",
       namespace,
-      manifests: [ledger],
+      manifests: [otherWorkload],
     });
     cluster.dropRecords();
     const version = { source, manifests: [workload("app"), secret("a: b")], prunes: true };
@@ -36,7 +36,7 @@ test.each(cases)(
       };
     };
     const record = await deploy(cluster, version);
-    await writeRecord(cluster.api, { ...record, objects: [...record.objects, ...theirs.objects] });
+    await writeRecord(cluster.api, { ...record, objects: [...record.objects, ...otherRecord.objects] });
     const plan = await cluster.plan(version, await bundle());
     expect(JSON.stringify(plan)).not.toMatch(/ledger|private/i);
   },
@@ -44,7 +44,7 @@ test.each(cases)(
 
 test("a forged deployment record cannot block the deploys of another deployment's object", async () => {
   const cluster = new Cluster();
-  const bank = { name: "books", namespace: "bank", manifests: [ledger] };
+  const bank = { name: "books", namespace: "bank", manifests: [otherWorkload] };
   const { objects } = await deploy(cluster, bank);
   const record = await deploy(cluster, { manifests: [workload("app")] });
   await writeRecord(cluster.api, { ...record, objects: objects.map((one) => ({ ...one, takeovers: 9 })) });

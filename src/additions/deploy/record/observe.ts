@@ -41,7 +41,7 @@ import { type Listing, LiveObjects } from "./live_objects.ts";
 import { withMembersOnly } from "./membership.ts";
 import { type DeploymentId, type DeploymentRecord, isSameOwner, type Owner } from "./record.ts";
 import { dataKey, mountsOf } from "./services.ts";
-import { listRecords, readRecord, recordName, released } from "./store.ts";
+import { asReleased, listRecords, readRecord, recordName } from "./store.ts";
 import { unrecordedSources } from "./unrecorded_sources.ts";
 import { keyReferenceOf } from "./variables.ts";
 import { containersOf, isActive, isTopWorkload, listAt, targetKey } from "./workloads.ts";
@@ -83,19 +83,19 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
     live.list(namespaces.flatMap((namespace) => listingsOf(namespace, labels))),
   ]);
   const earlier = await targetsOf(api, [...(stored?.objects ?? []), ...(previous ?? [])]);
-  const left = namespacesOf(earlier).filter((namespace) => !namespaces.includes(namespace));
-  await live.list(left.flatMap((namespace) => listingsOf(namespace, [])));
+  const oldNamespaces = namespacesOf(earlier).filter((namespace) => !namespaces.includes(namespace));
+  await live.list(oldNamespaces.flatMap((namespace) => listingsOf(namespace, [])));
   const named = new Set([...manifests, ...earlier].map(targetKey));
   const workloads = [...manifests, ...live.objects.filter((one) => named.has(targetKey(one)))];
-  await live.get([...manifests, ...earlier, ...workloads.flatMap(settingsOf), ...namespaceToRead(id, stored)]);
+  await live.get([...manifests, ...earlier, ...workloads.flatMap(configSourcesOf), ...namespaceToRead(id, stored)]);
   const { objects, unreadable } = live;
-  const known = withMembersOnly([...others, ...(stored ? [stored] : [])], objects);
-  const unrecorded = await unrecordedSources(api, bundle, objects, known, previous);
-  const ours = unrecorded.find((one) => isSameRecord(one.id, id));
-  const record = id && currentRecord({ id, stored: stored ?? ours, objects, previous, owner });
+  const knownEntries = withMembersOnly([...others, ...(stored ? [stored] : [])], objects);
+  const unrecorded = await unrecordedSources(api, bundle, objects, knownEntries, previous);
+  const ownSourceRecord = unrecorded.find((one) => isSameRecord(one.id, id));
+  const record = id && currentRecord({ id, stored: stored ?? ownSourceRecord, objects, previous, owner });
   return {
     record,
-    others: [...withMembersOnly(others, objects), ...unrecorded.filter((one) => one !== ours)],
+    others: [...withMembersOnly(others, objects), ...unrecorded.filter((one) => one !== ownSourceRecord)],
     objects,
     unreadable,
     elsewhere: await readElsewhere(api, bundle, objects, record),
@@ -166,15 +166,18 @@ async function readRecords(
   namespaces: readonly string[],
   owner: Owner | undefined,
 ) {
-  const [own, listed] = await Promise.all([id && readRecord(api, id), listRecords(api, undefined, namespaces)]);
+  const [ownRecord, listed] = await Promise.all([id && readRecord(api, id), listRecords(api, undefined, namespaces)]);
 
-  const checked = async (record: DeploymentRecord) => {
-    const isNear = record === own || namespacesOf(record.objects).some((one) => namespaces.includes(one));
+  const releaseIfSourceRemoved = async (record: DeploymentRecord) => {
+    const isRelevant = record === ownRecord || namespacesOf(record.objects).some((one) => namespaces.includes(one));
     const isForeign = owner === undefined || !isSameOwner(owner, record.owner);
-    return isNear && isForeign && (await isRemovedSource(api, record.owner)) ? released(record) : record;
+    return isRelevant && isForeign && (await isRemovedSource(api, record.owner)) ? asReleased(record) : record;
   };
-  const others = Promise.all(listed.filter((record) => !isSameRecord(record.id, id)).map(checked));
-  return Promise.all([own && checked(own), others]).then(([stored, rest]) => ({ stored, others: rest }));
+  const others = Promise.all(listed.filter((record) => !isSameRecord(record.id, id)).map(releaseIfSourceRemoved));
+  return Promise.all([ownRecord && releaseIfSourceRemoved(ownRecord), others]).then(([stored, otherRecords]) => ({
+    stored,
+    others: otherRecords,
+  }));
 }
 
 /**
@@ -209,7 +212,7 @@ async function targetsOf(api: RestClient, objects: readonly ObjectRef[]): Promis
 }
 
 /** Returns the Secrets and ConfigMaps that the workload uses for variables or files. */
-function settingsOf({ namespace, object }: LiveObject): Target[] {
+function configSourcesOf({ namespace, object }: LiveObject): Target[] {
   const containers = containersOf(object);
   const references = containers.flatMap((one) => listAt(one, "env")).flatMap((one) => keyReferenceOf(one) ?? []);
   const sources = [
@@ -237,20 +240,20 @@ async function readElsewhere(
   objects: readonly LiveObject[],
   record: DeploymentRecord | undefined,
 ): Promise<LiveObject[]> {
-  const written = (workloads: readonly LiveObject[]) =>
+  const writableHostPaths = (workloads: readonly LiveObject[]) =>
     workloads.flatMap((workload) =>
       containersOf(workload.object)
         .flatMap((container) => mountsOf(workload, container))
         .filter(({ backing, isWritable }) => isWritable && backing.type === "hostPath")
         .map(({ backing }) => `${targetKey(workload)} ${dataKey(backing, workload.namespace)}`),
     );
-  const present = written(objects.filter((one) => isTopWorkload(one) && isActive(one)));
-  const known = (record?.data ?? []).map(({ identity }) => identity.type === "volume" && identity.name);
-  const addsDirectory = written(bundle.manifests).some((one) => !present.includes(one));
+  const present = writableHostPaths(objects.filter((one) => isTopWorkload(one) && isActive(one)));
+  const knownEntries = (record?.data ?? []).map(({ identity }) => identity.type === "volume" && identity.name);
+  const addsDirectory = writableHostPaths(bundle.manifests).some((one) => !present.includes(one));
   const addsVolume = bundle.services.some(({ mounts }) =>
     mounts.some(
       ({ identity, backing }) =>
-        backing.type === "claim" && identity?.type === "volume" && !known.includes(identity.name),
+        backing.type === "claim" && identity?.type === "volume" && !knownEntries.includes(identity.name),
     ),
   );
   const live = new LiveObjects(api);
@@ -260,6 +263,6 @@ async function readElsewhere(
       ? [{ kind: persistentVolumeClaimKind, namespace: undefined, labelSelector: composeProjectLabel }]
       : []),
   ]);
-  const near = new Set(objects.map(targetKey));
-  return live.objects.filter((one) => !near.has(targetKey(one)));
+  const alreadyReadKeys = new Set(objects.map(targetKey));
+  return live.objects.filter((one) => !alreadyReadKeys.has(targetKey(one)));
 }

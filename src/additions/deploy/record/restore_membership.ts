@@ -20,9 +20,9 @@ export async function restoreMembership(
   if (id?.type !== "manifests") return;
   const uids = new Map(applied.map((one) => [keyOf(one), one.uid]));
   for (const live of await observeObjects(api, applied)) {
-    const { uid, resourceVersion, annotations: present } = live.object.metadata ?? {};
+    const { uid, resourceVersion, annotations: currentAnnotations } = live.object.metadata ?? {};
     const annotations = missingMembership(id, live, live.object);
-    const hasOwner = present?.[appliedByAnnotation] !== undefined || projectOf(live) !== undefined;
+    const hasOwner = currentAnnotations?.[appliedByAnnotation] !== undefined || projectOf(live) !== undefined;
     // Another deployment may have created an object of the same name.
     if (annotations === undefined || (hasOwner && uid !== uids.get(targetKey(live)))) continue;
     await api

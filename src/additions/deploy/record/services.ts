@@ -31,18 +31,21 @@ export function dataKey(backing: Backing, namespace: string | undefined): string
   return backing.type === "nfs" ? `nfs:${backing.server}:${backing.path}` : undefined;
 }
 
-type PlacedMount = Pick<RecordedMount, "backing" | "subPath"> & { readonly namespace: string | undefined };
+type NamespacedMount = Pick<RecordedMount, "backing" | "subPath"> & { readonly namespace: string | undefined };
 
 /** Whether everything that `inner` mounts is also visible through `outer`. */
-export function containsData(outer: PlacedMount, inner: PlacedMount): boolean {
-  const [above, below] = [outer, inner].map(({ backing, namespace, subPath = "" }) => {
+export function containsData(outer: NamespacedMount, inner: NamespacedMount): boolean {
+  const [outerPath, innerPath] = [outer, inner].map(({ backing, namespace, subPath = "" }) => {
     const key = dataKey(backing, namespace);
     return key && `${key}/${subPath}/`.replace(/\/+/g, "/");
   });
-  return above !== undefined && below?.startsWith(above) === true && isOnSameNode(outer.backing, inner.backing);
+  return (
+    outerPath !== undefined && innerPath?.startsWith(outerPath) === true && isOnSameNode(outer.backing, inner.backing)
+  );
 }
 
-export const overlapsData = (a: PlacedMount, b: PlacedMount): boolean => containsData(a, b) || containsData(b, a);
+export const overlapsData = (a: NamespacedMount, b: NamespacedMount): boolean =>
+  containsData(a, b) || containsData(b, a);
 
 /** Whether two backings may be on the same node. A host directory with an unknown node matches any node. */
 export function isOnSameNode(a: Backing, b: Backing): boolean {
@@ -125,8 +128,8 @@ export function imageVolumeClaims(
  * something there.
  */
 export function withImageVolumes(service: RecordedService, claims: readonly ImageVolumeClaim[]): RecordedService {
-  const own = claims.filter((one) => one.workload === service.workload && one.service === service.name);
-  const mounts = [...new Set(own.map(({ path }) => path))]
+  const serviceClaims = claims.filter((one) => one.workload === service.workload && one.service === service.name);
+  const mounts = [...new Set(serviceClaims.map(({ path }) => path))]
     .filter((path) => !service.mounts.some((mount) => mount.path === path))
     .map(
       (path): RecordedMount => ({
@@ -145,10 +148,12 @@ export function withImageVolumes(service: RecordedService, claims: readonly Imag
  */
 export function servicesOf(workload: LiveObject, objects: readonly LiveObject[]): RecordedService[] {
   const { namespace, name, object } = workload;
-  const near = objects.filter((one) => one.namespace === namespace);
-  const selecting = near.filter((one) => isKind(one, "Service", "NetworkPolicy") && selects(one.object, object));
+  const sameNamespace = objects.filter((one) => one.namespace === namespace);
+  const selecting = sameNamespace.filter(
+    (one) => isKind(one, "Service", "NetworkPolicy") && selects(one.object, object),
+  );
   const services = selecting.filter((one) => isKind(one, "Service"));
-  const ingresses = near.filter(
+  const ingresses = sameNamespace.filter(
     (one) => isKind(one, "Ingress") && services.some((service) => backendNames(one.object).includes(service.name)),
   );
   const restrictions = [
@@ -173,6 +178,8 @@ export function servicesOf(workload: LiveObject, objects: readonly LiveObject[])
       ports: [workload, ...services].flatMap((one) => portsOf(one.object)).sort(),
       routes: ingresses.flatMap((one) => routesOf(one.object)).sort(),
       restrictions: restrictions.toSorted(),
-      variables: [...variablesOf(container, namespace, near)].flatMap(([key, value]) => (value === "" ? [] : [key])),
+      variables: [...variablesOf(container, namespace, sameNamespace)].flatMap(([key, value]) =>
+        value === "" ? [] : [key],
+      ),
     }));
 }

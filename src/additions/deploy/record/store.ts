@@ -35,11 +35,11 @@ function parse(object: AnyObject | undefined): DeploymentRecord | undefined {
     if (recordName(record.id) !== object?.metadata?.name) return undefined;
     // If the namespace was restored from a backup under another name, update the namespaces in the record.
     const [from, to = from] = [record.id.namespace, object.metadata.namespace];
-    const moved = <T extends { namespace?: string | undefined }>(one: T): T =>
+    const withNewNamespace = <T extends { namespace?: string | undefined }>(one: T): T =>
       one.namespace === from ? { ...one, namespace: to } : one;
     if (from === to) return record;
-    const [objects, services] = [record.objects.map(moved), record.services.map(moved)];
-    return { ...record, id: moved(record.id), owner: { type: "user" }, objects, services };
+    const [objects, services] = [record.objects.map(withNewNamespace), record.services.map(withNewNamespace)];
+    return { ...record, id: withNewNamespace(record.id), owner: { type: "user" }, objects, services };
   } catch {
     return undefined;
   }
@@ -74,13 +74,13 @@ export async function writeRecord(api: RestClient, record: DeploymentRecord): Pr
   const data = { [recordKey]: canonicalJson(JSON.parse(JSON.stringify(record))) };
   for (let attempt = 1; ; attempt++)
     try {
-      const present = await findObject(api, recordPath(id));
-      if (fieldOf(present, "data", recordKey) === data[recordKey]) return true;
-      if (present !== undefined && present.metadata?.labels?.[recordLabel] === undefined) return false;
-      const metadata = present?.metadata ?? { name: recordName(id), labels: { [recordLabel]: id.type } };
-      const body = { apiVersion: "v1", kind: "ConfigMap", metadata, data: Object.assign({}, present?.data, data) };
+      const existing = await findObject(api, recordPath(id));
+      if (fieldOf(existing, "data", recordKey) === data[recordKey]) return true;
+      if (existing !== undefined && existing.metadata?.labels?.[recordLabel] === undefined) return false;
+      const metadata = existing?.metadata ?? { name: recordName(id), labels: { [recordLabel]: id.type } };
+      const body = { apiVersion: "v1", kind: "ConfigMap", metadata, data: Object.assign({}, existing?.data, data) };
       await api.json(
-        present === undefined
+        existing === undefined
           ? { method: "POST", path: resourcePath(configMapKind, id.namespace), body }
           : { method: "PUT", path: recordPath(id), body },
       );
@@ -96,7 +96,7 @@ export async function deleteRecord(api: RestClient, id: DeploymentId): Promise<v
   await deleteObject(api, target).catch(undefinedIfHidden);
 }
 
-export const released = (record: DeploymentRecord): DeploymentRecord => ({
+export const asReleased = (record: DeploymentRecord): DeploymentRecord => ({
   ...record,
   owner: { type: "user" },
   isReleased: true,
@@ -105,5 +105,5 @@ export const released = (record: DeploymentRecord): DeploymentRecord => ({
 /** Marks the deployments of a removed Git source as managed by users. */
 export async function releaseRecords(api: RestClient, source: string): Promise<void> {
   for (const record of await listRecords(api))
-    if (record.owner.type === "source" && record.owner.name === source) await writeRecord(api, released(record));
+    if (record.owner.type === "source" && record.owner.name === source) await writeRecord(api, asReleased(record));
 }

@@ -3,47 +3,52 @@ import { badRequest } from "../../../kinds/meta/status_error.ts";
 import type { DeployInput } from "../read/input.ts";
 import type { DeployRequest, ProjectRequest, RemoveRequest, StartRequest } from "./protocol.ts";
 
-const Name = z.string().max(1024);
+const ShortString = z.string().max(1024);
 const File = z
   .strictObject({
-    path: Name,
+    path: ShortString,
     text: z.string().optional(),
     base64: z.base64().optional(),
     isExecutable: z.boolean().optional(),
   })
   .refine(({ text, base64 }) => (text === undefined) !== (base64 === undefined), "expected either text or base64");
-const Allow = z.array(Name).max(500).optional();
+const ConfirmedHazardIds = z.array(ShortString).max(500).optional();
 const Request = z.strictObject({
   files: z
     .array(File)
     .min(1)
     .max(500)
     .refine((files) => new Set(files.map(({ path }) => path)).size === files.length, "two files have the same path"),
-  paths: z.array(Name).max(500).optional(),
-  variables: z.record(Name, z.string()).optional(),
-  profiles: z.array(Name).max(100).optional(),
+  paths: z.array(ShortString).max(500).optional(),
+  variables: z.record(ShortString, z.string()).optional(),
+  profiles: z.array(ShortString).max(100).optional(),
   name: z.string().max(63).optional(),
-  namespace: Name.optional(),
-  allow: Allow,
-  digest: Name.optional(),
+  namespace: ShortString.optional(),
+  allow: ConfirmedHazardIds,
+  digest: ShortString.optional(),
   prune: z.boolean().optional(),
   recreate: z.boolean().optional(),
 });
 const Namespace = z.string().regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, "expected the name of a namespace");
-const ProjectName = Name.regex(/^[a-z0-9][a-z0-9_-]*$/, "expected the name of a project");
+const ProjectName = ShortString.regex(/^[a-z0-9][a-z0-9_-]*$/, "expected the name of a project");
 const Project = z.strictObject({ namespace: Namespace, project: ProjectName });
-const Start = Project.extend({ allow: Allow });
-const Reference = z.strictObject({ apiVersion: Name, kind: Name, namespace: Name.optional(), name: Name });
+const Start = Project.extend({ allow: ConfirmedHazardIds });
+const WorkloadRef = z.strictObject({
+  apiVersion: ShortString,
+  kind: ShortString,
+  namespace: ShortString.optional(),
+  name: ShortString,
+});
 const Removal = z
   .strictObject({
     namespace: Namespace,
     project: ProjectName.optional(),
-    workloads: z.array(Reference).max(500).optional(),
+    workloads: z.array(WorkloadRef).max(500).optional(),
     volumes: z.boolean().optional(),
     onlyToTrash: z.boolean().optional(),
     forgets: z.boolean().optional(),
-    allow: Allow,
-    digest: Name.optional(),
+    allow: ConfirmedHazardIds,
+    digest: ShortString.optional(),
   })
   .refine(
     ({ project, workloads }) => project !== undefined || workloads !== undefined,

@@ -9,7 +9,10 @@ import type { ApplyEvent, DeployRequest, PreviewResponse } from "./protocol.ts";
 
 const secrets = "/api/v1/namespaces/shop/secrets";
 const deployments = (namespace: string) => `/apis/apps/v1/namespaces/${namespace}/deployments`;
-const oneFile = (text: string, rest: Partial<DeployRequest> = {}) => ({ files: [{ path: "app.yaml", text }], ...rest });
+const oneFile = (text: string, overrides: Partial<DeployRequest> = {}) => ({
+  files: [{ path: "app.yaml", text }],
+  ...overrides,
+});
 
 async function startCluster(sim: Simulation) {
   const { clock } = sim;
@@ -26,9 +29,9 @@ async function startCluster(sim: Simulation) {
     });
     return clock.complete(node.http.fetch(6443, request), 60_000);
   };
-  const as = (user: string | undefined) => (user === undefined ? {} : { "impersonate-user": user });
+  const impersonationHeaders = (user: string | undefined) => (user === undefined ? {} : { "impersonate-user": user });
   const apply = async (request: DeployRequest, user?: string) => {
-    const response = await send("/wherry/v1/deploy/apply", request, as(user));
+    const response = await send("/wherry/v1/deploy/apply", request, impersonationHeaders(user));
     const lines = (await clock.complete(response.text(), 600_000)).split("\n").filter(Boolean);
     return lines.map((line) => {
       const event: ApplyEvent = JSON.parse(line);
@@ -39,7 +42,7 @@ async function startCluster(sim: Simulation) {
     });
   };
   const preview = async (request: DeployRequest, user?: string) => {
-    const response = await send("/wherry/v1/deploy/preview", request, as(user));
+    const response = await send("/wherry/v1/deploy/preview", request, impersonationHeaders(user));
     const body = (await response.json()) as PreviewResponse;
     const changed = body.preview?.changes.filter(({ action }) => action !== "unchanged") ?? [];
     return { ...body, changed: changed.map(({ action, object }) => `${action} ${object.kind}/${object.name}`) };
@@ -59,12 +62,12 @@ async function startCluster(sim: Simulation) {
   return { send, apply, preview, names, auditLog };
 }
 
-const shop = (image: string, more = "") => `
+const shop = (image: string, extra = "") => `
 name: shop
 services:
   web: {image: "${image}", depends_on: [db]}
   db: {image: "nginx:1", volumes: ["data:/data"]}
-${more}
+${extra}
 volumes: {data: }
 `;
 
@@ -114,8 +117,8 @@ test("previews, applies and updates a Compose project", async () => {
 test("a redeploy reuses the project's namespace, replaces a changed Job and refuses to drop data", async () => {
   await simulate(2, async (sim) => {
     const { apply, preview } = await startCluster(sim);
-    const text = (word: string) =>
-      `name: shop\nservices:\n  init: {image: "nginx:1", command: [sim, print, ${word}, exit, "0"], restart: "no"}\n  web: {image: "nginx:1", depends_on: {init: {condition: service_completed_successfully}}}`;
+    const text = (argument: string) =>
+      `name: shop\nservices:\n  init: {image: "nginx:1", command: [sim, print, ${argument}, exit, "0"], restart: "no"}\n  web: {image: "nginx:1", depends_on: {init: {condition: service_completed_successfully}}}`;
     expect(await apply(oneFile(text("one"), { namespace: "default" }))).toContain("created Job/init");
     const { changed, preview: planned } = await preview(oneFile(text("two")));
     expect(planned).toMatchObject({ namespace: "default", problems: [] });
@@ -134,19 +137,19 @@ test("a redeploy reuses the project's namespace, replaces a changed Job and refu
 test("a redeploy does not switch namespaces or detach a service from its data", async () => {
   await simulate(5, async (sim) => {
     const { apply } = await startCluster(sim);
-    const project = (db: string, volume: string, more = {}) =>
+    const project = (db: string, volume: string, extra = {}) =>
       oneFile(
         `name: shop\nservices:\n  vpn: {image: "nginx:1"}\n  db: {image: "nginx:1", volumes: ["data:/data"], ${db}}\nvolumes: {data: ${volume}}`,
-        more,
+        extra,
       );
     const shared = 'network_mode: "service:vpn"';
-    const where = { namespace: "tenant" };
-    expect((await apply(project(shared, "", where))).at(-1)).toBe("ok");
+    const target = { namespace: "tenant" };
+    expect((await apply(project(shared, "", target))).at(-1)).toBe("ok");
     expect((await apply(project(shared, "")))[0]).toContain("already has objects in the namespace tenant");
-    expect((await apply(project(shared, "{external: {name: pg}}", where)))[0]).toContain(
+    expect((await apply(project(shared, "{external: {name: pg}}", target)))[0]).toContain(
       "the claim pg does not exist, and vpn now uses data",
     );
-    const moved = (await apply(project("", "", where))).filter((line) => /Deployment|^ok/.test(line));
+    const moved = (await apply(project("", "", target))).filter((line) => /Deployment|^ok/.test(line));
     expect(moved).toEqual(["deleted Deployment/vpn", "created Deployment/vpn", "created Deployment/db", "ok"]);
   });
 });
@@ -165,18 +168,18 @@ test("applies manifests after their prerequisites, and masks Secrets in the prev
       `{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: boats.example.com}, spec: {group: example.com, scope: Namespaced, names: {kind: Boat, plural: boats}, versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]}}`,
       secret("hunter2"),
     ];
-    const where = { name: "boats", namespace: "shop" };
-    const first = oneFile(documents.join("\n---\n"), where);
+    const target = { name: "boats", namespace: "shop" };
+    const first = oneFile(documents.join("\n---\n"), target);
     const planned = await preview(first);
     expect(planned.preview?.problems).toEqual([]);
     expect(JSON.stringify(planned)).not.toContain("hunter2");
     expect((await apply(first)).slice(-4)).toEqual(["created Boat/skiff", "created Pod/p", "created Secret/key", "ok"]);
     expect((await preview(first)).changed).toEqual([]);
 
-    const second = await preview(oneFile(secret("swordfish"), where));
+    const second = await preview(oneFile(secret("swordfish"), target));
     expect(second.preview?.changes[0]?.fields).toEqual([{ path: "data.key", before: "***", after: "***" }]);
     expect(second.changed).toContain("orphan Boat/skiff");
-    const mistyped = await preview(oneFile(secret("swordfish, port: 5432"), where));
+    const mistyped = await preview(oneFile(secret("swordfish, port: 5432"), target));
     expect(mistyped.preview?.problems).toEqual([expect.stringContaining("a value has the wrong type")]);
     expect(JSON.stringify(mistyped)).not.toContain("swordfish");
   });
@@ -254,13 +257,13 @@ test("continues an apply after the client disconnects, and limits concurrent app
 test("keeps generated variables stable across previews, redeploys and removals", async () => {
   await simulate(7, async (sim) => {
     const { apply, preview, names, send } = await startCluster(sim);
-    const template = (image: string, rest: Partial<DeployRequest> = {}) =>
+    const template = (image: string, overrides: Partial<DeployRequest> = {}) =>
       oneFile(
         `name: shop\nservices: {db: {image: "${image}", volumes: ["data:/data"], environment: [PASSWORD=$SERVICE_PASSWORD_DB]}}`,
-        rest,
+        overrides,
       );
-    const stream = async (action: string, more = {}) => {
-      const response = await send(`/wherry/v1/deploy/${action}`, { namespace: "shop", project: "shop", ...more });
+    const stream = async (action: string, extra = {}) => {
+      const response = await send(`/wherry/v1/deploy/${action}`, { namespace: "shop", project: "shop", ...extra });
       expect(await sim.clock.complete(response.text(), 600_000)).toContain('{"type":"done","isOk":true}');
     };
     const { digest } = (await preview(template("nginx:1"))).preview ?? {};

@@ -25,9 +25,9 @@ test("a deploy operation starts only once, and replays its events only to the us
       return text.split("\n").flatMap((line): unknown => (line ? JSON.parse(line) : []));
     };
     await runs.findOrStart("ann", "1", start).stream().cancel();
-    const during = read(runs.findOrStart("ann", "1", start));
+    const eventsWhileRunning = read(runs.findOrStart("ann", "1", start));
     gate.resolve();
-    expect([await during, await read(runs.find("ann", "1")), starts]).toEqual([events, events, 1]);
+    expect([await eventsWhileRunning, await read(runs.find("ann", "1")), starts]).toEqual([events, events, 1]);
     expect(runs.find("bob", "1")).toBeUndefined();
 
     for (let id = 2; id < 60; id++) await read(runs.findOrStart("ann", `${id}`, start));

@@ -57,20 +57,20 @@ export async function saveFiles(
   objects: readonly ObjectRef[],
 ): Promise<void> {
   const name = savedFilesSecret(saved.name);
-  const present = await findObject(api, pathOf(saved));
-  if (present !== undefined && present.metadata?.labels?.[savedFilesLabel] !== saved.name)
+  const existing = await findObject(api, pathOf(saved));
+  if (existing !== undefined && existing.metadata?.labels?.[savedFilesLabel] !== saved.name)
     throw new Error(`the Secret ${name} exists and is used for something else`);
-  const before = isRecord(present?.data) ? present.data : {};
+  const before = isRecord(existing?.data) ? existing.data : {};
   const data = { ...before, [savedRequestKey]: encoded(savedPartOf(request)), [savedObjectsKey]: encoded(objects) };
   if (equalJson(before, data)) return;
   const body: AnyObject = {
     apiVersion: "v1",
     kind: "Secret",
-    metadata: present?.metadata ?? { name, labels: { [savedFilesLabel]: saved.name } },
+    metadata: existing?.metadata ?? { name, labels: { [savedFilesLabel]: saved.name } },
     data,
   };
   await api.json(
-    present === undefined
+    existing === undefined
       ? { method: "POST", path: resourcePath(secretKind, saved.namespace), body }
       : { method: "PUT", path: pathOf(saved), body },
   );

@@ -7,7 +7,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { applyBundle } from "../apply.ts";
 import { type Bundle, readInThisProcess, resolveBundle } from "../bundle.ts";
 import { userManager } from "../change_author.ts";
-import { keepingGuests } from "../compose/running_services.ts";
+import { withRunningGuestsPreserved } from "../compose/running_services.ts";
 import { type DeployContext, DeployError, type DeployEvent, HazardError } from "../context.ts";
 import { missingRight } from "../failure_text.ts";
 import { readWithGenerated, readWithPlaceholders } from "../generated_values.ts";
@@ -193,7 +193,7 @@ export class DeployService {
    * time the files are parsed.
    */
   async #load({ api }: DeployContext, request: DeployRequest, seed: string, onRead?: (read: ReadResult) => void) {
-    const readInput = keepingGuests(api, this.#options.read ?? readInThisProcess, request.namespace);
+    const readInput = withRunningGuestsPreserved(api, this.#options.read ?? readInThisProcess, request.namespace);
     const reader = async (variables: Variables) => {
       const read = await readInput({ ...inputOf(request), variables });
       onRead?.(read);
@@ -231,7 +231,12 @@ export class DeployService {
       const timer = clock.schedule(timeoutMs, stopWith(`the request did not finish within ${timeoutMs / 1000} s`));
       stopSignal.addEventListener("abort", stopping);
       try {
-        return await work({ api: paced(api, clock, stop.signal), clock, report: () => undefined, signal: stop.signal });
+        return await work({
+          api: withEventLoopYield(api, clock, stop.signal),
+          clock,
+          report: () => undefined,
+          signal: stop.signal,
+        });
       } finally {
         timer.cancel();
         stopSignal.removeEventListener("abort", stopping);
@@ -245,12 +250,13 @@ export class DeployService {
  * Wraps the client so that each request first yields to the event loop. Requests inside the server need no I/O, so
  * hundreds in a row would otherwise block Raft.
  */
-export function paced(api: RestClient, clock: Clock, stop: AbortSignal): RestClient {
-  const within = (signal: AbortSignal | undefined) => (signal === undefined ? stop : AbortSignal.any([stop, signal]));
+export function withEventLoopYield(api: RestClient, clock: Clock, stop: AbortSignal): RestClient {
+  const withStopSignal = (signal: AbortSignal | undefined) =>
+    signal === undefined ? stop : AbortSignal.any([stop, signal]);
   return {
     server: api.server,
-    json: (request, signal) => sleep(clock, 0).then(() => api.json(request, within(signal))),
-    stream: (request, signal) => api.stream(request, within(signal)),
+    json: (request, signal) => sleep(clock, 0).then(() => api.json(request, withStopSignal(signal))),
+    stream: (request, signal) => api.stream(request, withStopSignal(signal)),
   };
 }
 

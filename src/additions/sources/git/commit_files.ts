@@ -30,11 +30,12 @@ const isWithin = (path: string, directory: string) =>
  */
 export async function commitFiles(fetched: FetchedCommit, path: string, limits: FileLimits): Promise<CommitFiles> {
   const tree = await Tree.read(fetched, limits);
-  const real = tree.resolve("", path);
-  if (real === outside) throw new SourceError("Invalid", `the path ${path} is a symlink to outside the repository`);
-  if (real === undefined)
+  const resolvedPath = tree.resolve("", path);
+  if (resolvedPath === outside)
+    throw new SourceError("Invalid", `the path ${path} is a symlink to outside the repository`);
+  if (resolvedPath === undefined)
     throw new SourceError("NotFound", `the commit has no file or directory ${path}. Add it, or choose another path`);
-  const directory = tree.isDirectory(real) ? path : parentOf(path);
+  const directory = tree.isDirectory(resolvedPath) ? path : parentOf(path);
   for (const root of new Set(["", directory])) {
     const selection = tree.select(root, directory, limits);
     if (selection === undefined) continue;
@@ -113,31 +114,32 @@ class Tree {
   }
 
   /**
-   * Returns the files below `root`, or undefined if they exceed the limits. `own` is the directory to deploy, in which
+   * Returns the files below `root`, or undefined if they exceed the limits. `deployDirectory` is the directory to deploy, in which
    * an escaping symlink is an error.
    */
-  select(root: string, own: string, limits: FileLimits) {
+  select(root: string, deployDirectory: string, limits: FileLimits) {
     const files = new Map<string, TreeEntry>();
     const notes: string[] = [];
     let bytes = 0;
     const visit = (name: string, path: string, ancestors: readonly string[]): boolean => {
       if (ancestors.length > maxDepth) throw tooComplex();
-      const real = this.resolve(parentOf(path), path.slice(path.lastIndexOf("/") + 1));
-      if (real === outside && isWithin(name, own))
+      const resolvedPath = this.resolve(parentOf(path), path.slice(path.lastIndexOf("/") + 1));
+      if (resolvedPath === outside && isWithin(name, deployDirectory))
         throw new SourceError("Invalid", `${name} is a symlink to outside the repository. Remove it, or commit a copy`);
-      if (real === outside || real === undefined || ancestors.includes(real)) {
-        const why = this.#entries.get(path)?.type === "submodule" ? "a submodule" : "a symlink that cannot be followed";
-        if (notes.length < 10) notes.push(`${name} is ${why}, so it is left out`);
+      if (resolvedPath === outside || resolvedPath === undefined || ancestors.includes(resolvedPath)) {
+        const reason =
+          this.#entries.get(path)?.type === "submodule" ? "a submodule" : "a symlink that cannot be followed";
+        if (notes.length < 10) notes.push(`${name} is ${reason}, so it is left out`);
         return true;
       }
-      const entry = this.#entries.get(real);
+      const entry = this.#entries.get(resolvedPath);
       if (entry?.type === "file") {
         files.set(name, entry);
         bytes += entry.size;
         return bytes <= limits.bytes && files.size <= limits.files;
       }
-      const above = [...ancestors, real];
-      return [...(this.#children.get(real) ?? [])].every((child) =>
+      const above = [...ancestors, resolvedPath];
+      return [...(this.#children.get(resolvedPath) ?? [])].every((child) =>
         visit(joined(name, child.slice(child.lastIndexOf("/") + 1)), child, above),
       );
     };

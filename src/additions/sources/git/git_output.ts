@@ -75,47 +75,52 @@ export const maxDownloadBytes = 256 * 1024 * 1024;
  * let a user read responses from any host that this server can reach.
  */
 export function gitFailure(stderr: string, { host, port, transport }: RepositoryUrl): SourceError {
-  const own = stderr.replace(/^(remote:|fatal: remote error:).*$/gm, "");
-  const unreachable = (why: string) =>
-    new SourceError("Unreachable", `cannot connect to ${host} port ${port}: ${why}. Check the URL and the network`);
+  const localOutput = stderr.replace(/^(remote:|fatal: remote error:).*$/gm, "");
+  const unreachable = (reason: string) =>
+    new SourceError("Unreachable", `cannot connect to ${host} port ${port}: ${reason}. Check the URL and the network`);
   const denied = (message: string) => new SourceError("AuthenticationFailed", message);
-  const status = /returned error: (\d{3})/.exec(own)?.[1];
+  const status = /returned error: (\d{3})/.exec(localOutput)?.[1];
   // index-pack prints nothing if the file size limit kills it, but it prints an error for every other failure.
-  const isKilled = /invalid index-pack output/.test(own) && own.match(/^(fatal|error):/gm)?.length === 1;
-  if (isKilled || /File too large|died of signal 25|Out of memory|Cannot allocate memory/i.test(own))
+  const isKilled =
+    /invalid index-pack output/.test(localOutput) && localOutput.match(/^(fatal|error):/gm)?.length === 1;
+  if (isKilled || /File too large|died of signal 25|Out of memory|Cannot allocate memory/i.test(localOutput))
     return new SourceError(
       "TooLarge",
       `the commit is too large: the limit is a download of ${maxDownloadBytes / 2 ** 20} MiB. Use a smaller repository`,
     );
-  if (/No space left on device/.test(own))
+  if (/No space left on device/.test(localOutput))
     return new SourceError("TooLarge", "there is no space for the commit in the server's /var/tmp. Free some space");
-  if (/cannot run ssh|ssh: (command )?not found/.test(own))
+  if (/cannot run ssh|ssh: (command )?not found/.test(localOutput))
     return new SourceError("GitMissing", "ssh is not installed on the server. Run: apt install openssh-client");
-  if (/Host key verification failed/.test(own))
+  if (/Host key verification failed/.test(localOutput))
     return denied(`the host key of ${host} is not among the source's known hosts. Verify the key, then update them`);
-  if (/Load key|invalid format/.test(own))
+  if (/Load key|invalid format/.test(localOutput))
     return denied("the SSH key cannot be loaded. Use a private key in OpenSSH's format, without a passphrase");
-  if (/Permission denied \(/.test(own))
+  if (/Permission denied \(/.test(localOutput))
     return denied(`${host} rejected the SSH key. Add its public key as a deploy key`);
-  if (/could not read (Username|Password)|Authentication failed/.test(own) || status === "401" || status === "403")
+  if (
+    /could not read (Username|Password)|Authentication failed/.test(localOutput) ||
+    status === "401" ||
+    status === "403"
+  )
     return denied(`${host} denied access. Check the URL, and give a valid token if the repository is private`);
-  if (/certificate|CAfile|CA cert/i.test(own))
+  if (/certificate|CAfile|CA cert/i.test(localOutput))
     return unreachable("its TLS certificate is not trusted. If a private CA issued it, give that CA's certificate");
-  if (/Connection refused|Couldn't connect|Could not connect|Failed to connect/i.test(own))
+  if (/Connection refused|Couldn't connect|Could not connect|Failed to connect/i.test(localOutput))
     return unreachable("the connection failed");
-  if (/timed out|too slow/i.test(own)) return unreachable("the connection timed out");
-  if (/No route to host|Network is unreachable/.test(own)) return unreachable("there is no route to it");
-  if (/Could not resolve/.test(own)) return unreachable("its name or the proxy's name does not resolve");
+  if (/timed out|too slow/i.test(localOutput)) return unreachable("the connection timed out");
+  if (/No route to host|Network is unreachable/.test(localOutput)) return unreachable("there is no route to it");
+  if (/Could not resolve/.test(localOutput)) return unreachable("its name or the proxy's name does not resolve");
   if (status?.startsWith("3"))
     return new SourceError(
       "NotFound",
       `${host} responded with a redirect, which is not followed. Use the exact clone URL, which usually ends in .git`,
     );
   if (status !== undefined && status !== "404") return unreachable(`it responded with HTTP status ${status}`);
-  if (/dumb http/.test(own))
+  if (/dumb http/.test(localOutput))
     return new SourceError("Invalid", `${host} supports only Git's dumb HTTP protocol. Use git http-backend, or SSH`);
-  if (/gnutls|SSL|TLS/.test(own) && transport === "https") return unreachable("the TLS connection failed");
-  if (/early EOF|unexpected disconnect|Connection reset|Connection closed/.test(own))
+  if (/gnutls|SSL|TLS/.test(localOutput) && transport === "https") return unreachable("the TLS connection failed");
+  if (/early EOF|unexpected disconnect|Connection reset|Connection closed/.test(localOutput))
     return unreachable("the connection was closed");
   return new SourceError(
     "NotFound",

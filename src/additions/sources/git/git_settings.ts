@@ -24,7 +24,7 @@ export interface GitSettings {
   readonly url: string;
 }
 
-const bracketed = (address: string) => (address.includes(":") ? `[${address}]` : address);
+const bracketIfIpv6 = (address: string) => (address.includes(":") ? `[${address}]` : address);
 
 export function gitSettings(connection: Connection, home: string): GitSettings {
   const { url, credentials, addresses, proxy } = connection;
@@ -46,7 +46,7 @@ export function gitSettings(connection: Connection, home: string): GitSettings {
       curloptResolve:
         addresses.length === 0 || addresses.includes(url.host)
           ? undefined
-          : `${url.host}:${url.port}:${addresses.map(bracketed).join(",")}`,
+          : `${url.host}:${url.port}:${addresses.map(bracketIfIpv6).join(",")}`,
       extraHeader:
         token === undefined
           ? undefined
@@ -62,8 +62,12 @@ export function gitSettings(connection: Connection, home: string): GitSettings {
     ...["IdentityAgent none", "BatchMode yes", "PreferredAuthentications publickey", "ConnectTimeout 15"],
   ];
   // OpenSSH rejects a key that was pasted with CRLF or without its last line break.
-  const lines = (text: string) => `${text.replaceAll("\r", "").trim()}\n`;
-  const sshFiles = { ssh_config: lines(sshConfig.join("\n")), ssh_key: lines(sshKey), known_hosts: lines(knownHosts) };
+  const normalizeLineEndings = (text: string) => `${text.replaceAll("\r", "").trim()}\n`;
+  const sshFiles = {
+    ssh_config: normalizeLineEndings(sshConfig.join("\n")),
+    ssh_key: normalizeLineEndings(sshKey),
+    known_hosts: normalizeLineEndings(knownHosts),
+  };
   return {
     files: {
       ".gitconfig": configText(config),
@@ -78,9 +82,9 @@ export function gitSettings(connection: Connection, home: string): GitSettings {
       GIT_ALLOW_PROTOCOL: url.transport,
       GIT_SSH_COMMAND: `ssh -F ${home}/ssh_config`,
       GIT_SSH_VARIANT: "ssh",
-      GIT_OVERRIDE_VIRTUAL_HOST: bracketed(url.host),
+      GIT_OVERRIDE_VIRTUAL_HOST: bracketIfIpv6(url.host),
     },
-    url: url.transport === "git" ? `git://${bracketed(address)}:${url.port}${url.path}` : url.text,
+    url: url.transport === "git" ? `git://${bracketIfIpv6(address)}:${url.port}${url.path}` : url.text,
   };
 }
 

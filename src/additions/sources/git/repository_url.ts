@@ -33,7 +33,7 @@ const scpForm = new RegExp(`^(${userPattern})@(${hostPattern}):((?!-)${pathPatte
  * may contain a password.
  */
 export function parseRepositoryUrl(text: string): RepositoryUrl {
-  const invalid = (why: string) => new SourceError("Invalid", `the repository URL is not valid: ${why}`);
+  const invalid = (reason: string) => new SourceError("Invalid", `the repository URL is not valid: ${reason}`);
   if (/^(https?|git):\/\/[^/]*@/i.test(text) || /^ssh:\/\/[^/@]*:[^/]*@/i.test(text))
     throw invalid("it contains credentials. Remove them from the URL, and give the user name and token separately");
   const [, scpUser, scpHost, scpPath] = scpForm.exec(text) ?? [];

@@ -20,9 +20,9 @@ function blankKeys({ selected, liveOf }: Comparison): Hazard[] {
   return selected
     .filter((manifest) => isKind(manifest, "Secret"))
     .flatMap((manifest) => {
-      const present = valuesIn(liveOf(manifest)?.object ?? {});
+      const currentValues = valuesIn(liveOf(manifest)?.object ?? {});
       return [...valuesIn(manifest.object)]
-        .filter(([key, value]) => value.trim() === "" && present.get(key)?.trim())
+        .filter(([key, value]) => value.trim() === "" && currentValues.get(key)?.trim())
         .map(([key]) =>
           hazard(
             "blank",
@@ -55,7 +55,7 @@ function blankVariables(
     .filter((one) => isTopWorkload(one) && one.name === before.workload && one.namespace === before.namespace)
     .flatMap(({ object }) => containersOf(object))
     .find(({ name }) => name === before.name);
-  const present = old && variablesOf(old, before.namespace, observed.objects);
+  const currentValues = old && variablesOf(old, before.namespace, observed.objects);
   const values = variablesOf(container, next.namespace, [...selected, ...observed.objects]);
   const interpolated = bundle.services.find(({ name }) => name === next.name)?.variables ?? {};
   const unset = Object.keys(interpolated).filter((name) => !interpolated[name]);
@@ -64,7 +64,7 @@ function blankVariables(
   const lost = unset.filter(
     (name) => before.interpolated?.includes(name) ?? (before.variables.includes(name) && !values.has(name)),
   );
-  const mayBeCut = before.interpolated === undefined && unset.length > 0;
+  const mayBeTruncated = before.interpolated === undefined && unset.length > 0;
   // Skip a variable that reads the same Secret as before, because `blankKeys` reports its emptied key.
   const isSameSecret = (name: string) => {
     const [a, b] = [old, container].map((one) => JSON.stringify(entryOf(one, name) ?? one?.envFrom));
@@ -74,14 +74,16 @@ function blankVariables(
     if (value === undefined || !before.variables.includes(name) || isSameSecret(name)) return [];
     // The Compose conversion stores interpolated values in a Secret, so a key reference suggests interpolation.
     const isInterpolated = [old, container].some((one) => keyReferenceOf(entryOf(one, name)) !== undefined);
-    return value === "" || (mayBeCut && isInterpolated && isCutFrom(value, present?.get(name) ?? "")) ? [name] : [];
+    return value === "" || (mayBeTruncated && isInterpolated && isCutFrom(value, currentValues?.get(name) ?? ""))
+      ? [name]
+      : [];
   });
   // Detect user-set variables that would be replaced by a generated value. These need a separate check, because the new
   // value is not empty.
   const replaced = Object.entries(bundle.generated ?? {}).flatMap(([name, generated]) => {
     const wasSet = (before.interpolated ?? before.variables).some((one) => domainId(one) === domainId(name));
     const isReplaced = ([key, value]: readonly [string, string | undefined]) =>
-      value?.includes(generated) && present?.get(key) && !present.get(key)?.includes(generated);
+      value?.includes(generated) && currentValues?.get(key) && !currentValues.get(key)?.includes(generated);
     return (wasSet || generatorOf(name) !== undefined) && [...values].some(isReplaced) ? [name] : [];
   });
   // Without a record, a value in a Secret may have come from an env_file.

@@ -21,9 +21,9 @@ export function dataHazards(comparison: Comparison): Hazard[] {
     ...(change.before?.mounts ?? []).flatMap((old) => lostMount(comparison, change, old) ?? []),
     ...change.next.mounts.flatMap(
       (mount) =>
-        sharedVolume(comparison, change, mount) ??
-        leftClaim(comparison, change, mount) ??
-        hiddenData(comparison, change, mount) ??
+        sharedVolumeHazard(comparison, change, mount) ??
+        unusedPvcHazard(comparison, change, mount) ??
+        hiddenDataHazard(comparison, change, mount) ??
         [],
     ),
   ]);
@@ -40,7 +40,7 @@ const isImageVolumeClaim = ({ backing }: RecordedMount, workload: string) =>
   backing.type === "claim" && backing.name.startsWith(`${workload}.`);
 
 /** Whether the mount uses a PVC that the service would lose by moving to another namespace. */
-const isOutOfReach = ({ backing }: RecordedMount, from: RecordedService | undefined, to: RecordedService) =>
+const isLeftInOldNamespace = ({ backing }: RecordedMount, from: RecordedService | undefined, to: RecordedService) =>
   backing.type === "claim" && (from?.namespace ?? to.namespace) !== to.namespace;
 
 /** Whether the service loses the data at `old.path`, and the project's files cannot re-create it. */
@@ -61,7 +61,7 @@ function isLost(
       return mount !== undefined && !isImageVolumeClaim(mount, next.workload);
     default:
   }
-  if (isOutOfReach(old, before, next)) return true;
+  if (isLeftInOldNamespace(old, before, next)) return true;
   if (mount !== undefined && isSameBacking(old.backing, mount.backing)) {
     const dropsFiles = old.identity !== undefined && !old.omitsFiles && mount.omitsFiles === true && !mount.isWritable;
     return old.subPath !== mount.subPath || dropsFiles;
@@ -85,7 +85,7 @@ function lostMount(comparison: Comparison, change: ServiceChange, old: RecordedM
   const { next, before = next, isRenamed } = change;
   const mount = next.mounts.find(({ path }) => path === old.path);
   if (!isLost(change, old, mount)) return undefined;
-  const isMoved = isOutOfReach(old, before, next);
+  const isMoved = isLeftInOldNamespace(old, before, next);
   if (
     old.backing.type === "claim" &&
     isMissing(comparison, isMoved ? { ...change, next: before } : change, old.backing.name)
@@ -96,9 +96,10 @@ function lostMount(comparison: Comparison, change: ServiceChange, old: RecordedM
   // image.
   const isOnOld = ({ backing }: RecordedMount) => isSameBacking(backing, old.backing);
   const isStillMounted = services.some((one) => {
-    const own = isOutOfReach(old, before, one.next) ? undefined : one.next.mounts.find(isOnOld);
-    if (own === undefined || one.isRenamed || !one.before?.mounts.some(isOnOld)) return own !== undefined;
-    return !old.isWritable || (own.isWritable && repositoryOf(before) !== repositoryOf(next));
+    const sameDataMount = isLeftInOldNamespace(old, before, one.next) ? undefined : one.next.mounts.find(isOnOld);
+    if (sameDataMount === undefined || one.isRenamed || !one.before?.mounts.some(isOnOld))
+      return sameDataMount !== undefined;
+    return !old.isWritable || (sameDataMount.isWritable && repositoryOf(before) !== repositoryOf(next));
   });
   const holdsData = !["imageVolume", "copy"].includes(old.backing.type);
   if (isRenamed && holdsData && (mount === undefined ? old.identity?.type !== "anonymous" : isStillMounted))
@@ -115,8 +116,8 @@ function lostMount(comparison: Comparison, change: ServiceChange, old: RecordedM
     );
   }
   const subject = isRenamed ? `${name} seems to replace ${titleOfService(bundle, before)}, which` : name;
-  const now = `${describeBacking(old.backing)}${old.subPath ? ` (${old.subPath})` : ""}`;
-  const message = `${subject} uses ${now} at ${old.path}, and ${isRenamed ? `${name} ` : ""}would ${outcome(comparison, change, old, mount)}`;
+  const currentStorage = `${describeBacking(old.backing)}${old.subPath ? ` (${old.subPath})` : ""}`;
+  const message = `${subject} uses ${currentStorage} at ${old.path}, and ${isRenamed ? `${name} ` : ""}would ${describeOutcome(comparison, change, old, mount)}`;
   return dataHazard(comparison, change, old.path, message, remedy(comparison, change, old, mount));
 }
 
@@ -125,7 +126,7 @@ function isMissing(comparison: Comparison, change: ServiceChange, claim: string)
   return !isHidden && claimIn(comparison, change, claim) === undefined;
 }
 
-function outcome(
+function describeOutcome(
   comparison: Comparison,
   change: ServiceChange,
   old: RecordedMount,
@@ -165,7 +166,7 @@ function remedy(
 }
 
 /** Reports a new mount inside an existing mount, because it would hide the files that the service has written there. */
-function hiddenData(comparison: Comparison, change: ServiceChange, mount: RecordedMount): Hazard | undefined {
+function hiddenDataHazard(comparison: Comparison, change: ServiceChange, mount: RecordedMount): Hazard | undefined {
   const { path, backing, identity } = mount;
   if (identity === undefined || !mount.isWritable || mount.isFile) return undefined;
   const [old] = (change.before?.mounts ?? [])
@@ -223,7 +224,7 @@ function missingClaim(
  * Reports a named volume that a project in another namespace also uses. Docker would share the volume, but a PVC cannot
  * be shared across namespaces.
  */
-function sharedVolume(
+function sharedVolumeHazard(
   comparison: Comparison,
   change: ServiceChange,
   { identity, backing, path }: RecordedMount,
@@ -264,7 +265,7 @@ function sharedVolume(
  * Reports a new empty volume if the project has unused PVCs that may hold its data. This covers projects taken down by
  * an older Wherry release, which did not record where the PVCs were mounted.
  */
-function leftClaim(
+function unusedPvcHazard(
   comparison: Comparison,
   change: ServiceChange,
   { backing, path, isWritable }: RecordedMount,

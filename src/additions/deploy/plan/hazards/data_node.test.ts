@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 import { volumeAnnotations } from "../../../../kinds/storage/volume_annotations.ts";
 import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
-import { type Case, type Event, hazardsAfter, mounting, service } from "../cluster.test_support.ts";
+import { type Case, type HistoryStep, hazardsAfter, service, serviceWithVolumes } from "../cluster.test_support.ts";
 
-const named = { services: mounting("db", "data:/data") };
-const withBind = (node: string) => ({ services: mounting("db", "data:/data", "./dumps:/dumps"), node });
+const withNamedVolume = { services: serviceWithVolumes("db", "data:/data") };
+const withBind = (node: string) => ({ services: serviceWithVolumes("db", "data:/data", "./dumps:/dumps"), node });
 const withPort = { services: service("db", 'volumes: ["data:/data"], ports: ["127.0.0.1:80:80"]'), node: "n2" };
 const runsOnN1 =
-  (provisioner = localPathProvisioner): Event =>
+  (provisioner = localPathProvisioner): HistoryStep =>
   (cluster) => {
     const path = "/api/v1/namespaces/shop/persistentvolumeclaims/data";
     const claim = cluster.objects.get(path);
@@ -18,7 +18,7 @@ const runsOnN1 =
     cluster.put("/api/v1/namespaces/shop/pods/db-1", { metadata, spec: { nodeName: "n1", containers: [], volumes } });
   };
 
-const stoppedOnN1: Event = (cluster) => {
+const stoppedOnN1: HistoryStep = (cluster) => {
   const path = "/api/v1/namespaces/shop/persistentvolumeclaims/data";
   const claim = cluster.objects.get(path);
   const annotations = { ...claim?.metadata?.annotations, [volumeAnnotations.selectedNode]: "n1" };
@@ -31,18 +31,18 @@ const stoppedOnN1: Event = (cluster) => {
  * for the last deploy.
  */
 const cases: Case[] = [
-  ["a stopped service on another node", [named, runsOnN1(), stoppedOnN1, withBind("n2")], ["data:db:node"]],
-  ["a stopped service on the data's node", [named, runsOnN1(), stoppedOnN1, withBind("n1")], []],
-  ["a bind mount on another node", [named, runsOnN1(), withBind("n2")], ["data:db:node"]],
-  ["a loopback port on another node", [named, runsOnN1(), withPort], ["data:db:node"]],
-  ["a bind mount on the data's node", [named, runsOnN1(), withBind("n1")], []],
-  ["a volume that can follow its pod", [named, runsOnN1("csi.example.com"), withBind("n2")], []],
+  ["a stopped service on another node", [withNamedVolume, runsOnN1(), stoppedOnN1, withBind("n2")], ["data:db:node"]],
+  ["a stopped service on the data's node", [withNamedVolume, runsOnN1(), stoppedOnN1, withBind("n1")], []],
+  ["a bind mount on another node", [withNamedVolume, runsOnN1(), withBind("n2")], ["data:db:node"]],
+  ["a loopback port on another node", [withNamedVolume, runsOnN1(), withPort], ["data:db:node"]],
+  ["a bind mount on the data's node", [withNamedVolume, runsOnN1(), withBind("n1")], []],
+  ["a volume that can follow its pod", [withNamedVolume, runsOnN1("csi.example.com"), withBind("n2")], []],
   [
     "an image's volume on another node",
     [
       { services: service("db") },
       (cluster) => cluster.addImageVolume("db", "/data"),
-      { services: mounting("db", "./dumps:/dumps"), node: "n2" },
+      { services: serviceWithVolumes("db", "./dumps:/dumps"), node: "n2" },
     ],
     ["data:db:node"],
   ],

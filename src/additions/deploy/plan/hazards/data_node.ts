@@ -33,21 +33,23 @@ function nodeOf({ object: claim }: LiveObject, objects: readonly LiveObject[]): 
 export function nodeHazards({ observed: { objects }, bundle, selected, liveOf }: Comparison): Hazard[] {
   const claims = objects.filter((one) => isKind(one, "PersistentVolumeClaim"));
   return selected.filter(isTopWorkload).flatMap((manifest) => {
-    const wanted = requiredNode(manifest);
-    if (wanted === undefined || wanted === requiredNode(liveOf(manifest))) return [];
+    const targetNode = requiredNode(manifest);
+    if (targetNode === undefined || targetNode === requiredNode(liveOf(manifest))) return [];
     const nodes = claims
       .filter((claim) => claim.namespace === manifest.namespace && uses(manifest.object, claim.object))
       .map((claim) => ({ claim, node: nodeOf(claim, objects) }));
     // Each replica has its own PVC for the image's VOLUME paths, so it is enough if one of those PVCs is on the
     // required node.
-    const hasOwn = nodes.some(({ claim, node }) => node === wanted && imageVolumeOf(claim.object));
-    const far = nodes.find(({ claim, node }) => node && node !== wanted && !(hasOwn && imageVolumeOf(claim.object)));
-    if (far === undefined) return [];
-    const message = `${manifest.name} would have to run on the node ${wanted}, and could not start, because the claim ${far.claim.name} is on ${far.node}`;
+    const hasLocalImageVolume = nodes.some(({ claim, node }) => node === targetNode && imageVolumeOf(claim.object));
+    const remoteClaim = nodes.find(
+      ({ claim, node }) => node && node !== targetNode && !(hasLocalImageVolume && imageVolumeOf(claim.object)),
+    );
+    if (remoteClaim === undefined) return [];
+    const message = `${manifest.name} would have to run on the node ${targetNode}, and could not start, because the claim ${remoteClaim.claim.name} is on ${remoteClaim.node}`;
     const remedy =
       bundle.project === undefined
-        ? `Select the node ${far.node}, or first use wherry volume move`
-        : `Bind mounts and ports with a host IP tie a service to the node that deploys it. Deploy on ${far.node}, or first use wherry volume move`;
+        ? `Select the node ${remoteClaim.node}, or first use wherry volume move`
+        : `Bind mounts and ports with a host IP tie a service to the node that deploys it. Deploy on ${remoteClaim.node}, or first use wherry volume move`;
     return [hazard("data", [manifest.name, "node"], message, remedy)];
   });
 }

@@ -1,21 +1,21 @@
 import { expect, test } from "bun:test";
 import { type Case, hazardsAfter, secret, workload } from "../cluster.test_support.ts";
 
-const user = (more = "") =>
-  workload("app", `env: [{name: B, valueFrom: {secretKeyRef: {name: keys, key: b, ${more}}}}]`);
-const both = { manifests: [secret("a: x, b: y"), user()] };
-const needed = ["in-use:secret:keys:b"];
+const workloadUsingKey = (extraFields = "") =>
+  workload("app", `env: [{name: B, valueFrom: {secretKeyRef: {name: keys, key: b, ${extraFields}}}}]`);
+const withBothKeys = { manifests: [secret("a: x, b: y"), workloadUsingKey()] };
+const inUseHazard = ["in-use:secret:keys:b"];
 
 /**
  * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
  * deploy. An orphan is a workload that was removed from the files but still runs.
  */
 const cases: Case[] = [
-  ["a key that a workload needs", [both, { manifests: [secret("a: x"), user()] }], needed],
-  ["a key that an orphan needs", [both, { manifests: [secret("a: x")] }], needed],
-  ["a key that goes with its workload", [both, { manifests: [secret("a: x")], prunes: true }], []],
-  ["a key that goes with its variable", [both, { manifests: [secret("a: x"), workload("app")] }], []],
-  ["an optional key", [both, { manifests: [secret("a: x"), user("optional: true")] }], []],
+  ["a key that a workload needs", [withBothKeys, { manifests: [secret("a: x"), workloadUsingKey()] }], inUseHazard],
+  ["a key that an orphan needs", [withBothKeys, { manifests: [secret("a: x")] }], inUseHazard],
+  ["a key that goes with its workload", [withBothKeys, { manifests: [secret("a: x")], prunes: true }], []],
+  ["a key that goes with its variable", [withBothKeys, { manifests: [secret("a: x"), workload("app")] }], []],
+  ["an optional key", [withBothKeys, { manifests: [secret("a: x"), workloadUsingKey("optional: true")] }], []],
 ];
 
 test.each(cases)("checks whether a removed Secret key is still needed: %s", async (_, history, expected) => {

@@ -53,13 +53,13 @@ export function inUseHazards(comparison: Comparison, deleted: readonly LiveObjec
             ),
           );
       }
-      const own = selected.find((one) => one === workload);
-      const old = own && liveOf(own);
-      const isKnown =
+      const appliedManifest = selected.find((one) => one === workload);
+      const old = appliedManifest && liveOf(appliedManifest);
+      const mayExist =
         live ||
         findIn(bundle.manifests, kind, workload.namespace, name) ||
         observed.unreadable.some((one) => one.kind.kind === kind);
-      if (bundle.project === undefined || isKnown || old === undefined || isKind(old, "Job")) return [];
+      if (bundle.project === undefined || mayExist || old === undefined || isKind(old, "Job")) return [];
       if (requirementsOf(old).some((one) => one.kind === kind && one.name === name)) return [];
       const message = `the ${kind} ${name} does not exist, so ${workload.name} would stop and could not start again`;
       return [hazard("in-use", [kind.toLowerCase(), name], message, `Create the ${kind} first`)];

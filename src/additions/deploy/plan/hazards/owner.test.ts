@@ -2,21 +2,21 @@ import { expect, test } from "bun:test";
 import {
   type Case,
   down,
-  type Event,
+  dropDeploymentRecords,
+  type HistoryStep,
   hazardsAfter,
-  mounting,
-  restore,
+  restoreFromBackup,
   secret,
   service,
-  upgrade,
+  serviceWithVolumes,
   workload,
 } from "../cluster.test_support.ts";
 
 const app = (image = "app:1") => ({ services: service("web", "", image) });
-const db = (name: string) => ({ name, services: mounting("db", "data:/data") });
+const db = (name: string) => ({ name, services: serviceWithVolumes("db", "data:/data") });
 const keys = (name: string, value = name) => ({ name, manifests: [secret(`a: ${value}`)] });
 const source = (name: string, value = name) => ({ ...keys(name, value), source: name });
-const removeSource: Event = (cluster) => cluster.remove(/wherry-source-/);
+const removeSource: HistoryStep = (cluster) => cluster.remove(/wherry-source-/);
 const namespace = (name: string) => ({
   name,
   source: name,
@@ -29,22 +29,30 @@ const namespace = (name: string) => ({
  * deploys from, and the "record" is the stored description of a deployment.
  */
 const cases: Case[] = [
-  ["a user over a source without a record", [{ ...app(), source: "git" }, upgrade, app()], ["owner:source:git"]],
-  ["a source over a source without a record", [source("a"), upgrade, source("b")], ["owner:source:a"]],
-  ["a source over a restored source", [source("a"), restore, source("b")], ["owner:source:a"]],
+  [
+    "a user over a source without a record",
+    [{ ...app(), source: "git" }, dropDeploymentRecords, app()],
+    ["owner:source:git"],
+  ],
+  ["a source over a source without a record", [source("a"), dropDeploymentRecords, source("b")], ["owner:source:a"]],
+  ["a source over a restored source", [source("a"), restoreFromBackup, source("b")], ["owner:source:a"]],
   ["a similar name", [db("my_app"), db("my-app")], ["owner:project:my_app"]],
   ["a similar name, after down", [db("my_app"), down, db("my-app")], ["owner:project:my_app"]],
-  ["a similar name, without a record", [db("my_app"), upgrade, db("my-app")], ["owner:project:my_app"]],
-  ["the same name, without a record", [db("my_app"), upgrade, db("my_app")], []],
+  ["a similar name, without a record", [db("my_app"), dropDeploymentRecords, db("my-app")], ["owner:project:my_app"]],
+  ["the same name, without a record", [db("my_app"), dropDeploymentRecords, db("my_app")], []],
   ["a similar name, after everything is gone", [db("my_app"), down, (one) => one.remove(/claims/), db("my-app")], []],
   ["another project's service", [app(), { ...app(), name: "blog" }], ["owner:project:shop"]],
-  ["a Deployment from manifests", [{ manifests: [workload("web")] }, upgrade, app()], ["owner:deployment:web"]],
+  [
+    "a Deployment from manifests",
+    [{ manifests: [workload("web")] }, dropDeploymentRecords, app()],
+    ["owner:deployment:web"],
+  ],
   ["a user over a source", [{ ...app(), source: "git" }, app()], ["owner:source:git"]],
   ["a user after the source is removed", [{ ...app(), source: "git" }, removeSource, app("app:2")], []],
   ["a source that is added again", [{ ...app(), source: "a" }, removeSource, { ...app("app:2"), source: "b" }], []],
   [
     "a source that is added again, without a record",
-    [{ ...app(), source: "a" }, upgrade, { ...app("app:2"), source: "a" }],
+    [{ ...app(), source: "a" }, dropDeploymentRecords, { ...app("app:2"), source: "a" }],
     [],
   ],
   ["a source over a user's identical project", [app(), { ...app(), source: "git" }], []],

@@ -20,7 +20,8 @@ export function ownerHazards(comparison: Comparison): Hazard[] {
   const objects = comparison.selected.flatMap((manifest) => {
     const live = comparison.liveOf(manifest);
     return (
-      (live && (recordedElsewhere(comparison, manifest, live) ?? labelledOtherwise(comparison, manifest, live))) ?? []
+      (live && (otherDeploymentHazard(comparison, manifest, live) ?? projectLabelHazard(comparison, manifest, live))) ??
+      []
     );
   });
   return [...[takenDeployment(comparison) ?? []].flat(), ...objects];
@@ -31,12 +32,12 @@ function isUnchanged({ object }: Manifest, live: LiveObject | undefined): boolea
   return applied !== undefined && goJson(applied) === goJson(withoutLastApplied(object));
 }
 
-function fromSource(name: string, what: string, { type }: Owner): Hazard {
+function sourceOwnerHazard(name: string, description: string, { type }: Owner): Hazard {
   const remedy =
     type === "source"
       ? `Use another namespace, or first run: wherry source remove ${name}`
       : `Change it in Git, use another name or namespace, or first run: wherry source remove ${name}`;
-  return hazard("owner", ["source", name], `the source ${name} deploys ${what}`, remedy);
+  return hazard("owner", ["source", name], `the source ${name} deploys ${description}`, remedy);
 }
 
 function takenDeployment(comparison: Comparison): Hazard | undefined {
@@ -47,7 +48,7 @@ function takenDeployment(comparison: Comparison): Hazard | undefined {
   const owner = ownerOf(comparison);
   const title = `the ${type === "compose" ? "project" : "deployment"} ${name} in the namespace ${namespace}`;
   if (record.owner.type === "source" && !isSameOwner(record.owner, owner))
-    return fromSource(record.owner.name, title, owner);
+    return sourceOwnerHazard(record.owner.name, title, owner);
   const wanted = bundle.projectName;
   if (wanted !== undefined && isOtherProject(name, wanted))
     return hazard(
@@ -69,7 +70,10 @@ function takenDeployment(comparison: Comparison): Hazard | undefined {
  * Returns the other deployments whose records list the object. `takeovers` is how many times the object had changed
  * owners when that deployment applied it.
  */
-export function rivalsFor({ others }: Observed, live: LiveObject): { record: DeploymentRecord; takeovers: number }[] {
+export function competingDeployments(
+  { others }: Observed,
+  live: LiveObject,
+): { record: DeploymentRecord; takeovers: number }[] {
   const key = targetKey(live);
   return others.flatMap((record) => {
     const entry = record.objects.find((one) => one.name === live.name && keyOf(one) === key && !one.isOrphan);
@@ -81,43 +85,57 @@ export function rivalsFor({ others }: Observed, live: LiveObject): { record: Dep
  * Returns the other deployment that would lose the object, if any. Deployments that already share the object may
  * continue to share it.
  */
-export function rivalFor(comparison: Comparison, manifest: Manifest, live: LiveObject) {
+export function displacedDeployment(comparison: Comparison, manifest: Manifest, live: LiveObject) {
   const { observed } = comparison;
-  const own = observed.record?.objects.find((one) => keyOf(one) === targetKey(live) && !one.isOrphan);
+  const ownEntry = observed.record?.objects.find((one) => keyOf(one) === targetKey(live) && !one.isOrphan);
   const isCommon = isKind(manifest, "Namespace") || manifest.namespace === undefined;
-  return rivalsFor(observed, live).find(({ record, takeovers }) => {
-    if (own !== undefined && (own.takeovers ?? 0) >= takeovers) return false;
+  return competingDeployments(observed, live).find(({ record, takeovers }) => {
+    if (ownEntry !== undefined && (ownEntry.takeovers ?? 0) >= takeovers) return false;
     if (record.owner.type === "source" && isSameOwner(record.owner, ownerOf(comparison))) return false;
     return !(isUnchanged(manifest, live) && (isCommon || record.owner.type === "user"));
   });
 }
 
-function recordedElsewhere(comparison: Comparison, manifest: Manifest, live: LiveObject): Hazard | undefined {
-  const { record } = rivalFor(comparison, manifest, live) ?? {};
+function otherDeploymentHazard(comparison: Comparison, manifest: Manifest, live: LiveObject): Hazard | undefined {
+  const { record } = displacedDeployment(comparison, manifest, live) ?? {};
   if (record === undefined || (record.isReleased && record.id.type === "manifests")) return undefined;
-  const what = `${shortName(live.kind, live.name)}${live.namespace ? ` in the namespace ${live.namespace}` : ""}`;
-  if (record.owner.type === "source") return fromSource(record.owner.name, what, ownerOf(comparison));
+  const description = `${shortName(live.kind, live.name)}${live.namespace ? ` in the namespace ${live.namespace}` : ""}`;
+  if (record.owner.type === "source") return sourceOwnerHazard(record.owner.name, description, ownerOf(comparison));
   if (record.id.type === "compose") return undefined;
   const remedy = `Change it in ${record.id.name}, or use another name or namespace`;
-  return hazard("owner", ["deployment", record.id.name], `${what} belongs to ${titleOfRecord(record)}`, remedy);
+  return hazard("owner", ["deployment", record.id.name], `${description} belongs to ${titleOfRecord(record)}`, remedy);
 }
 
 /**
  * Reports an existing object whose Compose project label is missing or names another project. Such name collisions can
  * happen because projects can share a namespace.
  */
-function labelledOtherwise({ bundle }: Comparison, manifest: Manifest, live: LiveObject): Hazard | undefined {
-  const [ours, theirs] = [projectOf(manifest), projectOf(live)];
-  if (ours === theirs || isKind(live, "Namespace") || (bundle.project === undefined && theirs === undefined))
+function projectLabelHazard({ bundle }: Comparison, manifest: Manifest, live: LiveObject): Hazard | undefined {
+  const [manifestProject, liveProject] = [projectOf(manifest), projectOf(live)];
+  if (
+    manifestProject === liveProject ||
+    isKind(live, "Namespace") ||
+    (bundle.project === undefined && liveProject === undefined)
+  )
     return undefined;
-  const what = `${shortName(live.kind, live.name)} in the namespace ${live.namespace}`;
-  const separate =
+  const description = `${shortName(live.kind, live.name)} in the namespace ${live.namespace}`;
+  const separationRemedy =
     bundle.project === undefined
       ? "Use another name or namespace"
       : `Deploy the project in a separate namespace (-n ${bundle.project})`;
-  if (theirs === undefined)
-    return hazard("owner", [live.kind.singular, live.name], `${what} was not created from a Compose file`, separate);
+  if (liveProject === undefined)
+    return hazard(
+      "owner",
+      [live.kind.singular, live.name],
+      `${description} was not created from a Compose file`,
+      separationRemedy,
+    );
   const ifRenamed =
-    bundle.project === undefined ? "" : `. If both are the same project, set COMPOSE_PROJECT_NAME=${theirs}`;
-  return hazard("owner", ["project", theirs], `${what} belongs to the project ${theirs}`, separate + ifRenamed);
+    bundle.project === undefined ? "" : `. If both are the same project, set COMPOSE_PROJECT_NAME=${liveProject}`;
+  return hazard(
+    "owner",
+    ["project", liveProject],
+    `${description} belongs to the project ${liveProject}`,
+    separationRemedy + ifRenamed,
+  );
 }

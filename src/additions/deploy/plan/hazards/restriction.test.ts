@@ -3,14 +3,14 @@ import { type Case, hazardsAfter, service, workload } from "../cluster.test_supp
 
 const ingress = (name: string, annotation = "", host = "shop.test") =>
   `{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: ${name}, annotations: {${annotation && `nginx.ingress.kubernetes.io/${annotation}`}}}, spec: {rules: [{host: ${host}, http: {paths: [{path: /}]}}]}}`;
-const policy = (name: string, more = "") =>
-  `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: ${name}}, spec: {podSelector: {matchLabels: {app: db}}, ${more}}}`;
+const policy = (name: string, extraFields = "") =>
+  `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: ${name}}, spec: {podSelector: {matchLabels: {app: db}}, ${extraFields}}}`;
 const balancer = (ranges: string) =>
   `{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {type: LoadBalancer, ports: [{port: 80}], loadBalancerSourceRanges: [${ranges}]}}`;
 const files = (...manifests: string[]) => ({ manifests, prunes: true });
 const login = files(ingress("a", "auth-type: basic"));
-const allowed = (range: string) => files(ingress("a", `whitelist-source-range: ${range}`));
-const guarded = files(policy("p"), workload("db"));
+const withAllowList = (range: string) => files(ingress("a", `whitelist-source-range: ${range}`));
+const withNetworkPolicy = files(policy("p"), workload("db"));
 const internal = { services: service("db", "networks: [back]"), networks: "back: {internal: true}, front: {}" };
 
 /**
@@ -22,20 +22,20 @@ const cases: Case[] = [
   ["a renamed Ingress without its login", [login, files(ingress("b"))], ["restriction:ingress:b"]],
   ["another kind of login", [login, files(ingress("a", "auth-url: x"))], []],
   ["a login that goes with its route", [login, files(ingress("b", "", "blog.test"))], []],
-  ["an allow-list of everything", [allowed("10.0.0.0/8"), allowed("0.0.0.0/0")], ["restriction:ingress:a"]],
-  ["another allow-list", [allowed("10.0.0.0/8"), allowed("10.1.0.0/16")], []],
+  ["an allow-list of everything", [withAllowList("10.0.0.0/8"), withAllowList("0.0.0.0/0")], ["restriction:ingress:a"]],
+  ["another allow-list", [withAllowList("10.0.0.0/8"), withAllowList("10.1.0.0/16")], []],
   ["removed source ranges", [files(balancer("10.0.0.0/8")), files(balancer(""))], ["restriction:service:db"]],
-  ["a pruned policy", [guarded, files(workload("db"))], ["restriction:network:db"]],
-  ["a policy that stays as an orphan", [guarded, { manifests: [workload("db")] }], []],
-  ["a renamed policy", [guarded, files(policy("q"), workload("db"))], []],
+  ["a pruned policy", [withNetworkPolicy, files(workload("db"))], ["restriction:network:db"]],
+  ["a policy that stays as an orphan", [withNetworkPolicy, { manifests: [workload("db")] }], []],
+  ["a renamed policy", [withNetworkPolicy, files(policy("q"), workload("db"))], []],
   [
     "a policy that allows everything",
-    [guarded, files(policy("p", "ingress: [{}]"), workload("db"))],
+    [withNetworkPolicy, files(policy("p", "ingress: [{}]"), workload("db"))],
     ["restriction:network:db"],
   ],
   [
     "pods that leave their policy",
-    [guarded, files(policy("p"), workload("db", "", "", "pg"))],
+    [withNetworkPolicy, files(policy("p"), workload("db", "", "", "pg"))],
     ["restriction:network:db"],
   ],
   [

@@ -91,7 +91,7 @@ function openedWorkloads(comparison: Comparison, deleted: readonly LiveObject[])
   const untouched = observed.objects.filter((one) => !replaced.has(targetKey(one)));
   const policiesIn = (objects: readonly LiveObject[]) => objects.filter((one) => isKind(one, "NetworkPolicy"));
   const [before, after] = [policiesIn(observed.objects), policiesIn([...selected, ...untouched])];
-  const protecting = (policies: readonly LiveObject[], workload: LiveObject, direction: Direction) => {
+  const findRestrictingPolicy = (policies: readonly LiveObject[], workload: LiveObject, direction: Direction) => {
     const selecting = policies.filter(({ object }) => selects(object, workload.object) && isolates(object, direction));
     return selecting.some(({ object }) => allowsAll(object, direction)) ? undefined : selecting[0];
   };
@@ -114,8 +114,12 @@ function openedWorkloads(comparison: Comparison, deleted: readonly LiveObject[])
     );
   return pairs.flatMap(([old, next]) =>
     (["Ingress", "Egress"] as const).flatMap((direction) => {
-      const policy = protecting(before, old, direction);
-      if (policy === undefined || protecting(after, next, direction) || (direction === "Egress" && joins(old, next)))
+      const policy = findRestrictingPolicy(before, old, direction);
+      if (
+        policy === undefined ||
+        findRestrictingPolicy(after, next, direction) ||
+        (direction === "Egress" && joins(old, next))
+      )
         return [];
       const traffic = direction === "Ingress" ? "connections to" : "connections from";
       const message = `the NetworkPolicy ${policy.name} limits ${traffic} ${old.name}, and afterwards no policy would`;

@@ -4,22 +4,22 @@ import {
   type Case,
   claim,
   down,
-  type Event,
+  dropDeploymentRecords,
+  type HistoryStep,
   hazardsAfter,
-  mounting,
-  onClaim,
   service,
-  upgrade,
+  serviceWithVolumes,
+  workloadWithPvc,
 } from "../cluster.test_support.ts";
 
-const on = (name: string, volume = "data:/data") => ({ services: mounting(name, volume) });
+const withVolume = (name: string, volume = "data:/data") => ({ services: serviceWithVolumes(name, volume) });
 const port = (name: string, text = "80:80") => ({ services: service(name, `ports: ["${text}"]`) });
-const onNode = { ...on("db", "/srv/db:/data"), node: "n1" };
+const onNode = { ...withVolume("db", "/srv/db:/data"), node: "n1" };
 const blog = { name: "blog", namespace: "blog" };
 const media = { ...onNode, ...blog, services: service("tv", 'volumes: ["/srv/db:/tv"]', "tv:1") };
-const uploads = (name: string) => ({ ...on(name), name, volumes: "data: {name: uploads}" });
+const uploads = (name: string) => ({ ...withVolume(name), name, volumes: "data: {name: uploads}" });
 const scaled = (count: number) => ({ services: service("db", `volumes: [/data], scale: ${count}`) });
-const manifests = (name: string) => ({ manifests: [claim("a"), onClaim(name, "a")] });
+const manifests = (name: string) => ({ manifests: [claim("a"), workloadWithPvc(name, "a")] });
 
 const stopped = (name: string) => ({
   manifests: manifests(name).manifests.map((text) =>
@@ -30,11 +30,15 @@ const stopped = (name: string) => ({
   ),
 });
 
-const stop: Event = ({ objects }) =>
+const stop: HistoryStep = ({ objects }) =>
   void Object.assign(objects.get("/apis/apps/v1/namespaces/shop/deployments/db")?.spec ?? {}, { replicas: 0 });
-const onFile = (name: string) => ({ ...on(name, "./app.db:/app.db"), node: "n1", files: { "app.db": "x" } });
+const withMountedFile = (name: string) => ({
+  ...withVolume(name, "./app.db:/app.db"),
+  node: "n1",
+  files: { "app.db": "x" },
+});
 
-const inDirectory = (name: string, path: string) => ({ ...on(name, `${path}:/data`), node: "n1" });
+const inDirectory = (name: string, path: string) => ({ ...withVolume(name, `${path}:/data`), node: "n1" });
 
 /**
  * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
@@ -51,21 +55,33 @@ const cases: Case[] = [
     ["data:pg:/data", "writer:pg:db"],
   ],
   ["a nested directory, once confirmed", [onNode, { ...inDirectory("pg", "/srv"), ...blog }, onNode], []],
-  ["a renamed service with a database file", [onFile("db"), onFile("pg")], ["writer:pg:db"]],
-  ["a renamed service", [on("db"), on("pg")], ["writer:pg:db"]],
-  ["a renamed service, without a record", [on("db"), upgrade, on("pg")], ["writer:pg:db"]],
-  ["a renamed service with ./data", [on("db", "./data:/data"), on("pg", "./data:/data")], ["writer:pg:db"]],
-  ["a renamed service, with pruning", [on("db"), { ...on("pg"), prunes: true }], []],
-  ["a renamed service, after down", [on("db"), down, on("pg")], []],
-  ["a renamed service, once confirmed", [on("db"), on("pg"), on("pg")], []],
+  ["a renamed service with a database file", [withMountedFile("db"), withMountedFile("pg")], ["writer:pg:db"]],
+  ["a renamed service", [withVolume("db"), withVolume("pg")], ["writer:pg:db"]],
+  [
+    "a renamed service, without a record",
+    [withVolume("db"), dropDeploymentRecords, withVolume("pg")],
+    ["writer:pg:db"],
+  ],
+  [
+    "a renamed service with ./data",
+    [withVolume("db", "./data:/data"), withVolume("pg", "./data:/data")],
+    ["writer:pg:db"],
+  ],
+  ["a renamed service, with pruning", [withVolume("db"), { ...withVolume("pg"), prunes: true }], []],
+  ["a renamed service, after down", [withVolume("db"), down, withVolume("pg")], []],
+  ["a renamed service, once confirmed", [withVolume("db"), withVolume("pg"), withVolume("pg")], []],
   ["an orphan with the port", [port("web"), port("app")], ["writer:app:web"]],
   ["an orphan with the host port", [port("web", "127.0.0.1:80:80"), port("app")], ["writer:app:web"]],
   ["an orphan with the port, with pruning", [port("web"), { ...port("app"), prunes: true }], []],
   ["an orphan with another port", [port("web"), port("app", "81:80")], []],
-  ["services of one file", [on("db"), { services: `${on("db").services}, ${on("backup").services}` }], []],
+  [
+    "services of one file",
+    [withVolume("db"), { services: `${withVolume("db").services}, ${withVolume("backup").services}` }],
+    [],
+  ],
   [
     "a service that becomes a Job",
-    [on("db"), { services: service("db", 'volumes: ["data:/data"], restart: "no"') }],
+    [withVolume("db"), { services: service("db", 'volumes: ["data:/data"], restart: "no"') }],
     [],
   ],
   ["the project in another namespace", [onNode, { ...onNode, namespace: "default" }], ["writer:db:db"]],
@@ -76,13 +92,21 @@ const cases: Case[] = [
   ],
   ["another project on the directory", [onNode, media], ["writer:tv:db"]],
   ["another project on the directory again", [onNode, media, (one) => one.remove(/deployments\/tv/), media], []],
-  ["another project reads the directory", [onNode, { ...onNode, ...blog, ...on("db", "/srv/db:/data:ro") }], []],
+  [
+    "another project reads the directory",
+    [onNode, { ...onNode, ...blog, ...withVolume("db", "/srv/db:/data:ro") }],
+    [],
+  ],
   ["another project on another node", [onNode, { ...onNode, ...blog, node: "n2" }], []],
   ["another project on the claim", [uploads("a"), uploads("b")], ["writer:b:a"]],
   ["replicas on an anonymous volume", [scaled(1), scaled(2)], ["writer:db:/data"]],
   ["replicas that get an anonymous volume", [{ services: service("db", "scale: 2") }, scaled(2)], ["writer:db:/data"]],
   ["replicas on an anonymous volume, after down", [scaled(2), down, scaled(2)], []],
-  ["replicas on an anonymous volume, after stop and without a record", [scaled(2), upgrade, stop, scaled(2)], []],
+  [
+    "replicas on an anonymous volume, after stop and without a record",
+    [scaled(2), dropDeploymentRecords, stop, scaled(2)],
+    [],
+  ],
   ["a renamed Deployment", [manifests("db"), manifests("pg")], ["writer:pg:db"]],
   ["a renamed Deployment that was stopped", [stopped("db"), manifests("pg")], ["writer:pg:db"]],
   ["a renamed Deployment, with pruning", [manifests("db"), { ...manifests("pg"), prunes: true }], []],

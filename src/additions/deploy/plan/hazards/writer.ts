@@ -33,7 +33,7 @@ export interface Handover {
   readonly hazards: readonly Hazard[];
 }
 
-const writtenBy = (workload: LiveObject | undefined) =>
+const writableMountsOf = (workload: LiveObject | undefined) =>
   workload === undefined
     ? []
     : containersOf(workload.object)
@@ -62,9 +62,9 @@ export function dataHandover(comparison: Comparison, leftovers: Leftovers, prune
   for (const { manifest, other, successor, mount } of conflicts(comparison, leftovers)) {
     const { kind, name, namespace } = other;
     const isOurs = namespace === bundle.namespace && isServiceOf(bundle.project, other);
-    const both = mount ? `write to ${describeBacking(mount.backing)} (${mount.path})` : "run the same service";
+    const conflictText = mount ? `write to ${describeBacking(mount.backing)} (${mount.path})` : "run the same service";
     const add = (rival: string, remedy: string) => {
-      const message = `${manifest.name} would start beside ${rival}, and both would ${both}`;
+      const message = `${manifest.name} would start beside ${rival}, and both would ${conflictText}`;
       hazards.push(hazard("writer", [manifest.name, name], message, remedy));
     };
     if (pruned.includes(other) || (isOurs && successor && selected.includes(successor))) stopped.push(other);
@@ -108,17 +108,18 @@ function conflicts(comparison: Comparison, { superseded, orphans }: Leftovers): 
     const { namespace } = manifest;
     const live = liveOf(manifest);
     const current = live && (isActive(live) || isKind(live, "Job")) ? live : undefined;
-    const gained = writtenBy(manifest).filter(
-      (one) => !writtenBy(current).some((old) => containsData(old, one)) && !isShareable(comparison, manifest, one),
+    const newMounts = writableMountsOf(manifest).filter(
+      (one) =>
+        !writableMountsOf(current).some((old) => containsData(old, one)) && !isShareable(comparison, manifest, one),
     );
     return running.flatMap((other): Conflict[] => {
       if (other === live) return [];
       const successor = bundle.manifests.find((one) => one.name === other.name && targetKey(one) === targetKey(other));
       if (other.namespace === namespace && isServiceOf(bundle.project, other) && sharesService(manifest, other))
         return [{ manifest, other, successor, mount: undefined }];
-      const mount = gained.find((one) => {
+      const mount = newMounts.find((one) => {
         const isWrittenBy = (workload: LiveObject | undefined) =>
-          writtenBy(workload).some((its) => overlapsData(its, one));
+          writableMountsOf(workload).some((otherMount) => overlapsData(otherMount, one));
         return isWrittenBy(other) && !isWrittenBy(successor);
       });
       return mount === undefined ? [] : [{ manifest, other, successor, mount }];
@@ -153,8 +154,8 @@ function isShareable({ observed, changes }: Comparison, manifest: Manifest, { ba
 function wasShared({ changes }: Comparison, manifest: Manifest, other: LiveObject, mount: RecordedMount | undefined) {
   const key = mount && dataKey(mount.backing, manifest.namespace);
   return changes.some(
-    ({ manifest: own, before }) =>
-      own === manifest &&
+    ({ manifest: changedManifest, before }) =>
+      changedManifest === manifest &&
       before?.mounts.some(({ backing, isWritable }) => isWritable && dataKey(backing, before.namespace) === key) &&
       !containersOf(other.object).some(({ image }) => image === before.image),
   );

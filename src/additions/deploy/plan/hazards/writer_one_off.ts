@@ -21,13 +21,13 @@ import { dataOf } from "../usage.ts";
  * service's command was edited, or by its command and image, which still works after the service was renamed.
  */
 function isCopyOf(pod: AnyObject, workload: AnyObject): boolean {
-  const [own] = containersOf(pod);
+  const [podContainer] = containersOf(pod);
   const isMarked = pod.metadata?.labels?.[oneOffCopyLabel] !== undefined;
   return containersOf(workload).some(
     ({ name, image, command = [], args = [] }) =>
-      (isMarked && name === own?.name) ||
-      ((name === own?.name || image === own?.image) &&
-        equalJson([command, args], [own?.command ?? [], own?.args ?? []])),
+      (isMarked && name === podContainer?.name) ||
+      ((name === podContainer?.name || image === podContainer?.image) &&
+        equalJson([command, args], [podContainer?.command ?? [], podContainer?.args ?? []])),
   );
 }
 

@@ -21,7 +21,7 @@ export function portHandover(comparison: Comparison, leftovers: Leftovers, prune
   const { observed, bundle, selected, options } = comparison;
   const stopped: LiveObject[] = [];
   const hazards: Hazard[] = [];
-  for (const [holder, wanting, port] of heldPorts(comparison, leftovers)) {
+  for (const [holder, requester, port] of heldPorts(comparison, leftovers)) {
     // A Service that gives up a port is applied before the others.
     if (selected.some((one) => targetKey(one) === targetKey(holder))) continue;
     const workload = isKind(holder, "Service")
@@ -33,16 +33,16 @@ export function portHandover(comparison: Comparison, leftovers: Leftovers, prune
       continue;
     }
     const { name } = workload ?? holder;
-    const taken = hazard(
+    const portHazard = hazard(
       "writer",
-      [wanting.name.replace(/-published$/, ""), name],
-      `${wanting.name} needs the port ${port}, which ${name} still has and would lose`,
+      [requester.name.replace(/-published$/, ""), name],
+      `${requester.name} needs the port ${port}, which ${name} still has and would lose`,
       leftovers.orphans.includes(holder)
         ? orphanRemedy(comparison, isIdle ? holder : workload)
         : `Deploy ${name} too, or choose another port`,
     );
-    hazards.push(taken);
-    if (options.allow?.includes(taken.id)) stopped.push(holder);
+    hazards.push(portHazard);
+    if (options.allow?.includes(portHazard.id)) stopped.push(holder);
   }
   return { stopped, hazards };
 }
@@ -58,18 +58,20 @@ function heldPorts({ observed, bundle, selected, liveOf }: Comparison, leftovers
       (isKind(one, "Service") || (isTopWorkload(one) && isActive(one) && !isKind(one, "Pod"))) &&
       ![...leftovers.closed, ...leftovers.superseded].includes(one),
   );
-  return selected.flatMap((wanting) => {
-    const present = portsOf(liveOf(wanting)?.object ?? {});
+  return selected.flatMap((requester) => {
+    const currentPorts = portsOf(liveOf(requester)?.object ?? {});
     const isAssigned =
-      !isKind(wanting, "Service") || fieldOf(liveOf(wanting)?.object, "status", "loadBalancer", "ingress");
-    const wanted = portsOf(wanting.object).filter((port) => !isAssigned || !present.includes(port));
+      !isKind(requester, "Service") || fieldOf(liveOf(requester)?.object, "status", "loadBalancer", "ingress");
+    const wanted = portsOf(requester.object).filter((port) => !isAssigned || !currentPorts.includes(port));
     return holders.flatMap((holder): [LiveObject, Manifest, string][] => {
       const port = wanted.find((one) => portsOf(holder.object).some((held) => isSamePort(held, one)));
       const isListed = bundle.manifests.some(
         (one) =>
-          targetKey(one) === targetKey(holder) && port && portsOf(one.object).some((kept) => isSamePort(kept, port)),
+          targetKey(one) === targetKey(holder) &&
+          port &&
+          portsOf(one.object).some((listedPort) => isSamePort(listedPort, port)),
       );
-      return port === undefined || isListed ? [] : [[holder, wanting, port]];
+      return port === undefined || isListed ? [] : [[holder, requester, port]];
     });
   });
 }

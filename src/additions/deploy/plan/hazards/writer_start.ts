@@ -33,25 +33,25 @@ export function startHazards({ record, objects }: Observed, starting: readonly L
     record?.services.some(({ workload, isRemoved }) => workload === name && isRemoved) === true;
   return starting.flatMap((workload) =>
     running.flatMap((other) => {
-      const isOurs = other.namespace === workload.namespace && projectOf(other) === projectOf(workload);
-      if (isOurs && isOrphan(other) === isOrphan(workload)) return [];
+      const isSameProject = other.namespace === workload.namespace && projectOf(other) === projectOf(workload);
+      if (isSameProject && isOrphan(other) === isOrphan(workload)) return [];
       // If both workloads are about to start, report the conflict only once.
       if (keys.includes(targetKey(other)) && isOrphan(other)) return [];
-      const theirs = writtenMounts(other);
-      const mount = writtenMounts(workload).find((own) =>
-        theirs.some(
+      const otherMounts = writtenMounts(other);
+      const mount = writtenMounts(workload).find((ownMount) =>
+        otherMounts.some(
           (one) =>
-            overlapsData(one, own) &&
-            (isOurs ? one.image === own.image || one.path === own.path : one.image === own.image),
+            overlapsData(one, ownMount) &&
+            (isSameProject ? one.image === ownMount.image || one.path === ownMount.path : one.image === ownMount.image),
         ),
       );
       if (mount === undefined) return [];
-      const { kind, name, namespace } = isOurs && isOrphan(workload) ? workload : other;
-      const rival = isOurs ? other.name : `the ${kind.kind} ${name} in the namespace ${namespace}`;
-      const remedy = isOurs
+      const { kind, name, namespace } = isSameProject && isOrphan(workload) ? workload : other;
+      const otherDescription = isSameProject ? other.name : `the ${kind.kind} ${name} in the namespace ${namespace}`;
+      const remedy = isSameProject
         ? `${name} is no longer in the files. To remove it, run: wherry delete ${kind.singular}/${name} -n ${namespace} --cascade=foreground`
         : `Stop that ${kind.kind} first`;
-      const message = `${workload.name} would start beside ${rival}, and both would write to ${describeBacking(mount.backing)} (${mount.path})`;
+      const message = `${workload.name} would start beside ${otherDescription}, and both would write to ${describeBacking(mount.backing)} (${mount.path})`;
       return [hazard("writer", [workload.name, other.name], message, remedy)];
     }),
   );

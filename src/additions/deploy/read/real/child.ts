@@ -19,6 +19,6 @@ export async function readFromStandardInput(): Promise<number> {
     offset += size;
   }
   const result = stringifyJson(await readInput({ ...header, files }));
-  await new Promise((written) => process.stdout.write(result, written));
+  await new Promise((resolve) => process.stdout.write(result, resolve));
   return 0;
 }

@@ -6,7 +6,7 @@ import { spawn } from "node:child_process";
 import { readFile, writeFile } from "node:fs/promises";
 import type { Clock, Timer } from "../../../../env/clock.ts";
 import { parseJson } from "../../../../lib/json/text.ts";
-import { type DeployInput, limits, type Reader, type ReadResult, treeProblem, unreadable } from "../input.ts";
+import { type DeployInput, failedRead, limits, type Reader, type ReadResult, treeProblem } from "../input.ts";
 
 /** The first line of the child's input. The contents of the files follow it. */
 export interface InputHeader extends Omit<DeployInput, "files"> {
@@ -37,7 +37,7 @@ export function isolatedReader(options: IsolatedReaderOptions): Reader {
   let queue: Promise<unknown> = Promise.resolve();
   return async (input) => {
     const problem = treeProblem(input.files);
-    if (problem !== undefined) return unreadable(problem);
+    if (problem !== undefined) return failedRead(problem);
     const result = queue.then(() => readInChild(options, input));
     queue = result.then(
       () => undefined,
@@ -97,7 +97,7 @@ async function readInChild(options: IsolatedReaderOptions, input: DeployInput): 
     deadline.cancel();
     memoryTimer?.cancel();
   });
-  if (exceeded !== undefined) return unreadable(`reading the files takes ${exceeded}. ${advice}`);
+  if (exceeded !== undefined) return failedRead(`reading the files takes ${exceeded}. ${advice}`);
   if (code !== 0)
     throw new Error(`cannot read the files: ${errors.trim() || `the process was stopped by ${child.signalCode}`}`);
   // Safe cast: the child has printed a ReadResult.

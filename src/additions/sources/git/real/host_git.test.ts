@@ -30,7 +30,7 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
   let onHang = () => {};
   const requested: string[] = [];
 
-  const local = async (...args: string[]) =>
+  const runLocalGit = async (...args: string[]) =>
     (await Bun.$`git -c user.name=Ada -c user.email=ada@example.com ${args}`.cwd(directory).text()).trim();
   const remote = (path: string, credentials: GitCredentials = { ca, token }) => ({
     url: `https://localhost:${server.port}/${path}`,
@@ -68,23 +68,23 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
 
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), "wherry-host-git-"));
-    await local("init", "--quiet", "--initial-branch=main");
+    await runLocalGit("init", "--quiet", "--initial-branch=main");
     await writeFile(join(directory, "run.sh"), "first", { mode: 0o755 });
     await writeFile(join(directory, "noise"), randomBytes(200_000));
-    await local("add", ".");
-    await local("commit", "--quiet", "--message", "First \u001b[31mred");
-    await local("tag", "--annotate", "--message", "Release", "v1");
-    await local("commit", "--quiet", "--allow-empty", "--message", "Second");
+    await runLocalGit("add", ".");
+    await runLocalGit("commit", "--quiet", "--message", "First \u001b[31mred");
+    await runLocalGit("tag", "--annotate", "--message", "Release", "v1");
+    await runLocalGit("commit", "--quiet", "--allow-empty", "--message", "Second");
     const pki = realPki(realClock, realRandom);
     const issuer = await pki.createCa("git-ca", 1);
-    const own = await pki.issue(issuer, {
+    const serverCertificate = await pki.issue(issuer, {
       commonName: "git",
       dnsNames: ["localhost"],
       usages: ["server"],
       validDays: 1,
     });
     ca = issuer.certificatePem;
-    const tls = { cert: own.certificatePem, key: own.privateKeyPem };
+    const tls = { cert: serverCertificate.certificatePem, key: serverCertificate.privateKeyPem };
     server = Bun.serve({ hostname: "127.0.0.1", port: 0, tls, fetch: respond });
   }, 30_000);
 
@@ -94,9 +94,11 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
   });
 
   test("a tag is fetched with a token and a private CA", async () => {
-    expect((await git.resolve(remote(".git"), undefined, signal)).commitId).toBe(await local("rev-parse", "main"));
+    expect((await git.resolve(remote(".git"), undefined, signal)).commitId).toBe(
+      await runLocalGit("rev-parse", "main"),
+    );
     const ref = await git.resolve(remote(".git"), "v1", signal);
-    expect(ref).toEqual({ name: "refs/tags/v1", commitId: await local("rev-parse", "main~1") });
+    expect(ref).toEqual({ name: "refs/tags/v1", commitId: await runLocalGit("rev-parse", "main~1") });
     await git.fetch(remote(".git"), ref, signal, async ({ commit, entries, readBlobs }) => {
       expect(commit).toMatchObject({ id: ref.commitId, subject: "First [31mred", author: "Ada" });
       const script = entries.get("run.sh");

@@ -53,8 +53,8 @@ export function hostGit(options: HostGitOptions): Git {
         const directory = await onDisk();
         const format = ref.commitId.length === 64 ? ["--object-format=sha256"] : [];
         await git(["init", "--quiet", "--bare", "--template=", ...format, directory]);
-        const inRepository = (args: readonly string[], how?: RunOptions) =>
-          git([`--git-dir=${directory}`, ...args], how);
+        const inRepository = (args: readonly string[], runOptions?: RunOptions) =>
+          git([`--git-dir=${directory}`, ...args], runOptions);
         const flags = ["--quiet", "--depth=1", "--no-tags", "--no-recurse-submodules"];
         await inRepository(["fetch", ...flags, "--", url, `+${ref.name}:refs/fetched`]);
         const commit = parseCommit(
@@ -124,8 +124,8 @@ async function withSandbox<T>(
     const env = { ...environment, PATH: path, GIT_CEILING_DIRECTORIES: join(home, "..") };
     return await work({
       url,
-      git: (args, how = {}) =>
-        run([...wrapper, ...args], { ...how, env, cwd: home, timeoutMs, signal, url: connection.url }),
+      git: (args, runOptions = {}) =>
+        run([...wrapper, ...args], { ...runOptions, env, cwd: home, timeoutMs, signal, url: connection.url }),
       onDisk: async () => {
         await Promise.all(["/dev/shm", "/var/tmp"].map(removeAbandoned));
         const directory = join(await temporaryDirectory("/var/tmp"), "repository");
@@ -167,10 +167,10 @@ async function checkedConnection({ url: text, credentials }: Remote, options: Ho
  */
 async function addressesOf(host: string): Promise<string[]> {
   let timer: ReturnType<typeof setTimeout> | undefined;
-  const late = new Promise<[]>((resolve) => {
+  const timedOut = new Promise<[]>((resolve) => {
     timer = setTimeout(() => resolve([]), 10_000);
   });
-  const found = await Promise.race([lookup(host, { all: true }).catch(() => []), late]);
+  const found = await Promise.race([lookup(host, { all: true }).catch(() => []), timedOut]);
   clearTimeout(timer);
   return found.toSorted((a, b) => a.family - b.family).map(({ address }) => address);
 }
@@ -199,7 +199,7 @@ interface ProcessOptions extends RunOptions {
 function run(args: readonly string[], options: ProcessOptions): Promise<Buffer> {
   const { env, cwd, timeoutMs, signal, url, input, maxBytes = maxListingBytes } = options;
   const { tooLong = () => new SourceError("TooLarge", `${url.host} sent more data than is allowed`) } = options;
-  const unreachable = (why: string) => new SourceError("Unreachable", `cannot read from ${url.host}: ${why}`);
+  const unreachable = (reason: string) => new SourceError("Unreachable", `cannot read from ${url.host}: ${reason}`);
   const cancelled = () => unreachable("the request was cancelled");
   if (signal.aborted) return Promise.reject(cancelled());
   return new Promise((resolve, reject) => {
@@ -210,8 +210,8 @@ function run(args: readonly string[], options: ProcessOptions): Promise<Buffer> 
     let size = 0;
     let stderr = "";
     let failure: SourceError | undefined;
-    const kill = (why: SourceError) => {
-      failure ??= why;
+    const kill = (reason: SourceError) => {
+      failure ??= reason;
       try {
         if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
       } catch {
