@@ -12,8 +12,8 @@ export class WorkThrottle {
   #isRunning = false;
 
   /**
-   * `pause` is how long to stay idle after each task, as a multiple of the task's duration. With 0, the throttle yields
-   * for only one timer tick.
+   * `idleRatio` is the idle time after each task, as a multiple of the task's duration. With 0, the throttle yields for
+   * only one timer tick.
    */
   constructor(clock: Clock, pause = 1) {
     this.#clock = clock;

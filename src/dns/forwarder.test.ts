@@ -13,7 +13,7 @@ const [first = "", second = ""] = servers;
 describe("Forwarder", () => {
   let clock: VirtualClock;
   let forwarder: Forwarder;
-  /** The time in ms and the server of each upstream query. */
+  /** One entry for each upstream query: the time in ms and the server's number, such as "400 2". */
   let queried: string[];
   let behaviour: Record<string, Behaviour>;
 

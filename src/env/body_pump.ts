@@ -1,7 +1,7 @@
 /**
- * Lets a server write a streamed body without reading its ReadableStream. Instead, the server calls the stream's
- * producer function (its "pump") directly. This is faster, because each read allocates several promises, which accounts
- * for a third of the CPU time of a watch event.
+ * Lets a server write a streamed body by calling the stream's producer function (its "pump") directly, instead of
+ * reading the ReadableStream. Each read allocates several promises, which would account for a third of the CPU time of
+ * a watch event.
  */
 
 /** Accepts a chunk. If it returns a promise, the next chunk must not be produced before that promise resolves. */

@@ -38,30 +38,30 @@ function rules(direction: "ingress" | "egress", address: string, ...specs: Netwo
   return chains.get(verdict.replace("jump ", ""))?.map((rule) => rule.replace(/@(\S+)/g, members));
 }
 
-describe("a pod's allowed traffic", () => {
+describe("a pod's traffic", () => {
   const onWeb = { podSelector: { matchLabels: { app: "web" } } };
 
-  test("is unrestricted if no policy selects it, and empty if a policy allows nothing", () => {
+  test("is unrestricted if no policy selects the pod, and dropped if a policy allows nothing", () => {
     expect(rules("ingress", till.address, onWeb)).toBeUndefined();
     expect(rules("ingress", web.address, onWeb)).toEqual(["drop"]);
     expect(rules("egress", web.address, onWeb)).toBeUndefined();
     expect(rules("ingress", guest.address, { podSelector: {} })).toBeUndefined();
   });
 
-  test("is also checked on this node for ingress to pods on other nodes", () => {
+  test("is checked on this node for ingress, but not egress, if the pod runs on another node", () => {
     const both = { podSelector: {}, policyTypes: ["Ingress", "Egress"] };
     expect(rules("ingress", remotePod.address, both)).toEqual(["drop"]);
     expect(rules("egress", remotePod.address, both)).toBeUndefined();
   });
 
-  test("is restricted in the directions that policyTypes lists or the rules imply", () => {
+  test("is restricted in the directions that policyTypes lists or that the rules imply", () => {
     expect(rules("egress", web.address, { ...onWeb, policyTypes: ["Egress"] })).toEqual(["drop"]);
     expect(rules("ingress", web.address, { ...onWeb, policyTypes: ["Egress"] })).toBeUndefined();
     expect(rules("egress", web.address, { ...onWeb, egress: [{}] })).toEqual(["return", "drop"]);
     expect(rules("ingress", web.address, { ...onWeb, egress: [{}] })).toEqual(["drop"]);
   });
 
-  test("is the union of what its policies allow", () => {
+  test("is allowed if any of the pod's policies allows it", () => {
     const fromTill = { ...onWeb, ingress: [{ from: [{ podSelector: { matchLabels: { app: "till" } } }] }] };
     const onPort = { ...onWeb, ingress: [{ ports: [{ port: 80 }] }] };
     expect(rules("ingress", web.address, fromTill, onPort)).toEqual([

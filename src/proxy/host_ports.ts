@@ -49,9 +49,9 @@ export interface HostPorts {
 /**
  * Computes the host port listeners of the pods that have an IP and have not terminated. A host port is rejected if it
  * would intercept:
- * - a port of the server, without which the pod could not be deleted;
+ * - a port of the Wherry server, because the pod could then not be deleted;
  * - a port of a host process, such as the SSH server that an administrator needs for repairs;
- * - a Service's address, whose traffic the pod would get while the Service has no endpoints.
+ * - a Service's address, because the pod would get that traffic while the Service has no endpoints.
  */
 export function hostPorts(
   pods: Iterable<Observed<Pod>>,
@@ -107,7 +107,7 @@ export function hostPorts(
     kept.push(...hostSockets);
     listeners.push(listener);
   }
-  // The kernel lists sockets in any order. Sort them, so that a different order does not cause a new state.
+  // The kernel lists sockets in any order. Sort them, so that a different order is not mistaken for a change.
   kept.sort((a, b) => (`${a.protocol}${a.port} ${a.address}` < `${b.protocol}${b.port} ${b.address}` ? -1 : 1));
   listeners.sort((a, b) => (a.key < b.key ? -1 : 1));
   return { listeners, rejected, kept };

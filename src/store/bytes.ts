@@ -99,6 +99,7 @@ export class ByteWriter {
     return this.#bytes.subarray(0, this.length);
   }
 
+  /** Returns a copy of what was written so far. */
   take(): Uint8Array {
     return this.#bytes.slice(0, this.length);
   }
@@ -117,6 +118,7 @@ const scratchView = new DataView(scratch.buffer);
 /** Reads what ByteWriter wrote. Reading past the end throws RangeError, to which the caller can add the file name. */
 export class ByteReader {
   readonly #bytes: Uint8Array;
+  /** The offset of the next byte to read. */
   at: number;
 
   constructor(bytes: Uint8Array, at = 0) {
@@ -187,6 +189,7 @@ export class ByteReader {
     return Buffer.prototype.latin1Slice.call(this.#bytes, from, this.at);
   }
 
+  /** Advances past a length-prefixed byte string, and returns the offset of its first byte. */
   #skip(): number {
     const length = this.varint();
     if (length > this.remaining)

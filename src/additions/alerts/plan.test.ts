@@ -118,7 +118,7 @@ test("quiet hours delay all alerts except high-severity alerts", () => {
   expect(messages).toEqual(["3 +AppDown shop/web", "60 +AppDegraded shop/db"]);
 });
 
-test("a target that becomes reachable again receives only the current problems that are not ignored", () => {
+test("a target that becomes reachable again is notified only of current problems, except ignored ones", () => {
   const findings = (minute: number) => [
     finding(minute < 30 ? "ClockFree" : "SwapFull"),
     finding("NoBackup"),

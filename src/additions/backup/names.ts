@@ -21,8 +21,8 @@ const pattern = /^wherry-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z(?:-([0-9a-f]{8}
 const shortHash = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 8);
 
 /**
- * Returns the cluster and schedule hashes that appear in the names of a schedule's backups. `incarnation` is the
- * store's cluster ID, which changes with every restore.
+ * Returns the cluster and schedule hashes that appear in the names of a schedule's backups. Unlike `clusterUid`,
+ * `storeClusterId` changes with every restore.
  */
 export function ownerOf(clusterUid: string, incarnation: string, scheduleId: string): Owner {
   return { cluster: shortHash(clusterUid), writer: shortHash(`${incarnation}/${scheduleId}`) };

@@ -22,13 +22,13 @@ export interface Composed {
   /** The objects, in the order in which to apply them: a service's dependencies come first. */
   readonly objects: readonly ComposedObject[];
   readonly services: readonly ServiceInfo[];
-  /** The object names of all services of the files, including those of inactive profiles. */
+  /** The object names of all services in the Compose files, including services in inactive profiles. */
   readonly declared: readonly string[];
-  /** How this project differs from Compose. */
+  /** Notes on how the converted project behaves differently than it would under Docker Compose. */
   readonly notes: readonly string[];
   /** Differences that nearly every project has. They are shown only at the first deploy. */
   readonly generalNotes: readonly string[];
-  /** Images that are to be built first. */
+  /** Images that must be built before the objects are applied. */
   readonly builds: readonly { readonly image: string; readonly build: NonNullable<ServiceSpec["build"]> }[];
 }
 
@@ -117,7 +117,10 @@ function mergeSimilarNotes(notes: readonly string[]): string[] {
   );
 }
 
-/** Returns the text of a ConfigMap, because copied files such as a proxy's configuration can refer to services. */
+/**
+ * Returns the text of a ConfigMap, or "" for other kinds. The text matters because a copied file, such as a proxy's
+ * configuration, can refer to services.
+ */
 function textIn(object: ComposedObject): string {
   return isRecord(object.data) && object.kind === "ConfigMap" ? Object.values(object.data).join("\n") : "";
 }

@@ -35,8 +35,8 @@ export interface ProjectOptions {
 export interface Project {
   readonly name: string;
   /**
-   * The `name` from the Compose file. Set only if COMPOSE_PROJECT_NAME in .env overrides it, because earlier releases
-   * used `name` in that case.
+   * The `name` from the Compose file. Set only if COMPOSE_PROJECT_NAME in .env overrides it, because earlier Wherry
+   * releases ignored that override and deployed the project under this name.
    */
   readonly formerName?: string | undefined;
   /** The project directory (default: the directory of the first file). */

@@ -42,8 +42,8 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
   const { replicas = 0, updatedReplicas = 0, conditions = [] } = status;
   if (updatedReplicas >= (spec.replicas ?? 1) && replicas <= updatedReplicas) return undefined;
   if (spec.paused === true) return { state: "held", reason: "its rollout is paused" };
-  // The pod of a one-shot service that has finished is neither counted nor replaced, so a rollout can be complete with
-  // fewer replicas than desired.
+  // A rollout can be complete with fewer replicas than desired, because the finished pod of a one-shot Compose service
+  // is neither counted nor replaced.
   const isSettled = conditions.some(({ reason }) => reason === "NewReplicaSetAvailable") && replicas <= updatedReplicas;
   const failure = conditions.find(({ type, status }) => type === "ReplicaFailure" && status === "True");
   if (failure !== undefined && !isWithinGrace(failure.lastTransitionTime, nowMs, transientMs)) {

@@ -341,8 +341,8 @@ class GuardedWatch implements AsyncIterableIterator<CoreEvent> {
   }
 
   /**
-   * Returns the next event. Once the watch is running, it throws only StatusError, so its promise is returned
-   * unwrapped. Wrapping would allocate another promise for each event and client.
+   * Returns the next event. A running watch throws only StatusError, so its errors need no conversion. Returning its
+   * promise directly avoids allocating another promise for each event and client.
    */
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
     const watch = this.#watch;

@@ -18,7 +18,7 @@ export async function openKubeconfig(cli: Cli): Promise<OpenKubeconfig> {
   return { path, file: parseKubeconfig(path, content), readText };
 }
 
-/** Writes the kubeconfig with `changed` applied, in kubectl's order. */
+/** Applies `changes` to the kubeconfig and saves it, with its lists sorted as kubectl does. */
 export async function saveKubeconfig(
   cli: Cli,
   { path, file }: OpenKubeconfig,

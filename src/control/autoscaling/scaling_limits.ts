@@ -2,8 +2,8 @@ import type { HorizontalPodAutoscalerSpec, HPAScalingRules } from "../../kinds/a
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
 /**
- * An autoscaler's recent recommendations and scaling actions. The history is kept only in memory, so a new leader
- * starts a new history from the current replica count.
+ * An autoscaler's recent proposals (recommended replica counts) and scaling actions. The history is kept only in
+ * memory, so a new leader starts a new history from the current replica count.
  */
 export interface ScalingHistory {
   readonly proposals: readonly { readonly atMs: number; readonly replicas: number }[];
@@ -134,7 +134,7 @@ function rateLimit(
   return direction > 0 === picksLargestChange ? Math.max(...limits) : Math.min(...limits);
 }
 
-/** Records a recommendation and the resulting change of the replica count, which may be 0. */
+/** Records a proposal and the resulting change of the replica count, which may be 0. */
 export function recordInHistory(
   { proposals, changes }: ScalingHistory,
   nowMs: number,

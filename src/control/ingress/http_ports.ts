@@ -1,7 +1,6 @@
 /**
- * The host ports that Ingresses and Gateways currently use. The kernel's rules for LoadBalancer Services take
- * precedence, so a Service on one of these ports would take over its traffic. A new Service that uses such a port
- * therefore gets no address.
+ * The host ports that Ingresses and Gateways currently use. A new LoadBalancer Service that uses one of these ports
+ * gets no address, because its kernel rules would take over the port's traffic.
  */
 export class HttpPorts {
   /** Resolves when the ports have been set for the first time. */

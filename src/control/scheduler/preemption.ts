@@ -121,6 +121,7 @@ function candidateOn(
   return { nodeName: view.node.metadata.name, victims: victims.sort(byImportance), violations };
 }
 
+/** A pod that has not started sorts after all others. */
 const startOf = ({ status }: ObservedPod) => status.startTime ?? "9999";
 
 /** Highest priority first. Among equal priorities, the pod that has run longer comes first. */
@@ -151,7 +152,7 @@ function splitByBudget(pods: readonly ObservedPod[], budgets: PreemptionContext[
 /** Whether `a` is less disruptive than `b`. False on a tie, so that the earlier candidate wins. */
 function isLessDisruptive(a: Candidate, b: Candidate): boolean {
   const [highA, highB] = [a.victims[0], b.victims[0]];
-  // The offset makes every victim's weight non-negative, even with a negative priority.
+  // The offset keeps each term non-negative, so that a victim with a negative priority cannot lower the sum.
   const sum = ({ victims }: Candidate) => victims.reduce((total, pod) => total + priorityOf(pod) + 2 ** 31, 0);
   const earliestStartTime = ({ victims }: Candidate) => {
     const first = victims[0];

@@ -99,8 +99,8 @@ function resolveAuthService(
   const ownHosts = [...new Set((ingress.spec.rules ?? []).map((rule) => rule.host?.toLowerCase() ?? ""))];
   if (host === undefined) return { subrequest, ownHosts, isSecure };
   const isDefaultPort = port === (isSecure ? 443 : 80);
-  // Route the subrequest through the proxy's own routes only for this Ingress's hosts. Any namespace could claim a
-  // different hostname, and could then approve these requests.
+  // Use the proxy's own routes for the subrequest only if the host belongs to this Ingress. Any other host could be
+  // claimed by another namespace, which could then approve these requests.
   if (isDefaultPort && ownHosts.includes(host)) return { subrequest, ownHosts, fixedHost: host, isSecure };
   const found = findBackendForHost(objects, host, port);
   if ("problem" in found) return found;
@@ -137,7 +137,10 @@ function subrequestOf(annotations: Annotations, target: string, context: Annotat
   };
 }
 
-/** Reads a template annotation that can be ignored without admitting any additional client. */
+/**
+ * Reads a template annotation, and ignores it if it is invalid. Use this only for annotations whose absence cannot let
+ * more clients in.
+ */
 function harmlessTemplate(annotations: Annotations, name: string, context: AnnotationContext): string | undefined {
   const template = withConstants(annotations.take(name) ?? "", context);
   const problem = templateProblem(template);

@@ -28,9 +28,9 @@ const breadthRank = (host: string) => (host === "" ? 2 : host.startsWith("*.") ?
 export const bySpecificity = (a: string, b: string) => breadthRank(a) - breadthRank(b) || b.length - a.length;
 
 /**
- * Returns, for each Gateway, the listener whose hostname best matches `name`. A wildcard listener from another
- * namespace's ListenerSet is skipped if that namespace may not serve the host, because the listener would hide the host
- * owner's routes.
+ * Returns, for each Gateway, the listener whose hostname best matches `name`. Skips a wildcard listener from a
+ * ListenerSet whose namespace may not serve the host. Such a listener would hide the routes of the namespace that owns
+ * the host.
  */
 function bestListeners(listeners: readonly LiveListener[], name: string, owners: HostOwners): Set<LiveListener> {
   const bestOf = new Map<string, LiveListener>();
@@ -47,7 +47,8 @@ function bestListeners(listeners: readonly LiveListener[], name: string, owners:
 
 /**
  * Builds the per-host routing tables for one port. For each host, only a Gateway's best-matching listener applies.
- * Gateways share the node's address, so their routes are merged into one table. `placed` must be sorted oldest first.
+ * Gateways share the node's address, so their routes are merged into one table. `placements` must be sorted oldest
+ * first.
  */
 export function gatewayHosts(
   listeners: readonly LiveListener[],
@@ -87,8 +88,8 @@ const byPrecedence = (a: Placement, b: Placement) =>
   bySpecificity(a.host, b.host) || bySpecificity(a.declaredHost, b.declaredHost);
 
 /**
- * Builds the SNI table for one port's TLSRoutes. `placed` must be sorted oldest first. The table also has entries for
- * the hostnames of other listeners and namespaces, so that a wildcard route does not capture them.
+ * Builds the SNI table for one port's TLSRoutes. `placements` must be sorted oldest first. The table also has entries
+ * for the hostnames of other listeners and namespaces, so that a wildcard route does not capture them.
  */
 export function tlsRoutesOf(
   listeners: readonly LiveListener[],

@@ -23,7 +23,10 @@ export const resourceOf = (signal: Signal) => signalEffects[signal][1];
 export interface PressureState {
   /** The monotonic time since which each threshold has been met. */
   readonly since: ReadonlyMap<Threshold, number>;
-  /** The thresholds whose grace period has expired. Each stays met until its minimum reclaim amount is also free. */
+  /**
+   * The thresholds whose grace period has expired. Each stays met until its minimum reclaim amount has been freed in
+   * addition to the threshold.
+   */
   readonly due: ReadonlySet<Threshold>;
   /** When each condition was last true. */
   readonly seen: ReadonlyMap<PressureCondition, number>;

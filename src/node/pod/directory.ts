@@ -96,7 +96,8 @@ export class PodDirectory {
 
   /** Sets up the pod's volumes, /etc/hosts and /etc/resolv.conf, once for each sandbox. */
   prepare(pod: Observed<Pod>, podIp: string): Promise<PreparedVolumes> {
-    // An ephemeral container may mount a volume that no other container uses.
+    // Set up again if the number of mounted volumes has changed. A new ephemeral container may mount a volume that no
+    // other container uses.
     const wanted = mountedVolumes(pod).length;
     const preparing = (this.#preparedCount === wanted && this.#prepared) || this.#setUp(pod, podIp);
     this.#prepared = preparing;

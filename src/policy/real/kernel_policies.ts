@@ -4,7 +4,10 @@ import { fullTableScript, policyTable, removeTable, tableDiffScript } from "../k
 import type { PolicyLink, PolicyView } from "../policy_view.ts";
 
 export class KernelPolicies implements PolicyLink {
-  /** The applied state. Undefined before the first apply, when the kernel may still have rules from a previous run. */
+  /**
+   * The applied state: "nothing" if the table was removed. Undefined before the first apply, when the kernel may still
+   * have rules from a previous run.
+   */
   #current: PolicyView | "nothing" | undefined;
 
   async apply(view: PolicyView | undefined): Promise<void> {
@@ -22,6 +25,7 @@ export class KernelPolicies implements PolicyLink {
     this.#current = view ?? "nothing";
   }
 
+  /** Re-creates the table if another process has removed it. Returns descriptions of what was restored. */
   async restore(): Promise<readonly string[]> {
     const view = this.#current;
     if (view === undefined || view === "nothing") return [];

@@ -47,8 +47,9 @@ export class GrpcError extends Error {
  * A method with one request and one response. Both are encoded messages without gRPC's five-byte prefix. Any error
  * other than a GrpcError is reported as status `unknown`.
  *
- * For all APIs in this file: a received message belongs to the receiver and never changes. It may be a view of a larger
- * network buffer (about 64 KB), so copy it if you store it for long. Do not modify a message after sending it.
+ * These rules apply to all APIs in this file. A received message belongs to the receiver and never changes. It may be a
+ * view of a larger network buffer (about 64 KB), so copy it if you store it for long. Do not modify a message after
+ * sending it.
  */
 export interface UnaryMethod {
   readonly kind: "unary";
@@ -201,7 +202,7 @@ export interface GrpcChannel {
    * request.
    */
   unary(path: string, request: Uint8Array, options?: { readonly timeoutMs?: number }): Promise<Uint8Array>;
-  /** Opens a stream. `ended` is called exactly once, also when the server cannot be reached. */
+  /** Opens a stream. The receiver's `ended` is called exactly once, even if the server is unreachable. */
   stream(path: string, receiver: ClientReceiver): ClientStream;
   /** Sends new calls to another endpoint, if there is one. Calls in flight stay on their connection. */
   leave(): void;
@@ -226,8 +227,8 @@ export interface ClientStream {
 /** A client's error for a failed call. */
 export class GrpcCallError extends GrpcError {
   /**
-   * False if the server certainly did not process the request: it was never sent, got REFUSED_STREAM, or was beyond
-   * GOAWAY's last stream.
+   * Whether the server may have processed the request. False if the request was never sent, was rejected with
+   * REFUSED_STREAM, or came after the last stream that a GOAWAY frame accepted.
    */
   readonly sent: boolean;
 

@@ -212,6 +212,7 @@ export function readSettings<T>(
   const ownPath = flags.config ?? variables.config;
   const path = ownPath ?? inherited.config;
   const file = typeof path === "string" ? fromFile(command, path, sources.readYaml) : {};
+  // Inherited settings override the service's own file, but not a file that this process specifies.
   const fileAndInherited = ownPath === undefined ? { ...file, ...inherited } : { ...inherited, ...file };
   const merged: Record<string, unknown> = { ...sources.defaults, ...fileAndInherited, ...variables, ...flags };
   const fileOf = (name: string) =>

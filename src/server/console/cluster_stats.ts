@@ -60,7 +60,10 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
         servedCertificates(options, { ...fromCache, isVisible: maySeeSecrets }),
       ]);
       const endMs = options.clock.now();
-      /** Returns how far a node's clock is ahead of this server's clock, or 0 if its time falls within the request. */
+      /**
+       * Returns how far a node's clock is ahead of this server's. Returns 0 if the node's time lies between the start
+       * and the end of the request.
+       */
       const aheadMs = (nowMs: number) => nowMs - Math.min(endMs, Math.max(startMs, nowMs));
       const nodes = reports.map(({ name, report }) => ({ name, ...report, clockAheadMs: aheadMs(report.nowMs) }));
       return { nodes, silent, certificates };

@@ -52,7 +52,7 @@ export async function fetchThrough(
     stream.reset("the request was cancelled");
   };
   signal?.addEventListener("abort", cancel);
-  // A write error is not rethrown here, because awaiting `stream.replied` below throws too.
+  // A write error need not be rethrown, because `stream.replied` below rejects in that case too.
   stream.writeLast(bytes).catch(cancel);
   try {
     const reply = Reply.parse(await stream.replied);
@@ -70,7 +70,7 @@ export async function fetchThrough(
   }
 }
 
-/** Serves a stream that `fetchThrough` opened. `origin` is prepended to the path to form the request's URL. */
+/** Serves a stream that `fetchViaTunnel` opened. `origin` is prepended to the path to form the request's URL. */
 export async function serveHttpStream(
   { method, path, headers }: HttpStreamHeader,
   stream: TunnelStream,

@@ -48,6 +48,7 @@ export class SimDocker implements SimDaemon {
   readonly programs = new Map<string, (container: ContainerConfig) => readonly string[]>();
   /** Called at the instant when a container has started. */
   onStart: (containerId: string) => void = () => undefined;
+  /** The event listeners. They receive "cut" when the event stream is disconnected. */
   readonly #listeners = new Set<(event: RuntimeEvent | "cut") => void>();
   handlers: readonly RuntimeHandler[] = ["", "runc"].map((name) => ({ name, recursiveReadOnly: true }));
   /** The /etc/passwd and /etc/group that every image contains. */
@@ -125,6 +126,7 @@ export class SimDocker implements SimDaemon {
     for (const listener of [...this.#listeners]) listener("cut");
   }
 
+  /** Makes the daemon respond again after `becomeUnavailable`. */
   comeBack(): void {
     this.#available = true;
   }
@@ -177,6 +179,7 @@ export class SimDocker implements SimDaemon {
 
   // The SimDaemon interface
 
+  /** Simulates a call's latency, between `fromMs` and `toMs`, and then throws any injected failure. */
   async begin(verb: Verb, fromMs: number, toMs: number): Promise<void> {
     const latency = (fromMs + this.#random.fraction() * (toMs - fromMs)) * this.#slowness;
     if (!this.#available) throw new RuntimeError("Unavailable", "the simulated runtime is unavailable");

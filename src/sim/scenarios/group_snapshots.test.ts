@@ -45,7 +45,7 @@ async function boot(sim: Simulation, { walClass = "replicated", apps = [app("db"
     },
     read: () => volumes.map((volume) => node.pool.read(volume)?.f),
     isHeld: async () => (await wherry("volume list")).includes("Held"),
-    /** Makes the rollback of the second volume (the log) fail, after the data volume was replaced. */
+    /** Makes a rollback fail at the second volume (`wal`), after the first (`data`) has been replaced. */
     breakSecond: (error: Error) =>
       spyOn(node.pool, "clone").mockImplementation((volume, ...rest) =>
         volume === volumes[1] ? Promise.reject(error) : clone(volume, ...rest),

@@ -148,7 +148,7 @@ describe("a cloned agent", () => {
       expect(await agents()).not.toContain("clone");
       expect((await complete(admin.get(nodeKind, { name: "a1" }))).spec.taints ?? []).toEqual([]);
 
-      // A restart of the process is admitted at once, although the servers still hold its tunnels.
+      // A restarted agent process is accepted immediately, even though the servers still hold its old tunnels.
       network.partition([moved.name], names);
       moved.kill();
       network.heal();
@@ -209,7 +209,7 @@ describe("pod CIDRs", () => {
 });
 
 describe("node names", () => {
-  test("a single server that conflicts with an agent's name is told to use another name first", () =>
+  test("a single server with the same name as an agent fails to start, and the error suggests --node-name", () =>
     simulate(34, async (sim) => {
       const { n1, agent, outcome } = await cluster(sim, 1);
       await agent(1);

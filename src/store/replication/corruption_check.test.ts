@@ -17,6 +17,7 @@ describe("Comparing hashes", () => {
   test("identifies the members that differ from the majority", () => {
     expect(inconsistentMembers(hashesOf(7, 7, 7), 3)).toEqual([]);
     expect(inconsistentMembers(hashesOf(7, 8, 7), 3)).toEqual([2n]);
+    // Member ID 0 means that the hashes differ, but no majority shows which member is wrong.
     expect(inconsistentMembers(hashesOf(7, 8), 2)).toEqual([0n]);
     expect(inconsistentMembers(hashesOf(7, 8), 3)).toEqual([0n]);
     expect(inconsistentMembers(hashesOf(7, 8, 9), 3)).toEqual([0n]);
@@ -66,6 +67,7 @@ describe("the corruption check", () => {
   }
   const allMembersReport = (alarm: string) => () => alarms()?.every((text) => text === alarm) ?? false;
 
+  /** Attempts a write. Returns the StoreError's code and message, or "none" if there is no StoreError. */
   async function writeError(store: Store): Promise<string> {
     const error: unknown = await cluster?.wait(put(store, "a", "9").catch((thrown: unknown) => thrown));
     return error instanceof StoreError ? `${error.code}: ${error.message}` : "none";

@@ -108,6 +108,7 @@ export class LiveObjects<T extends LiveObject> {
       } catch (error) {
         if (signal.aborted) return;
         const failure = error instanceof ApiFailure ? error : new ApiFailure(0, String(error));
+        // 405 means that the resource cannot be watched. It is listed again instead, so no failure is shown.
         if (failure.status !== 405) this.#notify({ failure });
         // Wait for the longest back-off after a client error, because an immediate retry would be rejected too.
         if (failure.status >= 400 && failure.status <= 405) backoffMs = maxBackoffMs;

@@ -64,8 +64,8 @@ interface OpenedRepository {
 }
 
 /**
- * Checks and prunes the destination. Failures are returned, not thrown, because a failed backup is retried every ten
- * minutes, and each retry would write a new archive.
+ * Checks and prunes the destination. Failures are returned, because throwing would fail the backup. A failed backup is
+ * retried every ten minutes, and each retry would write a new archive.
  */
 export async function maintainDestination(
   cluster: VolumeCluster,
@@ -196,6 +196,7 @@ interface ForgetOptions {
   isExpired(backup: string): boolean;
   /** Backups that the user allowed to be deleted, even if they hold the last copy of some data. */
   readonly released: readonly string[];
+  /** When to run `restic prune`, which frees the space of forgotten snapshots. */
   readonly compacts: "always" | "if-changed" | "never";
 }
 

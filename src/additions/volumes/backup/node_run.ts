@@ -37,8 +37,8 @@ export interface JobRun extends NodeRun {
 }
 
 /**
- * Immediately forgets snapshots that are tagged as consistent but turned out not to be. This cannot wait until the end,
- * because the backup may be interrupted.
+ * Removes snapshots that are tagged as consistent but turned out not to be. They are removed immediately, because the
+ * backup may be interrupted before its final cleanup.
  */
 export async function discardSnapshots({ repository, superseded }: NodeRun, ids: readonly string[]): Promise<void> {
   await repository.forget(ids).catch(() => superseded.push(...ids));

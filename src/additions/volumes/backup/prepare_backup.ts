@@ -129,8 +129,8 @@ function localImagesOf(nodes: readonly SurveyedNode[], inUse: readonly string[],
     .flatMap(({ name: node, found }) => (found?.localImages ?? []).map((image) => ({ ...image, node })));
   const unreachableNode = nodes.find(({ found, obstacle }) => found === undefined && obstacle?.needsSetup === false);
   if (unreachableNode === undefined) return found;
-  // A node is down. Images that were backed up before and that no other node has are attributed to that node, so that
-  // they are reported as failed.
+  // A node is down. If an image was backed up before and no other node has it, attribute it to that node, so that its
+  // backup is reported as failed.
   const missing = new Set(inUse.flatMap((image) => normalizedTag(image) ?? []));
   for (const { image } of found) missing.delete(normalizedTag(image) ?? "");
   const previouslySavedImages = Object.keys(statuses).flatMap((id) => /^image\/([^#]+)$/.exec(id)?.[1] ?? []);

@@ -9,7 +9,10 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import type { Kind, KubeObject } from "../../../kinds/kind.ts";
 import { type BackupObjects, itemStatusObject, parseItemStatuses } from "../../inventory/backup_status.ts";
 
-/** Lists the kinds that are not already in `alreadyRead`. A kind that the user may not read is left undefined. */
+/**
+ * Reads the objects that `alreadyRead` lacks. If a read fails, for example for lack of permission, its field is
+ * undefined.
+ */
 export async function readBackupObjects(client: Client, alreadyRead: BackupObjects = {}): Promise<BackupObjects> {
   const ignoreError = () => undefined;
   const list = <T extends KubeObject>(kind: Kind<T>) => client.list(kind).then(({ items }) => items, ignoreError);

@@ -23,6 +23,10 @@ export interface ExpectedPod extends Workload {
   readonly moving: readonly string[];
 }
 
+/**
+ * The stages of a volume's move to the target node, in order of arrival. "leaving" means that no move to the target
+ * node has started yet.
+ */
 const stages = { arrived: 0, moving: 1, leaving: 2 };
 
 function stageOf({ holder, standby, state, requested }: ReplicaRecord, nodeName: string): number {
@@ -40,9 +44,10 @@ function isLeaving({ holder, state, armed, failoverBlocked }: ReplicaRecord, nod
 }
 
 /**
- * Returns the pods that will arrive on the node before the group with the volumes `groupVolumes`, in order of arrival.
- * The order depends only on the replica records, so that groups that leave a node at the same time do not all assume
- * the same free capacity.
+ * Returns the pods that will arrive on the node before `groupVolumes` do, in order of arrival.
+ *
+ * The order depends only on the replica records, so all groups agree on it. This prevents groups that move at the same
+ * time from counting on the same free capacity.
  */
 export function expectedPods(
   objects: ClusterObjects,

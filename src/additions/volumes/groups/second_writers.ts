@@ -80,8 +80,8 @@ const overlaps = (a: string, b: string): boolean =>
 
 /**
  * Whether two writers would corrupt each other's data. A path that is excluded from backups is often a media library
- * that different apps share. Such a path conflicts only if a writer has a backup dump command (which suggests a
- * database), or if both run the same image.
+ * that different apps share safely. Such a path conflicts only if both writers run the same image, or if one has a
+ * backup dump command, which suggests a database.
  */
 function areInConflict(a: Writer, b: Writer): boolean {
   if (!overlaps(a.data, b.data) || (a.node && b.node && a.node !== b.node)) return false;

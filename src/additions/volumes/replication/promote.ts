@@ -119,8 +119,8 @@ export async function preparePromotion(
 }
 
 /**
- * How long after a promotion a request to promote another volume of the same group still succeeds. This supports
- * scripts that promote the volumes one by one.
+ * For this long after a promotion, a request to promote another volume of the same group succeeds without doing
+ * anything. This supports scripts that promote the volumes one by one.
  */
 const repeatedRequestWindowMs = 10 * 60_000;
 

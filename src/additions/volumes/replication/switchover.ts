@@ -44,8 +44,8 @@ function describeProgress({ state, holder, standby, reason, requested }: Replica
 }
 
 /**
- * Waits until the volume has moved to a later epoch than `epoch` and is usable again, and returns its replica record.
- * Throws if `failure` returns a reason, or if a state lasts too long. A timeout does not cancel the request.
+ * Waits until the volume has reached a later epoch than `epoch` and is usable again, and returns its replica record.
+ * Throws if `failureReason` returns a reason, or if a state lasts too long. A timeout does not cancel the request.
  */
 export async function waitForNextEpoch(
   { client, clock }: RecordReader,
@@ -125,8 +125,8 @@ export async function switchOver(
   const otherTitles = moving.filter(({ name }) => name !== volumeName).map(titleOf);
   if (otherTitles.length > 0)
     options.onProgress?.(`Also moving ${otherTitles.join(", ")}, which the same workload uses`);
-  // One request moves all of the group's volumes on the same holder. The later iterations only wait, unless the group
-  // is split across nodes.
+  // The first request moves all of the group's volumes that are on the same holder. Later iterations only wait for that
+  // move, unless the group is split across nodes.
   for (const member of moving) await moveMember(reader, member, toNode, options);
   return true;
 }
@@ -154,6 +154,7 @@ async function moveMember(reader: RecordReader, member: Member, toNode: string, 
   if (requested === undefined) throw new Error(`volume ${name} no longer has a readable record`);
   const failure = (record: ReplicaRecord) =>
     record.requested?.node === toNode ? undefined : (record.reason ?? "the move was cancelled");
+  // If an earlier request already moved this volume, its epoch has already increased.
   const epoch = requested.holder === toNode ? requested.epoch - 1 : requested.epoch;
   const { holder } = await waitForNextEpoch(reader, name, epoch, failure, options);
   if (holder !== toNode) throw new Error(`volume ${name} was taken over by node ${holder} during the move`);

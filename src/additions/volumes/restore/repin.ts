@@ -85,8 +85,9 @@ export async function applyRepin(client: Client, { resource, namespace, name, fi
 }
 
 /**
- * Patches the StatefulSet, resets its current revision and deletes its unscheduled pods. Otherwise it could create pods
- * from the earlier revision, and would not replace a pod that was never ready.
+ * Patches the StatefulSet, resets its current revision and deletes its unscheduled pods. Without the reset, it could
+ * create pods from the earlier revision. The pods must be deleted because a StatefulSet does not replace a pod that was
+ * never ready.
  */
 async function repinStatefulSet(client: Client, name: ObjectName, patch: unknown): Promise<void> {
   const type = "application/merge-patch+json";

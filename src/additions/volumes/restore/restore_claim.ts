@@ -42,8 +42,8 @@ export interface ClaimRestore {
   readonly nodeName: string;
   readonly path?: string | undefined;
   /**
-   * If true, a volume for a VOLUME path of a Compose service's image is restored as an ordinary volume. Otherwise,
-   * `slot` selects the service replica that it belongs to.
+   * Applies to a volume that backs a VOLUME path in a Compose service's image. If true, it is restored as an ordinary
+   * volume. Otherwise, `slot` selects the service replica that it belongs to.
    */
   readonly isDetached: boolean;
   readonly slot?: string | undefined;

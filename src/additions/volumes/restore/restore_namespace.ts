@@ -81,7 +81,8 @@ export async function planNamespaceRestore(
       restorable: claimNames,
       surviving: isCopy ? new Set() : await survivingClaims(client, namespace, storage),
     }));
-  // Skip the PVC for an image's VOLUME path if its Compose service already has such a PVC under another name.
+  // Skip a PVC that backs an image's VOLUME path if its Compose service already has a PVC for that path under another
+  // name.
   const superseded = (dataPlan?.groups.flat() ?? []).flatMap(({ saved, claimName }) =>
     saved?.claim === undefined || saved.claim.metadata.name === claimName ? [] : [saved.claim.metadata.name],
   );
@@ -123,6 +124,7 @@ async function checkOnlyWriter(
   if (problem !== undefined) throw new BackupError(`nothing was restored: ${problem}`);
 }
 
+/** Returns the names of the missing claims that will be bound to a volume that still has their data. */
 async function survivingClaims(client: Client, namespace: string, storage: BackedUpStorage): Promise<Set<string>> {
   const { state, existing } = await readVolumeState(client, namespace, storage);
   const surviving = storage.claims.filter(
@@ -228,7 +230,7 @@ class ObjectCreator {
     this.#hasRestoredData = hasRestoredData;
   }
 
-  /** Resolves to false if the object neither exists nor could be created. */
+  /** Creates the object unless it already exists. Returns false if that fails. */
   async create(each: RestorableObject): Promise<boolean> {
     const { client, print, warn, formatError } = this.#context;
     const label = labelOf(each);
@@ -282,8 +284,8 @@ const nameOf = ({ object }: RestorableObject) => metadataOf(object).name;
 export const labelOf = (each: RestorableObject): string => `${each.plural}/${nameOf(each)}`;
 
 /**
- * Throws if the namespace or one of the claims is being deleted. Such a claim would count as existing, and its app
- * would be restored without a volume.
+ * Throws if the namespace or one of the claims is being deleted. The restore would skip such a claim because it still
+ * exists, and its app would end up without a volume.
  */
 async function checkNotTerminating(client: Client, namespace: string, claims: ReadonlySet<string>): Promise<void> {
   const present = await find(client, namespaceKind, { name: namespace });

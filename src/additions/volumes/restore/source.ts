@@ -76,7 +76,7 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
 
 /**
  * Reads a backup's manifest. Returns a BackupError instead of throwing it, because the error matters only if that
- * backup is needed. The manifests of other clusters are always unreadable.
+ * backup is needed. Such errors are expected if other clusters' backups share the destination.
  */
 export function tryReadManifest(
   destination: Destination,

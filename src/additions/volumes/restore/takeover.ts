@@ -1,7 +1,8 @@
 /**
- * Runs at the first start of a cluster that was restored from a backup, before any controller or kubelet. It puts holds
- * on the volumes and host paths whose data has yet to be restored, so that no pod uses them. It also decides which of
- * the backup's nodes this server replaces (the "takeover"), and marks the other absent nodes as unreachable.
+ * Runs at the first start of a cluster that was restored from a backup, before any controller or kubelet. It:
+ * - puts holds on the volumes and host paths whose data is not restored yet, so that no pod uses them;
+ * - decides which of the backup's nodes this server replaces (the "takeover");
+ * - marks the other absent nodes as unreachable.
  */
 import type { Client } from "../../../client/client.ts";
 import { type Clock, rfc3339 } from "../../../env/clock.ts";
@@ -92,8 +93,8 @@ type MapFor = (spec: DeepReadonly<PodSpec>) => NodeMap;
 type Manifest = Takeover["pods"][number];
 
 /**
- * Returns a function that gives the node map for a pod spec. Workloads that mount one of the `conflictingPaths` paths
- * are not remapped, because they would run on another workload's data.
+ * Returns a function that gives the node map for a pod spec. Workloads that mount one of `conflictingPaths` are not
+ * remapped, because they would run on another workload's data.
  */
 const exceptPaths =
   (nodeMap: NodeMap, conflictingPaths: readonly PendingPath[]): MapFor =>
@@ -137,9 +138,11 @@ export const clusterHoldData = { scope: "cluster" };
 /**
  * Whether the volume needs a hold until it is restored or checked. That is the case if:
  * - it has a backup to restore;
- * - this is the original host, where the volume may have moved or be in use by a pod that the store lacks;
+ * - this is the original host, where the volume may have moved since the backup, or be in use by a pod that the
+ *   restored store does not know;
  * - this host has the name of the volume's node, and so may be the original host after an uninstall; or
  * - it backs an image's VOLUME path, which Docker would otherwise create empty.
+ *
  * Any other local volume needs no hold, because its missing directory keeps its pod from starting.
  */
 export const needsHold = ({ snapshot, volume, oldNode }: PendingVolume, { isSameHost, nodeName }: Takeover): boolean =>
@@ -183,7 +186,7 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
   for (const pending of plan.paths) {
     const nodeName = successorOf(takeover, pending.oldNode);
     if (takeover.collisions.includes(pending.id)) continue;
-    // If the host kept its data, leave the hold of a restore that was interrupted before the backup was taken.
+    // On the original host, keep an existing hold. It belongs to a restore that was interrupted before the backup.
     const isInterrupted =
       takeover.isSameHost && (await pathHoldOf(client, { nodeName, path: pending.path })) !== undefined;
     if (!isInterrupted) await holdPath(options, plan.source, pending, nodeName);
@@ -293,7 +296,7 @@ async function holdUntilRestored(
       const record = replicaRecordOf(latest);
       return record === undefined ? {} : replicaRecordPatch(latest, { ...record, armed: false }, clock.now());
     });
-  // If the host kept its data, leave the hold of an operation that was interrupted before the backup was taken.
+  // On the original host, keep an existing hold. It belongs to an operation that was interrupted before the backup.
   if (!needsHold(pending, takeover) || (takeover.isSameHost && holdOf(current) !== undefined)) return;
   await updateHold(client, name, (held) => ({
     version: 1,

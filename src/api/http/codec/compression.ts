@@ -15,7 +15,7 @@ const minBytesForConsole = 1024;
 export function compressed(request: Request, response: Response): Response {
   const length = response.headers.get("content-length");
   const threshold = request.headers.has("x-wherry-console") ? minBytesForConsole : minBytes;
-  // Check the length first, because reading `body` turns the bytes of a response into a stream.
+  // Check the length before accessing `response.body`, because that converts a buffered response into a stream.
   if ((length !== null && Number(length) < threshold) || response.body === null) return response;
   if (!acceptsGzip(request.headers.get("accept-encoding"))) return response;
   const headers = new Headers(response.headers);

@@ -7,7 +7,10 @@ import type { Log } from "../../log.ts";
 import type { KeyPair } from "../../pki.ts";
 import type { Random } from "../../random.ts";
 
-/** The TCP connect timeout. If a SYN is lost, the next attempt resends it sooner than the kernel would. */
+/**
+ * The TCP connect timeout. It is short because a new attempt replaces a lost SYN sooner than the kernel would
+ * retransmit it.
+ */
 const connectTimeoutMs = 1000;
 /** The TLS handshake timeout. */
 const handshakeTimeoutMs = 5000;
@@ -23,7 +26,10 @@ export interface DialerOptions {
   readonly log: Log;
   /** Whether a connection is still needed. */
   isWanted(): boolean;
-  /** The TLS handshake is complete. The callee must verify the peer's key, and owns the socket. */
+  /**
+   * Called when the TLS handshake is complete. The callback takes ownership of the socket and must verify the peer's
+   * key.
+   */
   connected(socket: TLSSocket, address: string): void;
 }
 
@@ -55,8 +61,8 @@ export class Dialer {
   }
 
   /**
-   * Whether the last attempt failed for this reason on at least one address. Each address is checked separately,
-   * because the peer's other addresses may simply be unreachable.
+   * Whether any address last failed for this reason. One address is enough, because the peer's other addresses may
+   * simply be unreachable.
    */
   hasFailedFor(reason: string): boolean {
     return [...this.#lastFailures.values()].includes(reason);

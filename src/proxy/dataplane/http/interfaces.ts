@@ -117,7 +117,7 @@ export interface UpstreamRequestHead {
 export interface UpstreamRequest {
   /** The bytes of the request that are not written yet. */
   readonly bufferedBytes: number;
-  /** Sends part of the request body. If it returns false, wait for `callWritable`. */
+  /** Sends part of the request body. If it returns false, wait for `upstreamWritable`. */
   send(bytes: Uint8Array, from: number, to: number): boolean;
   finish(trailers: Headers | undefined): void;
   /** Pauses or resumes the response body. */

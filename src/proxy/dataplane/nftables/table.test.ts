@@ -55,7 +55,7 @@ describe("a listener's elements", () => {
     ]);
   });
 
-  test("have separate endpoints for external clients with policy Local", () => {
+  test("have separate endpoints for external clients if externalTrafficPolicy is Local", () => {
     const local = { exposure: "local", inside: [pod(5), pod(6)] } as const;
     expect(describeElements(listenerAt("192.0.2.9", [pod(5)], local))).toEqual([
       "services 192.0.2.9 . tcp . 80 : goto local",

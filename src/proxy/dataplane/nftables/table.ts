@@ -26,8 +26,8 @@ export interface KernelView extends ChainOptions {
    */
   readonly ipv6Ports?: readonly number[];
   /**
-   * The elements, in disjoint groups such as one per frontend. An unchanged group keeps its object identity, so that
-   * diffs can skip it.
+   * The elements, split into disjoint parts, such as one per frontend. An unchanged part keeps its object identity, so
+   * that diffs can skip it.
    */
   readonly parts: ReadonlyMap<string, readonly Element[]>;
 }
@@ -36,7 +36,7 @@ export interface ElementChange {
   /** The elements to delete. An element whose value changed is in both `removed` and `added`. */
   readonly removed: readonly Element[];
   readonly added: readonly Element[];
-  /** The old and new contents of each group that changed. */
+  /** The old and new contents of each part that changed. */
   readonly parts: readonly { readonly before: readonly Element[]; readonly after: readonly Element[] }[];
 }
 
@@ -128,8 +128,8 @@ export function fullTable(view: KernelView): string {
     size 262144
   }
 `;
-  // Once a nat chain has translated a connection, later nat chains on that hook do not run. The NetworkPolicy chain
-  // translates at priority srcnat - 10, so the chain `leaving` records session affinity before it, at srcnat - 15.
+  // The chain `leaving` records session affinity at priority srcnat - 15. It must run before the NetworkPolicy chain
+  // (srcnat - 10), because once that chain has translated a connection, later nat chains on the hook are skipped.
   const forwardingChains = `  chain other_ports {
     ip saddr != ${view.clusterCidr} ct mark set ct mark | ${masqueradeMark}
     ct mark set ct mark | ${forwardedMark}

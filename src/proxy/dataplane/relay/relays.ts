@@ -1,6 +1,6 @@
 /**
- * A relay is a listening socket of the userspace proxy together with its load balancer. This file has the interface to
- * relays, and the implementation that runs in the calling thread.
+ * A relay is a listening socket of the userspace proxy, together with its load balancer. This file defines the relay
+ * interface, and implements relays that run in the calling thread.
  */
 import type { Clock } from "../../../env/clock.ts";
 import { Balancer } from "../../balancer.ts";

@@ -55,7 +55,7 @@ export const hazardsIn = (output: string) => [
 
 export class User {
   readonly transcript: string[];
-  /** The settings of the project's Git source. Undefined if it has none. */
+  /** The project's Git source, if any: its flags, and the commit that is waiting for approval. */
   source: { readonly settings: string; waitingCommit?: string | undefined } | undefined;
   readonly #cluster: DeployCluster;
   readonly #site: Site;
@@ -136,7 +136,8 @@ export class User {
   }
 
   /**
-   * Runs `work`, and kills and restarts the server after `killAfterMs`. A real server is shared, so it is never killed.
+   * Runs `work`. If it is still running after `killAfterMs`, kills and restarts the simulated server. A real server is
+   * shared, so it is never killed.
    */
   async #withServerKill(killAfterMs: number | undefined, work: () => Promise<Outcome>): Promise<Outcome> {
     const { simulated } = this.#cluster;
@@ -204,7 +205,8 @@ export class User {
     const shown = await this.#cluster.wherry(this.#checkout, ["source", "show", name, "-o", "json"], commandLimitMs);
     if (shown.stdout.trim() === "") return outcome;
     const waiting = WaitingSource.safeParse(JSON.parse(shown.stdout)).data?.status.error;
-    // It is unknown whether a `set` that failed has stored its settings, so the next deploy sets them again.
+    // A failed `source set` may or may not have stored the settings. Forget them, so that the next deploy sets them
+    // again.
     const isSet = argv[1] !== "set" || outcome.output.includes("source approve");
     this.source = { settings: isSet ? settings : "", waitingCommit: waiting?.commit.id };
     if (outcome.status === "killed" || outcome.hazards.length > 0) return outcome;

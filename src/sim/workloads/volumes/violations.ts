@@ -34,7 +34,9 @@ export const invariants = {
 
 export type ViolationName = keyof typeof invariants;
 
-/** The violations that do not stop a test, because its expected state still matches the cluster. */
+/**
+ * These violations are reported but do not stop a test, because the test's expected state still matches the cluster.
+ */
 const reportsOnly: readonly ViolationName[] = [
   "backup-age-too-low",
   "copy-age-too-low",

@@ -12,7 +12,7 @@ const names = (filter: string, column = 0, isDescending = false) =>
     .map(({ metadata }) => metadata.name)
     .join();
 
-test("a filter requires each of its terms, and excludes the terms that start with an exclamation mark", () => {
+test('a row must match every filter term, and must not match a term that starts with "!"', () => {
   expect([names("shop WEB"), names("web !running"), names("!")]).toEqual(["web-9,web-10", "web-9", "db,web-9,web-10"]);
 });
 

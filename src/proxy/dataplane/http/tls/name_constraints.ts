@@ -29,8 +29,8 @@ const maxComparisons = 1 << 16;
 const ipv6Bytes = 16;
 
 /**
- * Checks each certificate of a path, which starts with the leaf, against the CAs above it. A name of a type that cannot
- * be compared violates every constraint of that type.
+ * Checks each certificate in a path against the constraints of the CAs above it. The path starts with the leaf. If a
+ * name's type is unsupported, the name violates every constraint of that type.
  */
 export function satisfiesNameConstraints(path: readonly CertificateFields[]): boolean {
   if (!path.some(({ extensions }) => extensions.has(oids.nameConstraints))) return true;

@@ -8,9 +8,9 @@ import { headerLines, lengthLine, noSpellings, writeChunk, writeLastChunk } from
 import type { Wire } from "../transport/wire.ts";
 
 export interface Http1EndpointOwner {
-  /** The connection is ready for another request. */
+  /** Called when the connection is ready for another request. */
   connectionIdle(connection: Http1Endpoint): void;
-  /** The connection can no longer be used. */
+  /** Called when the connection can no longer be used. */
   connectionLost(connection: Http1Endpoint): void;
 }
 
