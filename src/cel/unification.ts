@@ -40,7 +40,7 @@ export class Unification {
     return fits;
   }
 
-  /** Replaces the bound type parameters with their types. Unbound parameters are replaced with `free`, if given. */
+  /** Replaces the bound type parameters with their types. Unbound parameters are replaced with `fallback`, if given. */
   resolved(type: Type, free?: Type): Type {
     return mapParams(type, (name) => {
       const bound = this.#bound.get(name);

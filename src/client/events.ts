@@ -38,8 +38,8 @@ const maxBurstEvents = 25;
 const refillMs = 300_000;
 const maxCacheEntries = 4096;
 /**
- * Events with the same reason are combined once there are this many distinct messages, each within `similarMs` of the
- * previous event. Matches client-go.
+ * Events with the same reason are combined once there are this many distinct messages, each within `similarWindowMs` of
+ * the previous event. Matches client-go.
  */
 const similarLimit = 10;
 const similarMs = 600_000;

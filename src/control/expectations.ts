@@ -4,9 +4,11 @@ import type { KubeObject } from "../kinds/kind.ts";
 
 /**
  * Tracks the writes that a controller has sent but that its cache does not show yet, so that the controller does not
- * repeat them. Kubernetes calls these expectations, and only counts them. This class tracks each object, so it needs no
- * timeout. A create is observed when the cache holds the object or has reached a later resourceVersion. A delete is
- * observed when the cache shows the object as terminating or gone.
+ * repeat them. Kubernetes calls these expectations. Unlike Kubernetes, this class tracks each object instead of a
+ * count, so it needs no timeout.
+ *
+ * A create is observed when the cache holds the object or has reached a later resourceVersion. A delete is observed
+ * when the cache shows the object as terminating or gone.
  */
 export class Expectations<T extends KubeObject> {
   readonly #informer: Informer<T>;

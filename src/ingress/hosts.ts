@@ -31,9 +31,9 @@ function compareRegexes({ path: a }: HttpRoute, { path: b }: HttpRoute): number 
 }
 
 /**
- * Builds one routing table for each host. The proxy consults only the most specific table, so the rules of matching
- * wildcard and host-less tables are appended to it, unless the namespace that owns the host excludes their namespace.
- * `fallbacks` come after all rules.
+ * Builds one routing table for each host. The proxy consults only the most specific table, so each table also gets the
+ * matching wildcard and host-less rules. Rules from namespaces that the host's owner excludes are left out. `fallbacks`
+ * come after all rules.
  */
 export function ingressHosts(
   rules: readonly HostRoute[],

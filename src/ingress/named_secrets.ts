@@ -38,7 +38,7 @@ export class NamedObjects<T extends KubeObject> {
 
   /**
    * Returns the object, and starts watching it if needed. Returns undefined if it does not exist or is not loaded yet.
-   * `changed` is called when it arrives.
+   * `onChange` is called when it arrives.
    */
   get(namespace: string, name: string): Observed<T> | undefined {
     // An invalid name could be an invalid field selector, whose informer would never sync.

@@ -54,7 +54,10 @@ export function tarHeader(entry: TarHeader): Uint8Array {
   const type = { file: "0", symlink: "2", directory: "5" }[entry.type];
   const mode = entry.type === "symlink" ? 0o777 : entry.mode;
   const longNameBlocks: Uint8Array[] = [];
-  /** Adds a GNU long-name entry, for a path or link target that does not fit in the header. */
+  /**
+   * Adds a GNU long-name entry, for a path or link target that does not fit in the header. Returns "" as the value for
+   * the header's own field.
+   */
   const addLongName = (kind: "L" | "K", text: string) => {
     const bytes = encoder.encode(`${text}\0`);
     longNameBlocks.push(

@@ -26,7 +26,9 @@ interface FileTarget {
   readonly name: string;
   readonly volumeName: string;
   readonly isSecret: boolean;
-  /** Preserves the files' modes. By default all users may read the files, because the copies are owned by root. */
+  /**
+   * If true, the files keep their modes. By default they are made world-readable, because the copies are owned by root.
+   */
   readonly keepsMode?: boolean;
 }
 

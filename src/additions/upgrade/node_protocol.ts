@@ -23,8 +23,8 @@ export const NodeRequest = z.discriminatedUnion("type", [
   z.object({ type: z.literal("try"), id: z.string(), version: z.string(), timeoutMs: z.number() }),
   /**
    * Tells the node to install the version that it is running on trial. `isSoaked` means that the node has stayed ready
-   * for the required time (the soak time). Leaders of earlier releases do not wait and omit the field. The node then
-   * ignores the request until it has waited for the soak time itself.
+   * for the required soak time. Leaders of earlier releases do not wait, and omit `isSoaked`. In that case the node
+   * times the soak itself, and ignores the request until the soak is over.
    */
   z.object({
     type: z.literal("confirm"),

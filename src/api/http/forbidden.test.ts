@@ -10,10 +10,7 @@ const { core, kinds } = await TestCluster.started();
 const authenticate = () => ({ name: "nobody", groups: [] });
 const server = testServer({ core, kinds, authorizer: core.authorizer, authenticate });
 
-/**
- * Pairs of an existing and a nonexistent path. Before the responses are compared, `names` masks the words in which the
- * paths differ.
- */
+/** Pairs of an existing and a nonexistent path. */
 const pairs = [
   ["/api/v1/namespaces/default", "/api/v1/namespaces/absent"],
   ["/api/v1/namespaces/a/secrets", "/api/v1/namespaces/a/secretz"],
@@ -22,6 +19,7 @@ const pairs = [
   ["/api/v1/namespaces/a/pods/x/log", "/api/v1/namespaces/a/pods/x/lok"],
   ["/apis/apps/v1/deployments", "/apis/appz/v1/deployments"],
 ] as const;
+/** Matches the path segments that differ within a pair. They are masked before the responses are compared. */
 const names = /\b(secret[sz]|exe[ck]|lo[gk]|app[sz]|default|absent)\b/g;
 
 const requests: readonly (readonly [string, RequestInit])[] = [

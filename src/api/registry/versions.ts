@@ -132,8 +132,8 @@ export class ConvertedEvents {
   }
 
   /**
-   * Returns the revision up to which all events have been converted and forwarded. `delivered` is the revision up to
-   * which events have been received.
+   * Returns the revision up to which all events have been converted and forwarded. `receivedRevision` is the revision
+   * up to which events have been received.
    */
   revision(delivered: number): number {
     const first = this.#waiting[0];

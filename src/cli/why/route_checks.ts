@@ -1,6 +1,6 @@
 /**
- * Collects the data that shows whether an app is reachable and that its Service and Ingress objects do not contain:
- * events, TLS Secrets and the results of port probes.
+ * Collects the extra data needed to check whether an app is reachable: events, TLS Secrets and the results of port
+ * probes.
  */
 
 import {

@@ -45,11 +45,11 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   const claimsToBind = new ClaimsToBind({ claims, clock });
   const capacity = new StorageCapacity(informers, () => host.retry(usesClaims));
   /**
-   * The volumes that are reserved for assumed pods, because the caches do not show these bindings yet. Maps the volume
-   * name to the pod UID.
+   * Maps the name of each volume that is reserved for an assumed pod to that pod's UID. The caches do not show these
+   * bindings yet.
    */
   const reservedVolumes = new Map<string, string>();
-  /** Plans the volumes, for a given node, of the pod that was last passed to `prepare`. Used by `reserve`. */
+  /** The pod that was last passed to `prepare`, with a function that returns its plan for a node. Used by `reserve`. */
   let plans: { readonly uid: string; readonly on: (nodeName: string) => Plan | undefined } | undefined;
 
   const usesClaims = (pod: ObservedPod) => claimsOf(pod).length > 0;

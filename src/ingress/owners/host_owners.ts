@@ -114,8 +114,8 @@ export class HostOwners {
   }
 
   /**
-   * Finds a path on the port that another namespace owns through a rule without a host, and returns its claim. A
-   * regular expression in a rule without a host in `namespace` must not match such a path.
+   * Returns the claim of a path on `port` that another namespace owns through a host-less rule. If there is one,
+   * `namespace` may not use a host-less regular expression that could match it.
    */
   foreignPath(namespace: string, port = 80, listener?: string): string | undefined {
     return [...this.#byHost.keys()].find(

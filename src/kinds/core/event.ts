@@ -18,7 +18,7 @@ function lastSeen(event: EventTimes): string | undefined {
 
 /**
  * Validates an Event. An Event in the newer format (with `eventTime`) must also specify its reporting component and
- * action. `reporter` is the name of the reporting component field in this API version.
+ * action. `reporterField` is the name of the reporting component field in this API version.
  */
 export function validateEvent(event: DeepReadonly<Event>, reporter: string): Errors {
   const errors: Errors = [];

@@ -155,9 +155,8 @@ export const persistentVolumeKind = defineKind<typeof PersistentVolume>({
   validate({ spec }, { old }) {
     const errors = validatePersistentVolumeSpec(spec ?? {}, "spec");
     if (old === undefined) return errors;
-    // Wherry can move a local volume to another node. During such a move, the volume's path and node affinity may
-    // change. A single update can then move the volume, whereas deleting and re-creating it could be interrupted
-    // halfway.
+    // While Wherry moves a local volume to another node, the path and node affinity may change. This lets one update
+    // move the volume. Deleting and re-creating it instead could be interrupted halfway.
     const local = isRelocating(old) && old.spec.local !== undefined ? spec?.local : undefined;
     const before = local === undefined ? old.spec : { ...old.spec, local, nodeAffinity: undefined };
     return [...errors, ...validateVolumeUpdate(spec ?? {}, before)];

@@ -5,12 +5,10 @@ import type { Observed } from "../kind.ts";
 type Definition = Observed<CustomResourceDefinition>;
 
 /**
- * Loads the built-in Gateway API CRDs, which are served until a user installs their own. This makes the kinds available
- * from the start, without conflicting with `kubectl apply -f standard-install.yaml` or with a chart that includes the
- * CRDs.
+ * Loads the built-in Gateway API CRDs, which are served until a user installs their own. The kinds are therefore
+ * available from the start, and `kubectl apply -f standard-install.yaml` or a chart with the CRDs causes no conflict.
  *
- * The CRDs are stored compressed in definitions.json, which also records their source. scripts/gateway_definitions.ts
- * generates that file.
+ * scripts/gateway_definitions.ts generates definitions.json, which holds the compressed CRDs and records their source.
  */
 export async function loadGatewayDefinitions(): Promise<readonly Definition[]> {
   const { default: packed } = await import("./definitions.json", { with: { type: "json" } });

@@ -9,8 +9,8 @@ export type YamlDocument = { readonly value: unknown } | { readonly problem: str
 export async function yamlDocuments(text: string): Promise<YamlDocument[]> {
   const { LineCounter, parseAllDocuments, visit } = await import("yaml");
   const lines = new LineCounter();
-  // Use YAML 1.1 scalars (yes, on, 0755) and merge keys, as kubectl does.
   const documents: YamlDocument[] = [];
+  // Use YAML 1.1 scalars (yes, on, 0755) and merge keys, as kubectl does.
   const options = { version: "1.1", merge: true, customTags: kubernetesTags, lineCounter: lines } as const;
   for (const document of parseAllDocuments(withLineFeeds(text), options)) {
     let spaceProblem: string | undefined;

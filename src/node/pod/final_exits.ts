@@ -28,6 +28,7 @@ export class FinalExits {
       if (policy === undefined || state !== "exited" || lost) return container;
       if (policy === "on-success" && exitCode !== 0) return container;
       const reported = pod.status.containerStatuses?.find((status) => status.name === name)?.state?.terminated;
+      // The pod's status may already record this exit as final, for example from before a kubelet restart.
       const isReported = pod.status.phase === "Succeeded" && reported?.containerID === `docker://${id}`;
       if (isRunning(sandboxId) || isReported) this.#ids.add(id);
       return this.#ids.has(id) ? { ...container, isFinal: true } : container;

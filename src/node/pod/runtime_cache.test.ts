@@ -83,7 +83,7 @@ test("an idle runtime is rarely listed, but a missed exit event and an outage ar
   });
 });
 
-test("a container start event triggers a list only if no worker lists first", async () => {
+test("a container start event triggers a list call, unless a pod worker refreshes the cache first", async () => {
   await simulate(1, async ({ clock, log, signal }) => {
     let lists = 0;
     const list = async () => {

@@ -1,7 +1,6 @@
 /**
  * Authorizes the volume operations that an agent calls on other nodes. A call is allowed if the agent has the volume's
- * primary copy (it is the holder) or its replica (it is the standby), or if a server is currently moving the volume to
- * or from the agent.
+ * primary copy (holder) or replica (standby), or if a server is moving the volume to or from the agent.
  */
 import { z } from "zod";
 import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
@@ -11,7 +10,7 @@ import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 
 /**
- * While a server runs the operation in the key on an agent, that agent may call the listed operations for the same
+ * Maps an operation that a server runs on an agent to the operations that the agent may call meanwhile, for the same
  * volume.
  */
 const delegatedOperations: ReadonlyMap<string, readonly string[]> = new Map([

@@ -8,8 +8,8 @@ import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
 
 export const dayMinutes = 1440;
 /**
- * The maximum number of counters. Beyond it, counters are evicted from the namespace that has the most, least recently
- * increased first.
+ * The maximum number of counters. Beyond it, the namespace with the most counters loses its least recently increased
+ * one.
  */
 const maxKeys = 1000;
 

@@ -30,8 +30,8 @@ const retryMs = 10 * 60_000;
  */
 const vanishedRetryMs = 60_000;
 /**
- * The maximum number of retained backups that the state ConfigMap lists, oldest first, to stay far below the ConfigMap
- * size limit.
+ * The maximum number of retained backups that the state ConfigMap lists. It keeps the ConfigMap far below its size
+ * limit.
  */
 const maxListedKeptBackups = 500;
 /** An attempt fails if it transfers no data for this long. S3 requests also have separate, shorter timeouts. */
@@ -42,8 +42,8 @@ const stallMs = 20 * 60_000;
 const activeMs = 10 * 60_000;
 
 /**
- * Returns when the next backup is due, or undefined if it never is. The `set` field is the time at which a schedule was
- * set, so a `state` with a different value belongs to an earlier schedule and is ignored.
+ * Returns when the next backup is due, or undefined if it never is. `schedule.set` is the time at which the schedule
+ * was configured. If `state.set` differs, the state belongs to an earlier schedule and is ignored.
  */
 export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, timeZone: string): number | undefined {
   if (state?.set !== schedule.set) return Date.parse(schedule.set);

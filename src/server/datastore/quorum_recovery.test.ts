@@ -44,7 +44,7 @@ test("with --recover majority, the last of three servers continues as a single-s
   });
 });
 
-test("with --recover majority, nothing is recovered if the other servers are only late", async () => {
+test("--recover majority has no effect if the other servers start a few seconds later", async () => {
   await simulate(2, async (sim) => {
     const { clock } = sim;
     const nodes = await fleet(sim);

@@ -61,8 +61,8 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
   const owner = ownerOf(metadata.uid, incarnation, scheduleIdOf(schedule));
   const destination = destinationAt(to, s3, sources, signal);
   const encryption = "passphrase" in seal ? { ...seal, workFactor: lightWorkFactor } : seal;
-  // Reports progress every minute while `work` runs, so that the attempt is not treated as stalled. Nodes and restic
-  // have their own timeouts, and may transfer no data for a long time.
+  // Reports progress every minute while `work` runs. Nodes and restic may transfer no data for a long time, and that
+  // must not count as a stall, because they have their own timeouts.
   const withKeepAlive = async <T>(work: Promise<T>): Promise<T> => {
     const done = new AbortController();
     void (async () => {

@@ -66,7 +66,7 @@ async function tokenWarning({ server, token, dataDir }: TokenFlags, disk: Disk):
 }
 
 /**
- * Saves the CA hash from a witness's join token, so that `checkLaterStart` can tell which cluster the witness has
+ * Saves the CA hash from a witness's join token, so that `checkTokenAfterJoin` can tell which cluster the witness has
  * joined.
  */
 export async function rememberCluster({ token, dataDir }: TokenFlags, disk: Disk): Promise<void> {

@@ -31,7 +31,8 @@ export interface ServerRoutesOptions {
 /** The maximum body size. It is higher than the API's own limit, so that an oversized body gets the API's error. */
 const maxBodyBytes = 4 * 1024 * 1024;
 /**
- * The only headers that are passed on to the API. Headers are not signed, so these must not affect the caller's rights.
+ * The only headers that are passed on to the API. The credential's signature does not cover headers, so do not list any
+ * header that affects the caller's rights.
  */
 const apiHeaders = ["accept", "content-type", "user-agent"];
 

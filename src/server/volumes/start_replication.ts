@@ -66,9 +66,10 @@ export function startReplicaController(
     random,
     log: log.with({ area: "replication" }),
     isServer: (nodeName: string) => nodeName === ownName || servers.urlOf(nodeName) !== undefined,
-    // Returns how long it takes to detect a node's failure: the timeouts in node_lifecycle.ts plus a margin. That is 10
-    // s for a server with a Raft connection, 25 s for an agent, and 60 s for a server that is monitored only through
-    // its Lease.
+    // Returns the time to detect a node's failure: the timeout in node_lifecycle.ts plus a margin.
+    // - 10 s for a server with a Raft connection
+    // - 25 s for an agent
+    // - 60 s for a server that is monitored only through its Lease
     detectionMs(nodeName: string) {
       if (servers.reachability(nodeName) !== undefined) return 10_000;
       return servers.urlOf(nodeName) === undefined ? 25_000 : 60_000;

@@ -23,6 +23,7 @@ export interface Wires {
   readonly clock: Clock;
   readonly random: SeededRandom;
   readonly bytesPerMs: number;
+  /** The probabilities of the injected frame faults. */
   readonly hostile: FrameFaults;
   note(text: string): void;
   /** Whether a packet sent now would be delivered. */

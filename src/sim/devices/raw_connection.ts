@@ -6,8 +6,8 @@ const latencyMs = 1;
 const retransmitMs = 500;
 
 /**
- * One direction of a TCP connection. Data and EOF arrive in order. `carries` returns false during a partition, which
- * delays delivery.
+ * One direction of a TCP connection. Data and EOF arrive in order. Delivery is delayed while `isReachable` returns
+ * false, which simulates a partition.
  */
 class Direction {
   readonly #clock: Clock;

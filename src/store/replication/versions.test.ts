@@ -17,7 +17,7 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const put = (store: Store, key: string) =>
   store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes("1") }], failure: [] });
 
-/** Pretend that compaction was introduced in version 2. */
+/** The version that introduced an entry kind. These tests pretend that compaction was introduced in version 2. */
 const since = (kind: string) => (kind === "compact" ? 2 : 1);
 const [oldRelease, newRelease]: EntryVersions[] = [1, 2].map((version) => ({ version, since }));
 

@@ -67,8 +67,6 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
     certificatePollMs,
     metadataList,
   );
-  // Report the TLS Secrets only once the events have loaded (see `checks` below), because the events distinguish a
-  // failed certificate from one that is still being issued.
   const hasRoutes = [pods, services, ingresses].every(({ loaded, failure }) => loaded || failure !== undefined);
   const routes = { pods: pods.items, services: services.items, ingresses: ingresses.items };
   const closedPorts = useClosedPorts(routes, hasRoutes, nowMs);
@@ -89,6 +87,8 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
       (route) => namespace === undefined || route.namespace === namespace,
     ),
     events: events.value?.items,
+    // Report the TLS Secrets only once the events have loaded, because the events distinguish a failed certificate from
+    // one that is still being issued.
     tlsSecrets: events.value && secrets.value && (secrets.value.items ?? []),
   };
   const requiredLists = [deployments, statefulSets, daemonSets, replicaSets, pods];

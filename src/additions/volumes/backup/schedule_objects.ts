@@ -84,8 +84,8 @@ export interface ScheduleActions {
 const maxReleased = 1000;
 
 /**
- * Replaces the schedule `before`. The new schedule continues to prune the old one's backups. The leader then starts a
- * backup at once.
+ * Replaces `oldSchedule`. The new schedule continues to prune the old one's backups. The leader then starts a backup at
+ * once.
  */
 export async function setSchedule(
   { client, clock, random }: { readonly client: Client; readonly clock: Clock; readonly random: Random },

@@ -1,7 +1,7 @@
 /**
  * Background maintenance of the node's pool, the btrfs file system for replicated volumes. It mounts the pool at
- * startup and then keeps resizing its image file, freeing space for the node's own volumes, adjusting their quotas, and
- * scrubbing (verifying checksums). It reports problems that need the user's attention as events.
+ * startup. Then it resizes the image file, frees space, adjusts quotas and runs scrubs (checksum verification).
+ * Problems that need the user's attention are reported as events.
  */
 import type { EventRecorder } from "../../../client/events.ts";
 import { sleep } from "../../../env/clock.ts";
@@ -78,7 +78,7 @@ export class PoolMaintenance {
 
   /**
    * Shrinks the pool's image file to free disk space. Called before the kubelet evicts a pod. Never throws. After
-   * `relieveLimitMs` it returns, and the work continues in the background.
+   * `reclaimTimeoutMs` it returns, and the work continues in the background.
    */
   async relieveDisk(): Promise<void> {
     const { clock, pool, log } = this.#options;

@@ -43,8 +43,8 @@ export async function recordRestoredBackup(client: Client, plan: ClusterPlan): P
 }
 
 /**
- * Returns the new backup status of a volume or path, or undefined to leave it unchanged. It is left unchanged if the
- * data has a warning, because the data is then either inconsistent or from an older backup that is already recorded.
+ * Returns the new backup status of a volume or path, or undefined to leave it unchanged. A warning leaves it unchanged:
+ * the restored data is then either inconsistent, or from an older backup that is already recorded.
  */
 function statusOf(
   { repository }: ClusterPlan,

@@ -1,7 +1,6 @@
 /**
  * Works out what else an undelete of claims affects: which existing claims have replaced them, and which other data the
- * same workloads used and must be restored with them. An "image volume" backs a VOLUME path of a Compose service's
- * image, and its "slot" identifies the service replica. These functions do no I/O.
+ * same workloads used and must be restored with them. These functions do no I/O.
  */
 import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
@@ -28,7 +27,10 @@ export const namespaceStateOf = (input: InventoryInput): NamespaceState => ({
 /** The maximum time between the trash entries of claims that were deleted together. */
 const sameMomentMs = 60_000;
 
-/** Reads the image volume's record from the PersistentVolume, because any user can write the claim's annotation. */
+/**
+ * Reads an image volume's record from the PersistentVolume, because any user can write the claim's annotation. An image
+ * volume backs a VOLUME path of a Compose service's image. Its `slot` identifies the service replica.
+ */
 const imageOf = (volume: Volume | undefined) => volume && imageVolumeOf(volume);
 const isSamePath = (a: ImageVolume | undefined, b: ImageVolume) => isSameService(a, b) && a?.path === b.path;
 
@@ -82,8 +84,8 @@ function successorsOf({ oldVolume, deletion }: DeletedClaim, { items, workloads 
     (originOf(volume)?.createdAtMs ?? createdAtMsOf(volume)) < deletion.deletedAtMs - 1000 &&
     (originOf(volume)?.deletedAtMs ?? Number.POSITIVE_INFINITY) > createdAtMsOf(oldVolume);
   const rank = (item: Item) => (imageOf(item.volume)?.slot === image.slot ? 0 : isPeer(item) ? 2 : 1);
-  // Include another replica's volume only if running pods use all existing volumes, because an additional volume would
-  // then stay unused until a restart.
+  // Consider another replica's volume only if running pods use all existing volumes. In that case, restoring to an
+  // additional volume would leave it unused until a restart.
   return samePathVolumes
     .filter((item) => (pods > 0 && samePathVolumes.length >= pods) || !isPeer(item))
     .sort((a, b) => rank(a) - rank(b));

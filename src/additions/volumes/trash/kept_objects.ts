@@ -1,6 +1,7 @@
 /**
- * Stores the API objects of a deleted namespace or claim for `wherry undelete`. They are compressed into Secrets in
- * kube-system, so they are replicated, encrypted at rest and re-encrypted by a key rotation like any other Secret.
+ * Stores the API objects of a deleted namespace or claim for `wherry undelete`. Each deletion has one record, which is
+ * compressed into Secrets in kube-system. It is therefore replicated and encrypted like any other Secret, and covered
+ * by key rotation.
  */
 import { gunzipSync, gzipSync } from "node:zlib";
 import { z } from "zod";
@@ -29,8 +30,8 @@ const Summary = z.object({
   /** The objects that could not be kept, and why. */
   omitted: z.array(z.string()),
   /**
-   * `group` and `nodeName` are copied from the trash entry. They are set only in a record that `wherry undelete` saved
-   * before it started, so that it can be repeated after an interruption.
+   * `group` and `nodeName` are copied from the trash entry. Only `wherry undelete` sets them: it saves a record before
+   * it starts, so that it can be repeated after an interruption.
    */
   group: z.string().optional(),
   nodeName: z.string().optional(),
@@ -129,7 +130,10 @@ export async function readKept(client: Client, { id, parts }: KeptSummary): Prom
   }
 }
 
-/** Deletes a record. The Secret with the summary sorts first, so a partly deleted record counts as incomplete. */
+/**
+ * Deletes a record. The Secret with the summary sorts first and is deleted first, so a partly deleted record counts as
+ * incomplete.
+ */
 export function removeKept(client: Client, id: string): Promise<void> {
   return client.deleteCollection(secretKind, { namespace, labelSelector: `${idLabel}=${id}` });
 }

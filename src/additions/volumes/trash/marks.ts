@@ -19,8 +19,8 @@ export type Recovery = z.infer<typeof Recovery>;
 export const originAnnotation = "wherry.io/undeleted";
 const Origin = z.object({
   /**
-   * The data's key in the trash (see `dataKeyOf`). Keys from earlier undeletes follow, for nodes that were down at the
-   * time.
+   * The data's key in the trash (see `dataKeyOf`), followed by its keys from earlier undeletes. Nodes that were down
+   * during those undeletes still use the earlier keys.
    */
   keys: z.array(z.string()),
   /** The period during which the data was in use. */

@@ -8,8 +8,10 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { isRecord } from "../../../lib/record.ts";
 
 /**
- * Why data is in the trash. "deleted" is used only for the main copy of a deleted volume. "replaced" is used for data
- * that an undelete replaced, and for a deleted replicated volume's copies on nodes other than the one that served it.
+ * Why data is in the trash.
+ * - "deleted": it is the main copy of a deleted volume.
+ * - "restored", "moved": a restore or a move superseded it.
+ * - "replaced": an undelete replaced it, or it is a secondary copy of a deleted replicated volume.
  */
 export type TrashReason = "deleted" | "restored" | "moved" | "replaced";
 
@@ -20,9 +22,12 @@ export const dockerStorage = "docker-volume";
 
 /** Describes the data that replaced a trash entry's data. */
 export const Replacement = z.object({
-  /** The time that the replacing data is from, such as the time of a backup. */
+  /** The time of the new data, such as the time of its backup. */
   timeMs: z.number(),
-  /** The PVC that the user asked to undelete, if this entry was replaced because the same pods use both. */
+  /**
+   * Set if this PVC was undeleted together with another PVC that the same pods use. Names the PVC that the user
+   * requested.
+   */
   along: z.string().optional(),
 });
 export type Replacement = z.infer<typeof Replacement>;
@@ -103,9 +108,9 @@ export interface TrashStorage {
 
 export interface Trash {
   /**
-   * Durably renames the data into the trash, and returns its entry. If the trash is turned off, data that need not be
-   * kept is deleted instead. Returns undefined in that case, and also if `path` does not exist, so an interrupted call
-   * can be repeated. Throws, and leaves the data where it is, if something is mounted at or below `path`.
+   * Durably renames the data into the trash, and returns its entry. Returns undefined if `path` does not exist, so an
+   * interrupted call can be repeated. If the trash is turned off, data that need not be kept is deleted, and the result
+   * is also undefined. Throws without moving the data if something is mounted at or below `path`.
    */
   put(item: TrashItem): Promise<TrashEntry | undefined>;
   /** Lists the entries, oldest first. */

@@ -300,7 +300,7 @@ describe("logs", () => {
     expect((await rejecting.fetch(`${path}/log`)).status).toBe(400);
   });
 
-  test("the kubelet request is aborted if the log fails or a following client disconnects", async () => {
+  test("the kubelet request is aborted if the log fails, or if a client disconnects while following the log", async () => {
     const signals: AbortSignal[] = [];
     const server = podServer({
       logs: async ({ follow }, signal) => {

@@ -39,8 +39,8 @@ export class WatchFilter {
 }
 
 /**
- * Shares one WatchFilter among all watches with the same kind, namespace and selectors. With many watchers, event
- * delivery is limited by CPU cache misses, and each separate filter would add about a dozen objects to touch.
+ * Shares one WatchFilter among all watches with the same kind, namespace and selectors. With many watchers, CPU cache
+ * misses limit event delivery, and each separate filter would put about a dozen more objects on that path.
  */
 export class WatchFilters {
   /**

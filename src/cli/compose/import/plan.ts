@@ -48,8 +48,8 @@ export interface PlanOptions {
   readonly host: Host;
   readonly allow: readonly string[] | undefined;
   /**
-   * The record of an earlier import of the same containers. That import changed the containers' restart policies, and
-   * the record has the original policies.
+   * The record of an earlier import of the same containers. It has their original restart policies, which that import
+   * changed.
    */
   readonly earlier: ImportRecord | undefined;
 }
@@ -162,8 +162,8 @@ export async function planImport(
     throw new Error(
       `cannot import ${target.name}, and nothing was changed:\n  ${problems.join("\n  ")}${allowHint(remainingHazards)}`,
     );
-  // The PVCs for external volumes do not exist yet, which the check reports as a risk of data loss. Allow that, because
-  // the import creates them.
+  // The PVCs for external volumes do not exist yet, so checkDeployment reports a risk of data loss. Allow that hazard,
+  // because the import creates these PVCs.
   const toBeCopied = deployment.composed.services.flatMap(({ name, mounts }) =>
     mounts
       .filter(

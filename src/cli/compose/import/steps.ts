@@ -166,8 +166,8 @@ export async function revertImport(cli: Cli, store: RecordStore, target: Target,
       failures.push(error);
     }
   if (failures.length > 0) throw failures[0];
-  // Write the record again as a check. The write fails if another import has taken over the record, so that import's
-  // volumes are not discarded below.
+  // Write the record again to check that this import still owns it. If another import has taken over, the write fails
+  // before the next line can discard that import's volumes.
   await store.write({ ...record, phase: "reverting" });
   await discardVolumes(cli, target, record.claims);
   await store.delete();

@@ -21,7 +21,7 @@ import { claimOwners, claimsOf, isLeftOver, type ObservedSet } from "./claims.ts
 import { planStatefulSet, type StatefulSetPlan } from "./plan.ts";
 import { ordinalOf, statefulSetPod } from "./pod.ts";
 
-/** Reconciles the pods, claims and revision history of StatefulSets. The decisions are in plan.ts. */
+/** Reconciles the pods, PVCs and revision history of StatefulSets. The decisions are in plan.ts. */
 export function runStatefulSetController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const sets = informers.of(statefulSetKind);
@@ -51,6 +51,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
       return;
     }
     const { selector } = set.spec;
+    // Adopt or release pods and revisions. Here "claim" refers to controller ownership, not to a PVC.
     const members = claim(
       set,
       selector,
@@ -89,7 +90,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
   };
 
   /**
-   * Executes the plan, and writes the status even if a step fails. Returns true if a pod is waiting for an old claim to
+   * Executes the plan, and writes the status even if a step fails. Returns true if a pod is waiting for an old PVC to
    * be deleted.
    */
   const execute = async (key: string, set: ObservedSet, plan: StatefulSetPlan): Promise<boolean> => {
@@ -122,7 +123,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
   };
 
   /**
-   * Creates the pod and its claims. Returns false without creating them if an earlier pod's claim has not been
+   * Creates the pod and its PVCs. Returns false without creating them if an earlier pod's PVC has not been
    * garbage-collected yet.
    */
   const createPod = async (key: string, set: ObservedSet, ordinal: number, revision: Revision): Promise<boolean> => {

@@ -7,8 +7,8 @@ const fileGroupBits = 0o660;
 const directoryGroupBits = setGroupId | 0o770;
 
 /**
- * Applies an fsGroup: gives `group` ownership of `path` and its contents, with read and write access. With `lazily`
- * (OnRootMismatch), nothing is done if `path` itself already matches. Symbolic links are not followed. Call this on a
+ * Applies an fsGroup: gives `group` ownership of `path` and its contents, with read and write access. With
+ * `onRootMismatch`, nothing is done if `path` itself already matches. Symbolic links are not followed. Call this on a
  * newly mounted volume, before containers use it.
  */
 export async function applyFsGroup(path: string, group: number, lazily: boolean): Promise<void> {
@@ -18,8 +18,8 @@ export async function applyFsGroup(path: string, group: number, lazily: boolean)
 }
 
 /**
- * Applies the group to a tree. Each directory is changed after its contents, so the root is changed last. If the call
- * is interrupted, the root therefore does not match, and the next lazy call processes the tree again.
+ * Applies the group to a tree. Each directory is changed after its contents, so the root is changed last. After an
+ * interruption the root still does not match, so the next `onRootMismatch` call processes the tree again.
  */
 async function applyRecursively(path: string, group: number): Promise<void> {
   const { gid, mode, ...stats } = await lstat(path);

@@ -1,7 +1,8 @@
 /**
  * Connections between members over TLS 1.3. Each side presents a self-signed certificate, and TLS proves that it holds
- * the private key (RFC 8446, 4.4.3: CertificateVerify). Only the hash of the public key is checked. Issuers, names and
- * dates are irrelevant, so `rejectUnauthorized` is off on both sides, and `admits` is called before any data is sent.
+ * the private key (RFC 8446, 4.4.3: CertificateVerify). Peers are identified only by the hash of their public key,
+ * which `admits` checks before any data is sent. Issuers, names and dates are irrelevant, so `rejectUnauthorized` is
+ * off on both sides.
  */
 import { createPrivateKey, createPublicKey, X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
@@ -64,6 +65,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   readonly #candidates = new Map<PeerConnection, PairCandidate>();
   /** Connections whose TLS handshake is in progress, by remote address. */
   readonly #handshakes = new Map<string, Socket>();
+  /** For each peer's key, the last logged reason for rejecting that peer. Repeats are not logged. */
   readonly #rejections = new Map<string, string>();
   /** Peer names by key, for the log. */
   readonly #names = new Map<string, string>();
@@ -326,8 +328,8 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         const build = hello?.build === "" ? undefined : hello?.build;
         this.#effects.log.info("peer connected", { peer: this.#nameOf(key), address, build });
         this.#rejections.delete(key);
-        // Do not reset the dial back-off if this process was just rejected as a clone. If the clone is the side that
-        // chooses the connection, each of its connections looks successful until the peer's rejection arrives.
+        // A clone that chooses the connection sees each attempt succeed before the peer's rejection arrives. So do not
+        // reset the dial back-off if this process was just rejected as a clone.
         if (!this.#wasRejected(key)) this.#dialers.get(key)?.succeeded();
         this.#handler.connected?.(key);
       },

@@ -144,6 +144,8 @@ export class Jobs {
     if (record.clusterId !== clusterId()) return { job: undefined, revision };
     const localJob = this.#localJobs.get(job.id) ?? localJobsBeforeRead.get(job.id);
     if (localJob !== undefined || job.state !== "running") return { job: localJob ?? job, revision };
+    // The job is not running in this process. It was interrupted if this server started it before a restart, or if its
+    // server has stopped updating the record.
     const isLost = job.server === nodeName || clock.now() - Date.parse(job.updatedAt) > staleMs;
     return { job: isLost ? { ...job, state: "interrupted", progress: undefined } : job, revision };
   }

@@ -140,8 +140,8 @@ async function joinWitness(sim: Simulation, server: SimulatedNode, token: string
 }
 
 /**
- * Signs in to the console as the administrator, and returns only the cookie. This is what the browser would send to
- * another application at the server's address.
+ * Signs in to the console as the administrator, and returns the cookie without the session key. The browser would also
+ * send this cookie to any other application at the server's address.
  */
 async function consoleCookie(server: SimulatedNode): Promise<Credential> {
   const origin = `https://${server.address}:6443`;

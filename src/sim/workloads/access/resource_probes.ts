@@ -37,9 +37,7 @@ interface Target {
 }
 
 const streams = ["pods/exec", "pods/attach", "pods/portforward"];
-/**
- * A real PKCS#10 request. The API server verifies the signature, so the simulator's fake requests would be rejected.
- */
+/** A real PKCS#10 CSR. The API server verifies its signature, so the simulator's fake CSRs would be rejected. */
 const stubRequest =
   "MIG6MGICAQAwADBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABPgEDfFHq6umtMtBoMe91w2HNKt023XFPoKQH/14D1JYRVrmVuJFTGgmQPI7xvJYUegUvFKpnejmQ+y14SM9v0mgADAKBggqhkjOPQQDAgNIADBFAiEAv0XSEHQGOqCw0XhMwEgLWxnQWUJ4PKnHOJPil5WfzG0CIHstFMbgRVeQzDkCxuRASM5UvPtI93pBTAAayLkjDBOp";
 

@@ -1,7 +1,6 @@
 /**
- * Repeats each successful command with Docker Compose, on a copy of the project, and compares the results. In this
- * file, `ours` is Wherry's side and `theirs` is Compose's. A marker is a file that the test writes to a volume to
- * detect data loss. An orphan is a service that still runs although it was removed from the Compose file.
+ * Repeats each successful command with Docker Compose, on a copy of the project, and compares the results. `ours` is
+ * Wherry's side and `theirs` is Compose's.
  */
 import type { Reference } from "./cluster.ts";
 import { markerFile, readAll, replicasOf } from "./markers.ts";
@@ -20,7 +19,7 @@ export class Comparison {
 
   /**
    * Runs the command with Compose, and returns whether it succeeded. Compose fails in some cases that Wherry handles,
-   * such as when an orphan holds a port.
+   * such as when a service that was removed from the file still holds a port.
    */
   async run(project: Project, argv: readonly string[]): Promise<boolean> {
     const { cluster, user } = this.#model;
@@ -33,7 +32,8 @@ export class Comparison {
   }
 
   /**
-   * Checks that Wherry has every marker that Compose has. Wherry may keep more, such as an image's volume after `down`.
+   * Checks that Wherry has every marker that Compose has. A marker is a file that the test writes to a volume to detect
+   * data loss. Wherry may keep more markers, such as the one in an image's volume after `down`.
    */
   async compareMarkers(project: Project, isExcused: (path: string) => boolean): Promise<void> {
     for (const { name, path, ours, theirs } of await this.#paths(project)) {
@@ -54,8 +54,8 @@ export class Comparison {
   }
 
   /**
-   * Compares the published ports. Those of orphans are ignored, because an interrupted deploy leaves orphans only in
-   * Wherry.
+   * Compares the published ports. Services that were removed from the Compose file are ignored, because an interrupted
+   * deploy leaves them running only in Wherry.
    */
   comparePorts(project: Project): Promise<void> {
     const { cluster } = this.#model;

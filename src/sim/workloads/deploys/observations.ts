@@ -1,6 +1,6 @@
 /**
- * Compares the running containers and reachable endpoints with a project's Compose file. Each check returns the first
- * difference as text, or undefined.
+ * Compares the running containers and reachable endpoints with a project's Compose file. Each `find...` check returns
+ * the first difference as text, or undefined.
  */
 import type { Container, DeployCluster } from "./cluster.ts";
 import { replicasOf } from "./markers.ts";

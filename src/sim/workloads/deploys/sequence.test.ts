@@ -1,6 +1,6 @@
 /**
- * Tests the checks of the randomized deploy tests: each must catch a fault that is injected on purpose. scripts/test.ts
- * runs the randomized tests themselves.
+ * Checks that the randomized deploy tests detect faults, by injecting each fault on purpose. The randomized tests
+ * themselves are run by scripts/test.ts.
  */
 import { beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { loadLazyModules } from "../../lazy_modules.test_support.ts";

@@ -20,7 +20,7 @@ import { WatchChecker } from "./watch_checker.ts";
 export interface WorkloadOptions {
   /** Virtual minutes of load and faults. The time to converge is additional. */
   readonly minutes: number;
-  /** Breaks the host before it starts, to test that the checks catch the bug. */
+  /** A hook that runs before the node starts. Tests use it to inject a bug that the checks must catch. */
   readonly prepare?: (node: SimulatedNode) => void;
 }
 
@@ -109,6 +109,7 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
     await checker.run(end.signal);
     return new Promise<never>(() => undefined);
   };
+  // The background tasks never resolve, so they can win the race below only by throwing.
   const background = [supervise().then(() => new Promise<never>(() => undefined)), check()];
   for (const checker of [configMaps, ...pods.checkers]) background.push(follow(checker));
   try {

@@ -14,10 +14,7 @@ const bytes = (text: string) => encoder.encode(text);
 export const textOf = (value: Uint8Array) => decoder.decode(value);
 export const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 
-/**
- * Picks a random action. `known` has the last mod revision that this client saw for each key. `fresh` returns an unused
- * value.
- */
+/** Picks a random action. `seenRevisions` has the last mod revision that this client saw for each key. */
 export function chooseAction(random: SeededRandom, known: ReadonlyMap<string, number>, fresh: () => string): Action {
   const key = random.pick(keys);
   const change = (at: string): Change => ({ key: at, value: fresh() });

@@ -166,8 +166,8 @@ class StoreWorkload {
   }
 
   /**
-   * Whether the other members could restore one member's lost data. A pending removal rules that out, because it may be
-   * applied much later.
+   * Whether one member's data may be corrupted now, which requires that the other members can restore it. This is false
+   * during a pending member removal, because the removal may be applied much later.
    */
   #mayRot(): boolean {
     return (
@@ -201,8 +201,8 @@ class StoreWorkload {
   }
 
   /**
-   * Whether every committed entry is on two disks. That is not so while a member that the witness replaced in the
-   * quorum is catching up, and losing the only copy would then be a second failure.
+   * Whether every committed entry is on two disks. While a member is down, the witness votes in its place, so new
+   * entries are on only one disk until that member catches up. Losing that disk would be a second failure.
    */
   #isEveryEntryOnTwoDisks(): boolean {
     const { machines, witness, registers } = this.#cluster;

@@ -14,6 +14,7 @@ afterAll(() => etcdServer.close());
 let nameCount = 0;
 /** Returns a unique key prefix, so that tests can run in any order. */
 const uniquePrefix = () => `t${++nameCount}/`;
+/** In etcd, a range end of "\0" selects all keys from the start key onward. */
 const toTheEnd = new Uint8Array([0]);
 const put = (key: string, value: string, more: Partial<Encodable<typeof messages.putRequest>> = {}) =>
   callUnary(etcdServer, methods.put, { key: bytes(key), value: bytes(value), ...more });

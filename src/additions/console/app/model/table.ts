@@ -49,6 +49,7 @@ export function rowsOf(rows: readonly Row[], columns: readonly Column[], filter:
     return terms.every((term) => (term.startsWith("!") ? !text.includes(term.slice(1)) : text.includes(term)));
   };
   const isAge = columns[order.column]?.name === "Age";
+  // The Age column sorts by creation time, so its direction is reversed: a later time is a lower age.
   const sign = order.isDescending === isAge ? 1 : -1;
   const textOf = (row: Row) => (isAge ? (row.metadata.creationTimestamp ?? "") : cellOf(row, columns, order.column, 0));
   return (terms.length === 0 ? [...rows] : rows.filter(matches)).sort(

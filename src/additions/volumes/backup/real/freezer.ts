@@ -28,8 +28,8 @@ const thawAttempts = 3;
  */
 const thawHistoryMs = 3_600_000;
 /**
- * The guard's shell script. It blocks in `cat`, which exits when Wherry exits, because its standard input is then
- * closed. It ignores SIGTERM, which systemd sends to the remaining processes of a crashed service. `sleep 1` lets an
+ * The guard's shell script. It blocks in `cat` until the timeout, or until Wherry exits and so closes its standard
+ * input. It ignores SIGTERM, which systemd sends to the remaining processes of a crashed service. `sleep 1` lets an
  * in-flight pause request reach Docker before the guard thaws the containers.
  */
 const guardScript = `trap '' TERM HUP INT; timeout --foreground -s KILL "$0" cat >/dev/null; sleep 1; exec "$@"`;

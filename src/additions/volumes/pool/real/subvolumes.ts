@@ -71,7 +71,7 @@ export class Subvolumes {
     });
   }
 
-  /** Like `locked`, but also syncs the file system afterwards, so that the change is durable. */
+  /** Like `withVolumeLock`, but also syncs the file system afterwards, so that the change is durable. */
   change(volume: string, action: () => Promise<void>): Promise<void> {
     return this.locked(volume, async () => {
       await action();

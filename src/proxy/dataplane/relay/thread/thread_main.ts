@@ -21,6 +21,8 @@ const idleCheckMs = 10_000;
  * allocated. Returns a function to call after each piece of work.
  */
 function collectWhenIdle(clock: Clock): () => void {
+  // "quiet" means that there has been no work since the last check. If the next check also finds none, the thread is
+  // idle.
   let state: "idle" | "working" | "quiet" = "idle";
   const check = () => {
     state = state === "working" ? "quiet" : "idle";

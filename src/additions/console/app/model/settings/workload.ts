@@ -44,8 +44,8 @@ export class EditConflict extends Error {
 }
 
 /**
- * Builds a patch that applies `change` to each container named in `edited`. Throws EditConflict if a container is
- * missing or `change` throws it.
+ * Builds a patch that applies `change` to each container named in `editedNames`. Throws EditConflict if one of these
+ * containers is missing. `change` may throw it too.
  */
 export function containersPatch(
   { spec }: Workload,
@@ -159,6 +159,7 @@ export function stopPatch(workload: Workload, shouldStop: boolean): Patch {
   const { metadata, spec } = workload;
   if (isStopped(workload) === shouldStop) return {};
   if (spec?.jobTemplate !== undefined) return { spec: { suspend: shouldStop } };
+  // A workload without replicas (a DaemonSet) is stopped with a node selector that matches no node.
   if (spec?.replicas === undefined)
     return { spec: { template: { spec: { nodeSelector: { [stoppedKey]: shouldStop ? "true" : null } } } } };
   const previousReplicas = metadata?.annotations?.[stoppedKey] ?? "";

@@ -44,8 +44,8 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", 
       usesControllerRevisions ? controllerRevisionsOf(controllerRevisions.items, uid) : revisionsOf(replicaSets, uid),
     [controllerRevisions.items, replicaSets, uid],
   );
-  // Refresh the event history when the app changes. The history gets a new entry for the change, but it cannot be
-  // watched.
+  // A change to the app adds an entry to the event history. The history cannot be watched, so refresh it when the app's
+  // generation changes.
   const generation = app?.metadata.generation;
   const previousGeneration = useRef(generation);
   useEffect(() => {

@@ -14,7 +14,7 @@ const text = strings.jobs;
 const tones = { running: "info", succeeded: "good", incomplete: "warning", failed: "bad", interrupted: "bad" } as const;
 const dayMs = 86_400_000;
 
-/** Polls the jobs of the given kinds, newest first. Calls `finished` whenever a job stops running. */
+/** Polls the jobs of the given kinds, newest first. Calls `onFinished` whenever a job stops running. */
 export function useJobs(kinds: readonly DataJob["kind"][], finished: () => void) {
   const [everyMs, setEveryMs] = useState(10_000);
   const { value, refresh } = usePolled<{ readonly items: readonly DataJob[] }>(`${dataPath}/jobs`, everyMs);
