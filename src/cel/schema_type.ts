@@ -54,8 +54,8 @@ const plainText = scalar(string, 2, 0);
  * Converts a schema to a CEL type. Returns undefined if expressions cannot access the value, because the schema (or its
  * item or value schema) has no type.
  *
- * `root` is true for the schema of a resource, which implicitly has a kind and a name. `name` distinguishes object
- * types.
+ * `isResourceRoot` is true for the schema of a resource, which implicitly has a kind and a name. `name` distinguishes
+ * object types.
  */
 export function schemaType(declared: RuleSchema, root: boolean, name = "self"): SchemaType | undefined {
   if (declared["x-kubernetes-int-or-string"] === true) return scalar(dyn, 1, textLimit(declared));

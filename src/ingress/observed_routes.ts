@@ -67,8 +67,8 @@ export class ObservedRoutes {
       `${metadata.namespace}/${metadata.labels?.[serviceNameLabel] ?? ""}`,
     ]);
     const caches = [this.hosts, services, ...(slices ? [slices] : [])];
-    // Wait for all caches, because a state built from partially synced caches would remove certificates that the proxy
-    // still serves from before the restart.
+    // Wait for all caches. The proxy may still serve certificates from before a restart, and routes built from
+    // partially synced caches would remove them.
     this.synced = Promise.all(caches.map((cache) => cache.synced)).then(() => {
       this.routes();
       return Promise.all([this.#secrets.synced(), this.#configMaps.synced()]);

@@ -46,7 +46,8 @@ export function admittedClients(inputs: Inputs): AdmittedClients {
         networksOf(range, family),
       );
     const [ipv4, ipv6] = [networks("IPv4"), networks("IPv6")];
-    // Pods have only IPv4 addresses, so treat "0.0.0.0/0" as all clients, unless the policies also list IPv6 blocks.
+    // Treat "0.0.0.0/0" as all clients, including IPv6 clients, because pods have only IPv4 addresses. This does not
+    // apply if the policies list specific IPv6 blocks.
     if (ipv4[0] === "0.0.0.0/0" && (ipv6.length === 0 || ipv6[0] === "::/0")) return undefined;
     return [...ipv4, ...ipv6];
   };

@@ -50,8 +50,8 @@ export class ReferencedObjects {
     this.#namespaces = watch(new Informer(namespaceKind, options), ({ metadata }) => metadata.labels);
     this.#nodes = watch(new Informer(nodeKind, options), nodeFrontends);
     this.#gateways = watch(new Informer(gatewayKind, options), gatewayFrontends);
-    // Do not wait for Gateways to sync, because a user can replace the Gateway CRD. This is safe because missing
-    // Gateways only make the rules stricter.
+    // Do not wait for Gateways to sync. A user can replace the Gateway CRD, so that informer may never sync. Missing
+    // Gateways are safe, because they only make the rules stricter.
     this.synced = Promise.all([this.pods.synced, this.#namespaces.synced, this.#nodes.synced]);
   }
 

@@ -138,7 +138,7 @@ export class Progress {
     this.ackedRound = Math.max(this.ackedRound, round);
     if (round <= this.#sentRound) return;
     this.probeSent = false;
-    // Probe the follower's position without sending more entries, because its disk may be stuck.
+    // Send an empty append to learn the follower's position. Do not send more entries, because its disk may be stuck.
     if (this.state === "replicate" && this.match < this.next - 1) this.nudge = true;
   }
 

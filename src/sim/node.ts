@@ -118,7 +118,9 @@ export class SimulatedNode {
   readonly restic: SimRestic;
   readonly restoreFiles: SimRestoreFiles;
   readonly freezer: SimFreezer;
-  /** Replaces `restic` and `restoreFiles` if a test sets it before `start`. */
+  /**
+   * Test doubles that are used instead of `restic` and `restoreFiles`. A test that needs them sets this before `start`.
+   */
   restoring: { readonly restic: Restic; readonly restoreFiles: RestoreFiles } | undefined;
   readonly policies = new SimPolicies();
   readonly files = new SimPodFiles();

@@ -100,8 +100,9 @@ export type Operation =
       readonly key: Uint8Array;
       readonly value: Uint8Array;
       readonly lease?: bigint;
+      /** If true, the result includes the key's previous value. */
       readonly previous?: boolean;
-      /** Keep the current value or lease. The key must exist. */
+      /** `ignoreValue` keeps the current value, and `ignoreLease` the current lease. The key must exist. */
       readonly ignoreValue?: boolean;
       readonly ignoreLease?: boolean;
     }
@@ -134,6 +135,7 @@ export interface TxnResponse {
 
 export interface WatchRequest extends KeyRange {
   readonly startRevision?: number;
+  /** If true, each event includes the key's previous value. */
   readonly previous?: boolean;
   readonly filter?: { readonly noPut?: boolean; readonly noDelete?: boolean };
 }

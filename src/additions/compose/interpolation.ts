@@ -29,7 +29,7 @@ export interface Variables {
   readonly used?: ((name: string, use: Resolution) => void) | undefined;
   /** Called with each string of a file that contains the value of a variable, and with the names of those variables. */
   readonly substituted?: (text: string, names: readonly string[]) => void;
-  /** Called if a setting's unquoted number does not reach the container as it was written. */
+  /** Called if YAML parsing changes the spelling of an unquoted number that reaches the container as text. */
   readonly rewritten?: (where: string, number: YamlNumber) => void;
 }
 

@@ -52,6 +52,8 @@ export function requestToken({ tokens, objects, audiences: defaultAudiences }: T
     if (account === undefined) throw notFound(accounts, name);
     const bound = boundObjectRef && (await resolveBoundObjects(objects, namespace, name, boundObjectRef));
     const audiences = tokenSpec.spec.audiences.length === 0 ? defaultAudiences : tokenSpec.spec.audiences;
+    // As in Kubernetes, a pod's default token stays valid for a year, because some clients never reload it. The
+    // response still reports the requested lifetime.
     const isForPod =
       bound?.pod !== undefined &&
       expirationSeconds === podTokenSeconds &&

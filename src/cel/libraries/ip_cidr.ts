@@ -133,9 +133,8 @@ const isGlobalUnicast = (ip: IpValue) =>
   !isLinkLocalUnicast(ip);
 
 /**
- * The cost of containsIP and containsCIDR in Kubernetes: two traversals of at most 16 bytes. The first parameter is 1
- * for containsCIDR, which also masks its argument, and 0 for containsIP. `parsed` is true if the argument is a string
- * that must be parsed.
+ * The cost of containsIP and containsCIDR in Kubernetes: two traversals of at most 16 bytes. `maskCount` is 1 for
+ * containsCIDR, which also masks its argument, and 0 for containsIP. A string argument adds the cost of parsing it.
  */
 function containmentCost(more: number, parsed: boolean): CostRule {
   return {

@@ -89,6 +89,7 @@ export function notAnApiServer({ server }: ClusterAccess, symptom: string): Erro
   return new Error(`${server} does not look like a Kubernetes API server: ${symptom}. Check the server's URL and port`);
 }
 
+/** Describes the error without Bun's advice to pass `verbose: true`, which a user cannot follow. */
 function withoutRuntimeAdvice(error: unknown): string {
   return describeError(error).replace(/\.? For more information, pass `verbose: true`.*/s, "");
 }

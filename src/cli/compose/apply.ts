@@ -44,9 +44,9 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
   for (const note of composed.notes) await cli.warn(`note: ${note}`);
   const check = async () => {
     const result = await preview(context, bundle, { only: isSelected, allow });
-    // This check runs before the non-Compose files are applied, and those files may resolve some of its problems. So if
-    // there are such files, fail only for a hazard (a risky change that needs --allow). Also ignore a data-loss hazard
-    // if the files define PVCs, which may supply the missing volume.
+    // The non-Compose files are not applied yet, and may resolve some of the preview's problems. If there are such
+    // files, fail only for a hazard (a risky change that needs --allow). A data-loss hazard does not count if the files
+    // define PVCs, because these may supply the missing volume.
     const hasClaims = others.some(({ kind }) => kind.kind === "PersistentVolumeClaim");
     const hasBlockingHazard = unconfirmedHazards(result.hazards, allow).some(
       ({ kind }) => kind !== "data" || !hasClaims,

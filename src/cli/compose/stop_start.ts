@@ -64,7 +64,7 @@ export async function changeServices(cli: Cli, target: Target, request: ServiceR
     },
   };
   await withHazardHints(changeRunState({ ...context, report, signal }, requestOf(target, request), options));
-  // After "resume", the apply of `up` reports this.
+  // "resume" is the action of `up`, which reports lost volumes itself when it applies the project.
   if (request.action === "stop" || request.action === "resume") return;
   const { namespace } = target;
   await reportLostVolumes(

@@ -22,8 +22,8 @@ export const manifestSelectorOption = new Option(
  * not match -l. The object would be skipped without an error, and --prune would then delete it from the cluster.
  */
 export function checkFilterable({ source, kind, name, object }: Manifest): void {
-  // Reject an object that has `items` but is not a List. kubectl would apply its items, whereas Wherry would prune
-  // them.
+  // Reject an object that has `items` but is not a List. kubectl would apply its items. Wherry does not read them, so
+  // --prune would delete them from the cluster.
   if (Array.isArray(object.items) && kind.custom === undefined)
     throw new Error(`error validating "${source}": ${kind.kind} "${name}" has items. For a list, write kind: List`);
   const isText = (value: unknown) => value === null || typeof value === "string";

@@ -164,7 +164,7 @@ async function splitSources({ env }: Cli, sources: readonly string[]): Promise<s
   const exists = (source: string) =>
     env.disk.list(absolutePath(env.workingDirectory, source)).then(
       () => true,
-      // A list of many names may be too long to be a path.
+      // Ignore errors, because a long comma-separated list may exceed the maximum length of a path.
       () => env.disk.exists(absolutePath(env.workingDirectory, source)).catch(() => false),
     );
   const split: string[] = [];

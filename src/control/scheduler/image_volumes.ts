@@ -34,8 +34,8 @@ export function imageVolumes(host: PluginHost): SchedulerPlugin {
         const belongsToService = record !== undefined && isSameService(record, service) && isClaimed(volume);
         return belongsToService ? [{ ...record, claim: volume.spec.claimRef?.name }] : [];
       });
-      // A slot is the set of image volumes for one replica. Select the volumes on nodes that have more slots than
-      // running replicas.
+      // Find the volumes that no running replica uses. A slot is the set of image volumes for one replica, so these are
+      // on the nodes that have more slots than running replicas.
       const unused = recorded.filter(({ node }) => {
         const slots = new Set(recorded.filter((other) => other.node === node).map(({ slot }) => slot));
         const runningReplicas = nodes

@@ -100,6 +100,7 @@ export function add(sum: Map<string, number>, amounts: Amounts, times = 1): void
   for (const [name, amount] of amounts) sum.set(name, (sum.get(name) ?? 0) + times * amount);
 }
 
+/** Raises each amount in `target` to at least the one in `amounts`. */
 function raiseTo(sum: Map<string, number>, amounts: Amounts): void {
   for (const [name, amount] of amounts) sum.set(name, Math.max(sum.get(name) ?? 0, amount));
 }

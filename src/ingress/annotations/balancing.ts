@@ -33,8 +33,8 @@ export function balancingOf(
   rule: RuleVariables,
 ): Pick<HttpBackend, "affinityCookie" | "hashBy"> {
   if (cookie === undefined) return defined("hashBy", hashBy === undefined ? undefined : templateOf(hashBy, rule));
-  // Default the cookie's path to the rule's path, unless that is a regular expression: a browser would never send such
-  // a cookie.
+  // The cookie's path defaults to the rule's path. If that is a regular expression, use "/", because a browser would
+  // never send a cookie with such a path.
   const rulePath = /[\\^$*+?()[\]{}|]/.test(rule.location_path) ? undefined : cookiePath(rule.location_path);
   return { affinityCookie: { path: rulePath ?? "/", ...cookie } };
 }

@@ -23,6 +23,7 @@ export interface UnusedAnnotations {
 /** An annotation that is not honoured. */
 export interface Omission {
   readonly key: string;
+  /** Whether the annotation restricts access. */
   readonly restricts: boolean;
   readonly reason: string | undefined;
 }

@@ -14,6 +14,7 @@ export interface Schemes {
 const httpEntryPoints = ["web", "http"];
 const httpsEntryPoints = ["websecure", "https"];
 
+/** Returns all annotation names for one setting: with Traefik's prefix, with the generic prefix, and as a label. */
 const spellings = (name: string, label: string) => [traefikPrefix + name, `ingress.kubernetes.io/${name}`, label];
 const entryPointNames = [
   `${traefikPrefix}router.entrypoints`,
@@ -23,8 +24,8 @@ const redirectNames = spellings("redirect-entry-point", "traefik.frontend.redire
 const tlsName = `${traefikPrefix}router.tls`;
 
 /**
- * Returns the schemes on which the Ingress is served. At least one is always true, so that an Ingress that returns 503
- * still has routes, and its paths do not fall through to other Ingresses.
+ * Returns the schemes on which the Ingress is served. At least one is always true. Even an Ingress that only returns
+ * 503 needs routes, or its paths would fall through to other Ingresses.
  */
 export function servedSchemes(annotations: Annotations): Schemes {
   let schemes = { http: !requiresTls(annotations), https: true };

@@ -87,7 +87,9 @@ interface Size {
   readonly ingress: Observed<Ingress>;
   readonly rules: readonly { readonly host: string; readonly routes: number }[];
   readonly total: number;
+  /** A sort key that puts older Ingresses first. */
   readonly since: string;
+  /** Whether the Ingress has access-control annotations. */
   readonly hasGuards: boolean;
 }
 

@@ -38,8 +38,8 @@ export function chosenCertificates(
     const offer = best(host, candidates);
     if (offer !== undefined) chosen.set(host, offer);
   }
-  // Several namespaces can offer the same wildcard. Each host then gets the certificate from the namespace that owns
-  // it.
+  // Several namespaces can offer a certificate for the same wildcard. A host under that wildcard gets the certificate
+  // of the namespace that owns the host.
   for (const host of owners.hosts()) {
     const wildcard = host.replace(/^[^.]+/, "*");
     const offer = chosen.has(host) ? undefined : best(host, byHost.get(wildcard));

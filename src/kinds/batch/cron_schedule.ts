@@ -146,6 +146,8 @@ export function isTimeZone(zone: string): boolean {
   if (!/^[A-Z]/.test(zone)) return false;
   try {
     const { timeZone } = new Intl.DateTimeFormat("en", { timeZone: zone }).resolvedOptions();
+    // Intl matches names case-insensitively. If the result differs in more than case, `zone` is an alias, which is
+    // valid.
     return timeZone === zone || timeZone.toLowerCase() !== zone.toLowerCase();
   } catch {
     return false;

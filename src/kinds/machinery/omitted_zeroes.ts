@@ -1,6 +1,6 @@
 /**
- * Records which zero values Kubernetes omits from JSON. This information exists only in Kubernetes' Go types. A
- * protobuf client sends every non-pointer field even if it is empty, whereas JSON would omit the field. In a pointer
+ * Lists which zero values Kubernetes omits from JSON. This information exists only in Kubernetes' Go types. It is
+ * needed because a protobuf client sends every non-pointer field, even an empty one that JSON would omit. In a pointer
  * field, 0, false and "" are meaningful and are kept. `scripts/api_gaps.ts` compares these tables with k8s.io/api.
  */
 

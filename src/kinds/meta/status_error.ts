@@ -84,8 +84,8 @@ export function fieldErrors(validate: () => readonly FieldError[]): readonly Fie
 }
 
 /**
- * Runs `search` without counting its errors towards the limit, for example while trying anyOf alternatives. `search`
- * must limit its own errors.
+ * Runs a function without counting its errors towards the limit, for example while trying anyOf alternatives. The
+ * function must limit its own errors.
  */
 export function withoutCounting<T>(search: () => T): T {
   const outer = currentErrors;

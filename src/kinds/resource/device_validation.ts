@@ -56,10 +56,7 @@ export function checkUnique<Item>(
   });
 }
 
-/**
- * Validates an attribute or capacity name, such as "model" or "gpu.example.com/model". If `full` is true, the domain is
- * required.
- */
+/** Validates an attribute or capacity name, such as "model" or "gpu.example.com/model". */
 export function checkDeviceProperty(name: string, path: string, full = false): Errors {
   const [first = "", second, ...extraSegments] = name.split("/");
   const errors: Errors = [];

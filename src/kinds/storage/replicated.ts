@@ -1,12 +1,7 @@
 /**
  * Defines volumes of the `replicated` StorageClass: the class parameters, the PersistentVolume, and the replica record
- * that stores the replication state. See src/additions/volumes/replication/DESIGN.md.
- *
- * - The holder is the node whose pods write to the volume. The standby is the node that receives copies.
- * - An epoch is the period between two changes of holder.
- * - A group is a set of volumes that workloads use together. A round is one simultaneous snapshot of a group.
- * - A pool is a node's storage for volumes and their copies.
- * - The guard is the fencing mechanism that stops the holder's writes if its lease expires.
+ * that stores the replication state. The holder is the node whose pods write to the volume, and the standby is the node
+ * that receives copies. See src/additions/volumes/replication/DESIGN.md.
  */
 import * as z from "zod/mini";
 import type { PersistentVolume } from "../core/persistent_volume.ts";
@@ -28,8 +23,8 @@ export const replicaAnnotation = "wherry.io/replica";
 /** How often a changed volume is copied to its standby. */
 export const copyIntervalMs = 10_000;
 /**
- * How long the holder waits for the standby to confirm a round before it considers copying stalled and sets `copiedAt`
- * in the record. The holder sets `copiedAt` even if the state is still Protected.
+ * How long the holder waits for the standby to confirm a copy. After that, copying counts as stalled, and the holder
+ * sets `copiedAt` in the record, even if the state is still Protected.
  */
 export const stallMs = 25_000;
 /** How long the record stays in Fencing: the holder's lease (15 s), its watchdog (10 s) and a margin (5 s). */
@@ -89,14 +84,14 @@ export const replicaStates = [
   "Fencing",
   /** The new holder is turning its copy into the volume. */
   "Promoting",
-  /** The record contradicts the data in a node's pool. No pod starts until an administrator chooses a copy. */
+  /** The record contradicts the data on a node's disk. No pod starts until an administrator chooses a copy. */
   "Conflict",
 ] as const;
 export type ReplicaState = (typeof replicaStates)[number];
 
 const ReplicaRecord = z.object({
   version: z.literal(1),
-  /** Incremented on every change of the record, to distinguish repeated entries into the same state. */
+  /** Incremented on every change, so that a state that was left and entered again can be told from the earlier one. */
   sequence: z.int(),
   /** Increases whenever the holder changes. Each epoch has at most one holder. */
   epoch: z.int().check(z.positive()),
@@ -110,20 +105,26 @@ const ReplicaRecord = z.object({
   reason: z.optional(z.string()),
   /**
    * The standby has every write up to this time. Set only while copying has stalled, including when the holder has
-   * failed. It is absent if there is no copy, or while copies arrive on time, so that regular rounds do not need to
-   * write to the store.
+   * failed. It is absent if there is no copy. It is also absent while copies arrive on time, which avoids a store write
+   * for each copy.
    */
   copiedAt: z.optional(z.string()),
-  /** True while the holder's guard enforces the lease. Only then may the volume fail over automatically. */
+  /**
+   * True while the holder is set up to stop writes if its lease expires. Only then may the volume fail over
+   * automatically.
+   */
   armed: z.boolean(),
   /**
    * Why a volume with `failoverAfter` cannot fail over right now. Reasons that `state` or `armed` already show are not
    * repeated here.
    */
   failoverBlocked: z.optional(z.string()),
-  /** The sorted names of all volumes in this volume's group, including itself. Absent if the volume is used alone. */
+  /**
+   * The sorted names of the volumes that workloads use together with this one, including itself. Absent if the volume
+   * is used alone.
+   */
   group: z.optional(z.array(z.string())),
-  /** True once the holder has delivered a round for the whole group to a standby that retains complete rounds. */
+  /** True once the holder has sent a simultaneous snapshot of the whole group to a standby that retains such sets. */
   copiedTogether: z.optional(z.boolean()),
   /**
    * Identifies a copy that is identical to the volume while the volume is idle. Failing over to this copy loses no
@@ -137,7 +138,7 @@ const ReplicaRecord = z.object({
     z.object({
       node: z.string(),
       action: z.enum(["switchover", "promote"]),
-      /** The highest epoch stored in any node's pool at the time of the request. The next epoch must be higher. */
+      /** The highest epoch stored on any node's disk at the time of the request. The next epoch must be higher. */
       afterEpoch: z.optional(z.int()),
       /** The retained snapshot on that node to resume from. */
       snapshot: z.optional(z.string()),
@@ -216,8 +217,8 @@ export function grantsLease(record: ReplicaRecord | undefined, nodeName: string)
 }
 
 /**
- * Returns the record with `armed` updated, or undefined if the node may not change it now. The holder sets `armed` only
- * after its guard is enforcing the lease, and releases the guard only after `armed: false` is committed.
+ * Returns the record with `armed` updated, or undefined if the node may not change it now. The holder must start
+ * enforcing the lease before it sets `armed`, and may stop only after `armed: false` is committed.
  */
 export function withArmed(record: ReplicaRecord, nodeName: string, armed: boolean): ReplicaRecord | undefined {
   return grantsLease(record, nodeName) ? { ...record, armed } : undefined;

@@ -39,7 +39,7 @@ test("a pod waits until Docker has its runtime handler", async () => {
   expect(handlers()).toEqual(["kata"]);
 });
 
-test("the pod's IP is reattached for a gVisor container only when it restarts", async () => {
+test("a gVisor pod's network is reattached only when its container restarts", async () => {
   await node.createPod("p", { runtimeClassName: "runsc", containers: [web] });
   await node.until(() => node.isReady("p"), "a ready pod");
   const table = `/proc/${[...node.docker.sandboxes.values()][0]?.pid}/net/fib_trie`;

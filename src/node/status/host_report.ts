@@ -69,6 +69,7 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
       } else {
         const stored = await client.get(nodeKind, { name: nodeName }).then(hostReportOf, () => undefined);
         if (stored !== undefined && JSON.stringify(stored) !== reported) {
+          // Release the ports that a user has removed from the annotation.
           for (const port of expiries.keys())
             if (!stored.ports.includes(port) && reported.includes(`"${port}"`)) expiries.delete(port);
           reported = JSON.stringify(stored);

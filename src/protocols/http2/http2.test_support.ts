@@ -133,6 +133,7 @@ export class EchoOwner implements Http2ConnectionOwner {
   readonly streams: Http2Stream[] = [];
   /** The headers of each opened stream. */
   readonly headers: HeaderList[] = [];
+  /** One line of text for each stream event. */
   readonly lines: string[] = [];
   readonly closeReasons: string[] = [];
   isEcho = true;

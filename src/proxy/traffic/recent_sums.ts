@@ -14,6 +14,7 @@ export class RecentSums {
     while ((this.#steps[0]?.toMs ?? toMs) < toMs - this.#windowMs) this.#steps.shift();
   }
 
+  /** The time span that the recorded values cover. */
   get seconds(): number {
     return ((this.#steps.at(-1)?.toMs ?? 0) - (this.#steps[0]?.fromMs ?? 0)) / 1000;
   }

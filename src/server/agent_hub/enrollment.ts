@@ -80,8 +80,8 @@ export class Enrollment {
     const stored = await registry.read(name);
     if (stored !== undefined) {
       const record = { ...stored.record, ingress };
-      // Another agent may have taken the name meanwhile, through a server of an earlier release that does not lock
-      // names.
+      // The record may belong to another agent. Servers of earlier releases do not lock names, so that agent may have
+      // just joined through such a server.
       if (record.publicKeyPem !== publicKeyPem) throw busyError();
       if (ingress !== stored.record.ingress && !(await registry.replace(stored, record))) throw busyError();
       return record;

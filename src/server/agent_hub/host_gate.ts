@@ -17,8 +17,8 @@ export interface HostGateOptions extends Pick<Env, "clock" | "log"> {
 }
 
 /**
- * The time that data may spend in transit. A host counts as alive only if data from it arrives later than this after
- * the start of a probe, because earlier data may have been sent before the probe.
+ * The maximum time that data spends in transit. Data that arrives within this time of a probe's start may have been
+ * sent before the probe, so it does not prove that the host is alive.
  */
 const inTransitMs = 1000;
 /** How long a probe lasts: enough for a ping after `inTransitMs`, and well below the agent's dial timeout. */

@@ -30,7 +30,8 @@ export async function serveKubelet(
   const handler = createKubeletHandler({
     nodeName: config.nodeName,
     authenticate(request, peer) {
-      // Reject agents. They do not need this port, and only the API port checks whether an agent was removed.
+      // Reject agent nodes. They do not need this port, and it cannot tell whether an agent was removed from the
+      // cluster. Only the API port checks that.
       if (isAgent(peer)) throw unauthorized();
       return authenticate(request, peer);
     },

@@ -1,6 +1,6 @@
 /**
- * Reads and writes the short-lived records from which the event history is built. The store retains them for an hour.
- * They are Events, the last log lines of crashed containers, and records of who changed a workload.
+ * Reads and writes the sources of the event history, which the store retains for an hour. The sources are Kubernetes
+ * Events and two kinds of records: the last log lines of a crashed container, and who changed a workload.
  */
 
 import type { RecentEvents } from "../../additions/history/history.ts";
@@ -14,7 +14,7 @@ import { keyBytes } from "../../store/bytes.ts";
 import type { KeyValue, Store } from "../../store/store.ts";
 
 /**
- * The key prefix of the records that are not Events. It is followed by POD-UID/CONTAINER for a crash, or by
+ * The key prefix of both kinds of records. It is followed by POD-UID/CONTAINER for a crash, or by
  * WORKLOAD-UID/GENERATION for a workload change.
  */
 export const crashLogPrefix = "/wherry/last-words/";
@@ -23,7 +23,7 @@ const crashLogEnd = "/wherry/last-words0";
 export const retentionSeconds = 3600;
 const pageSize = 500;
 
-/** Stores a record that is not an Event, so that every server adds it to its history. */
+/** Stores a record, so that every server adds it to its history. */
 export async function storeHistoryRecord(store: Store, expiry: TtlLeases, event: HistoryEvent): Promise<void> {
   const [key, value] = [keyBytes(crashLogPrefix + event.uid), new TextEncoder().encode(JSON.stringify(event))];
   const lease = await expiry.lease(retentionSeconds);
@@ -61,8 +61,8 @@ async function withNamespaceUids(client: Client, store: Store, records: readonly
 }
 
 /**
- * Returns the records that changed after `afterRevision`. Reads from this server's copy of the store, so it needs no
- * quorum.
+ * Returns the Events and records that changed after `afterRevision`. Reads from this server's copy of the store, so it
+ * needs no quorum.
  */
 export async function recentEvents(client: Client, store: Store, afterRevision: number): Promise<RecentEvents> {
   const first = await client.list(eventKind, { limit: pageSize, resourceVersion: "0" });

@@ -344,8 +344,8 @@ async function restoreIfEmpty(
   if (restore === undefined) return 0;
   const { containsStore } = await import("../../store/recovery/recovery.ts");
   if (await containsStore(disk, join(dataDir, "store"))) {
-    // Refuse to start on a store that was not restored. It would look like a successful restore, but serve a different
-    // cluster, which is probably empty.
+    // Do not start on a store that was not restored. The start would look like a successful restore, but would serve a
+    // different cluster, which is probably empty.
     if (!(await disk.exists(join(dataDir, restoredSettingsFile))))
       throw new ConfigError(
         `--restore never overwrites a cluster, and ${dataDir} has one that was not restored from a backup. Choose an empty --data-dir, or remove --restore`,

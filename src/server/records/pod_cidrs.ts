@@ -48,7 +48,8 @@ export class PodCidrs {
     const { registry, client, clusterCidr, isServer } = this.#options;
     const claim: WriteClaim = write ?? ((podCidr, stale) => registry.claimPodCidr(name, podCidr, stale));
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
-      // Read the claims first, because a Node exists before its claim is written.
+      // Read the claims before the Nodes. A Node is created before its claim, so this order never makes a new claim
+      // look stale.
       const claims = await registry.readPodCidrs();
       const { items } = await client().list(nodeKind);
       const nodes = new Map(items.map(({ metadata, spec }) => [metadata.name, spec.podCIDR]));

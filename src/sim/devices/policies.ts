@@ -4,6 +4,7 @@ import type { PolicyLink, PolicyView } from "../../policy/policy_view.ts";
 export class SimPolicies implements PolicyLink {
   /** The rules in effect. Undefined means that all traffic is allowed. */
   view: PolicyView | undefined;
+  /** The number of successful `apply` calls. */
   applied = 0;
   /** A fault: if set, `apply` fails with this message. */
   applyError: string | undefined;

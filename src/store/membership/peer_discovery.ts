@@ -18,8 +18,8 @@ export interface ClusterOptions {
   readonly publicKey: string;
   readonly self: MemberDetails;
   /**
-   * External storage ("registers") that acts as a witness (a voter without data), so that no witness process is needed.
-   * See `registerMember`. All data members must use the same registers.
+   * External storage that acts as the witness (a voter without data), so that no witness process is needed. All data
+   * members must use the same storage. See `registerMember`.
    */
   readonly witness?: WitnessRegisters;
   /** Checks whether a member may be renamed. If absent, any name is allowed. */
@@ -170,8 +170,8 @@ export class PeerDiscovery {
    * Sends the member list to a peer. A peer that was offline would reject a leader that joined in the meantime, so
    * every member sends its list, even right after startup. The peer uses the index to pick the newest list.
    *
-   * Witnesses are skipped, because a witness may have lost its last index, and would then mistake an old list that
-   * lacks it for its own removal (see `notifyWitness`).
+   * Witnesses are skipped. A witness may have lost the index of its newest list. It could then accept an old list that
+   * does not include it, and conclude that it was removed. See `notifyWitness`.
    */
   announce(id: bigint): void {
     const role = this.#knownMembers().find((member) => member.id === id)?.role;

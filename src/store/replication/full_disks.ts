@@ -2,8 +2,10 @@ import type { ConfState, MemberId } from "../../raft/types.ts";
 import type { PeerFrame } from "./peer_message.ts";
 
 /**
- * A member's disk status. "room": the disk has space. "full": there is no space for the next WAL segment. "behind":
- * there is no space for replicated entries either.
+ * A member's disk status. Its `state` is one of:
+ * - "room": the disk has free space.
+ * - "full": there is no space for the next WAL segment.
+ * - "behind": there is no space for replicated entries either.
  */
 type DiskStatus = Extract<PeerFrame, { readonly kind: "disk" }>;
 

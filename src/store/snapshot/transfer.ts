@@ -13,7 +13,7 @@ type Progress = Extract<PeerFrame, { readonly kind: "snapshotProgress" }>;
 export interface SnapshotTransferOptions {
   readonly disk: Disk;
   readonly log: Log;
-  /** The directory that contains `snapshot`. */
+  /** The directory that contains the snapshot file. */
   readonly directory: string;
   readonly send: (to: MemberId, frame: PeerFrame) => boolean;
   /** Called when an outgoing transfer has completed or failed. */

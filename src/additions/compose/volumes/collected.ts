@@ -51,7 +51,7 @@ export class MountCollector {
     this.mounts.push({ name, ...mountFields });
   }
 
-  /** Records in `data` which data a mount holds and where it is stored. */
+  /** Adds an entry to `this.data` that describes the mount's contents and where they are stored. */
   report(
     { target, read_only: readOnly, volume }: VolumeSpec,
     identity: DataIdentity,

@@ -77,8 +77,8 @@ export class LiveLogs {
         this.#onLine(label, text, Date.parse(time));
       }
     };
-    // The container's restart count at the last complete read of its current log, and at the last read of its previous
-    // log. They prevent reading the same log again.
+    // The restart count when the current log was last read to its end, and when the previous container's log was last
+    // read. A log is not read again if these show that it has no new lines.
     let [restartsAtCurrentRead, restartsAtPreviousRead] = [-1, 0];
     let lastError = "";
     while (!signal.aborted) {

@@ -16,8 +16,8 @@ export function healthFindings(
 }
 
 /**
- * Reports apps that have enough ready pods, but are unreachable or cannot start their new version. Alerting uses this
- * function, because it checks the number of ready pods separately.
+ * Reports apps that have enough ready pods, but are unreachable or cannot start their new version. This is for
+ * alerting, which has its own check for too few ready pods.
  */
 export function readyAppFindings(apps: readonly ClusterApp[]): Finding[] {
   return apps.flatMap((app) => {

@@ -30,11 +30,12 @@ export interface FencedRuntimeOptions {
 export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeOptions): ContainerRuntime {
   const { fence, fencedPods } = options;
   const fencedVolumesOf = volumeLookup(options);
-  /** Maps the ID of each existing container that uses such a volume to its pod's UID. */
+  /** Maps the ID of each existing container that uses a fenced volume to its pod's UID. */
   const podUids = new Map<string, string>();
   const overrides: Partial<ContainerRuntime> = {
     async createPodSandbox(config) {
-      // If a claim is not bound yet, `createContainer` finds out later whether the sandbox has to be replaced.
+      // The lookup fails if a claim is not bound yet. `createContainer` then checks again, and has the sandbox replaced
+      // if it should have been fenced.
       const volumeNames = await fencedVolumesOf(config.pod).catch(() => []);
       if (volumeNames.length === 0) return runtime.createPodSandbox(config);
       await fencedPods.survey();

@@ -1,8 +1,9 @@
 /**
- * Decides what a node should do next for a replicated volume, without any I/O. It compares the volume's replica record
- * (its replication state in the cluster store) with what the node has in its pool (its btrfs file system).
- * The holder is the node that serves the volume, and the standby stores its copy. The epoch is a number that increases
- * whenever the holder changes.
+ * Decides what a node should do next for a replicated volume. Pure. It compares the volume's replica record in the
+ * cluster store with the contents of the node's pool (its btrfs file system).
+ *
+ * The holder is the node that serves the volume, and the standby stores its copy. The epoch increases whenever the
+ * holder changes.
  */
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
@@ -10,7 +11,10 @@ import type { Lineage } from "./lineage.ts";
 import { parseCopyName } from "./snapshot_names.ts";
 
 export interface PoolState {
-  /** The value of the pool's epoch marker file: the latest epoch in which this node's role for the volume was set. */
+  /**
+   * The latest epoch in which this node's role for the volume was set. It is read from the epoch marker, a file in the
+   * pool.
+   */
   readonly epoch?: number | undefined;
   readonly hasData: boolean;
   readonly copies: readonly unknown[];

@@ -8,7 +8,7 @@ export interface PruneOptions {
   readonly except: readonly (string | undefined)[];
   /** The time of the newer data that replaces the deleted copies. */
   readonly replacedAtMs: number;
-  /** Whether the newer data is known to descend from the copy. */
+  /** Whether the newer data is known to be derived from the copy. */
   descendsFrom(copy: Copy): boolean;
 }
 

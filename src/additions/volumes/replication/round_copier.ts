@@ -36,6 +36,7 @@ interface VolumeState {
   retain?: string | undefined;
   /** The time of the last snapshot that this process added to the lineage. */
   extendedToMs?: number;
+  /** The number of consecutive incremental transfers that the standby has rejected. After two, a full copy is sent. */
   rejectedIncrements: number;
 }
 

@@ -14,9 +14,8 @@ export interface Copy extends Snapshot {
 }
 
 /**
- * Returns the name of a replication snapshot. The time gets a leading zero if several volumes were snapshotted
- * together, so that separate snapshots from the same millisecond are not mistaken for a round. Older Wherry releases
- * parse the same time despite the zero.
+ * Returns the name of a replication snapshot. In a round, the time gets a leading zero. This distinguishes a round from
+ * separate snapshots that were taken in the same millisecond. Older Wherry releases ignore the zero.
  */
 export const copyName = (epoch: number, takenAtMs: number, isShared = false) =>
   `${snapshotPrefixes.replication}${epoch}-${isShared ? "0" : ""}${Math.floor(takenAtMs)}`;

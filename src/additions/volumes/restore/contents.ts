@@ -132,8 +132,8 @@ export class BackupContents {
   group(items: readonly Item[]): GroupChoice {
     const copies = new Map(items.map((item) => [item, this.#saved.filter((saved) => this.#isUsable(item, saved))]));
     const inBackup = (backup: string) => [...copies.values()].flatMap((all) => all.find(isFromBackup(backup)) ?? []);
-    // Prefer the backup that has the most items. Use consistency as a tie-breaker only for several volumes, because for
-    // a single volume a recent inconsistent copy is more useful than an old consistent one.
+    // Prefer the backup that has the most items. Consistency breaks ties, but only for several volumes. For a single
+    // volume, a recent inconsistent copy is more useful than an old consistent one.
     const score = (members: readonly SavedSnapshot[]) =>
       members.length * 2 + Number(members.length > 1 && members.every(isGood));
     const backups = [...new Set(this.#saved.map(({ backup }) => backup))];

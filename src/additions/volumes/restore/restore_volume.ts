@@ -75,8 +75,9 @@ export interface VolumeRestore {
   readonly finish: string;
   /** Patterns of the files that backups leave out. An existing volume keeps these files. */
   readonly excludes?: readonly string[] | undefined;
-  /** The backup's time, and an ID shared by all volumes restored together. Both are recorded with the replaced data. */
+  /** The backup's time. It is recorded with the replaced data. */
   readonly backupTimeMs?: number | undefined;
+  /** An ID shared by all volumes that are restored together. It is recorded with the replaced data. */
   readonly runId?: string | undefined;
 }
 

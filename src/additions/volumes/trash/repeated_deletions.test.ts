@@ -6,7 +6,10 @@ import { poolStorage, TrashEntry } from "./trash.ts";
 
 const minuteMs = 60_000;
 
-/** IDs that start with "b" are standbys' parts. Times are in minutes. */
+/**
+ * Builds a trash entry. An ID that starts with "a" is the holder's data, and one with "b" is a standby's copy. Times
+ * are in minutes.
+ */
 const entry = (id: string, released: number, trashed = released) =>
   TrashEntry.parse({
     ...{ version: 1, id, storage: poolStorage, originalPath: "/v", path: "/t", trashedAtMs: trashed * minuteMs },
@@ -35,11 +38,11 @@ test.each([
   ["two deletions within a minute", [entry("a1", 10), entry("a2", 10.5)], [record(10.5)], ["a1", "uid"]],
   ["a second deletion on an unreachable node", [entry("a1", 10), entry("b1", 10)], [record(50)], ["a1", "a1"]],
   ["a part of the first deletion without its holder's entry", [entry("b1", 10), entry("a2", 50)], [], ["b1", "uid"]],
-])("the keys of %s", (_, entries, records, keys) => {
+])("entries are grouped by deletion: %s", (_, entries, records, keys) => {
   expect(separateDeletions(entries, records).map(dataKeyOf)).toEqual(keys);
 });
 
-test("the holder's data of another deletion does not make a part dispensable", () => {
+test("the holder's entry counts as having a standby's data only if it is from the same deletion", () => {
   expect(holderStateOf(entry("b1", 10), [entry("a2", 50)])).toBe("responds");
   expect(holderStateOf(entry("b1", 10), [entry("a1", 10)])).toBe("has the data");
 });

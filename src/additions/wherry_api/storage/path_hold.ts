@@ -1,7 +1,7 @@
 /**
  * A path hold keeps pods from starting on a bind mount or host path while its data is replaced. A path has no API
- * object to annotate, so the holds of each node are stored in one ConfigMap. The ConfigMap can exist before the Node
- * does, and no other node may read it.
+ * object to annotate, so the holds of each node are stored in one ConfigMap. Unlike an annotation on the Node, the
+ * ConfigMap can exist before the Node does. Other nodes cannot read it.
  */
 import * as z from "zod/mini";
 import { VolumeHold } from "../../../kinds/storage/volume_hold.ts";
@@ -21,8 +21,8 @@ export function parsePathHolds(data: Readonly<Record<string, string>> | undefine
     try {
       holds.set(key, PathHold.parse(JSON.parse(text)));
     } catch {
-      // Skip the value, because holding every path of the node would stop unrelated pods. This is safe because a
-      // restore commits only if its hold is readable.
+      // Skip the value. Its path is unknown, and holding every path of the node would stop unrelated pods. Skipping is
+      // safe, because a restore commits only if its hold is readable.
     }
   return holds;
 }

@@ -37,6 +37,7 @@ export async function serveProxy(
   await authorize(options.authorizer, { identity, verb, group: "", resource: plural, subresource, namespace, name });
   const target = await proxyTarget(options, resource, options.random.fraction());
 
+  // The prefix is /api/v1/nodes/NAME/proxy (5 segments) or /api/v1/namespaces/NAMESPACE/PLURAL/NAME/proxy (7).
   const { prefix, rest } = splitPath(url.pathname, namespace === undefined ? 5 : 7);
   // A page's URL must end in "/", or its relative links would resolve outside the proxy path.
   if (rest === "" && (request.method === "GET" || request.method === "HEAD") && !wantsUpgrade(request))

@@ -154,6 +154,7 @@ export class LoadBalancerAddresses {
       guard.unref();
       this.#guard = guard;
     }
+    // "stay" makes the previous guard exit without removing its addresses.
     before?.stdin?.end("stay\n");
   }
 

@@ -72,7 +72,7 @@ describe("the real link", () => {
     raw.write(encodeMessage(message.hello, encodeHello(hello)));
     return raw;
   };
-  /** Like `greet`, but waits until the connection is chosen. */
+  /** Like `greet`, but waits until `node` has chosen this connection as the one to use for the peer. */
   const greetAndWaitUntilChosen = async (node: Node, identity: KeyPair) => {
     const raw = await greet(node, identity);
     await until(() => raw.messages.some(({ type }) => type === message.use), "the decision");

@@ -52,7 +52,10 @@ function validateAmount(name: string, quantity: Quantity, text: string, path: st
   return errors;
 }
 
-/** Validates resource names and quantities, and that no request exceeds its limit. */
+/**
+ * Validates resource names and quantities, and that no request exceeds its limit. `claimNames` has the names of the
+ * pod's resource claims. It is undefined for pod-level resources, which cannot have claims.
+ */
 export function validateResources(
   resources: DeepReadonly<ResourceRequirements> | undefined,
   path: string,

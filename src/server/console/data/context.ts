@@ -15,6 +15,7 @@ export interface BackupContext extends VolumeCluster {
   readonly disk: Disk;
   readonly destinations: Destinations;
   readonly stopSignal: AbortSignal;
+  /** Creates a backup archive of the cluster. */
   archive(hasVolumeData: boolean): Promise<AsyncIterable<Uint8Array>>;
   /** Runs `work` when no other backup is being decrypted. */
   withDecryptionLock<T>(work: () => Promise<T>): Promise<T>;

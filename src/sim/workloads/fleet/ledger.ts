@@ -34,7 +34,10 @@ export class Ledger {
   volume = "";
   /** While true, the pod writes nothing. */
   isIdle = false;
-  /** Set by a test that promotes a copy by hand, which neither stops the old holder's pod nor limits the loss. */
+  /**
+   * Set by a test that promotes a copy by hand. A manual promotion does not stop the old holder's pod or limit the data
+   * loss, so those checks are skipped.
+   */
   isManual = false;
   /**
    * One entry for each time that the ledger resumed from an older copy. It has the previous contents, and how many

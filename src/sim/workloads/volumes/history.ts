@@ -24,6 +24,7 @@ export class History {
     return this.#timeline.at(-1)?.fromMs ?? 0;
   }
 
+  /** The version that the next write creates. */
   get next(): Version {
     return this.#parents.length;
   }
@@ -52,7 +53,10 @@ export class History {
     return at;
   }
 
-  /** When the application first wrote to its empty volumes. Undefined if its data came from anywhere else. */
+  /**
+   * When the application first wrote to its empty volumes. Undefined if there has been no such write, or if
+   * `continueFrom` has been called since the volumes were last empty.
+   */
   get firstWriteAtMs(): number | undefined {
     const at = this.#timeline.findLastIndex(({ version }) => version === noData) + 1;
     const entries = this.#timeline.slice(at);

@@ -32,7 +32,7 @@ export type PathRestore = PathTarget &
     readonly replacement?: Replacement | undefined;
     /** True if the path had no data, so that the restore can be repeated without --in-place. */
     readonly isNew?: boolean | undefined;
-    /** Also stops running Job pods and pods with restartPolicy Never. */
+    /** If true, running Job pods and pods with restartPolicy Never may be stopped too. */
     readonly force?: boolean | undefined;
   };
 
@@ -40,6 +40,7 @@ export interface StagedPath {
   readonly bytes: number;
   /** Puts a hold on the path. Returns false if an interrupted restore had already left one. */
   hold(): Promise<boolean>;
+  /** Stops the pods that use the path. */
   stop(): Promise<void>;
   commit(): Promise<{ readonly trashPath?: string | undefined }>;
   discard(): Promise<void>;

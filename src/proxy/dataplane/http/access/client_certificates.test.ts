@@ -79,7 +79,7 @@ test.each([
   ["off", [200, 200, 200, 200]],
   ["yes", [200, 400, 400, 400]],
 ])(
-  "mode %s with a valid certificate, no certificate, another CA's, and a server certificate",
+  "mode %s handles a valid certificate, no certificate, another CA's certificate and a server certificate",
   async (mode, statuses) => {
     await bench.serve(annotatedIngress("web", { ...settings, "auth-tls-verify-client": mode }));
     const responses = await Promise.all(["ann", undefined, "stranger", "server"].map((user) => send(user)));

@@ -75,7 +75,7 @@ function lowerName(name: string): string {
   const cached = lowerNames.get(name);
   if (cached !== undefined) return cached;
   const lower = name.toLowerCase();
-  // Copy the strings, because a substring would retain the whole head.
+  // Copy the strings, because a cached substring would keep the whole head in memory.
   if (lowerNames.size < maxLowerNames && name.length <= maxCachedNameLength)
     lowerNames.set(Buffer.from(name, "latin1").toString("latin1"), Buffer.from(lower, "latin1").toString("latin1"));
   return lower;

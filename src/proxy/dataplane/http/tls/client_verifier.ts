@@ -183,7 +183,10 @@ export class ClientVerifier {
   }
 }
 
-/** Parses each item with `read`. Malformed certificates are skipped, because the path may not need them. */
+/**
+ * Maps each item with `read`, which returns [] to drop the item. Malformed certificates are skipped, because the path
+ * may not need them.
+ */
 function parseCertificates<T>(items: readonly T[], read: (item: T) => CertificateFields | []): CertificateFields[] {
   return items.flatMap((item) => {
     try {

@@ -21,7 +21,7 @@ export class WireBytes implements ByteDuplex, StreamEvents {
 
   write(bytes: Uint8Array, onReleased?: () => void): void {
     this.#wire.write(bytes, 0, bytes.length);
-    // If writes are pending, the wire may retain these bytes, so the caller must not reuse them.
+    // `onReleased` lets the caller reuse `bytes`. Skip it if writes are pending, because the wire may still hold them.
     if (onReleased !== undefined && this.#wire.unwrittenBytes === 0) onReleased();
   }
 

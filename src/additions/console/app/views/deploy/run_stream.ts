@@ -1,7 +1,8 @@
 /**
- * Starts a run (a server-side apply, removal, stop or start operation) and streams its events until it ends. Chromium
- * aborts all requests when its host's IP addresses change, which happens on a node whenever a pod starts. Each run
- * therefore has an ID, which the page uses to reconnect.
+ * Starts a run (an apply, removal, stop or start that the server executes) and streams its events until it ends.
+ *
+ * Each run has an ID, with which the page reconnects. Disconnects are common if the browser runs on a node: every pod
+ * start changes the node's IP addresses, and Chromium then aborts all requests.
  */
 import { type ApplyEvent, deployPath, runParameter } from "../../../../deploy/route/protocol.ts";
 import { ApiFailure, call } from "../../api.ts";
