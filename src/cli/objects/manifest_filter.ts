@@ -18,14 +18,20 @@ export const manifestSelectorOption = new Option(
 });
 
 /**
+ * Throws if an object is a list whose kind is not a List. kubectl would apply its items, whereas --prune would delete
+ * them. A custom resource may have a field named `items`, so it counts as a list only if that field contains objects.
+ */
+export function checkNotList({ source, kind, name, object: { items } }: Manifest): void {
+  const isObject = (item: unknown) => isRecord(item) && item.kind !== undefined && item.metadata !== undefined;
+  if (Array.isArray(items) && (kind.custom === undefined || items.some(isObject)))
+    throw new Error(`error validating "${source}": ${kind.kind} "${name}" has items. For a list, write kind: List`);
+}
+
+/**
  * Throws if an object's labels or annotations are malformed. Without this check, a label with an unquoted number would
  * not match -l. The object would be skipped without an error, and --prune would then delete it from the cluster.
  */
 export function checkFilterable({ source, kind, name, object }: Manifest): void {
-  // Reject an object that has `items` but is not a List. kubectl would apply its items. Wherry does not read them, so
-  // --prune would delete them from the cluster.
-  if (Array.isArray(object.items) && kind.custom === undefined)
-    throw new Error(`error validating "${source}": ${kind.kind} "${name}" has items. For a list, write kind: List`);
   const isText = (value: unknown) => value === null || typeof value === "string";
   for (const field of ["labels", "annotations"] as const) {
     const map: unknown = object.metadata?.[field] ?? {};

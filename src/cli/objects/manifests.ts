@@ -9,7 +9,7 @@ import type { Cli } from "../cli.ts";
 import type { ComposeOptions } from "../compose/given_files.ts";
 import { ExitError, formatError, UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
-import { checkFilterable, filterManifests } from "./manifest_filter.ts";
+import { checkFilterable, checkNotList, filterManifests } from "./manifest_filter.ts";
 
 export type { Manifest };
 
@@ -59,6 +59,7 @@ export async function readManifests(
           try {
             if (needsDiscovery(cli, object)) await (await import("../client/custom_kinds.ts")).discoverCustomKinds(cli);
             const manifest = toManifest(cli, path, object, namespace);
+            checkNotList(manifest);
             if (selector) checkFilterable(manifest);
             manifests.push(manifest);
           } catch (error) {

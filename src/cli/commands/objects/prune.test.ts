@@ -203,9 +203,9 @@ test.each(["--build", "--profile=debug", "--allow=x"])(
   },
 );
 
-test("prunes nothing if a manifest has items but its kind is not List", async () => {
+test.each(["-lapp=web", "--all"])("with %s, does not prune the items of a mislabelled list", async (flag) => {
   const list = { ...configMap("list", { labels: {} }), items: [configMap("old")] };
-  const { code, err, requests } = await wherry(["apply", "-f", "-", "--prune", "-l", "app=web"], {
+  const { code, err, requests } = await wherry(["apply", "-f", "-", "--prune", flag], {
     input: yaml(configMap("kept"), list),
     respond: storedObjects(staleObjects).respond,
   });
