@@ -1,6 +1,6 @@
 /**
- * Lists the join tokens and agents that a restored cluster accepts. The user needs to review them, because a restore
- * brings back credentials that were revoked after the backup was taken.
+ * Lists the credentials that a restored cluster accepts. The user needs to review them, because a restore brings back
+ * credentials that were revoked after the backup was taken.
  */
 import { z } from "zod";
 import type { Backup } from "../../additions/backup/archive.ts";
@@ -15,7 +15,7 @@ import type { Env } from "../../env/env.ts";
 
 const TokenSecret = z.object({ type: z.literal(bootstrapTokenType), data: z.record(z.string(), z.string()) });
 
-/** Returns the lines that list the backup's valid join tokens and its agents. */
+/** Returns the lines about the backup's valid join tokens, its agents and its admin token. */
 export function describeCredentials(
   backup: Backup,
   revision: number | undefined,
@@ -37,6 +37,7 @@ export function describeCredentials(
       agentsIn(backup, revision),
       "If you removed one after the backup, repeat that: wherry member remove NAME",
     ),
+    "The admin token, ServiceAccounts and role bindings are those of the backup. If you rotated that token or withdrew any access after the backup, repeat that",
   ];
 }
 

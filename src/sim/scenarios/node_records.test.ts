@@ -396,16 +396,17 @@ test("an agent cannot publish an address that is already in use", () =>
     expect((await complete(admin.get(nodeKind, { name: "a1" }))).status.addresses?.[0]?.address).toBe(worker.address);
   }));
 
-test("a restore lists the agents and unexpired join tokens in the backup", () =>
+test("a restore lists the agents, the unexpired join tokens and the admin token in the backup", () =>
   simulate(35, async (sim) => {
     const { agent, http, joinToken, complete } = await cluster(sim, 1);
     await agent(1);
     const backup = await complete(readArchive("backup", bodyChunks((await http("/wherry/v1/backup")).body)));
-    const [tokens, agents] = describeCredentials(backup, undefined, sim);
+    const [tokens, agents, admin] = describeCredentials(backup, undefined, sim);
     expect(tokens).toContain(joinToken.split(".")[2] ?? "its ID");
     expect(agents).toContain("these agents: a1.");
+    expect(admin).toContain("The admin token");
     const later = { random: sim.random, clock: { now: () => sim.clock.now() + 30 * 86_400_000 } };
-    expect(describeCredentials(backup, undefined, later)).toEqual([agents ?? ""]);
+    expect(describeCredentials(backup, undefined, later)).toEqual([agents ?? "", admin ?? ""]);
   }));
 
 test("the kubelet port rejects an agent's certificate", () =>
