@@ -45,6 +45,8 @@ export const operations: readonly NodeOperation[] = [
     "trash-recover": "Moves data out of the trash",
     "trash-purge": "Permanently deletes data in the trash",
     "trash-swap": "Exchanges a volume's data with an entry of the trash",
+    "trash-locate": "Finds an existing trash beside a volume's directory",
+    "trash-mark-restored": "Keeps a deleted claim's data, because a cluster restore has brought the claim back",
   }),
   ...group("servers", {
     "move-read": "Streams a volume's files",

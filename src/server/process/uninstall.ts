@@ -131,7 +131,7 @@ export async function removeNode(
     if (readdirSync(trash).length === 0) await removeEmpty(trash);
     else
       await print(
-        `Deleted volumes were kept in ${trash}, and no longer expire. Delete that directory to free the space.`,
+        `Deleted volumes were kept in ${trash}, and do not expire until a node runs on this host again. Delete that directory to free the space.`,
       );
   const storage = join(dataDir, "storage");
   const volumes = existsSync(storage) ? readdirSync(storage).length : undefined;

@@ -48,6 +48,8 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
   trash.registerStorage(poolStorage, {
     remove: (path) => pool.removeTrashed(path),
     contentsOf: (path) => `${path}/data`,
+    // Listing the volumes mounts an existing pool.
+    openRoot: () => pool.volumes().then(() => pool.root),
   });
   serveSnapshots(handlers, { ...options, runtime, freezer: env.freezer, files, podsDir });
   if (!config.disable.includes("local-storage"))

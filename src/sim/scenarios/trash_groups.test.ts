@@ -434,7 +434,7 @@ const pool = {
  */
 const losses = {
   "the loss of the store": ["store", "pki", "cluster-uid"],
-  "an uninstall": ["store", "pki", "cluster-uid", "kubelet"],
+  "an uninstall": ["store", "pki", "cluster-uid", "kubelet", "trash.json"],
 };
 
 describe.each(Object.entries(losses))("after %s, a cluster restore on the same host", (_, lost) => {
@@ -453,7 +453,8 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
     node.engine.restart();
     for (const name of lost)
       if (name === "kubelet") await complete(node.files.removeTree(`/var/lib/wherry/${name}`));
-      else await complete(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
+      else if (await complete(node.disk.exists(`/var/lib/wherry/${name}`)))
+        await complete(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
     // Keep a timer pending. No server is running, so the virtual clock would otherwise jump to its time limit while a
     // module loads.
     void (async () => {
@@ -605,6 +606,38 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
         await apply(workload(["data"]));
         await sees(keepsFirst ? "first" : "second");
       }),
+  );
+
+  const image = [workload([], { labels: compose })];
+  const elsewhere = [
+    { ...pool, provisioner: "rancher.io/local-path", parameters: { nodePath: "/mnt/disk" } },
+    ...[claim("data", "pool"), workload(["data"])],
+  ];
+
+  test.each([
+    ["an image volume", image, "--volumes", 1],
+    ["an image volume that was deleted twice", image, "--volumes", 2],
+    ["a volume in a nodePath", elsewhere, "--volumes", 1],
+    ["a claim that was deleted twice", local, "--volumes", 2],
+    ["a claim that has no backup", local, "--no-volumes", 1],
+  ])("warns about the deleted data of %s, and keeps it for an undelete", (_, objects, flag, deletions) =>
+    simulate(1, async (sim) => {
+      const shop = await boot(sim, 1, { hasDocker: objects === image });
+      const change: Change = async ({ write, remove }) => {
+        await write("newer");
+        if (deletions === 2) {
+          await write("older");
+          await recreate(shop, objects);
+        }
+        await remove();
+      };
+      await restoreAfter(sim, shop, objects, change, flag);
+      expect(sim.trace.lines.some((line) => line.includes("the trash has later data"))).toBe(true);
+      const trash = await shop.trash();
+      expect(trash.filter(({ keptBecause }) => keptBecause !== undefined)).toHaveLength(deletions);
+      await shop.wherry(`undelete pvc ${trash[0]?.name} --id ${trash[0]?.id} --replace`);
+      await shop.sees("newer");
+    }),
   );
 
   describe.each([

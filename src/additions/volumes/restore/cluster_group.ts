@@ -17,6 +17,7 @@ import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { releaseHold, stopGroupPods, takeHold, updateHold } from "../hold/hold.ts";
 import { inspectDirectory } from "../move/operations.ts";
+import { locateTrash, markRestoredInTrash } from "../trash/operations.ts";
 import { titleOf } from "./cluster_choice.ts";
 import { findMisplacement } from "./cluster_node.ts";
 import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
@@ -136,6 +137,10 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
   const home = await context.readyNode(successor);
   if (!(await takeOverPaths(context, group, paths, { successor, nodeName: home })))
     return [...group.volumes, ...group.paths].map(titleOf);
+  for (const { pending } of volumes)
+    await context.caller
+      .call(home, locateTrash, { volume: pending.volume }, { signal: context.signal })
+      .catch(ignoreOlderRelease);
   const mayHaveMoved = group.paths.length === 0 && !group.volumes.some((each) => context.hasBegun(keyOf(each)));
   const movedTo = mayHaveMoved
     ? await findMovedData(
@@ -170,7 +175,7 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
     await stopGroupPods(context, held, { force: true, signal: context.signal });
   }
   if (kept.length > 0) await checkNoOrphans(context, nodeName);
-  for (const { pending } of restored) await warnAboutTrashedData(context, pending);
+  for (const member of members) if (!kept.includes(member)) await keepTrashedData(context, member.pending);
   if (restored.length > 0) await restoreMembers(context, restored, nodeName);
   for (const member of members) {
     const item = titleOf(member.pending);
@@ -258,19 +263,27 @@ async function checkLaterDirectories(context: GroupContext, members: readonly Me
 }
 
 /**
- * Logs a warning if the trash has newer data for the member. This does not block the restore, because the user chose to
- * delete, replace or move that data.
+ * If the trash has later data of the member, stops that data from expiring and logs a warning. This does not block the
+ * restore, because the user chose to delete, replace or move that data.
  */
-async function warnAboutTrashedData(context: GroupContext, pending: Member["pending"]): Promise<void> {
+async function keepTrashedData(context: GroupContext, pending: Member["pending"]): Promise<void> {
+  const { caller, log, signal } = context;
   const entries = "volume" in pending ? await findTrashedData(context, pending) : [];
   if (entries.length === 0) return;
-  context.log.warn(
-    `using the backup's data, but the trash has later data of this claim; see "wherry undelete --list"`,
-    {
-      item: titleOf(pending),
-      directories: entries.map(({ path, nodeName, reason }) => `${path} on ${nodeName} (${reason})`).join(", "),
-    },
-  );
+  for (const { nodeName, reason, volume } of entries) {
+    const claimUid = volume.spec.claimRef?.uid;
+    if (reason === "deleted" && claimUid)
+      await caller.call(nodeName, markRestoredInTrash, { claimUid }, { signal }).catch(ignoreOlderRelease);
+  }
+  log.warn(`the trash has later data of this claim than the backup; see "wherry undelete --list"`, {
+    item: titleOf(pending),
+    directories: entries.map(({ path, nodeName, reason }) => `${path} on ${nodeName} (${reason})`).join(", "),
+  });
+}
+
+/** Rethrows the error, unless it means that the node runs an older Wherry release, which lacks the operation. */
+function ignoreOlderRelease(error: unknown): undefined {
+  if (!(error instanceof StatusError && error.code === 501)) throw error;
 }
 
 /** Whether the item is in no backup, and stays on its original node, whose host survived. */
@@ -284,9 +297,7 @@ const isUnsavedSurvivor = ({ snapshot, oldNode }: Member["pending"], { isSameHos
 async function checkNoOrphans({ caller, signal }: GroupContext, nodeName: string): Promise<void> {
   // The path is arbitrary, because the RPC reports orphaned pods for any path. A node that runs an older Wherry release
   // responds with 501.
-  const use = await caller.call(nodeName, hostPathUse, { path: "/dev/null" }, { signal }).catch((error: unknown) => {
-    if (!(error instanceof StatusError && error.code === 501)) throw error;
-  });
+  const use = await caller.call(nodeName, hostPathUse, { path: "/dev/null" }, { signal }).catch(ignoreOlderRelease);
   if (use?.orphaned !== undefined)
     throw new NotReadyError(
       `pod ${use.orphaned}, which is newer than the backup, has not yet stopped on node ${nodeName}`,

@@ -77,15 +77,21 @@ const trashTimeoutMs = 5000;
 
 /** Finds the PVC's data that was moved to the trash after the backup. Nodes that do not respond are skipped. */
 export async function findTrashedData(context: Context, { volume, snapshot }: PendingVolume): Promise<NodeEntry[]> {
-  const { namespace, name } = volume.spec.claimRef ?? {};
-  if (!name) return [];
-  const savedMs = Date.parse(snapshot?.time ?? "") || 0;
+  if (!volume.spec.claimRef?.name) return [];
+  const savedMs = Date.parse(snapshot?.time ?? volume.metadata.creationTimestamp ?? "") || 0;
   const { signal, cancel } = abortAfter(context.clock, trashTimeoutMs);
   const { deletions } = await listDeletions(context, false, signal).finally(cancel);
   return deletions
     .flatMap(({ entries }) => entries)
-    .filter(({ volume: { spec } }) => spec.claimRef?.namespace === namespace && spec.claimRef?.name === name)
+    .filter((entry) => identityOf(entry.volume) === identityOf(volume))
     .filter(({ trashedAtMs, isEmpty }) => trashedAtMs > savedMs && !isEmpty);
+}
+
+/** Identifies a claim across deletions. An image volume's claim gets a new name each time that it is created. */
+function identityOf(volume: Volume): string {
+  const { namespace, name } = volume.spec.claimRef ?? {};
+  const image = name ? imageVolumeOf(volume) : undefined;
+  return JSON.stringify(image ? [namespace, image.project, image.service, image.path] : [namespace, name]);
 }
 
 /**

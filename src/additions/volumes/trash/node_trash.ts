@@ -9,7 +9,7 @@ import type { Disk } from "../../../env/disk.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { isReplicated, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
 import { conditionOf, isMet } from "../../../node/eviction/pressure.ts";
@@ -214,6 +214,26 @@ export class NodeTrash implements Trash {
       });
       await disk.remove(recordOf(entry));
     });
+  }
+
+  /**
+   * Adds the trash that would receive this volume's data to the index, if that trash exists. An uninstall removes the
+   * index, but keeps the data.
+   */
+  async locate(volume: TrashEntry["volume"]): Promise<void> {
+    for (const base of await this.#baseDirectoriesFor(volume))
+      if (await this.#options.disk.exists(`${base}/${trashDirectoryName}`)) await this.#addToIndex(base);
+  }
+
+  async #baseDirectoriesFor(volume: TrashEntry["volume"]): Promise<string[]> {
+    const path = volume.spec.local?.path;
+    if (path === undefined) {
+      const root = isReplicated(volume) ? await this.#storages.get(poolStorage)?.openRoot?.() : undefined;
+      return root === undefined ? [] : [root];
+    }
+    const directory = parentOf(path);
+    const isInDocker = imageVolumeOf(volume)?.dockerVolume === nameOf(directory);
+    return isInDocker ? [parentOf(parentOf(directory)), parentOf(directory)] : [directory];
   }
 
   async markRestored(claimUid: string): Promise<void> {

@@ -48,6 +48,22 @@ export const purgeFromTrash: Operation<{ readonly id: string }, object> = {
   result: z.object({}),
 };
 
+/** Makes the node list the trash that is beside this volume's directory, if there is one. */
+export const locateTrash: Operation<Pick<TrashEntry, "volume">, object> = {
+  name: "trash-locate",
+  allowed: "admins",
+  request: z.object({ volume: TrashEntry.shape.volume }),
+  result: z.object({}),
+};
+
+/** See `Trash.markRestored`. */
+export const markRestoredInTrash: Operation<{ readonly claimUid: string }, object> = {
+  name: "trash-mark-restored",
+  allowed: "admins",
+  request: z.object({ claimUid: z.string() }),
+  result: z.object({}),
+};
+
 const SwapRequest = z.object({ id: z.string(), volumeName: z.string(), group: z.string(), replacement: Replacement });
 
 /**
@@ -96,6 +112,8 @@ export function serveTrash(
   });
   handlers.handle(recoverFromTrash, ({ id, path }) => trash.recover(id, path).then(() => ({})));
   handlers.handle(purgeFromTrash, ({ id }) => trash.purge(id).then(() => ({})));
+  handlers.handle(locateTrash, ({ volume }) => trash.locate(volume).then(() => ({})));
+  handlers.handle(markRestoredInTrash, ({ claimUid }) => trash.markRestored(claimUid).then(() => ({})));
   handlers.handle(swapWithTrash, async ({ id, volumeName, ...replacementFields }) => {
     const volume = await client.get(persistentVolumeKind, { name: volumeName });
     const path = volume.spec.local?.path;

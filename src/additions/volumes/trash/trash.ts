@@ -100,6 +100,8 @@ export interface TrashStorage {
   remove(path: string): Promise<void>;
   /** The directory whose size is the entry's size (default: `path`). It must not contain other subvolumes. */
   contentsOf?(path: string): string;
+  /** Mounts the storage if it exists, and returns the directory that contains its trash. */
+  openRoot?(): Promise<string>;
   /** Called before the data is moved back. */
   prepareRecovery?(entry: TrashEntry): Promise<void>;
   /** Called after the data was moved back to `entry.originalPath`. */
