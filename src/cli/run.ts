@@ -17,7 +17,9 @@ import { textWidth } from "./output/word_wrap.ts";
 import { openSession } from "./session.ts";
 import { suggestionsFor } from "./suggestions.ts";
 
-/** Commands that cannot be in the command table, because they import it. Shell completion scripts call `__complete`. */
+/**
+ * Commands that import the command table, and so cannot be listed in it. Shell completion scripts call `__complete`.
+ */
 const metaCommands = [
   { name: "__complete", summary: "", load: () => import("./commands/cluster/complete.ts") },
   { name: "manual", summary: "", load: () => import("./commands/admin/manual.ts") },
@@ -109,7 +111,8 @@ async function execute(
   } catch (error) {
     if (error instanceof CommanderError && error.code === "commander.helpDisplayed")
       return await terminal.write(renderHelp(commandPage(path, resolved.entry, command), textWidth(terminal)));
-    // Commander leaves unknown flags in `args`, and reports a missing required flag before them.
+    // Check for flags that only kubectl has, whatever the error. Commander reports a missing required flag first, and
+    // leaves unknown flags in `args`.
     if (error instanceof CommanderError)
       for (const arg of command.args.filter((argument) => !cli.afterDash?.includes(argument))) {
         const onlyInKubectl = missingFlagError(resolved.path, /^(--[^=]+|-\w)/.exec(arg)?.[0] ?? "");

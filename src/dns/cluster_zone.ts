@@ -29,7 +29,7 @@ export class ClusterZone {
   readonly #options: ZoneOptions;
   readonly #namespaces: ReadonlySet<string>;
   readonly #services = new Map<string, NamedService>();
-  /** The addresses of Service aliases, keyed by "ALIAS.NAMESPACE". */
+  /** The addresses for the additional names of Services, keyed by "NAME.NAMESPACE". */
   readonly #otherNames = new Map<string, string[]>();
   #reverse: ReadonlyMap<string, readonly string[]> | undefined;
 

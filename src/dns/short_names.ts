@@ -1,7 +1,9 @@
 /**
- * Resolves short names (unqualified names such as "db") in Docker Compose networks, where the answer depends on the
- * client. As with Docker's DNS server, short names resolve without the search list (nginx and HAProxy ignore it), work
- * across projects that share a network, and include pod hostnames.
+ * Resolves unqualified names such as "db" in Docker Compose networks. The answer depends on the client. As with
+ * Docker's DNS server:
+ * - The names resolve without the search list, which nginx and HAProxy ignore.
+ * - They work across projects that share a network.
+ * - Pod hostnames resolve too.
  */
 import type { ClusterRecords, NamedService } from "./cluster_records.ts";
 

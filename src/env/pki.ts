@@ -51,7 +51,7 @@ export interface StubRequest {
 
 export interface SigningOptions {
   readonly usages: readonly ("server" | "client")[];
-  /** Adds the keyEncipherment key usage, for RSA keys. */
+  /** Whether to add the keyEncipherment key usage, which is for RSA keys. */
   readonly keyEncipherment: boolean;
   readonly validSeconds: number;
 }

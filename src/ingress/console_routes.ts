@@ -39,7 +39,7 @@ export function apiServerBackend({ objects, report }: Pick<AnnotationContext, "o
 }
 
 /**
- * Replaces the routing tables of the `reserved` hosts with the tables in `consoleTables`, which contain only the routes
+ * Replaces the routing tables of the reserved hosts with the tables in `consoleTables`, which contain only the routes
  * of the console's Ingress.
  */
 export function withConsoleHosts(

@@ -22,8 +22,8 @@ export interface PolicyControllerOptions extends ReferencedObjectsOptions {
   /** The cluster DNS address, if the nodes serve DNS. */
   readonly clusterDns?: string | undefined;
   /**
-   * Called with the IPs of all pods that have ingress restrictions, and a function that returns each pod's admitted
-   * clients. It is called once the policies have been listed, and after every change.
+   * Called once the policies have been listed, and after every change. `addresses` are the IPs of all pods with ingress
+   * restrictions, and `admitted` returns the clients that a pod admits.
    */
   readonly restricted?: ((addresses: ReadonlySet<string>, admitted: AdmittedClients) => void) | undefined;
   /** Changes within this many milliseconds are applied together. */
@@ -132,6 +132,7 @@ export class PolicyController {
     ]);
   }
 
+  /** Forgets a local pod that no longer has its address. */
   released(podUid: string): void {
     if (this.#localPods.delete(podUid) && this.#referenced !== undefined) this.#changed();
   }

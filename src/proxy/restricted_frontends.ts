@@ -1,6 +1,7 @@
 /**
- * Finds the Service addresses and node ports that forward to pods with a NetworkPolicy. Policies always admit traffic
- * from the node, so the ingress proxy could bypass a policy by connecting there without checking the client first.
+ * Finds the Service addresses and node ports that forward to restricted pods (pods selected by a NetworkPolicy). A
+ * policy always admits traffic from the node, where the ingress proxy runs. The ingress proxy must therefore check the
+ * client against the policy before it connects to one of these frontends.
  */
 import type { RestrictedFrontends } from "../ingress/http_state.ts";
 import type { EndpointAddress, Listener } from "./state.ts";
@@ -23,7 +24,7 @@ export class Frontends {
         this.#pods.set(`${frontend.address}:${frontend.port}`, inside);
       } else {
         nodePorts.push(frontend.port);
-        // Record only node ports. On other nodes, a host port forwards to different pods or is not forwarded.
+        // Skip host ports. Unlike a node port, a host port does not lead to the same pods on every node.
         if (key.endsWith("/node")) this.#pods.set(`${frontend.port}`, inside);
       }
     }

@@ -40,6 +40,7 @@ export {
   type WitnessRegister,
 } from "./witness.ts";
 
+/** A cached run of entries that starts at index `low`. `lastIndex` is the log's last index when the batch was built. */
 interface Batch {
   readonly low: number;
   readonly lastIndex: number;
@@ -123,7 +124,7 @@ export class Raft {
   /** The current heartbeat round. */
   #round = 0;
   #roundWanted = false;
-  /** Heartbeat rounds up to this one no longer grant a lease for reads. */
+  /** Heartbeat rounds up to and including this one cannot grant a lease for reads. */
   #leaseFloor = 0;
   /** Whether this leader has sent timeoutNow, which starts an election that ignores leases. */
   #leaseForfeited = false;
@@ -165,8 +166,8 @@ export class Raft {
     this.#durableTerm = this.#term;
     this.log = new RaftLog(config.snapshot, config.entries);
     this.log.commit = Math.max(this.log.commit, Math.min(config.hardState.commit, this.log.lastIndex));
-    // Assume recent contact with a leader, because this member may have confirmed a lease just before it restarted.
-    // That is impossible only in term 0.
+    // Assume recent contact with a leader, because this member may have confirmed a lease just before it restarted. A
+    // member in term 0 has never had a leader.
     this.#sinceLeader = this.#term === 0 ? config.electionTicks : 0;
     this.#forwardedReads = new ForwardedReads(config.random);
     this.#recovery = new Recovery(config.random, config.electionTicks, this.#term > 0);
@@ -248,8 +249,8 @@ export class Raft {
       if (this.#now % this.#config.electionTicks === 1) this.#queryVoters();
       this.#maybeFinishRecovery();
     }
-    // A member that cannot campaign does not reset its timer, which would look like recent contact with a leader
-    // (§4.2.3).
+    // Leave the election timer running if this member cannot campaign. A reset would look like recent contact with a
+    // leader (§4.2.3).
     if (this.#electionElapsed < this.#electionTimeout || !this.#mayLead(this.id) || !this.#recovery.isOver) return;
     this.#electionElapsed = 0;
     if (this.#leader !== noMember) this.#silentLeader = this.#leader;
@@ -384,8 +385,8 @@ export class Raft {
 
   /** Sets the membership after a confChange entry was applied (§4.1, §4.3). */
   applyConf(conf: ConfState): void {
-    // Persist the commit index, which other entries do not require. Otherwise a restarted member would use the old
-    // configuration, and could wait for a lost member even though the others are now a quorum.
+    // A membership change, unlike other entries, requires the commit index to be persisted. Otherwise a restarted
+    // member would use the old configuration, and could wait for a lost member although the others are now a quorum.
     if (confKey(conf) !== confKey(this.#conf)) this.#hardStateDirty = true;
     this.#conf = conf;
     if (this.#role !== "leader") return;
@@ -471,7 +472,7 @@ export class Raft {
   /**
    * Reports the outcome of a snapshot transfer (§5). `delivered` means that member `id` has passed the snapshot to
    * `step`. The driver must report every snapshot that a Ready asked it to send, because the member gets no entries
-   * until then. The driver does not report a failure while it is still resuming the same transfer (see
+   * until then. An interrupted transfer that the driver will resume does not count as a failure (see
    * `progressOf(id).pendingSnapshot`).
    */
   reportSnapshot(id: MemberId, delivered: boolean): void {
@@ -484,8 +485,7 @@ export class Raft {
   }
 
   /**
-   * Whether there is something to write, send or apply (§3.5, §3.8). With `applies` false, entries to apply are
-   * ignored.
+   * Whether there is something to write, send or apply (§3.5, §3.8). Entries to apply count only if `mayApply` is true.
    */
   hasReady(applies = true): boolean {
     if (this.#readStates.length > 0 || this.#messages.length > 0) return true;
@@ -938,8 +938,8 @@ export class Raft {
       type: isPreVote ? "requestPreVoteResponse" : "requestVoteResponse",
       from: this.id,
       to: message.from,
-      // A pre-candidate ignores messages from terms older than its own. So send a rejection in at least its term, to
-      // let it learn the commit index.
+      // Send a rejection in at least the candidate's current term. It ignores messages from older terms, and would not
+      // learn the commit index.
       term: grant ? message.term : Math.max(this.#term, message.term - (isPreVote ? 1 : 0)),
       reject: !grant,
       ...this.#commitPoint(),
@@ -1017,7 +1017,7 @@ export class Raft {
   #accept(type: EntryType, data: Uint8Array): boolean {
     if (this.#transferee !== noMember) return false;
     const bytes = data.length;
-    // A single proposal is always accepted, however large.
+    // If nothing is uncommitted, a proposal of any size is accepted.
     if (bytes > 0 && this.#uncommittedBytes > 0 && this.#uncommittedBytes + bytes > this.#config.maxUncommittedBytes)
       return false;
     if (type === "confChange") {
@@ -1359,8 +1359,8 @@ export class Raft {
 
   /**
    * Whether the leader holds a lease (§6.4.1): a quorum has acknowledged a heartbeat sent within `electionTicks` minus
-   * a margin. Those members do not vote during that time (`#supportsLeader`), so no other leader can exist. A witness
-   * has no clock, so it does not count. A leadership transfer (§3.10) disables leases for the rest of the term, because
+   * a margin. Those members ignore vote requests during that time, so no other leader can exist. A witness has no
+   * clock, so it does not count. A leadership transfer (§3.10) disables leases for the rest of the term, because
    * members vote in a transfer election immediately.
    */
   #holdsLease(): boolean {

@@ -293,7 +293,7 @@ describe("The script", () => {
       else expect(printed).toBe(source);
     });
 
-  test("figure_8.txt catches a build that commits an entry of an earlier term by counting", () => {
+  test("figure_8.txt detects a bug that commits an entry of an earlier term by counting its replicas", () => {
     const source = readFileSync(join(directory, "figure_8.txt"), "utf8");
     expect(() => runScript(source, { commitsEarlierTerms: true })).toThrow("was applied before");
   });

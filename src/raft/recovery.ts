@@ -113,10 +113,10 @@ export class Recovery {
   }
 
   /**
-   * Whether this member may vote for a candidate with this last log position (§3.6.1), even if its own log has lost
-   * entries. The candidate must have all reported commits, as every valid leader does. For the first four election
-   * timeouts, it must also match the longest reported log. That requirement expires, because the tail of that log may
-   * exist on only one disk.
+   * Whether this member may vote for a candidate with this last log position (§3.6.1). The check uses the other
+   * members' reports, because this member's own log may have lost entries. The candidate must have all reported
+   * commits, as every valid leader does. For the first four election timeouts, it must also match the longest reported
+   * log. That requirement expires, because the tail of that log may exist on only one disk.
    */
   allows(lastTerm: number, lastIndex: number, now: number): boolean {
     const end = { term: lastTerm, index: lastIndex };

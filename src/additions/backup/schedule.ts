@@ -17,8 +17,8 @@ export const scheduleKey = "schedule.json";
 export const VolumeSettings = z.object({
   memoryLimitBytes: z.int().positive().optional(),
   /**
-   * Whether the bind mounts of Compose projects are backed up. Absent in a schedule set by an earlier release, in which
-   * case they are not.
+   * Whether the bind mounts of Compose projects are backed up. A schedule from an earlier release lacks this field and
+   * does not back them up.
    */
   bindMounts: z.boolean().optional(),
   /**

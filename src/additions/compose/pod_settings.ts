@@ -26,8 +26,8 @@ export function podSettings(
   const [spec = {}] = specs;
   for (const [member, memberSpec] of members) checkNamespaces(context, member, memberSpec, spec);
   const sysctls = Object.entries(Object.assign({}, ...specs.map((serviceSpec) => serviceSpec.sysctls)));
-  // supplementalGroups applies to all containers, so if services share a pod, their groups go in the settings
-  // annotation instead.
+  // supplementalGroups applies to every container of a pod. It is therefore not used if several services share the pod:
+  // their groups are stored in the Compose settings annotation instead.
   const groups = members.length > 1 ? [] : (spec.group_add ?? []).filter((group) => /^\d+$/.test(group)).map(Number);
   const security = {
     seccompProfile: { type: "RuntimeDefault" },
@@ -47,6 +47,7 @@ export function podSettings(
     if (ip !== null && /^[\d.]+$|^[\da-f.]*:[\da-f.:]+$/i.test(ip)) return [[name, ip] as const];
     throw new ComposeError(`services.${service}.extra_hosts: ${name} is "${ip}", which is not an IP address`);
   });
+  // Kubernetes rejects upper-case letters and underscores in hostAliases, so such names go in `otherHosts`.
   const invalidAliasEntries = entries.filter(([name]) => /^[\w.-]+$/.test(name) && /[A-Z_]/.test(name));
   const aliases = entries
     .filter((one) => !invalidAliasEntries.includes(one))

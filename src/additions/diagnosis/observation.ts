@@ -31,6 +31,7 @@ export interface Observation {
   readonly services: readonly Observed<Service>[];
   /** The Ingresses that route to those Services. */
   readonly ingresses?: readonly Observed<Ingress>[];
+  /** The Ingresses that return 503 because their access control cannot be enforced. */
   readonly closedRoutes?: readonly ClosedRoute[];
   /** The Secrets of the type kubernetes.io/tls. Undefined if they were not read. */
   readonly tlsSecrets?: readonly Named[] | undefined;

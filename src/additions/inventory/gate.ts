@@ -12,10 +12,7 @@ export interface PlannedDeletion {
   readonly target: DataCopy;
   /** The other copies of the same data that are known to exist afterwards. */
   readonly remaining: readonly DataCopy[];
-  /**
-   * The data that replaces the target. `descends` is true only if the replacement is known to be derived from the
-   * target.
-   */
+  /** The data that replaces the target. `descends` is true only if it is known to be derived from the target. */
   readonly replacement?: (DataCopy & { readonly descends: boolean }) | undefined;
   /**
    * True if a user explicitly requested the deletion of this data, by deleting its PersistentVolumeClaim or purging it.

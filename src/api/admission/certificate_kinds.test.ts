@@ -179,7 +179,7 @@ describe("a PodCertificateRequest", () => {
     60_000,
   );
 
-  test("must be signed by its own key, and be complete", async () => {
+  test("is rejected if its stub request has a bad signature or is truncated, or if a field is invalid", async () => {
     const der = Buffer.from((await createStubRequest("ED25519")).requestBase64, "base64");
     const send = (bytes: Buffer) => messageOf(request({ stubPKCS10Request: bytes.toString("base64") }));
     expect(await send(Buffer.concat([der.subarray(0, -8), Buffer.alloc(8)]))).toContain("invalid signature");

@@ -64,6 +64,7 @@ export class PodCertificateRestriction implements AdmissionPlugin {
         return `PodCertificateRequest for pod ${podName} names ${what} UID "${uid}", which is not the UID of the current ${what}`;
     const sources = (pod.spec.volumes ?? []).flatMap(({ projected }) => projected?.sources ?? []);
     if (sources.some(({ podCertificate }) => podCertificate?.signerName === spec.signerName)) return undefined;
+    // The pod does not mount this signer, but RBAC can still allow the node to request it.
     const verb = "request-serviceaccounts-podcertificate-signer";
     const resource = spec.signerName.replaceAll("/", ":");
     const { group } = podCertificateRequestKind;

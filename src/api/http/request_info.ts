@@ -8,7 +8,7 @@ export interface ResourcePath {
   readonly subresource: string | undefined;
   /** The path after the subresource, which pods/proxy forwards. */
   readonly rest: string;
-  /** The deprecated /api/v1/watch/... form. */
+  /** Whether the path has the deprecated /api/v1/watch/... form. */
   readonly watch: boolean;
 }
 

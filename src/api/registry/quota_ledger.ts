@@ -75,9 +75,8 @@ export class QuotaLedger {
     charge: Charge,
     commit: (change: ObjectChange) => Promise<Outcome>,
   ): Promise<Outcome> {
-    // If the cache has no quota for the namespace, skip the read, because the transaction's comparison detects a newly
-    // created quota. Otherwise read the quotas from the store, so that a write is never rejected because of stale
-    // usage.
+    // If the cache has no quota for the namespace, skip the read: the transaction's comparison detects a newly created
+    // quota. If it has one, read the quotas from the store, so that stale usage never rejects a write.
     let quotas = cachedQuotas.length === 0 ? cachedQuotas : await this.#read(namespace);
     for (let attempt = 1; ; attempt++) {
       const puts = this.#plan(kind, quotas, charge);
@@ -120,8 +119,8 @@ export class QuotaLedger {
       if (put) this.#checkLimits(kind, quota, put, delta);
       const draft = draftOf(stored);
       const after = Object.entries(used).map(([name, text]) => [name, sum(text, delta.get(name))] as const);
-      // Write the quota even if its usage is not known yet. If the quota controller is counting right now, its status
-      // update then conflicts and it counts again.
+      // Write the quota even if its usage is not known yet. A concurrent recount by the quota controller then gets a
+      // conflict, and starts again.
       draft.status = { ...quota.status, ...(after.length > 0 ? { used: Object.fromEntries(after) } : {}) };
       operations.push({ type: "put", key: keyBytes(quotaKey), value: encodeStored(draft) });
     }

@@ -13,11 +13,11 @@ import { withProgress } from "./progress.ts";
 import { sameImage } from "./references.ts";
 
 export interface PushResult {
-  /** On at least one node, the tag now refers to a different image than before. */
+  /** True if the push changed which image the tag refers to on at least one node. */
   readonly isNew: boolean;
 }
 
-/** Copies one tag from the shell's Docker to the nodes. */
+/** Copies one tag from the local Docker daemon to the nodes. */
 export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHost[]): Promise<PushResult> {
   const localDocker = shellDockerHost(cli);
   const found = await inspectImage(localDocker, name);
@@ -79,10 +79,9 @@ interface Transfer {
 }
 
 /**
- * Sends an image to a node, and omits the layers that the node already has.
- * The containerd image store identifies layers by compressed digest. If it has a layer with different compression, the
- * loaded image runs, but cannot be saved and copied to another node. In that case the image is sent again with all
- * layers.
+ * Sends an image to a node, without the layers that the node already has.
+ * The containerd image store may have such a layer in a different compression. The loaded image then runs, but cannot
+ * be saved and copied to another node. In that case, it is sent again with all layers.
  */
 async function send(cli: Cli, destination: Destination, { image, contents, save }: Transfer): Promise<void> {
   const { host, architecture, usesContainerdStore } = destination;
@@ -90,8 +89,7 @@ async function send(cli: Cli, destination: Destination, { image, contents, save 
   const startMs = cli.env.clock.monotonicMs();
   let bytes = 0;
   const load = async (common: number) => {
-    // `common` is the number of base layers that the node already has. Omit those layers, unless the same layer occurs
-    // again higher up in the image.
+    // Omit the base layers that the node already has, unless the same layer occurs again higher up in the image.
     const needed = layers.slice(common).flatMap((layer) => [layer, contents.links.get(layer)]);
     const omitted = new Set(layers.slice(0, common).filter((layer) => !needed.includes(layer)));
     const total = [...contents.sizes].reduce((sum, [path, size]) => (omitted.has(path) ? sum : sum + size), 0);

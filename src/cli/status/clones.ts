@@ -5,8 +5,8 @@
 import { ageOf } from "../../lib/duration.ts";
 
 /**
- * How long a rejected clone is reported as a problem, before it becomes a warning. This depends only on time, because a
- * rejected clone exits and there is no way to check whether it still exists.
+ * How long a rejected clone is reported as a problem. After that, it is a warning. A fixed time is used because a
+ * rejected clone exits, so there is no way to check whether it still exists.
  */
 const problemMs = 5 * 60_000;
 const warningMs = 24 * 3_600_000;

@@ -43,7 +43,7 @@ export async function streamPod(
   };
   const path = resourcePath(podKind, namespace, name, verb);
   const connection = await session.api.webSocket(path, streamQuery(container, options, command), channelProtocols);
-  // A waiting shell does not repeat its prompt for a newly attached client.
+  // A shell has usually printed its prompt before the client attaches, and does not repeat it.
   if (verb === "attach" && options.stdin && flags.quiet !== true)
     await cli.warn("If you don't see a command prompt, try pressing enter.");
   const code = await streamContainer(connection, terminal, options);

@@ -1,7 +1,7 @@
 /**
- * The first step of `wherry drain`: before a pod is evicted, prepares its replicated volumes to move to another server.
- * The "holder" is the node with a volume's live data, and the "standby" is the node with its copy. Volumes that must
- * move together form a "group".
+ * The first step of `wherry drain`: prepares the pods' replicated volumes to move to another server before the
+ * eviction. A volume's live data is on its holder node, and its copy is on a standby node. The volumes of one workload
+ * move together, as a group.
  */
 import { isReady } from "../../additions/diagnosis/pod_view.ts";
 import { takeInventory } from "../../additions/inventory/inventory.ts";
@@ -123,6 +123,7 @@ async function prepareGroup(
   const [hold] = group.members.flatMap(({ volume }) => holdOf(volume) ?? []);
   if (hold !== undefined) return describeHold(hold);
   if (record.state === "Switching") return undefined;
+  // Prefer the current standby.
   const servers = available.toSorted((a, b) => Number(b === record.standby) - Number(a === record.standby));
   const placementProblems = await whyNotPlaceable(cluster, group, servers);
   const names = group.members.map((member) => member.name);

@@ -77,7 +77,8 @@ test("a listener is Programmed only if its port is not already in use", () =>
     expect(services.list("first")).toEqual([]);
     expect(programmed("second")).toEqual(["TCP-5432", "UDP-5432", "HTTP-7000"]);
 
-    // Without a pool, a forwarded port cannot be restricted to one address, so it is closed.
+    // Without a load balancer address pool, a TCP or UDP listener cannot be restricted to one address, so its port is
+    // closed.
     const spec = { addresses: [{ value: "192.0.2.1" }] };
     await client.patch(gatewayKind, { namespace: "second", name: "edge" }, merge, { spec });
     await clock.advance(3000);

@@ -101,13 +101,13 @@ export function unknownConditions(node: Observed<Node>, nowMs: number): DeepRead
  */
 export function runNodeLifecycleController(
   context: ControlContext & {
-    /** Whether the node, if it is a server, is connected to this server; undefined if it is not a server. */
+    /** Whether the node is a server that is connected to this server. Undefined if it is not a server. */
     readonly isServerReachable?: ((nodeName: string) => boolean | undefined) | undefined;
     /** Whether the node is one of the cluster's servers, connected or not. */
     readonly isMember?: ((nodeName: string) => boolean) | undefined;
-    /** Whether the node, if it is an agent, is connected to any server; undefined if it is not an agent. */
+    /** Whether the node is an agent that is connected to any server. Undefined if it is not an agent. */
     readonly isAgentConnected?: ((nodeName: string) => boolean | undefined) | undefined;
-    /** The name of the local server, which does not need frequent reachability checks. */
+    /** The name of this server, which is the leader. It needs no frequent reachability checks. */
     readonly leaderName?: string | undefined;
     /** Whether the host at this address neither accepts nor refuses connections. */
     readonly isHostUnresponsive?: ((address: string) => Promise<boolean>) | undefined;

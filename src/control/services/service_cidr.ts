@@ -42,8 +42,8 @@ export function runServiceCidrController(
     return client.update(serviceCidrKind, copy);
   };
   /**
-   * Whether any allocated address is in this range and in no other range. Listing the IPAddresses cannot miss a
-   * concurrent allocation, because the allocator's transaction fails once the range is terminating.
+   * Whether any allocated address is in this terminating range and in no active range. No address can be allocated
+   * during the check, because the allocator's transaction fails once the range is terminating.
    */
   const isNeeded = async (range: Observed<ServiceCIDR>) => {
     const others = ranges.list().filter(({ metadata }) => metadata.deletionTimestamp === undefined);

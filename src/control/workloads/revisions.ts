@@ -45,7 +45,7 @@ export function planRevision(template: DeepReadonly<PodTemplateSpec>, revisions:
     : { action: "renumber", revision: matchingRevision, number };
 }
 
-/** The oldest revisions that exceed the limit. A revision for which `live` is true is never returned. */
+/** The oldest revisions that exceed the limit. Revisions that are in use are never returned. */
 export function excessRevisions(
   revisions: readonly Revision[],
   limit: number | undefined,

@@ -34,8 +34,8 @@ class Pruner {
   }
 
   /**
-   * Prunes one value. `resource` is true for the root object and for embedded resources. Without a schema, all fields
-   * are unknown.
+   * Prunes one value. The root object and embedded objects count as resources. Without a schema, all fields are
+   * unknown.
    */
   value(value: unknown, schema: JsonSchema | undefined, resource: boolean): unknown {
     if (Array.isArray(value)) {

@@ -130,7 +130,7 @@ export class CsiDrivers {
       if (waitMs > 0) delayMs = Math.min(delayMs, waitMs);
       else void this.#register(registration);
     }
-    // The CSINode may have been deleted with its Node since the last sync.
+    // Publish the drivers again if needed, because the CSINode is deleted together with its Node.
     const listed = new Set((await this.#record.ensure()).spec.drivers?.map(({ name }) => name));
     for (const { driver, info } of this.#registrations.values())
       if (driver !== undefined && info !== undefined && !listed.has(driver.name))

@@ -27,7 +27,7 @@ export interface KnownImage {
   readonly usedAtMs: number;
 }
 
-/** Selects the images to remove, in order: enough to free `freeBytes`, plus those that exceed `maxAgeMs`. Pure. */
+/** Selects the images to remove, in order: enough to free `targetBytes`, plus those that exceed `maxAgeMs`. Pure. */
 export function imagesToRemove(
   unused: readonly KnownImage[],
   { minAgeMs, maxAgeMs }: Pick<ImageSettings, "minAgeMs" | "maxAgeMs">,
@@ -79,7 +79,7 @@ export class ImageGc {
     const wanted = disk === undefined ? 0 : bytesToFree(settings, disk);
     const unused = await this.#listUnused();
     const select = (images: readonly KnownImage[]) => imagesToRemove(images, settings, wanted, clock.monotonicMs());
-    // Send no API request unless an image is due for removal.
+    // Listing the images to keep needs an API request, so do it only if an image is due for removal.
     const selected = select(unused).length === 0 ? [] : select(await this.#withoutKept(unused));
     return { wanted, freed: await this.#remove(selected) };
   }
@@ -96,7 +96,7 @@ export class ImageGc {
     const kept = new Set(references.flatMap((reference) => [reference, normalizedName(reference)]));
     const keptIds = new Set<string>();
     for (const image of await runtime.listImages()) {
-      // An image that another node has served has its digest only in the record of pulls.
+      // Docker knows no digest for an image that was copied from another node. Only Wherry's record of pulls has it.
       const pulledAs = await Promise.all(
         image.tags.map(async (tag) => (await origins.policy(image, tag)).digest ?? tag),
       );

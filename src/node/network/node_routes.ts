@@ -33,7 +33,7 @@ const keyAnnotation = "wherry.io/wireguard-key";
 /** A Node annotation that is "true" if the node uses WireGuard and may be behind NAT, as an agent node may be. */
 export const roamingAnnotation = "wherry.io/wireguard-roaming";
 
-/** The routes to the pods of all nodes except `own`, whose configured mode is `ownMode`. Sorted by pod CIDR. */
+/** The routes to the pods of all other nodes, sorted by pod CIDR. `ownMode` is the local node's configured mode. */
 export function routesOf(nodes: readonly Observed<Node>[], own: string, ownMode: PodNetworkMode): NodeRoute[] {
   return nodes
     .flatMap(({ metadata: { name, annotations }, spec, status }) => {

@@ -16,9 +16,9 @@ const nodePorts = "30000-32767";
  * because a pod behind `externalTrafficPolicy: Local` must see the source IP. Connections to their other ports are
  * masqueraded, because a host's firewall may allow only node IPs.
  *
- * Neighbours identify this node by `nodeIp`, but the kernel would use the link's primary address as the source. Traffic
- * to their pods is therefore SNATed to `nodeIp` if this node sends it or has marked it for masquerading (0x4000). That
- * rule runs just before the proxy's table would masquerade the traffic.
+ * Neighbours identify this node by `nodeIp`, but the kernel would pick the link's primary address as the source. The
+ * `to_neighbours` chain therefore SNATs two kinds of traffic for their pods to `nodeIp`: traffic from the host itself,
+ * and traffic that is marked for masquerading (0x4000). It runs just before the proxy's own masquerade rule.
  */
 export function addressRules(
   { podCidr, clusterCidr }: NodeNetworkConfig,

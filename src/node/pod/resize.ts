@@ -2,9 +2,8 @@
  * The logic for in-place resize of CPU and memory (KEP-1287): whether a resize fits on the node, and whether it needs a
  * restart. Pure.
  *
- * The spec is compared with the values last requested from Docker, not with the values that Docker actually applied.
- * Docker drops a memory limit that the kernel cannot enforce, so comparing with the applied values would retry the same
- * resize forever.
+ * In this file, "applied" resources are the values last requested from Docker. The values that Docker reports are not
+ * used: it drops a memory limit that the kernel cannot enforce, so the same resize would be retried forever.
  */
 
 import { ResourceRequirements } from "../../kinds/core/pod/container.ts";

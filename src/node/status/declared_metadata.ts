@@ -1,6 +1,7 @@
 /**
- * Computes a Node's labels and taints from `--node-label` and `--node-taint`. Annotations record which ones came from
- * the flags, so that dropping a flag removes its label or taint, while those set by an administrator are kept. Pure.
+ * Computes a Node's labels and taints from `--node-label` and `--node-taint`. Those that come from the flags are called
+ * declared, and are recorded in annotations. Dropping a flag therefore removes its label or taint, while those set by
+ * an administrator are kept. Does no I/O.
  */
 
 import {

@@ -173,7 +173,7 @@ export class Http2Stream {
   localEnded = false;
   remoteEnded = false;
   isOver = false;
-  /** The queued output. `waitingFrom` is the offset of the first unsent byte in the first buffer. */
+  /** The queued output, and the offset of the first unsent byte in its first buffer. */
   waiting: Uint8Array[] | undefined;
   waitingFrom = 0;
   waitingBytes = 0;

@@ -111,6 +111,7 @@ export class Inflate {
     if (this.#isFirstChunk) {
       if ((bits.take(8) & 0x0f) !== 8) throw new InflateError("not a zlib stream");
       if ((bits.take(8) & 0x20) !== 0) {
+        // Skip the four-byte ID of the preset dictionary.
         bits.take(16);
         bits.take(16);
         this.#window = [...this.#dictionary];

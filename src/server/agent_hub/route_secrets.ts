@@ -1,7 +1,7 @@
 /**
- * Serves the Secrets of Ingresses and Gateways to agents, with only the data that the routes use. This handler
- * intercepts the standard API paths for Secrets, because agents of every release read them there. The API itself would
- * deny these reads.
+ * Serves the Secrets of Ingresses and Gateways to agents, with only the data that the routes use. Agents of every
+ * release read these Secrets at the standard API paths, where the API would deny the request. This handler therefore
+ * intercepts those paths.
  */
 import { jsonResponse, streamResponse } from "../../api/http/respond.ts";
 import { pullStream } from "../../api/http/streams/pull_stream.ts";

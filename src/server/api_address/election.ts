@@ -23,6 +23,7 @@ export interface ElectionOptions {
 
 const tickMs = 200;
 const confirmEveryMs = 400;
+/** How long the address must have no holder before the server of rank 0 takes it. */
 const takeAfterMs = 600;
 /** A server whose last quorum-confirmed read is older than this may be partitioned from the others. */
 const staleQuorumMs = 800;
@@ -32,8 +33,8 @@ const staleQuorumMs = 800;
  */
 const unconfirmedLimitMs = 5000;
 /**
- * The ticks, counted from taking the address, at which it is announced. It is repeated because neighbours may miss an
- * announcement.
+ * The ticks at which the address is announced, counted from when it was taken. There are several because neighbours may
+ * miss an announcement.
  */
 const announceAtTicks: ReadonlySet<number> = new Set([0, 1, 5, 25]);
 
@@ -57,8 +58,8 @@ function shouldHold(state: ElectionState): boolean {
   const { rank, servers, unconfirmedMs, conflicts } = state;
   if (!state.isEligible || unconfirmedMs > unconfirmedLimitMs) return false;
   if (!state.isHolding) return state.isOnNetwork && state.silentMs >= takeAfterMs + rank * tickMs;
-  // If two servers hold the address, each gives it up after a number of conflicts that depends on its rank. One of them
-  // therefore keeps it, even if neither can confirm a quorum.
+  // If two servers hold the address, each tolerates a different number of conflicts, so only one of them gives it up. A
+  // server with a fresh quorum tolerates more than any server without one. Otherwise the lower rank tolerates more.
   const conflictsAllowedByRank = 2 * (servers - 1 - rank);
   return (
     conflicts <= (unconfirmedMs < staleQuorumMs ? conflictsAllowedByRank + 2 * servers - 1 : conflictsAllowedByRank)

@@ -33,7 +33,8 @@ export async function untilRemoved(
 ): Promise<boolean> {
   let checks = 0;
   while (checks < (member.hasAppliedRemoval() ? requiredChecksOnceApplied : requiredChecks)) {
-    // Consecutive checks must be a full second apart, and the aligned tick after a late check could come sooner.
+    // Once a removal is suspected, sleep for a full interval. The next aligned tick could come sooner after a late
+    // check.
     if (checks > 0) await sleep(clock, checkEveryMs, signal);
     else
       await nextAlignedTick(clock, member.connections().length > 0 ? checkEveryMs : singleMemberCheckEveryMs, signal);

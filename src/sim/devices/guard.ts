@@ -12,7 +12,7 @@ import type { SimDocker } from "./docker.ts";
 const tickMs = 250;
 
 export class SimGuard implements Guard {
-  /** An injected fault: if false, the guard cannot be started. */
+  /** Set this to false to inject a fault: the guard then cannot be started. */
   hasWatchdog = true;
   readonly #clock: Clock;
   readonly #docker: SimDocker;
@@ -70,8 +70,8 @@ export class SimGuard implements Guard {
   }
 
   /**
-   * Simulates a reboot, which removes the guard and its orders. Also call `SimDocker.restart`, which stops the
-   * containers.
+   * Simulates a reboot, which removes the guard and its orders. It does not stop the containers: use
+   * `SimDocker.restart` for that.
    */
   reboot(): void {
     this.#timer?.cancel();

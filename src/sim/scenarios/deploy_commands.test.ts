@@ -113,6 +113,7 @@ const publishedAt = (port: number, extraFields: object = {}) =>
     labels: { "traefik.http.routers.a.rule": `Host(\`p${port}.test\`)` },
     ...extraFields,
   });
+/** Returns two results per port: whether the port responds, and whether its hostname does. */
 const areOpen = async ({ cluster }: Shop, ...ports: number[]) => {
   await cluster.sleep(5000);
   const endpoints = ports.flatMap((port) => [{ address: "node", port } as const, { host: `p${port}.test` }]);

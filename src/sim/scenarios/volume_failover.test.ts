@@ -1,10 +1,10 @@
 /**
  * Tests replication, drain and promotion of a replicated volume on three simulated servers.
- *
- * The holder is the node with the volume's primary copy, and the standby is the node with its replica. The ledger is a
- * test workload that appends to the volume and checks throughout for lost data and concurrent writers. A volume is
- * armed when automatic failover is enabled, which relies on the guard: a helper process that freezes the pods of an
- * isolated holder.
+ * - Holder: the node with the volume's primary copy.
+ * - Standby: the node with its replica.
+ * - Ledger: a test workload that appends to the volume, and checks for lost data and concurrent writers.
+ * - Guard: a helper process that freezes the pods of an isolated holder.
+ * - Armed: automatic failover is enabled for the volume. This needs the guard.
  */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { nodeCaller } from "../../additions/rpc/caller.ts";

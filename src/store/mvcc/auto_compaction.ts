@@ -11,8 +11,8 @@ export interface CompactionPolicy {
 export const defaultCompaction: CompactionPolicy = { maxAgeMs: 300_000, maxRevisions: 10_000 };
 
 /**
- * How many multiples of `maxAgeMs` to wait after a compaction before running a small one (less than 1% of
- * `maxRevisions`).
+ * A small compaction (less than 1% of `maxRevisions`) runs only if the previous compaction was at least this many times
+ * `maxAgeMs` ago.
  */
 const smallBacklogAgeFactor = 12;
 

@@ -43,7 +43,7 @@ describe("leadership does not change", () => {
     return writeCount;
   }
 
-  /** Repeatedly pauses a member (SIGSTOP) for `forMs`, then lets it run for a second. */
+  /** Repeatedly pauses a member (SIGSTOP) for the given time, then lets it run for a second. */
   const stalls =
     (selectMachine: (cluster: StoreCluster) => StoreMachine, forMs = 1000) =>
     (testCluster: StoreCluster) => {

@@ -39,7 +39,7 @@ export class Admission {
     this.#outstandingBytes += cost;
   }
 
-  /** Releases the reservation for entries that have been written. */
+  /** Releases reserved space, for example after its entries have been written. */
   wrote(bytes: number): void {
     this.#outstandingBytes = Math.max(0, this.#outstandingBytes - bytes);
   }

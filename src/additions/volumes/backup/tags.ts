@@ -3,8 +3,11 @@ import { z } from "zod";
 import type { Snapshot } from "./restic.ts";
 
 /**
- * How the volume was captured at a single instant: from a file system snapshot, with its pods paused ("frozen"), or
- * while no pod used it. "inconsistent" means that the files were read while pods could write to them.
+ * How writes were excluded while the volume was read:
+ * - "snapshot": it was read from a file system snapshot.
+ * - "frozen": its pods were paused.
+ * - "unused": no pod used it.
+ * - "inconsistent": writes were not excluded.
  */
 export const Consistency = z.enum(["snapshot", "frozen", "unused", "inconsistent"]);
 export type Consistency = z.infer<typeof Consistency>;
@@ -17,6 +20,7 @@ const common = {
   item: z.string().optional(),
 };
 
+/** The decoded tags of a snapshot. */
 export const SnapshotLabel = z.discriminatedUnion("kind", [
   z.object({
     kind: z.literal("volume"),

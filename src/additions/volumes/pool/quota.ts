@@ -17,8 +17,8 @@ export interface QuotaInput {
 }
 
 /**
- * Whether the quota must be larger than the volume's size. That is unnecessary while the volume is at most half full,
- * because then all of its files can be overwritten within the size.
+ * Whether the quota must be larger than the volume's size. A volume that is at most half full needs no slack, because a
+ * second copy of all its files still fits.
  */
 export const needsSlack = (sizeBytes: number, referencedBytes: number): boolean => referencedBytes > sizeBytes / 2;
 

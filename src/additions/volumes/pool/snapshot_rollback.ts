@@ -28,7 +28,7 @@ export interface Rollback {
   /** The name of the snapshot that preserves the data from before the rollback. */
   readonly keptAs: string;
   /**
-   * The reason why the standby node has not received the rolled-back data yet, if it has not. Until it does, a failover
+   * Why the standby node does not have the rolled-back data yet, or undefined if it does. Until it does, a failover
    * would undo the rollback.
    */
   readonly notCopied: string | undefined;

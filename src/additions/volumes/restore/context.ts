@@ -24,7 +24,10 @@ export interface RestoreSource {
    * data.
    */
   readonly repository: Repository | undefined;
-  /** The lists of saved data for this backup and the earlier ones. Backups made by older Wherry releases have none. */
+  /**
+   * The manifests of this backup and the earlier ones, which list the saved volume data. Backups made by older Wherry
+   * releases have none.
+   */
   readonly manifests?: Manifests | undefined;
   /**
    * True if the backup has no key file (the encrypted repository password). This is an error if the backup has volume

@@ -15,7 +15,10 @@ import { Replacement, TrashEntry } from "./trash.ts";
 
 const TrashListing = z.object({
   retentionMs: z.number(),
-  /** Absent if the node runs an older Wherry release, which lets replaced data expire and lacks `swapWithTrash`. */
+  /**
+   * True if replaced data never expires from the trash. Absent on an older Wherry release, which also lacks
+   * `swapWithTrash`.
+   */
   keepsData: z.boolean().optional(),
   entries: z.array(
     TrashEntry.extend({
@@ -67,7 +70,8 @@ export const markRestoredInTrash: Operation<{ readonly claimUid: string }, objec
 const SwapRequest = z.object({ id: z.string(), volumeName: z.string(), group: z.string(), replacement: Replacement });
 
 /**
- * Exchanges a trash entry with a volume's directory. The volume must have an undelete's hold, which keeps pods off it.
+ * Exchanges a trash entry with a volume's directory. The undelete must first put a hold on the volume, which keeps pods
+ * from using it.
  */
 export const swapWithTrash: Operation<z.infer<typeof SwapRequest>, object> = {
   name: "trash-swap",

@@ -27,10 +27,12 @@ export const rejectionRepeatMs = 600_000;
 export const hostReleaseMinutes = 2;
 
 /**
- * The roles that a namespace can have for a host, strongest first.
- * An "owner" controls the host, and a "guest" uses it with the owner's permission. "kept" means that the namespace
- * already used the host before the owner could give permission; it lasts until the owner sets `shareHostsAnnotation`.
- * "fallback" is like "kept", but covers only the namespace's wildcards, rules without a host and default backend.
+ * The roles that a namespace can have for a host, strongest first:
+ * - "owner": it controls the host.
+ * - "kept": it already used the host before the owner could give permission. This role lasts until the owner sets
+ * `shareHostsAnnotation`.
+ * - "guest": it uses the host with the owner's permission.
+ * - "fallback": like "kept", but only for its wildcards, its rules without a host and its default backend.
  */
 export const hostRoles = ["owner", "kept", "guest", "fallback"] as const;
 export type HostRole = (typeof hostRoles)[number];

@@ -110,8 +110,8 @@ export class OpenApiRoutes {
   }
 
   /**
-   * Generates a document without descriptions and caches its hash. Omitting the descriptions keeps the index cheap,
-   * which needs the hashes of all documents at once. It is safe, because descriptions change only between releases.
+   * Hashes a document without its descriptions, and caches the hash. The index needs the hashes of all documents at
+   * once, so this must be cheap. Omitting the descriptions is safe because they change only between releases.
    */
   #generate({ group, version, kinds, path }: GroupVersion) {
     const document = openApiDocument(this.#kinds, group, version, kinds, this.#version);

@@ -28,6 +28,7 @@ export class OpenApiV2Documents {
   readonly #builtIn = new Map<DocumentEncoding, Promise<EncodedBuiltInKinds>>();
   #cacheExpiry: Timer | undefined;
   readonly #hashes = new Map<DocumentEncoding, string>();
+  /** The generation of the kind registry for which `#hashes` is valid. */
   #generation = 0;
 
   constructor(kinds: KindRegistry, clock: Clock, version: string) {

@@ -25,7 +25,7 @@ export interface WatchStreamOptions {
   /** Aborted when the client disconnects. */
   readonly disconnected: AbortSignal;
   readonly warnings?: readonly string[];
-  /** Starts the watch. The watch calls `dropped` if it ends because the client is too slow. */
+  /** Starts the watch. The watch calls `onDropped` if it ends because the client is too slow. */
   start(signal: AbortSignal, dropped: () => void): AsyncIterable<CoreEvent>;
   /** Encodes one event, including its newline or length prefix. */
   encode(event: CoreEvent): Uint8Array;

@@ -121,7 +121,7 @@ function handleSubresource(call: Call, subresource: string): Promise<CoreRespons
 }
 
 /**
- * Handles a subresource that returns the full object but can change only a part of it. `limit` discards the changes
+ * Handles a subresource that returns the full object but can change only a part of it. `restrict` discards the changes
  * that the subresource does not allow.
  */
 async function handlePartialUpdate(

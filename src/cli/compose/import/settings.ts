@@ -103,6 +103,7 @@ export function differencesOf(
   );
   const { Name: policy, MaximumRetryCount: retries } = host.RestartPolicy;
   const argsOf = (list: Maybe<readonly string[]>) => (list?.join("") ? list : []);
+  // For each Compose key, the two values to compare, or false to skip the key.
   const compared: Record<string, readonly [running: unknown, file: unknown] | false> = {
     ports: [
       setOf(

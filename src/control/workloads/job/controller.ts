@@ -35,10 +35,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   const queue = new WorkQueue(clock);
   const pending = new Expectations(pods);
   const control = new PodControl(context, events, pending);
-  /**
-   * The UIDs of pods whose tracking finalizer this controller has removed, although the cache still shows the
-   * finalizer.
-   */
+  /** The UIDs of released pods: this controller has removed their tracking finalizer, but the cache still shows it. */
   const untracked = new Set<string>();
   const failures = new Map<string, readonly PodFailure[]>();
 

@@ -16,8 +16,8 @@ export const realWebSocketClient: WebSocketClient = {
   async connect(url, options) {
     const { protocols, headers = {}, tls = {} } = options;
     const sent = Object.entries(headers).map(([name, value]) => [name, toNodeHeader(value)] as const);
-    // Bun's client would join repeated headers with commas, which would merge two impersonated groups into one wrong
-    // group name.
+    // Bun's client joins repeated headers with commas, which would merge two impersonated groups into one. Use Wherry's
+    // own upgrade code in that case.
     const repeatsHeader = "Bun" in globalThis && sent.some(([, value]) => Array.isArray(value));
     if (repeatsHeader || tls.serverName !== undefined)
       return (await import("./websocket_upgrade.ts")).upgradedWebSocket(url, options);

@@ -23,7 +23,6 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
     notBefore: new Date(clock.now() - skewMs),
     notAfter: new Date(clock.now() + days * dayMs),
   });
-  /** The subject alternative names. */
   const namesOf = ({ extensions }: x509.Pkcs10CertificateRequest) =>
     extensions.find((extension) => extension instanceof x509.SubjectAlternativeNameExtension)?.names.items ?? [];
   /** Generates a random serial number. RFC 5280 requires it to be positive and at most 20 octets long. */
@@ -167,9 +166,8 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
 const extendedUsage = { server: x509.ExtendedKeyUsage.serverAuth, client: x509.ExtendedKeyUsage.clientAuth };
 
 /**
- * Returns the request's subject, and throws if a value begins with "#". The x509 library uses that prefix for unusual
- * string types, and parses any value with the prefix as DER. An approved organisation could then turn into a different
- * one, such as system:masters, in the certificate.
+ * Returns the CSR's subject, and throws if a value begins with "#". The x509 library parses such a value as hex-encoded
+ * DER. An approved organisation could then turn into a different one, such as system:masters, in the certificate.
  */
 function subjectOf({ subjectName }: x509.Pkcs10CertificateRequest): x509.Name {
   const encodedValue = subjectName

@@ -228,7 +228,7 @@ function indexesIn(list: readonly unknown[], keyOf: KeyOf): (item: unknown) => n
 
 /**
  * Sorts the items listed in `order` into that order. Unlisted items keep their relative order, and each is placed ahead
- * of the first listed item that followed it in the original list (`before`).
+ * of the first listed item that followed it in the original list.
  */
 function reorder(
   items: readonly unknown[],

@@ -62,7 +62,7 @@ describe.each([
     fill();
   }
 
-  test("a client that sends nothing is closed", async () => {
+  test("closes the connection of a client that sends nothing", async () => {
     await bench.apply({});
     const client = dial(bench, false, { port: isSecure ? bench.securePort : bench.port });
     await until(() => bench.budget.open === 1, "the connection");

@@ -23,9 +23,11 @@ const cacheLagMs = 10_000;
 /** How many pods of a workload had to be available, according to its spec at `atMs`. */
 interface Bound {
   readonly atMs: number;
-  /** The desired number of pods. `missing` of them may be unavailable. */
+  /** The desired number of pods. */
   readonly wanted: number;
+  /** How many of the desired pods may be unavailable. */
   readonly missing: number;
+  /** True if the workload had exactly the desired number of pods, and all were up to date. */
   readonly isSteady: boolean;
 }
 
@@ -173,7 +175,8 @@ export class FleetChecker {
       const ready = podCondition(other, "Ready");
       return ready?.status === "True" || (timeMs(ready?.lastTransitionTime) ?? 0) > atMs - cacheLagMs;
     }).length;
-    // As in Kubernetes, rollouts and evictions are not coordinated with each other.
+    // As in Kubernetes, rollouts and evictions are not coordinated. So a rollout is not blamed for recent evictions,
+    // and the reverse.
     const concurrent = this.#terminated.filter(
       (other) => other.workload === workload && other.isEvicted !== isEvicted,
     ).length;

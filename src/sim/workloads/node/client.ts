@@ -37,6 +37,7 @@ export class WorkloadClient {
   readonly counts = { acknowledged: 0, refused: 0, unknown: 0, reads: 0 };
   /** The resource version of each acknowledged ConfigMap write. A watch must have delivered all of them. */
   readonly configMapVersions: string[] = [];
+  /** An earlier version of a ConfigMap. An update that is based on it must get a conflict. */
   #overwritten: Observed<ConfigMap> | undefined;
 
   constructor(id: string, context: WorkloadContext, random: SeededRandom) {

@@ -84,8 +84,8 @@ function lineOf({ key, value, create, mod, version }: PastKey): string {
 }
 
 /**
- * Throws Violation if a rejected read was for a revision that must be readable. `compacted` is the highest revision to
- * which a compaction has been requested.
+ * Throws Violation if a rejected read was for a revision that must be readable. `maxCompactRevision` is the highest
+ * revision to which a compaction has been requested.
  */
 export function checkRejectedRead(error: unknown, request: RangeRequest, compacted: number): void {
   if (!(error instanceof StoreError)) throw error;

@@ -1,6 +1,6 @@
 /**
- * Generates a tenant isolation test from a seed: the operations of a tenant who tries to interfere with another user's
- * ("the owner's") application, and those of the administrator.
+ * Generates a tenant isolation test from a seed. In it, a tenant tries to interfere with the application of another
+ * user, the owner. The plan lists the operations of the tenant and of the administrator.
  */
 import { SeededRandom } from "../../random.ts";
 import { oneOf } from "./metadata.ts";

@@ -59,12 +59,14 @@ export async function promote(model: Model): Promise<void> {
     app.expect([...(await copies.storedVersions()), noData]);
     const startedMs = cluster.nowMs();
     const { code, stdout } = await user.act(`volume promote ${claim} -n ${namespace} --yes`);
+    // The command prints the replica's age. Check that the promoted data is not older than that.
     const [, minutes, seconds] = / is (?=\d)(?:(\d+)m)?(?:(\d+)s)? old/.exec(stdout) ?? [];
     if (code !== 0 || seconds === undefined || !(await model.untilRunning(5000))) continue;
     const completeUntilMs = startedMs - (Number(minutes ?? 0) * 60 + Number(seconds) + 2) * 1000;
     const [before = noData, promoted = before] = app.history.since(startedMs);
     const recent = app.history.since(completeUntilMs);
-    // The promoted version is in the list once as the current one, so it was recent only if it appears twice.
+    // `recentVersions` always contains the promoted version once, because it is now current. A second occurrence means
+    // that it was also current within the printed age.
     const isOld = promoted < before && recent.filter((version) => version === promoted).length < 2;
     if (isOld) model.violations.report("copy-age-too-low", `write ${promoted} was promoted: ${stdout}`);
   }

@@ -21,8 +21,8 @@ const key = keyOf("compact_rev_key");
 
 /**
  * Compacts etcd periodically while this server is the leader, because etcd does not compact by default. Each round
- * compacts to the revision seen in the previous round, so at least `everyMs` of history remains. A round writes nothing
- * if the revision has not changed.
+ * compacts to the revision seen in the previous round, so at least one interval of history remains. A round writes
+ * nothing if the revision has not changed.
  */
 export class EtcdCompaction {
   readonly #options: EtcdCompactionOptions;
@@ -63,7 +63,8 @@ export class EtcdCompaction {
     }
     const last = this.#last;
     const current = await this.#readState();
-    // Only record the revision if this is the leader's first round, or if another server has compacted meanwhile.
+    // If this is the leader's first round, or another server has compacted meanwhile, record the state without
+    // compacting.
     if (last === undefined || current.rounds !== last.rounds) {
       this.#last = current;
       return;

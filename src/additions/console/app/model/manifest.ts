@@ -13,6 +13,7 @@ export function withoutManagers(object: Json): Json {
   return {
     apiVersion,
     kind,
+    // Fixes the position of `metadata` in the key order.
     ...{ metadata: undefined },
     ...rest,
     metadata,

@@ -57,7 +57,8 @@ async function updateLoopDevice(image: string): Promise<void> {
 }
 
 /**
- * Grows the file system to fill the image file. After a crash, this finishes an interrupted grow or undoes a shrink.
+ * Grows the file system to fill the image file. After a crash, this completes an interrupted `growImage`, or undoes an
+ * interrupted `shrinkImage`.
  */
 export async function fillImage(image: string, target: string): Promise<void> {
   const [{ size }, { blocks, bsize }] = await Promise.all([stat(image), statfs(target)]);
@@ -69,7 +70,8 @@ export async function fillImage(image: string, target: string): Promise<void> {
 
 export async function growImage(image: string, target: string, bytes: number): Promise<void> {
   const { size, blocks } = await stat(image);
-  // Allocate from offset 0 only if the image has holes, because XFS requires free space for the whole requested range.
+  // Allocate only the new part, unless the image has holes. XFS requires free space for the whole requested range, even
+  // for the part that is already allocated.
   const offset = blocks * 512 < size ? 0 : size;
   await allocate(image, offset, size + bytes - offset);
   await fillImage(image, target);
@@ -101,8 +103,8 @@ async function shrinkFileSystem(target: string, size: number, bytes: number): Pr
  */
 export async function shrinkImage(image: string, target: string, bytes: number): Promise<void> {
   const { size } = await stat(image);
-  // Create a small file first. If the file system has no data at all, btrfs allocates a new chunk before it removes the
-  // last one, and that allocation can fail for lack of space.
+  // Create a small file first, so that the file system has some data. Otherwise btrfs allocates a new chunk before it
+  // removes the last one, which can fail for lack of space.
   const placeholderFile = `${target}/shrinking`;
   try {
     await execute("fallocate", "--length", "4096", placeholderFile);

@@ -48,6 +48,7 @@ const farStatus = async (): Promise<Side> => {
   far.stdin.write("tell\n");
   return JSON.parse((await replies.next()).value ?? "");
 };
+/** Waits until both sides are connected or disconnected, and returns the time of the later change. */
 const both = async (isConnected: boolean): Promise<number> => {
   const endMs = realClock.now() + 15_000;
   while (true) {

@@ -21,6 +21,7 @@ interface RestoreFormProps {
   readonly cancel: () => void;
 }
 
+/** For each safety check that can be overridden, the text by which the server's error suggests the override. */
 const overrides = {
   allowMixed: "add --allow-mixed",
   allowSecondWriter: "add --allow-second-writer",

@@ -21,7 +21,7 @@ interface Rollout {
   readonly objects?: readonly NewObject[];
   /** The confirmation to show. If omitted, the user is asked only if the rollout would endanger a volume. */
   readonly question?: { readonly title: string; readonly text: string; readonly verb: string };
-  /** Runs after the user has confirmed. */
+  /** Runs after the user has confirmed, and before the change is applied. */
   readonly before?: () => Promise<void>;
 }
 
@@ -31,7 +31,7 @@ interface Rollout {
  */
 export async function rollOut(app: App, { patch, objects = [], question, before }: Rollout) {
   const workload = await readWorkload(app);
-  // Build the patch once, so that a conflict is thrown before anything is created.
+  // Build the patch now and discard it, so that a conflict is thrown before anything is created.
   patch(workload);
   const volumes = volumesAtRisk(workload);
   let recreates = volumes.length > 0;
