@@ -3,6 +3,7 @@ import type { AnyKind } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
 import type { ComposeOptions } from "../compose/given_files.ts";
 import { UsageError } from "../errors.ts";
+import { filterManifests } from "./manifest_filter.ts";
 import { readManifests } from "./manifests.ts";
 import { parseTargets } from "./resource_args.ts";
 
@@ -34,11 +35,10 @@ export async function selectObjects(
   const { api, namespace } = await cli.session();
   if (flags.filename !== undefined) {
     if (args.length > 0) throw new UsageError(`wherry ${verb} takes objects from -f or by name, not both`);
-    return readManifests(cli, flags.filename, {
-      recursive: flags.recursive === true,
-      namespace,
-      compose: flags.compose,
-    });
+    if (flags.fieldSelector)
+      throw new UsageError(`--field-selector cannot be used with -f: select the objects by type, or use -l`);
+    const options = { recursive: flags.recursive === true, namespace, compose: flags.compose };
+    return filterManifests(await readManifests(cli, flags.filename, options), flags.selector ?? "");
   }
   if (flags.all === true && flags.selector)
     throw new UsageError(`--all and -l ${flags.selector} cannot be used together`);

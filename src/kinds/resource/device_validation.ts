@@ -171,16 +171,17 @@ export function checkRequestNames(
 }
 
 export function checkRequestName(name: string, requestNames: ReadonlySet<string>, path: string): Errors {
-  const unknownRequestError = invalidValue(
-    path,
-    name,
-    "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'",
-  );
+  const unknownRequestError = () =>
+    invalidValue(
+      path,
+      name,
+      "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'",
+    );
   const parts = name.split("/");
-  if (parts.length > 2) return [unknownRequestError];
+  if (parts.length > 2) return [unknownRequestError()];
   return [
     ...parts.flatMap((part) => checkDnsLabel(part, path)),
-    ...(requestNames.has(name) ? [] : [unknownRequestError]),
+    ...(requestNames.has(name) ? [] : [unknownRequestError()]),
   ];
 }
 

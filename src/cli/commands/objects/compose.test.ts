@@ -80,6 +80,15 @@ test("delete removes orphaned objects, and removes volumes only after confirmati
   expect(stored.size).toBe(0);
 });
 
+test("delete rejects -l with a Compose file, and deletes nothing", async () => {
+  const { respond, stored } = cluster();
+  await wherry(["apply", "-f", "compose.yaml"], { files, respond });
+  const keys = [...stored.keys()];
+  const { code, err } = await wherry(["delete", "-f", "compose.yaml", "-l", "app=web"], { files, respond });
+  expect([code, err]).toEqual([2, expect.stringContaining("cannot be used with a Compose file")]);
+  expect([...stored.keys()]).toEqual(keys);
+});
+
 test("apply prints several objects in one list, as kubectl does", async () => {
   const manifest = (name: string) => `apiVersion: v1\nkind: ConfigMap\nmetadata: {name: ${name}}\n`;
   const several = { "/home/me/a.yaml": `${manifest("a")}---\n${manifest("b")}` };

@@ -75,6 +75,10 @@ export function define(cli: Cli) {
       const printOptions = { output: flags.output, force: force === true, dryRun };
       let hadProject = false;
       if (project !== undefined) {
+        if (flags.selector)
+          throw new UsageError(
+            `-l ${flags.selector} cannot be used with a Compose file, because a project is deleted as a whole. To remove one service, run: wherry compose down SERVICE`,
+          );
         if (flags.cascade === "orphan")
           throw new UsageError(
             "--cascade=orphan would leave a Compose project's pods without their policies and Secrets",

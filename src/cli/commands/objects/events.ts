@@ -60,17 +60,18 @@ export function define(cli: Cli) {
         (candidate) => matchesType(candidate) && matchesSubject(candidate),
       );
       const found = [...events].sort((a, b) => (lastSeen(a) < lastSeen(b) ? -1 : lastSeen(a) > lastSeen(b) ? 1 : 0));
-      const show = async (rows: readonly Observed<Event>[], headers: boolean) => {
+      const show = async (rows: readonly Observed<Event>[], isInitialList: boolean) => {
+        const headers = isInitialList && flags.headers;
         if (format.type === "name")
           for (const { metadata } of rows) await cli.print(shortName(eventKind, metadata.name));
         else if (format.type === "text")
-          await cli.env.terminal.write(await format.text(headers ? asList(rows) : (rows[0] ?? {})));
+          await cli.env.terminal.write(await format.text(isInitialList ? asList(rows) : (rows[0] ?? {})));
         else
           await cli.print(
             eventTable(rows, { headers, withNamespace: listNamespace === undefined, nowMs: cli.env.clock.now() }),
           );
       };
-      if (found.length > 0) await show(found, flags.headers);
+      if (found.length > 0) await show(found, true);
       else if (flags.watch !== true)
         await cli.warn(
           listNamespace === undefined ? "No events found." : `No events found in ${listNamespace} namespace.`,

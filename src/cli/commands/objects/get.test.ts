@@ -208,6 +208,13 @@ describe("get", () => {
     expect(await watch("--show-kind", "-L", "app")).toMatch(/APP\npod\/a .* a\npod\/b .* b\npod\/c .* c\n$/);
   });
 
+  test("-l selects among the objects of -f", async () => {
+    const pod = (name: string) => ({ apiVersion: "v1", kind: "Pod", metadata: { name, labels: { app: name } } });
+    const input = JSON.stringify({ apiVersion: "v1", kind: "List", items: [pod("a"), pod("b")] });
+    const respond: Responder = ({ path }) => pod(path.slice(-1));
+    expect((await wherry(["get", "-f", "-", "-l", "app=b", "-o", "name"], { input, respond })).out).toBe("pod/b\n");
+  });
+
   test("uses colours only on a terminal", async () => {
     expect((await wherry(["get", "pods"], { respond: pods, terminal: true })).out).toContain(
       "\u001b[32mRunning\u001b[0m",

@@ -17,6 +17,7 @@ import {
   parseInteger,
   selectorOption,
 } from "../../flags.ts";
+import { filterManifests } from "../../objects/manifest_filter.ts";
 import { readManifests } from "../../objects/manifests.ts";
 import { parseTargets } from "../../objects/resource_args.ts";
 import { asList, type OutputFormat, outputFormat } from "../../output/formats.ts";
@@ -115,7 +116,8 @@ async function parseRequests(cli: Cli, args: readonly string[], flags: TargetFla
         "when paths, URLs, or stdin is provided as resource input, you may not specify resource arguments as well",
       );
     const { namespace } = await cli.session();
-    return readManifests(cli, flags.filename, { recursive: flags.recursive === true, namespace });
+    const manifests = await readManifests(cli, flags.filename, { recursive: flags.recursive === true, namespace });
+    return filterManifests(manifests, flags.selector ?? "");
   }
   const allNamespaces = flags.allNamespaces === true;
   const requests: GetRequest[] = [];

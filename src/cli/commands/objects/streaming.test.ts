@@ -372,6 +372,11 @@ describe("events", () => {
     expect(requests[0]?.path).toContain("fieldSelector=involvedObject.kind=Pod,involvedObject.name=web");
   });
 
+  test("--no-headers does not change the JSON output", async () => {
+    const { out } = await wherry(["events", "-o", "json", "--no-headers"], { respond });
+    expect(JSON.parse(out).items).toHaveLength(2);
+  });
+
   test("supports --types, -A and --watch", async () => {
     const { out, requests } = await wherry(["events", "-A", "--types=normal", "-w", "--no-headers"], { respond });
     expect(out).toBe(
