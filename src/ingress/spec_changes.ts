@@ -3,7 +3,7 @@ import { anyObserved } from "../client/object.ts";
 import type { KubeObject } from "../kinds/kind.ts";
 
 /**
- * Calls `changed` when an object is added or deleted, or its spec or annotations change. Status updates are ignored,
+ * Calls `onChange` when an object is added or deleted, or its spec or annotations change. Status updates are ignored,
  * because they do not affect routing.
  */
 export function onSpecChange<T extends KubeObject>(informer: Informer<T>, changed: () => void): void {

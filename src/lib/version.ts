@@ -6,7 +6,7 @@
 /** Returns the release number of a version, such as "0.2.0". For a development build, this is the upcoming release. */
 export const releaseOf = (version: string): string | undefined => /^\d+\.\d+\.\d+/.exec(version)?.[0];
 
-/** Whether `version` has a lower release number than `than`. Returns false if either is not a valid version. */
+/** Whether `version` has a lower release number than `other`. Returns false if either is not a valid version. */
 export function isOlderRelease(version: string, than: string): boolean {
   const [left, right] = [version, than].map((text) => releaseOf(text)?.split(".").map(Number));
   if (left === undefined || right === undefined) return false;

@@ -26,6 +26,7 @@ export interface ShutdownOptions {
   readonly clock: Clock;
   readonly log: Log;
   pods(): readonly Observed<Pod>[];
+  /** Terminates the pod, and marks it as failed. */
   finish(uid: string, failure: PodFailure): void;
   /** Called when `problem` has changed, which affects the node's readiness. */
   changed(): void;

@@ -1,6 +1,6 @@
 /**
  * Decides which pods may use the cluster DNS. Each Wherry node serves DNS itself, but NetworkPolicies usually allow DNS
- * by selecting the kube-dns pods in kube-system. Such rules are treated as allowing the node's DNS server. Pure.
+ * by selecting the kube-dns pods in kube-system. Such rules are treated as allowing the node's DNS server.
  */
 
 import { matchesSelector } from "../kinds/meta/label_selector.ts";

@@ -1,7 +1,7 @@
 /**
  * Limits the NetworkPolicies that Wherry generates for Compose services. Policies are additive, so a generated policy
- * would otherwise cancel the user's restrictions. If both a generated policy and a user's policy select a pod, the
- * generated policy allows only members of the service's Compose networks in the same namespace. Pure.
+ * could allow traffic that the user's policy is meant to block. If both select a pod, the generated policy is limited
+ * to members of the service's Compose networks in the same namespace.
  */
 
 import { composeProjectLabel, runLabel } from "../additions/wherry_api/deploy/compose_label.ts";
@@ -20,7 +20,7 @@ export function isGenerated({ metadata, spec }: Policy): boolean {
   return labels[composeProjectLabel] !== undefined && metadata?.name === `${labels["app.kubernetes.io/name"]}-networks`;
 }
 
-/** Returns true if `selecting`, the policies for one pod and direction, includes both generated and user policies. */
+/** Returns true if the policies for one pod and direction include both generated and user policies. */
 export const isLimited = (selecting: readonly Policy[]): boolean =>
   selecting.some(isGenerated) && !selecting.every(isGenerated);
 

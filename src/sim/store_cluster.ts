@@ -333,6 +333,7 @@ export class StoreCluster {
     return this;
   }
 
+  /** Creates a machine for a new member, without starting it. */
   async machine(): Promise<StoreMachine> {
     const number = this.machines.length + 1;
     const name = `n${number}`;

@@ -95,7 +95,7 @@ async function sendRequest(
   const retry = init.method === "GET" ? "always" : "unprocessed";
   const limits = { totalMs: deliveryTimeoutMs, attempts: 3, maxBytes: 1 << 20, stream: true, retry } as const;
   const response = await httpClient.fetch(url, { ...init, isOutside: true, limits }).catch((error: unknown) => {
-    // Replace any other error, because its message may contain the whole URL.
+    // Only these two errors are safe to pass on. The message of any other error may contain the whole URL.
     if (error instanceof OutboundError || error instanceof ResponseTooLarge) throw error;
     throw new Error(`${host} does not respond`);
   });

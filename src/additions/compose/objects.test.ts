@@ -170,7 +170,7 @@ secrets: {password: {file: ./password.txt}}
   const files = { "/app/conf/a/b.conf": "x", "/app/init.sql": "select 1", "/app/password.txt": "swordfish" };
   const sources = (pod: Tree) => (pod.volumes as Tree[]).map(({ name: _, ...source }) => source);
 
-  test("volumes become PVCs and copied files if the host is not a node", async () => {
+  test("mounts become PVCs and copied files if the host is not a node", async () => {
     const { pod, find, container } = await convertFile(text, { files });
     expect(sources(pod("db"))).toEqual([
       { persistentVolumeClaim: { claimName: "data" } },

@@ -6,7 +6,8 @@ import { isConsolePath, messageResponse, pathOf, requestKey, socketKey } from ".
 import type { SessionCookie } from "./session_cookie.ts";
 
 /**
- * The routes that nodes use. They are blocked even with a session, because a node's join token can be used to sign in.
+ * The routes that nodes use. They are blocked even for a signed-in user, because anyone with a node's join token can
+ * sign in.
  */
 const nodeRoutes = /\/wherry\/+v1\/+(join|agent)\b/;
 
@@ -15,6 +16,7 @@ const nodeRoutes = /\/wherry\/+v1\/+(join|agent)\b/;
  * unchanged.
  */
 export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpHandler {
+  /** Removes the Authorization header, and returns a response if the request must not reach the API. */
   const rejection = (request: Request, key: string | undefined): Response | undefined => {
     request.headers.delete("authorization");
     const path = pathOf(request.url);

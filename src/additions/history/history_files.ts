@@ -135,7 +135,8 @@ export class HistoryFiles {
       const [first, last] = [small[0], small.at(-1)];
       if (first === undefined || last === undefined || first === last) continue;
       if (day === dayOf(now) && small.length <= maxSegmentsPerDay) continue;
-      // Merge only a whole day, because a skipped file within the merged time range would count as superseded.
+      // Merge all of a day's files or none. A file that was left out could fall within the merged time range, and would
+      // then be deleted as superseded.
       if (small.length !== segments.length) continue;
       const entries = new Map<string, HistoryEvent>();
       for (const segment of small) for (const event of await this.#load(segment)) addOrMergeEvent(entries, event);

@@ -266,7 +266,7 @@ scenario("the overview reports a node that rolled itself back after the upgrade"
 
 for (const downNode of ["a1", "s3", "w1"])
   scenario(
-    `a rollback names ${downNode}, which is down, and can be completed later`,
+    `a rollback skips and reports ${downNode} while it is down, and can be completed later`,
     ["a1", "s1", "s2", "s3", "w1"],
     async (cluster) => {
       await cluster.run({ archive });

@@ -54,8 +54,8 @@ export async function planUpgrade(
     `it needs an archive for ${architecture}, but got only ${[...archives.keys()].join(" and ")}; specify wherry-VERSION-linux-${architecture}.tar.xz`;
   const reports = await collectStatuses(cluster);
   const archive = archives.get(architectureOf(sourceStatus));
-  // To find the new version, the executable must be run. Unpack (stage) the archive that matches the architecture of
-  // the server that stores the archives.
+  // The new version is known only by running the executable. Have the server that stores the archives unpack ("stage")
+  // the one for its own architecture.
   const version = archive && (await cluster.call(source, { type: "stage", archive })).staged;
 
   const problems: string[] = [];
@@ -121,6 +121,7 @@ function versionBeforeUpgrade(lastUpgrade: Upgrade, name: string, status: NodeSt
   if (node === undefined) return null;
   // Earlier releases do not record `origin`. In that case, use the previous version that the node reports.
   if (node.state === "unchanged") return node.origin === undefined ? (status?.previous ?? null) : node.origin;
+  // An upgrade without an archive is a rollback.
   if (lastUpgrade.archive === undefined) return node.state === "done" ? null : node.to;
   return node.state === "pending" || node.state === "staged" ? null : node.from;
 }

@@ -28,8 +28,8 @@ const fakeKubelet = (report: UsageReport | undefined): KubeletLink => {
 };
 
 /**
- * Creates the nodes "near" and "far" with one pod each. `far` is the usage report of the node "far", or undefined if
- * that node is unreachable. The returned `read` function queries metrics.k8s.io.
+ * Creates the nodes "near" and "far" with one pod each. `farReport` is the usage report of the node "far", or undefined
+ * if that node is unreachable. The returned `read` function queries metrics.k8s.io.
  */
 async function clusterWith(far: UsageReport | undefined) {
   const kinds = new KindRegistry([...allKinds, ...fallbackKinds]);

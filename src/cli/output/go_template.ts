@@ -25,6 +25,7 @@ type Pipeline = readonly (readonly Operand[])[];
 interface Binding {
   readonly names: readonly string[];
   readonly pipeline: Pipeline;
+  /** True for "=", which assigns to existing variables. False for ":=", which declares new ones. */
   readonly assigns: boolean;
 }
 
@@ -54,11 +55,12 @@ export function goTemplate(template: string): (value: unknown) => string {
 
 function parse(template: string): Node[] {
   const root: Node[] = [];
-  /** `target` is the list that receives new nodes, and `open` is the stack of enclosing blocks. */
+  /** `target` is the list that receives new nodes, and `openBlocks` is the stack of enclosing blocks. */
   let target = root;
   const open: {
     readonly node: Extract<Node, { otherwise: Node[] }>;
     readonly outer: Node[];
+    /** True for an "else if" or "else with" block, which shares the {{end}} of the block before it. */
     readonly chained: boolean;
   }[] = [];
   let offset = 0;

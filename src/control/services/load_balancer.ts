@@ -92,8 +92,8 @@ function desiredStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefi
 }
 
 /**
- * Gives LoadBalancer Services their addresses, and records which ports each Service holds, that is, has the exclusive
- * right to. The decisions are in port_plan.ts.
+ * Gives LoadBalancer Services their addresses, and records which ports each Service holds. Only one Service can hold a
+ * port. The decisions are in port_plan.ts.
  */
 export function runLoadBalancerController(context: LoadBalancerContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock, loadBalancer, httpPorts } = context;

@@ -33,8 +33,8 @@ export interface GatewayObjects extends ServiceObjects {
   /** The hosts for which Ingresses terminate TLS on port 443. */
   readonly ingressTlsHosts?: ReadonlySet<string>;
   /**
-   * Returns why clients cannot reach the port, if they cannot. It is available only on the leader, and affects only
-   * statuses.
+   * Returns the problem that keeps clients from reaching the port, if any. This method is set only on the leader, and
+   * affects only statuses.
    */
   portProblem?(port: GatewayPort): PortProblem | undefined;
   /**

@@ -66,8 +66,8 @@ function translate(objects: Partial<GatewayObjects>, ingressHosts: string[] = []
     configMap: (_namespace, name) => (name === "ca" ? ca : undefined),
     ...objects,
   };
-  // Give the marker namespace a host ownership record. Without one, the cluster looks as if it was just upgraded from a
-  // release without host ownership, and namespaces may keep sharing hosts.
+  // The marker namespace needs a host ownership record. Without it, the cluster counts as just upgraded from a release
+  // without host ownership, and namespaces may share hosts.
   const annotations = { [hostRecordAnnotation]: formatHostRecord("uid", new Map()) };
   const marker = stored<Namespace>({ metadata: { name: markerNamespace, uid: "uid", annotations } });
   return gatewayRoutes(all, new HostOwners(gatewayClaims(all), [marker]), ingressHosts);
@@ -274,8 +274,8 @@ test("statuses list the nodes that run a release too old for a feature", () => {
 });
 
 test.each([true, false])("a Gateway does not get another Gateway's node port (pool: %p)", (hasAddressPool) => {
-  // With a pool, the Service of Gateway "team" does not exist yet. Without a pool, namespace "shop" has created its own
-  // Service with the name that its Gateway's Service would have.
+  // With an address pool, the Service of Gateway "team" does not exist yet. Without a pool, Gateway "shop" gets no
+  // dedicated Service, and a user's Service has taken that name.
   const [shop, team] = [gatewayOf("shop", [{}]), gatewayOf("team", [{ port: 31000 }, { port: 8088 }])];
   const service = stored<Service>({ metadata: { name: "any" }, spec: { ports: [{ port: 80, nodePort: 31000 }] } });
   const cluster = clusterOf([]);

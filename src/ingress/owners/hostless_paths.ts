@@ -1,7 +1,7 @@
 /**
  * Ownership of Ingress and Gateway rules that have no host. Such a rule claims the first segment of its path. The claim
- * is encoded as a pseudo-hostname, so that it is recorded like any other host, and "/" is encoded as the wildcard that
- * covers all segments. Ports 80 and 443 share their claims, and every other port has separate claims.
+ * is recorded as a pseudo-hostname: "/app" becomes "app.no-host.(path)", and "/" becomes the wildcard
+ * "*.no-host.(path)". Ports 80 and 443 share their claims. Every other port has separate claims.
  */
 const suffix = ".no-host.(path)";
 

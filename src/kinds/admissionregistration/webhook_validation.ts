@@ -80,7 +80,8 @@ export function validateClientConfig({ url, service }: DeepReadonly<WebhookClien
 function validateUrl(text: string, path: string): Errors {
   const formatHint = "; desired format: https://host[/path]";
   const url = URL.parse(text);
-  // Go parses a URL without a scheme as relative, and JavaScript rejects it. Both cases get the scheme error.
+  // A URL without a scheme does not parse in JavaScript. Go parses it, so Kubernetes reports a wrong scheme. Report the
+  // same error.
   if (url === null || url.protocol !== "https:") {
     const scheme = url?.protocol.slice(0, -1) ?? "";
     return [invalidValue(path, scheme, `'https' is the only allowed URL scheme${formatHint}`)];

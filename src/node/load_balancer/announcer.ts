@@ -99,7 +99,7 @@ export async function runAddressAnnouncer(options: AddressAnnouncerOptions, sign
       .flatMap((lease) => addressLeaseOf(lease) ?? [])
       .filter(({ holder, standby }) => holder === nodeName || standby === nodeName);
     await watch.sync(assigned);
-    // Without a standby there is no other node to monitor, so wait for a Lease to change.
+    // If no IP has a standby, there is no other node to monitor. Just wait for a Lease to change.
     const hasNoStandby = assigned.every(({ standby }) => standby === undefined);
     await Promise.race([woken, ...(hasNoStandby && watch.isSettled ? [] : [sleep(clock, tickMs, signal)])]);
   }

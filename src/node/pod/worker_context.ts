@@ -85,7 +85,7 @@ export class PodContext {
   readonly writer: PodStatusReporter | undefined;
   /** Rejects when the pod begins to terminate. Start steps race against this promise so that they can be cancelled. */
   readonly cancelled: Promise<never>;
-  /** The IDs of the instances that were killed in order to be restarted. */
+  /** The IDs of the containers that were killed in order to be restarted. */
   readonly #replaced = new Set<string>();
   readonly #finalExits = new FinalExits();
   readonly #starting = new AbortController();
@@ -103,7 +103,7 @@ export class PodContext {
     this.#ticket = context.startQueue.newTicket();
     this.log = context.log.with({ pod: `${identity.namespace}/${identity.name}` });
     this.writer = reporter ?? (pod && new PodStatusWriter(context.client, context.clock, this.log, pod));
-    // Restore `#replaced` after a kubelet restart. A container that is waiting and has a `lastState` still has to be
+    // Restore `#replacedIds` after a kubelet restart. A container that is waiting and has a `lastState` still has to be
     // restarted.
     for (const { state, lastState } of pod?.status.containerStatuses ?? [])
       if (state?.waiting && lastState?.terminated?.containerID)
@@ -148,6 +148,7 @@ export class PodContext {
     return { ...observed, containers: observed.containers.map(marked) };
   }
 
+  /** Records that the container is being killed in order to be restarted. */
   replace(containerId: string): void {
     this.#replaced.add(containerId);
   }

@@ -44,7 +44,7 @@ export class MessageReader {
   #buffer: Uint8Array | undefined;
   #filled = 0;
 
-  /** `trustedBytes` is how much of the declared length may be allocated up front. */
+  /** `maxPreallocatedBytes` is how much of the declared length may be allocated up front. */
   constructor(maxMessageBytes: number, budget: ByteBudget, trustedBytes = firstBufferBytes) {
     this.#maxMessageBytes = maxMessageBytes;
     this.#budget = budget;

@@ -1,7 +1,7 @@
 /**
  * The admission plugin for agents, which applies in addition to NodeRestriction. An agent may write only the volumes on
- * its own disk. It must also be unable to get other nodes' pods scheduled to it, because it can read the Secrets of the
- * pods that it runs.
+ * its own disk. It must not be able to attract other nodes' pods, because it can read the Secrets of the pods that it
+ * runs.
  *
  * For a replicated volume, the holder is the node with the primary copy, and the standby is the node with the replica.
  * A promotion makes another node the holder. A group is a set of volumes that fail over together.

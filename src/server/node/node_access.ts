@@ -15,8 +15,8 @@ export interface NodeAccess {
   /** The local-path provisioner's client. */
   readonly storageClient: Client;
   /**
-   * The client for NetworkPolicy enforcement. It may be limited to the labels, addresses and ports of other nodes'
-   * pods.
+   * The client for NetworkPolicy enforcement. For pods on other nodes, it may see only their labels, addresses and
+   * ports.
    */
   readonly policyClient: Client;
   /** The client for everything else: DNS records, Ingresses, load balancer addresses and image volumes. */

@@ -168,7 +168,8 @@ async function removeFromHost(
 ): Promise<void> {
   const { log, clock } = realEnv({ logLevel: "error", logFormat: "text" });
   const clusterUid = clusterUidOf(dataDir);
-  // Containers are labelled with their cluster, and a restored node adopts those of the node that it replaces.
+  // Containers are labelled by cluster, not by node. Two nodes of one cluster on this host, such as a restored node and
+  // the node that it replaces, therefore share their containers.
   const sharesContainers =
     otherNode !== undefined && clusterUid !== undefined && clusterUidOf(otherNode) === clusterUid;
   if (sharesContainers && ["kubelet", "pods"].some((entry) => existsSync(join(dataDir, entry))))
@@ -176,8 +177,8 @@ async function removeFromHost(
       `${dataDir} was not removed, because the running node in ${otherNode} belongs to the same cluster, and its pods may use files there. ` +
         "Stop that node, repeat this command, and start the node again. Its pods are restarted",
     );
-  // Whether a node has run here and changed the network; a witness whose join failed has not. Check the directories
-  // too, because a restore may have removed the cluster-uid file.
+  // True if a node has run here, and so has changed the network. A witness whose join failed never does. The
+  // directories are checked too, because a restore may have removed the cluster-uid file.
   const hasRun = clusterUid !== undefined || ["kubelet", "proxy"].some((entry) => existsSync(join(dataDir, entry)));
   // Remove the fencing guard process first, because Docker cannot stop a container that the guard has frozen.
   await removeGuard(dataDir, clock, log);

@@ -22,6 +22,7 @@ interface Scene {
   readonly ledger: Ledger;
   until(description: string, condition: () => unknown): Promise<void>;
   wait(ms: number): Promise<void>;
+  /** Waits for an event with this reason. */
   reported(reason: string): Promise<void>;
 }
 

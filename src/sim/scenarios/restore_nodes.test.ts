@@ -67,8 +67,8 @@ async function backedUp(sim: Simulation, items: readonly { kind: string }[], fla
   await complete(agent.start());
   await complete(agent.server.ready);
   const run = async (line: string, input = "", node = server) => {
-    // Keep a timer pending. Without one, and with no server running, the clock would skip to its limit while a module
-    // is loaded.
+    // Keep a timer pending. If no server is running, there may be no other timer, and the virtual clock would jump to
+    // the timeout while a module loads.
     const done = new AbortController();
     void (async () => {
       while (!done.signal.aborted) await sleep(clock, 100, done.signal);
@@ -188,17 +188,19 @@ test.each(["--volumes", "--no-volumes"])(
     }),
 );
 
-test.each(["is deleted", "returns"])("a volume without a backup is not created empty if its node %s", (fate) =>
-  simulate(1, async (sim) => {
-    const { server, agent, complete, wherry, restoreStore } = await backedUp(sim, pinnedToAgent, "--no-volumes");
-    agent.cutPower();
-    agent.engine.restart();
-    await restoreStore();
-    await (fate === "returns" ? complete(agent.start()) : wherry("delete node a1"));
-    await sim.clock.advance(180_000);
-    expect([containerData(server), containerData(agent)]).toEqual([[], fate === "returns" ? allSaved : []]);
-    if (fate !== "returns") expect(await wherry("describe pod path")).toContain("the host path /srv/db is held");
-  }),
+test.each(["is deleted", "returns"])(
+  "a volume without a backup is not replaced by an empty one after its node %s",
+  (fate) =>
+    simulate(1, async (sim) => {
+      const { server, agent, complete, wherry, restoreStore } = await backedUp(sim, pinnedToAgent, "--no-volumes");
+      agent.cutPower();
+      agent.engine.restart();
+      await restoreStore();
+      await (fate === "returns" ? complete(agent.start()) : wherry("delete node a1"));
+      await sim.clock.advance(180_000);
+      expect([containerData(server), containerData(agent)]).toEqual([[], fate === "returns" ? allSaved : []]);
+      if (fate !== "returns") expect(await wherry("describe pod path")).toContain("the host path /srv/db is held");
+    }),
 );
 
 test("the server gets the workloads of a deleted node that had no data", () =>

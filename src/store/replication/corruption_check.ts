@@ -11,9 +11,9 @@ export interface StatePoint {
 }
 
 /**
- * Returns the members whose hash differs from the majority's. `members` is the number of members with data, including
- * those that did not respond. If the hashes differ and no hash has a majority, returns `anyMember`, which means that
- * the faulty member is unknown.
+ * Returns the members whose hash differs from the majority's. `memberCount` is the number of members with data,
+ * including those that did not respond. If the hashes differ and no hash has a majority, returns `anyMember`, which
+ * means that the faulty member is unknown.
  */
 export function inconsistentMembers(hashes: ReadonlyMap<bigint, number>, members: number): bigint[] {
   const groups = new Map<number, bigint[]>();

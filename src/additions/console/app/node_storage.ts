@@ -37,8 +37,8 @@ export function useNodeStorage(
 ): readonly NodeStorage[] | undefined {
   const [reports, setReports] = useState<readonly NodeStorage[]>();
   const nodesWithVolumes = new Set(volumeProtection({ volumes }).map(({ node }) => node));
-  // If any volume is replicated, query all nodes, because any of them may still have data from when it hosted that
-  // volume.
+  // If any volume is replicated, query all nodes. Any node may have hosted that volume before, and may still have its
+  // data.
   const isAnyReplicated = volumes.some(isReplicated);
   const names = nodes
     .filter((node) => !isUnreachable(node) && (isAnyReplicated || nodesWithVolumes.has(node.metadata.name)))

@@ -137,6 +137,7 @@ function onRemovedNode(
 
 /** Matches the node's FailedMount message for a missing directory, which has the same wording as the kubelet's. */
 const missingPath = /for volume "([^"]+)" : path "(.+)" does not exist$/;
+/** The reasons that a container may report while it waits for a mount. */
 const mountWaits = new Set(["ContainerCreating", "PodInitializing", "CrashLoopBackOff"]);
 
 function missingDirectories({ pods, volumes = [], events = [] }: StorageState): VolumeProblem[] {

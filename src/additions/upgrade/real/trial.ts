@@ -21,7 +21,10 @@ export async function runTrial(
   args: readonly string[],
   timeoutMs: number,
   clock: Clock,
-  /** How long the child must run, from its start, to pass the trial. Set only if no leader will confirm the trial. */
+  /**
+   * How long the child must run, from its start, to pass the trial. Omit it if the cluster's leader confirms the new
+   * version instead.
+   */
   requiredUptimeMs?: number,
 ): Promise<TrialResult> {
   const ended = Promise.withResolvers<string>();

@@ -25,7 +25,9 @@ export class CommandBudget {
     this.#limitMs = limitMs;
   }
 
-  /** Returns an error phrase if the budget is used up, or undefined if another command may start. */
+  /**
+   * If the budget is used up, returns the reason as a phrase to append to "the command". Otherwise returns undefined.
+   */
   whySpent(): string | undefined {
     return this.#usedMs < this.#limitMs ? undefined : `was not run, because ${this.#describeLimit()}`;
   }

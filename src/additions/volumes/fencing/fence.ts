@@ -1,8 +1,11 @@
 /**
- * Fences replicated volumes on the node that holds them, so that a standby can take over safely. The node renews a
- * lease on each volume by reading its replica record. It passes the expiry times as "orders" to the guard, a separate
- * process that freezes pods whose lease has expired. A volume is "armed" while the guard protects it; only armed
- * volumes fail over automatically. A volume's "epoch" increases whenever it changes nodes.
+ * Fences replicated volumes on the node that holds them, so that a standby can take over safely.
+ *
+ * The node renews a lease on each volume by reading the volume's replica record. It sends the expiry times ("orders")
+ * to the guard, a separate process that freezes pods whose lease has expired.
+ *
+ * A volume is "armed" while the guard protects it. Only armed volumes fail over automatically. A volume's "epoch"
+ * increases whenever the volume changes nodes.
  */
 import type { Client } from "../../../client/client.ts";
 import type { EventRecorder } from "../../../client/events.ts";

@@ -113,8 +113,8 @@ async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: stri
     const verb = canMove ? "move" : "adopt";
     const command =
       item.volume && `wherry volume ${verb} ${volumeArguments(item.volume)} ${canMove ? "--to" : "--node"} ${nodeName}`;
-    // The user must move the group first. After the adoption, a move would be rejected, because it needs this volume's
-    // data at its recorded location and an unused directory name on the target.
+    // Require the user to move the group first, because a move would be rejected after the adoption. A move needs this
+    // volume's data at its recorded location, and an unused directory name on the target.
     const isSplitting =
       canMove &&
       locationOf(volume)?.nodeName === pinnedNode &&

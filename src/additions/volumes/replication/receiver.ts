@@ -17,8 +17,8 @@ export function isAddressedTo(nodeName: string, request: SyncRequest, record: Re
 }
 
 /**
- * Whether the new snapshot descends from `copy`. An older Wherry release sends no lineage (list of ancestors). Every
- * copy up to the incremental stream's parent then counts as an ancestor.
+ * Whether the new snapshot descends from `copy`. An older Wherry release sends no lineage (list of ancestors). In that
+ * case, every copy up to the parent of the incremental stream counts as an ancestor.
  */
 function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, wasPresent: boolean): boolean {
   if (lineage !== undefined) return descendsFrom(lineage, copy);

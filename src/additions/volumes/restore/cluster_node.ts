@@ -30,7 +30,8 @@ const startupTaint = /^node\.kubernetes\.io\/(not-ready|unreachable)$/;
 const rejoinMs = 120_000;
 
 /**
- * Checks whether the workloads that use these volumes and paths can run on the node `home`. Returns undefined if so.
+ * Checks whether the workloads that use these volumes and paths can run on `intendedNode`. Returns undefined if they
+ * can.
  */
 export async function findMisplacement(
   cluster: VolumeCluster,

@@ -81,7 +81,7 @@ test("a backup's manifest takes precedence over snapshot tags, and is checked on
   expect(() => idsOf(contentsOf(2, snapshots.slice(0, 1), damaged), oneVolume)).toThrow("damaged");
 });
 
-test("ignores snapshots from another PVC, an earlier namespace, or before the PVC was excluded", () => {
+test("ignores snapshots of another PVC, of an earlier namespace of the same name, or of a PVC that is now excluded", () => {
   expect(idsOf(contentsOf(2, [volumeSnapshot("data", 1, "frozen", { claim: "bank/data" })]), oneVolume)).toEqual([]);
   const earlier = [volumeSnapshot("data", 1, "frozen", { volume: "pv-deleted" })];
   expect(idsOf(contentsOf(2, earlier), oneVolume)).toEqual(["data1f"]);
@@ -112,7 +112,7 @@ test("falls back to earlier backups for images that are in use and for dumps of 
   expect(contents.dump("shop/db-b")).toBeUndefined();
 });
 
-test("matches a volume for an image's VOLUME path by service and path, without displacing a live one", () => {
+test("the volume of an image's VOLUME path is matched by service and path, and does not displace a live volume", () => {
   const imageVolumes = (slots: Readonly<Record<string, string>>) => {
     const record = { namespace: "shop", project: "p", service: "db", path: "/state", node: "n1", dockerVolume: "v" };
     const claims = Object.keys(slots).map((name) => claim(name));

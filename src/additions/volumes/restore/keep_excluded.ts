@@ -25,8 +25,8 @@ export interface ExcludedFiles {
 export async function planExcluded(files: RestoreFiles, { live, staged, excludes, path }: ExcludedFiles) {
   const kept: string[] = [];
   for (const entry of await findExcluded(files, live, excludes)) {
-    // Do not preserve an empty excluded directory if the backup has that path, because it would hide files that were
-    // saved before the exclusion was added.
+    // Skip an empty excluded directory if the backup has that path. The backup may hold files from before the exclusion
+    // was added, and the empty directory would replace them.
     const isEmpty =
       (await files.kindOf(`${live}/${entry}`)) === "directory" && (await files.list(`${live}/${entry}`)).length === 0;
     const isHiding = isEmpty && (await files.kindOf(`${staged}/${entry}`).catch(() => undefined)) !== undefined;

@@ -132,12 +132,14 @@ export class DeletionRecorder {
             await removeKept(client, dropped.id);
           }
           await saveKept(client, { ...summary, omitted: [...omitted] }, packed);
+          // Start the retention timer. The first call for an ID does that, so the result is not needed.
           this.#expiry.isExpired(id, deletedAtMs);
         });
       }
     } catch (error) {
       this.#failingSince.set(uid, since);
-      // Do not retry 400, 403 and 422, because a quota or an admission policy would deny the Secret again.
+      // Do not retry 400, 403 and 422. They mean that a quota or an admission policy has denied the Secret that holds
+      // the record, and would deny it again.
       if (!isLastTry && !hasCode(error, 400, 403, 422)) throw error;
       log.warn("deleting without keeping the objects for wherry undelete", { ...subject, error: describeError(error) });
     }
@@ -145,8 +147,8 @@ export class DeletionRecorder {
   }
 
   /**
-   * Lists the objects as of the namespace's deletion, because `kubectl delete -f` goes on to delete them individually.
-   * If that revision was compacted, lists the current objects.
+   * Lists the objects as they were when the namespace was deleted. Some may be gone by now, because `kubectl delete -f`
+   * deletes the namespace first and then each object. If that revision was compacted, lists the current objects.
    */
   async #listAt(kind: AnyKind, namespace: string, resourceVersion: string): Promise<KeptObject[]> {
     const { client } = this.#options;

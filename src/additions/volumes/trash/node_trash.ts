@@ -102,9 +102,9 @@ export class NodeTrash implements Trash {
     const dockerVolume = volume && imageVolumeOf(volume)?.dockerVolume;
     if (baseDirectory !== undefined || dockerVolume !== nameOf(directory))
       return this.#put(item, baseDirectory ?? directory);
-    // The path is DOCKER-ROOT/volumes/NAME/_data. The trash goes in DOCKER-ROOT, because Docker removes NAME with the
-    // volume, and treats every directory in `volumes` as a volume. It goes in `volumes` only if that is a separate
-    // mount.
+    // The path is DOCKER-ROOT/volumes/NAME/_data. The trash goes in DOCKER-ROOT: Docker removes NAME with the volume,
+    // and treats every directory in `volumes` as a volume. If `volumes` is a separate mount, the move fails with EXDEV,
+    // and the trash goes in `volumes` instead.
     const volumes = parentOf(directory);
     const inDocker = nameOf(path) === "_data" ? { ...item, storage: dockerStorage } : item;
     return this.#put(inDocker, parentOf(volumes)).catch((error: unknown) => {
@@ -153,6 +153,7 @@ export class NodeTrash implements Trash {
       onPurgedEarly?.(entry, false);
       return undefined;
     }
+    // Start the retention timer. The first call for an ID does that, so the result is not needed.
     this.#expiry.isExpired(id, entry.trashedAtMs);
     this.#added.abort();
     log.info("moved a volume's data to the trash", { volume: metadata.name, reason: entry.reason, path: entry.path });

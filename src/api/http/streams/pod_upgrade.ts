@@ -20,8 +20,9 @@ import { isSpdy, serveSpdyStreams, switchToSpdy } from "./spdy_streams.ts";
 import { acceptChannels, bodyFrames, bodyProtocols, withBase64Forms } from "./websocket_text.ts";
 
 /**
- * Upgrades exec, attach, port-forward and WebSocket log requests. The subprotocol is checked after everything else. If
- * a WebSocket handshake is rejected, kubectl falls back to SPDY and prints only the error of that second attempt.
+ * Upgrades exec, attach, port-forward and WebSocket log requests. If a WebSocket handshake is rejected, kubectl falls
+ * back to SPDY and prints only the error of that second attempt. The subprotocol is therefore checked after everything
+ * else.
  */
 export async function upgradePod(
   options: HttpOptions,

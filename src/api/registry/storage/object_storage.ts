@@ -138,8 +138,8 @@ export class ObjectStorage {
 
   /**
    * Lists the objects under `prefix`, starting at the key `from`, at `revision` (0 for the newest). Throws
-   * StoredValueError if a value cannot be decoded, unless the callback `unreadable` is given. In that case, the
-   * callback is called and the value is skipped.
+   * StoredValueError if a value cannot be decoded. If `onUnreadable` is given, it is called instead, and the value is
+   * skipped.
    */
   async list(
     prefix: string,
@@ -202,7 +202,7 @@ export class ObjectStorage {
     }
   }
 
-  /** Commits the change if the object's modRevision is still `basis` and all comparisons succeed. */
+  /** Commits the change if the object still has the expected modRevision and all comparisons succeed. */
   async commit(change: ObjectChange): Promise<Outcome> {
     const key = keyBytes(change.key);
     const objectOperation: Operation =

@@ -37,14 +37,14 @@ export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, wa
     if (stored?.problems.length) return patchedObject(kind, stored.object as StoredObject, patch, warnings);
     throw invalid(kind, old.metadata.name, [invalidValue("patch", patch.body, error.message)]);
   }
-  // A patch without a resourceVersion applies to any revision, so drop the resourceVersion that was inherited from the
-  // stored object. This is also safe if the patch itself specifies the current resourceVersion: after a concurrent
-  // write, the patch is applied again, and its resourceVersion then causes a conflict.
+  // Drop the resourceVersion that came from the stored object, because a patch without one applies to any revision. A
+  // patch that specifies the current resourceVersion loses it here too, which is safe: after a concurrent write the
+  // patch is applied again, and then causes a conflict.
   if (object.metadata.resourceVersion === old.metadata.resourceVersion) delete object.metadata.resourceVersion;
   return object;
 }
 
-/** Applies a JSON, merge or strategic merge patch to `present`, which may be mutated. */
+/** Applies a JSON, merge or strategic merge patch to `document`, which may be mutated. */
 export function applyPatch(schema: Message, present: unknown, { type, body }: Patch): unknown {
   if (!isRecord(present)) throw badRequest("only an object can be patched");
   try {
@@ -77,8 +77,8 @@ function objectPatch(body: unknown): Fields {
 }
 
 /**
- * Builds the 415 for an unsupported patch type. `strategic` is whether to list strategic merge patch as accepted, which
- * it is not for custom resources.
+ * Builds the 415 for an unsupported patch type. Pass false for a custom resource, which does not accept strategic merge
+ * patches.
  */
 export function unknownPatchType(strategic = true): StatusError {
   const merges = ["application/merge-patch+json", ...(strategic ? ["application/strategic-merge-patch+json"] : [])];

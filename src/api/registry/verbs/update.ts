@@ -49,7 +49,7 @@ export interface UpdateRequest {
    */
   readonly manager?: FieldManager | "precomputed";
   readonly view?: AdmissionView;
-  /** Skips admission, because the enclosing request, such as a binding, has already passed it. */
+  /** True if the enclosing request, such as a binding, has already passed admission, which is then skipped. */
   readonly admitted?: boolean;
   readonly warnings: string[];
 }

@@ -8,8 +8,8 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 
 /**
- * The store's cluster ID from the members response. Every restore changes this ID, so an adoption that is recorded with
- * it does not apply to a restored cluster.
+ * The store's cluster ID (its "incarnation"), from the members response. An adoption is recorded with this ID. Every
+ * restore changes the ID, so the adoption does not carry over to a restored cluster.
  */
 const ClusterIdResponse = z.object({ clusterId: z.string() });
 

@@ -24,8 +24,8 @@ export interface ReplicaSetView {
   /** The number of pods per node, including those of the owning Deployment's other ReplicaSets. */
   relatedOnNode(): ReadonlyMap<string, number>;
   /**
-   * Maps a pod's UID to its slot, for Docker Compose pods whose image declares volumes. A slot identifies one replica's
-   * set of these volumes. Newer slots sort after older slots.
+   * Maps a pod's UID to its slot. Only Docker Compose pods whose image declares volumes have a slot, which identifies
+   * the replica's set of volumes. Newer slots sort after older slots.
    */
   slots?(): ReadonlyMap<string, string>;
 }

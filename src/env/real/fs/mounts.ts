@@ -50,7 +50,8 @@ export async function isMountPoint(path: string): Promise<boolean> {
  */
 export async function unmountAll(path: string, lazily = false): Promise<void> {
   const points = await mountsBelow(path);
-  // Unmounting a child of a shared bind mount would also unmount the same child at the bind mount's source.
+  // Make a local volume's bind mount private first. Otherwise, unmounting its children would also unmount them at the
+  // bind mount's source.
   for (const point of points)
     if (point.includes("~local-volume/") && points.some((other) => other.startsWith(`${point}/`)))
       await runCommand("mount", ["--make-rprivate", point]);

@@ -17,9 +17,8 @@ const checkEveryMs = 5000;
  */
 const idleCpuMs = 250;
 /**
- * The number of consecutive idle checks before memory is released. The wait is short after startup, because startup
- * code rarely runs again. It is longer after later work, so that compiled code is not discarded during the gaps in an
- * intermittent load.
+ * The number of consecutive idle checks before memory is released. After startup the wait is short, because startup
+ * code rarely runs again. Later it is longer, so that a pause in an intermittent load does not discard compiled code.
  */
 const idleChecksAfterStart = 1;
 const idleChecksAfterWork = 12;

@@ -34,15 +34,15 @@ export function changeRules(tool: IptablesTool, verb: "-I" | "-D", rules: readon
 }
 
 /**
- * Returns the chain in which to insert ACCEPT rules so that they precede any rule that may block forwarding, or
- * undefined if nothing blocks forwarding. `saved` is the output of `iptables-save -t filter`. Docker reserves the
- * DOCKER-USER chain for other software, and moves the jump to that chain to the front of FORWARD each time Docker
- * starts. DOCKER-USER may be missing, because firewalld removes Docker's chains if firewalld starts after Docker.
+ * Returns the chain in which ACCEPT rules must be inserted to precede any rule that may block forwarding. Returns
+ * undefined if nothing blocks forwarding. `saved` is the output of `iptables-save -t filter`.
  */
 export function blockingForwardChain(saved: string): "DOCKER-USER" | "FORWARD" | undefined {
   const foreignRules = saved
     .split("\n")
     .filter((line) => line.startsWith("-A FORWARD ") && !/--comment "?wherry/.test(line));
+  // Docker reserves DOCKER-USER for other software, and moves the jump to it to the front of FORWARD at every start.
+  // The chain may be missing: firewalld removes Docker's chains if it starts after Docker.
   if (foreignRules[0] === "-A FORWARD -j DOCKER-USER") return "DOCKER-USER";
   return foreignRules.length > 0 || /^:FORWARD DROP/m.test(saved) ? "FORWARD" : undefined;
 }

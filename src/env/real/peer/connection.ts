@@ -211,8 +211,8 @@ export class PeerConnection {
       const [only] = messages;
       this.#socket.write(messages.length === 1 && only ? only : Buffer.concat(messages, bytes), () => {
         this.#writingBytes -= bytes;
-        // While the queue is backed up, our ping is delayed, so a completed write counts as a heartbeat. Other writes
-        // do not count, because the kernel accepts them even if the peer is down.
+        // While the queue is backed up, a ping waits behind it, so a completed write counts as a heartbeat instead. At
+        // other times a completed write proves nothing, because the kernel accepts it even if the peer is down.
         if (this.#isBackedUp) this.#quietTicks = 0;
         if (this.#waiting.length > 0) this.#flush();
         else if (this.#state === "over") this.#socket.end();

@@ -5,7 +5,7 @@ import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
 
-/** The paths to skip, because Docker adds them to every container, hiding the image's own files. */
+/** The paths to skip. Docker adds them to every container, so they are not the image's own files. */
 const addedByDocker = [".dockerenv", "dev", "proc", "sys", "etc/hostname", "etc/hosts", "etc/mtab", "etc/resolv.conf"];
 
 /**

@@ -75,7 +75,7 @@ export function decide(
   }
 
   const ownFilters = [...(route.filters ?? none), ...(backend?.state.filters ?? none)];
-  // Also apply the access filters of other routes that a backend could interpret this path as belonging to.
+  // A backend may interpret an ambiguous path as the path of another route, so apply that route's access filters too.
   const inherited = inheritedGuards(match);
   const filters = [...ownFilters, ...inherited.map(({ filter }) => filter)];
   const plan = new Plan(client, request, match, dependencies.fraction);

@@ -4,7 +4,10 @@ import type { HttpRoute } from "../../../ingress/http_state.ts";
 
 /** The event that an exchange is waiting for. */
 export type Wait =
-  /** Waiting for the access filters, which have their own shorter timeouts. */
+  /**
+   * Waiting for the access filters (such as authentication) to allow or deny the request. They have their own shorter
+   * timeouts.
+   */
   | "decision"
   /** Waiting for the retry delay, which has its own timer. */
   | "backoff"

@@ -151,7 +151,8 @@ class Sequence {
     const number = earlier[choice % earlier.length]?.number ?? 0;
     const version = this.#releases?.get(number);
     if (version === undefined) return;
-    // The model has no paused sources. Without its source, a commit is equivalent to the same files in the console.
+    // The model does not support paused sources, so remove the source. A commit then behaves like a deploy of the same
+    // files from the console (the "route" entry).
     await model.user.removeSource();
     model.project = { ...version.project, serial: model.project.serial };
     const entry = version.entry === "git" ? "route" : version.entry;

@@ -40,7 +40,7 @@ test("the servers of a finished simulation are garbage-collected", async () => {
 });
 
 test("the checks catch force-deleted pods that violate their disruption budget", async () => {
-  // Try several seeds, because only about every second run of this size removes a pod that its workload cannot spare.
+  // Try several seeds, because only about half of the runs of this size delete enough pods to violate a budget.
   let outcome: unknown;
   for (let seed = 1; !(outcome instanceof Violation) && seed <= 20; seed++)
     outcome = await run(seed, { workloads: 18, minutes: 1.5, forces: true }).catch((error: Error) => error.cause);

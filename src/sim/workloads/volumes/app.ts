@@ -18,7 +18,7 @@ const excludedFile = `/data/${excludedDirectory}/film`;
 /** A command that replaces the application's data, such as a restore or a rollback. */
 export interface Change {
   readonly versions: readonly Version[];
-  /** Whether a process has started on one of `versions`. */
+  /** Whether a process has started with the data of one of `versions`. */
   isApplied: boolean;
   hadExcludedFile?: boolean;
 }

@@ -3,7 +3,9 @@ import type { DestinationState, DumpState, Outage, SequenceCluster } from "./clu
 import type { User } from "./user.ts";
 
 export class Faults {
+  /** The state of the application's database dump command. */
   dump: DumpState = "works";
+  /** The state of the backup destination. */
   destination: DestinationState = "mounted";
   down: { readonly node: string; readonly outage: Outage } | undefined;
   fullPool: string | undefined;

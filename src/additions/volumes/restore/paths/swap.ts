@@ -7,8 +7,8 @@ import type { RestoreFiles } from "../files.ts";
 import { unsafePathReason } from "../replace_path.ts";
 
 /**
- * The entries to move out of and into one directory. `suffix` is "" for the root, and otherwise "/" and the relative
- * path.
+ * The entries to move out of and into one directory. `suffix` is its path below the root, such as "/a/b", or "" for the
+ * root itself.
  */
 export interface DirectorySwap {
   readonly suffix: string;

@@ -181,7 +181,7 @@ export class ForwardAuthenticator {
       values.push(variables.get(name));
       return "";
     });
-    // The key's variables are all empty, so unrelated clients would share one cached result.
+    // Do not cache if all of the key's variables are empty, because unrelated clients would share one result.
     if (values.length > 0 && values.every((value) => value === "")) return undefined;
     const parts = [this.#fingerprint(service), match.route.key, request.host, values];
     return createHash("sha256").update(JSON.stringify(parts)).digest("base64");

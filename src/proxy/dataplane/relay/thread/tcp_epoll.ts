@@ -88,6 +88,7 @@ class Listener implements Listening, Watcher {
     this.#loop.later(this.#deferAccept());
   }
 
+  /** Marks an accept as scheduled, and returns the callback that performs it. */
   #deferAccept(): () => void {
     this.#isAcceptScheduled = true;
     return () => {

@@ -66,7 +66,7 @@ export function withFiles(files: readonly RequestFile[], added: readonly Request
 
 /**
  * Builds the deploy request, or returns undefined if there are no files. If `usedVariables` is given, unused variables
- * are omitted. Variables in `saved` are always kept: a removed service's volume remains, and the saved value may be the
+ * are omitted, except those in `savedVariables`. A removed service's volume remains, and a saved variable may be the
  * only copy of the password for its data.
  */
 export function requestOf(

@@ -94,6 +94,7 @@ export function AddRow({ problemOf, suggestsSecret, add }: AddRowProps) {
   const [{ name, value, marked, error }, setDraft] = useState<{
     name: string;
     value: string;
+    /** The state of the "Secret" checkbox, once the user has changed it. */
     marked?: boolean;
     error?: string;
   }>({ name: "", value: "" });
@@ -142,7 +143,9 @@ export function AddRow({ problemOf, suggestsSecret, add }: AddRowProps) {
 }
 
 interface SaveBarProps {
+  /** The number of unsaved changes. */
   readonly count: number;
+  /** The label of the Save button. */
   readonly verb: string;
   readonly action: ReturnType<typeof useAction>;
   /** The result of the last save. */

@@ -65,8 +65,7 @@ export async function createAll(namespace: string, objects: readonly NewObject[]
     }
     await finish?.();
   } catch (error) {
-    // Do not delete anything after a lost response or a timeout, because the last step may have succeeded and may need
-    // the objects.
+    // Keep the objects after a lost response or a timeout. The last step may have succeeded, and may need them.
     const isUncertain = error instanceof ApiFailure && (error.status === 0 || error.status >= 500);
     for (const { resource, body } of isUncertain ? [] : created)
       await applyChange(changeOf({ verb: "delete" }, resource, { namespace, name: body.metadata.name })).catch(
