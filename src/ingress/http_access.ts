@@ -46,7 +46,7 @@ export type AuthService =
   | {
       readonly subrequest: AuthSubrequest;
       readonly ownHosts: readonly string[];
-      /** Replaces the request's host. */
+      /** The host to use instead of the request's host. */
       readonly fixedHost?: string;
       readonly isSecure: boolean;
     };

@@ -1,6 +1,6 @@
 import type { MemberId } from "./types.ts";
 
-/** A read that is waiting for a quorum to confirm leadership (§6.4). */
+/** A read that is waiting for a quorum to confirm leadership (Raft thesis, §6.4). */
 export interface PendingRead {
   readonly from: MemberId;
   readonly context: number;

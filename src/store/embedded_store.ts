@@ -191,8 +191,8 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
 }
 
 /**
- * The log index of a new cluster's initial snapshot, which takes the place of entry 1 in term 1. The log therefore
- * never holds the initial state, and a joining member always needs a snapshot, from which it learns the membership.
+ * The log index of a new cluster's initial snapshot, which takes the place of entry 1 in term 1. Because the log never
+ * holds the initial state, a joining member always receives a snapshot. It learns the membership from that snapshot.
  */
 const bootstrapIndex = 1;
 

@@ -27,10 +27,12 @@ function withTemplate<T extends object>(workload: T, template: Template): T {
 }
 
 /**
- * Adjusts a workload that mounts a volume with bind options, so that it stays on its node even if it is applied from a
- * laptop. If the running template is in the legacy form (DirectoryOrCreate, no node selector) and nothing else has
- * changed, that form is kept, so that the pods do not restart. `applied` is the last applied workload, and `mounts` are
- * the mounts of its services.
+ * Adjusts a workload that mounts a volume with bind options:
+ * - It stays on its node, even if it is applied from a laptop.
+ * - If the running template differs only by being in the legacy form (DirectoryOrCreate, no node selector), that form
+ * is kept, so that the pods do not restart.
+ *
+ * `applied` is the last applied workload, and `mounts` are the mounts of its services.
  */
 export function withRunningTemplate<T extends object>(workload: T, applied: unknown, mounts: readonly Mount[]): T {
   const next = templateOf(workload);

@@ -26,8 +26,8 @@ export function inactiveGuests({ inactive = {} }: Project): string[] {
 }
 
 /**
- * Enables each inactive guest whose container is listed in `running`. Docker Compose would leave such a container
- * running. Without this step, its pod would be replaced by a pod that lacks the container.
+ * Enables each inactive guest whose container is listed in `running`, because Docker Compose would leave that container
+ * running. If the guest stayed inactive, its pod would be replaced by a pod without the container.
  */
 export function withRunningGuests(project: Project, running: readonly string[]): Project {
   const guests = inactiveGuests(project).filter((name) => running.includes(objectName(name)));

@@ -21,8 +21,8 @@ export interface HistoryOptions extends HistoryFilesOptions, Pick<Env, "clock" |
 }
 
 /**
- * How often to poll the store. This is much shorter than the Event TTL, because deleting a namespace also deletes its
- * Events early.
+ * How often to poll the store. This is much shorter than the Event TTL, because an Event can disappear before it
+ * expires, when its namespace is deleted.
  */
 const pollIntervalMs = 5 * 60_000;
 /**

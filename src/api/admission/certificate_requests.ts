@@ -12,8 +12,8 @@ const group = "certificates.k8s.io";
 const mastersInDer = ["\f", "\x13"].map((type) => `\x06\x03\x55\x04\x0a${type}\x0esystem:masters`);
 
 /**
- * Records the requesting user in a CertificateSigningRequest, and implements these Kubernetes plugins:
- * - CertificateApproval: approving requires the verb `approve` on the request's signer.
+ * Records the requesting user in a CertificateSigningRequest (CSR), and implements these Kubernetes plugins:
+ * - CertificateApproval: approving requires the verb `approve` on the CSR's signer.
  * - CertificateSigning: setting the certificate or a failure requires the verb `sign`.
  * - CertificateSubjectRestriction: client certificates for system:masters, which bypasses RBAC, are rejected.
  */
@@ -115,7 +115,7 @@ function requestsMasters(request: Readonly<Fields> | undefined): boolean {
   return der !== undefined && mastersInDer.some((organisation) => der.includes(organisation));
 }
 
-/** The request's DER as a binary string, or undefined if it cannot be decoded. */
+/** The CSR's DER as a binary string, or undefined if it cannot be decoded. */
 function derOf(request: Readonly<Fields> | undefined): string | undefined {
   const spec = request?.spec;
   if (!isRecord(spec) || typeof spec.request !== "string") return undefined;

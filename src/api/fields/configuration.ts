@@ -17,6 +17,7 @@ function fieldShape(shape: ObjectShape, name: string): Shape {
   return shape.how === "map" ? shape.value() : (shape.field(name) ?? { how: "unknown" });
 }
 
+/** Returns a list item's step: its key in a FieldsV1 set, such as `k:{"name":"web"}` or `v:"a"`. */
 function stepOf(shape: ListShape, item: unknown): string {
   return shape.how === "set" ? valueStep(item) : itemStep(shape, item);
 }
@@ -141,10 +142,7 @@ function configStep(shape: ListShape, item: unknown, at: number, path: string): 
   }
 }
 
-/**
- * Returns a list item's FieldsV1 key, such as `k:{"name":"web"}`. Returns undefined if the item lacks its key fields,
- * in which case no manager can own it.
- */
+/** Like `stepOf`, but returns undefined if the item lacks its key fields. No manager can own such an item. */
 function liveStep(shape: ListShape, item: unknown): string | undefined {
   try {
     return stepOf(shape, item);

@@ -18,7 +18,7 @@ const ping: HealthCheck = { name: "ping", live: true, check: () => undefined };
 
 /**
  * Responds with "ok", or with one line per check in Kubernetes' format if a check fails or ?verbose is set.
- * ?exclude=NAME skips a check. Anonymous clients can call this, so only `healthCheckResponse` reveals reasons.
+ * ?exclude=NAME skips a check. The reason for a failure is withheld, because anonymous clients can call this.
  */
 export async function healthResponse(path: HealthPath, url: URL, checks: readonly HealthCheck[]): Promise<Response> {
   const excluded = new Set(url.searchParams.getAll("exclude"));

@@ -56,7 +56,7 @@ describe("a permission", () => {
     expect((await rejection(list({ namespace: "shop" }))).code).toBe(403);
   });
 
-  test("to patch does not allow creating an object through server-side apply", async () => {
+  test("to patch is not enough to create an object through server-side apply", async () => {
     const cluster = await startCluster();
     const where = { namespace: "shop" };
     const grant = (...verbs: string[]) =>

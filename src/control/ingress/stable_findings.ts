@@ -8,9 +8,8 @@ import type { IngressFinding } from "../../ingress/ingress_routes.ts";
 const settleMs = 5_000;
 
 /**
- * Debounces the findings (problems) of Ingresses, so that each is reported once. The exception is a finding that an
- * Ingress or one of its hosts is rejected. It is reported periodically, because events expire and the `wherry why`
- * command needs its event.
+ * Debounces the findings (problems) of Ingresses, and reports each one once. Only the rejection of an Ingress or a host
+ * is reported again periodically, because events expire and `wherry why` needs that event.
  */
 export class StableFindings {
   /** When each finding is reported next. */

@@ -26,7 +26,7 @@ const maxUnschedulableMs = 300_000;
  * The queue of pending pods.
  * - `next` returns the pod with the highest priority. Pods of equal priority are returned in FIFO order.
  * - An unschedulable pod is parked until `wake` reports a relevant change. It then waits out its back-off, which starts
- * at 1 s and doubles with each attempt up to 10 s. `atOnce` skips the back-off.
+ * at 1 s and doubles with each attempt up to 10 s.
  */
 export class SchedulingQueue {
   readonly #clock: Clock;
@@ -71,7 +71,10 @@ export class SchedulingQueue {
     });
   }
 
-  /** Parks the pod that `next` last returned. Call this synchronously, so that no cluster change is missed. */
+  /**
+   * Parks the pod that `next` last returned. Call it in the same tick as the failed attempt, so that no cluster change
+   * is missed in between.
+   */
   markUnschedulable(key: string, rejectedBy: ReadonlySet<string>): void {
     const entry = this.#inProgress;
     if (entry?.key !== key || this.#closed) return;

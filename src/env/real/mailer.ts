@@ -10,8 +10,8 @@ export const realMailer: Mailer = {
     const secure = protocol === "smtps:";
     const host = hostname.replace(/^\[|\]$/g, "");
     const address = { host, port: Number(port) || (secure ? 465 : 587) };
-    // Open the socket here, so that it can be destroyed at the deadline. nodemailer cannot cancel a delivery, and has
-    // only idle timeouts, which a slowly sending server never triggers.
+    // Open the socket here, so that it can be destroyed at the deadline. nodemailer cannot cancel a delivery. It has
+    // only idle timeouts, which never fire if the server keeps sending slowly.
     const socket = connect(address);
     const failed = Promise.withResolvers<never>();
     const connected = new Promise((resolve) => socket.once("connect", resolve));

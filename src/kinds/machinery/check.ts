@@ -9,8 +9,7 @@ import { isZero, omitsZero } from "./omitted_zeroes.ts";
 import { canonicalQuantity, formatQuantity, parseQuantity, QuantityError } from "./quantity.ts";
 
 /**
- * Thrown if a value has the wrong type. The client sees `message` after a prefix such as "cannot be handled as a Pod:
- * ".
+ * Thrown if a value has the wrong type. The client sees `message` after a prefix such as "cannot be handled as a Pod".
  */
 export class TypeMismatch extends Error {
   override readonly name = "TypeMismatch";

@@ -8,8 +8,8 @@ import { resourcesOf } from "./config.ts";
 import { type ObservedContainer, RuntimeError } from "./runtime.ts";
 
 /**
- * The delay before a rejected resize is retried. The container's memory usage may have fallen below the new limit by
- * then.
+ * The delay before a rejected resize is retried. A memory limit below the current usage may be rejected, and the usage
+ * may have fallen by the next attempt.
  */
 const retryMs = 10_000;
 

@@ -1,7 +1,7 @@
 /**
  * Decides which containers share a containerd shim, because one shim per container would use more memory than Wherry
  * itself. The group is set with an annotation, which Docker 24 and later pass to containerd and older versions ignore.
- * Pure. See ../DESIGN.md.
+ * Does no I/O. See ../DESIGN.md.
  */
 import { isRecord } from "../../lib/record.ts";
 import type { SandboxConfig } from "../container/runtime.ts";
@@ -21,8 +21,8 @@ function hashOf(text: string): number {
 
 /**
  * Returns the name of the shared shim for a pod, or undefined if the pod needs a dedicated shim. A shim holds a lock
- * while it creates a container, so a pod whose mounts can hang, or whose cgroup can be frozen, would block the shim's
- * other pods.
+ * while it creates a container, so one stuck pod blocks all pods of that shim. A pod can get stuck if it has storage
+ * (mounts can hang) or its own cgroup (which can be frozen).
  */
 export function sharedShimOf({ pod, hasStorage, limits }: Pick<SandboxConfig, "pod" | "hasStorage" | "limits">) {
   return hasStorage || limits !== undefined ? undefined : `shared${hashOf(pod.uid) % sharedShims}`;

@@ -15,7 +15,7 @@ export interface AddressLink {
   announce(address: string): void;
   /**
    * Returns the ARP traffic seen since the last call, then sends an ARP probe for each IP in `probe`. If `neighbours`
-   * is given, those hosts and the routers are probed too, because any reply shows that this host is still on the
+   * is given, those hosts and the routers are probed too. A reply from any of them shows that this host is still on the
    * network.
    */
   poll(probe: readonly string[], neighbours?: readonly string[]): Promise<ArpObservations>;

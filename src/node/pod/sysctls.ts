@@ -1,4 +1,4 @@
-/** The sysctls that a pod may set: those that are namespaced and cannot harm other pods. Pure. */
+/** The sysctls that a pod may set: those that are namespaced and cannot harm other pods. Does no I/O. */
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { dottedSysctl, sysctlNamespace } from "../../kinds/core/pod/sysctl_names.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
@@ -21,9 +21,9 @@ const safeSysctls: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The patterns of all namespaced sysctls. They are allowed for Compose services, because Docker allows them. This is
- * safe: the baseline Pod Security level still rejects them, and in a namespace that does not enforce that level, a pod
- * may be privileged anyway.
+ * The patterns of all namespaced sysctls. They are allowed for Compose services, because Docker allows them. This does
+ * not weaken Pod Security: the baseline level still rejects them, and without that level a pod can be privileged
+ * anyway.
  */
 export const dockerSysctls = ["net.*", "kernel.shm*", "kernel.msg*", "kernel.sem", "fs.mqueue.*"];
 

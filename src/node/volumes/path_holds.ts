@@ -42,8 +42,8 @@ export async function readPathHolds(client: Client, nodeName: string): Promise<P
   try {
     return [...parsePathHolds((await client.get(configMapKind, pathHoldsObject(nodeName))).data).values()];
   } catch (error) {
-    // Servers from earlier releases respond with 403, because they do not let agents read the holds. Ignoring the error
-    // is safe, because an agent cannot commit a restore with such a server either.
+    // Servers from earlier releases respond with 403, because they do not let agents read the holds. Treating that as
+    // "no holds" is safe: an agent cannot commit a restore through such a server either.
     if (error instanceof StatusError && (error.code === 404 || error.code === 403)) return [];
     throw error;
   }

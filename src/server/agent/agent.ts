@@ -222,8 +222,8 @@ async function syncWithCluster(
 }
 
 /**
- * Identifies this host to the servers, which use the ID to detect clones. Two processes get the same ID only if they
- * share a data directory, and its lock stops them from running at the same time.
+ * Identifies this host to the servers, which use the ID to detect clones. Two running processes never have the same ID:
+ * they would have to share a data directory, which is locked.
  */
 function hostIdOf({ dataDir, nodeIp }: Config, bootId: string): string {
   return createHash("sha256").update(`${bootId} ${nodeIp} ${dataDir}`).digest("hex").slice(0, 32);

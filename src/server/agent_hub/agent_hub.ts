@@ -77,7 +77,8 @@ export async function openAgentHub(
     return admin;
   };
   const records = new NodeRecords(datastore, registry);
-  // Also check reachability: with an external etcd, a server that is down has no URL, and so has no record.
+  // With an external etcd, a server that is down has no URL and therefore no node record. It still has a reachability
+  // state, so check that too.
   const isServer = (name: string) =>
     name === nodeName || records.get(name)?.role === "server" || datastore.servers.reachability(name) !== undefined;
   const podCidrs = new PodCidrs({ registry, client, clusterCidr: config.clusterCidr, isServer });

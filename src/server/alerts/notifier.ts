@@ -77,10 +77,7 @@ export class Notifier {
     );
   }
 
-  /**
-   * Records the finished deliveries in the state `before`, and returns the new state. `problem` describes the failing
-   * targets.
-   */
+  /** Returns `previousState` with the finished deliveries recorded in it. `problem` describes the failing targets. */
   collect(
     before: AlertState,
     settings: AlertSettings,

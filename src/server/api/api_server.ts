@@ -125,7 +125,7 @@ export async function openApiServer(
   const requests = new ClientMetrics(clock, `${config.nodeIp}:${config.httpsListenPort}`);
   const failover = new ApiFailover({ ...env, servers, rpc });
   lifecycle.run("api failover", failover.run(lifecycle.stopSignal));
-  // Load the token signing keys now, because a full disk would prevent reading them when a token must be verified.
+  // Load the token signing keys now. If the disk fills up later, they could not be read in order to verify a token.
   core.authentication.keys.load().catch(() => undefined);
   const clientOf = (name: string, group?: string) => {
     const local = inProcessTransport(

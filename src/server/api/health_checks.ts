@@ -3,7 +3,7 @@ import type { Store } from "../../store/store.ts";
 
 export interface HealthState {
   readonly store: Pick<Store, "status">;
-  /** Returns why the external etcd is unhealthy, if it is. Undefined with the embedded store. */
+  /** Returns the external etcd's problem, if it has one. The function itself is undefined with the embedded store. */
   readonly problem: (() => string | undefined) | undefined;
   /** True while the RBAC roles are being loaded. Requests wait until loading has finished. */
   isLoading(): boolean;

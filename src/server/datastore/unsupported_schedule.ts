@@ -17,8 +17,8 @@ const problem = `${reason}. To remove the schedule, run: wherry backup schedule 
 const pollMs = 60_000;
 
 /**
- * An admission plugin that rejects a new or changed schedule Secret. It also rejects a backup state ConfigMap that
- * reports no problem. Both objects can still be deleted.
+ * An admission plugin that rejects a new or changed schedule Secret. It also rejects a backup state ConfigMap without a
+ * `problem`, which would show the backups as healthy. Both objects can still be deleted.
  */
 export const rejectBackupSchedules: AdmissionPlugin = {
   name: "BackupSchedule",

@@ -78,7 +78,8 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
   const dataDir = commandSettings["data-dir"] ?? serviceDir;
   const isServiceNode = service !== undefined && isSamePath(dataDir, serviceDir);
   const hasNode = (directory: string) => containsNode(disk, directory).catch(() => true);
-  // A first start that fails may leave a node behind, and the next attempt must still set up the service.
+  // A directory with a pending setup counts as unused. It is left by a failed first start, and the next start must
+  // still set up the service.
   const isUnused = async (directory: string) =>
     !(await hasNode(directory)) || (await readRecord(disk, directory).catch(() => undefined))?.isSetupPending === true;
   // The first start from a shell sets up the service, unless the service has another node or another executable.

@@ -42,7 +42,7 @@ export function operateThrough(
   return operationBody(nodeName, fetchThrough(tunnel, "volumes", "/", init));
 }
 
-/** Serves a request that `operateThrough` sent. The sending server has already authorized it. */
+/** Serves an operation that a server sent through the tunnel. That server has already authorized it. */
 export async function serveOperation(handlers: NodeOperations, request: Request): Promise<Response> {
   const { body, ...call } = Call.parse(await request.json());
   try {

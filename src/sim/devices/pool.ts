@@ -452,8 +452,8 @@ export class SimPool implements Pool {
     return Object.fromEntries(paths.map((path) => [path.slice(directory.length + 1), this.#files.text(path) ?? ""]));
   }
 
-  // Writes a file. The simulated files change synchronously, before their promises resolve, so each pool operation is
-  // atomic.
+  // Writes a file. The promise is not awaited, because the simulated files change synchronously. This makes each pool
+  // operation atomic.
   #put(path: string, text: string): void {
     void this.#files.writeFile(path, encode(text), 0o644);
   }

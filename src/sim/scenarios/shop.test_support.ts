@@ -14,6 +14,7 @@ import type { Files } from "../workloads/deploys/cluster.ts";
 import { imageName } from "../workloads/deploys/project.ts";
 import { SimCluster } from "../workloads/deploys/sim_cluster.ts";
 
+/** The simulated host and project directory in which the CLI runs. */
 export const checkout = { host: "laptop", project: "shop" } as const;
 export const image = imageName("plain:1");
 export const service = (name: string, extraFields: object = {}) => ({

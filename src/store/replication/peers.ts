@@ -255,7 +255,7 @@ export class Peers {
   }
 
   /**
-   * Handles a call, and drops the response if the peer has reconnected meanwhile. The peer may have restarted and
+   * Handles a call. If the peer has reconnected meanwhile, drops the response, because the peer may have restarted and
    * reused the call number.
    */
   async #dispatch(from: string, number: number, call: PeerRequest): Promise<void> {

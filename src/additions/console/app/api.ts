@@ -72,8 +72,8 @@ export async function call(path: string, options: RequestOptions = {}): Promise<
   let response: Response;
   try {
     const early = method === "GET" && accept === "application/json" ? takeEarlyResponse(path, signal) : undefined;
-    // A browser aborts all requests when its host's network changes, which even starting a container can cause. Retry a
-    // read once.
+    // Retry a read once. A browser aborts all requests when its host's network changes, and even starting a container
+    // can cause such a change.
     response = await (early ?? send()).catch((error) =>
       (options.isRead ?? method === "GET") && signal?.aborted !== true ? send() : Promise.reject(error),
     );

@@ -88,8 +88,8 @@ function certificateProblems({ events = [], tlsSecrets, nowMs }: Reachability, i
   const isManagedByWherry = annotations?.[tlsAnnotation] !== undefined;
   if (hosts === "" || (!isManagedByWherry && tls.length === 0)) return [];
   const isFailure = (reason: string | undefined) => failures.has(reason ?? "");
-  // Event timestamps have a resolution of one second, and a failure wins a tie. If only some hosts get a certificate,
-  // their success and the other hosts' failure are reported in the same second.
+  // Event timestamps have a resolution of one second. If only some hosts get a certificate, a success and a failure
+  // have the same timestamp. Sort the failure first, so that it is reported.
   const [latestEvent] = events
     .filter(
       ({ involvedObject, reason = "" }) => involvedObject.uid === uid && (isFailure(reason) || successes.has(reason)),

@@ -35,6 +35,7 @@ export interface NodeCopies {
 
 export interface VolumeProblem {
   readonly cause: Cause & Pick<Finding, "id">;
+  /** The object that the problem concerns. */
   readonly about: string;
   /** The pods that need the volume. */
   readonly pods: readonly Observed<Pod>[];

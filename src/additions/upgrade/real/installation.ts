@@ -164,8 +164,8 @@ export class NodeInstallation implements Installation {
   }
 
   /**
-   * Records the final result of an upgrade attempt. On a full disk the result is not saved, but the next start reaches
-   * the same result again.
+   * Records the final result of an upgrade attempt. Saving may fail on a full disk. That is harmless, because the next
+   * start reaches the same result again.
    */
   async #finish(attempt: Attempt): Promise<void> {
     this.#attempt = attempt;

@@ -43,7 +43,8 @@ export async function inspectHostPath(
   const destination = to.startsWith("/") ? await files.resolve(to) : to;
   if (isWithin(path, dataDir)) return { skipped: `${subject} in Wherry's data directory` };
   if (isWithin(path, dockerRoot)) return { skipped: `${subject} in Docker's root directory` };
-  // Skip only the destination and its repositories, because a destination such as /srv may also hold workload data.
+  // Skip only the destination itself and its repositories. Other paths below a destination such as /srv may hold
+  // workload data.
   if (path === destination || path.startsWith(`${destination}/wherry-volumes-`))
     return { skipped: `${subject} the backup's destination` };
   const kind = await files.kindOf(path);

@@ -77,7 +77,7 @@ export class VolumeBackup {
   readonly #problems: string[];
   readonly #warnings: string[];
   readonly #superseded: string[] = [];
-  /** Serialises the calls of `#conclude`, because all groups write their results to the same ConfigMap. */
+  /** Makes the groups finish one at a time, because they all write their results to the same ConfigMap. */
   #concluding = Promise.resolve();
   /** The node that runs `restic forget` at the end: any node that reported superseded snapshots. */
   #nodeForForget: string | undefined;
@@ -206,7 +206,7 @@ export class VolumeBackup {
     for (const item of items) this.#recordOutcome(unsavedOutcome(item, { cause: "failed", reason }));
   }
 
-  /** Records an item's outcome, unless it has one already. Concludes the group once all members have one. */
+  /** Records an item's outcome, unless it has one already. Finishes the group once all members have one. */
   #recordOutcome(outcome: Outcome): void {
     const { id, group } = outcome.item;
     if (this.#reported.has(id)) return;

@@ -153,7 +153,8 @@ export class NodeMoves {
     if (docker === undefined) throw rejection(`node "${nodeName}" has no Docker volumes`);
     const isNew = !(await docker.exists(name));
     const path = await docker.ensure(name);
-    // Remove the temporary volume only if it is empty, because Docker adopts any data already in its directory.
+    // Remove the temporary volume only if it is empty. A new Docker volume adopts any data that is already in its
+    // directory, and removing the volume would delete that data.
     if (isNew && (await directories.list(path)).length === 0) await docker.remove(name);
     return path;
   }

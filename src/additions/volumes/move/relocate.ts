@@ -33,8 +33,8 @@ export function withLocation(volume: Volume, { nodeName, path }: Location) {
   const annotations = image && { [imageVolumeKey]: JSON.stringify({ ...image, node: nodeName }) };
   copy.metadata.annotations = { ...copy.metadata.annotations, ...annotations };
   const provisioned = localPathLocation(volume);
-  // If the directory's name changes, turn the volume into a statically provisioned one, because the provisioner only
-  // deletes directories that have the name it generated.
+  // The provisioner deletes only directories that have the name it generated. So if the directory's name changes, turn
+  // the volume into a statically provisioned one.
   if (provisioned !== undefined && lastSegment(provisioned.path) !== lastSegment(path)) {
     delete copy.metadata.annotations?.[volumeAnnotations.provisionedBy];
     copy.metadata.finalizers = copy.metadata.finalizers?.filter((each) => each !== localPathFinalizer);

@@ -62,7 +62,8 @@ export interface Budget {
   /** Whether copies must be deleted, because `volumes` or the kubelet need their space. */
   readonly isShort: boolean;
   /**
-   * The minimum size of a copy that is worth deleting. Deleting a smaller one would lose redundancy for little gain.
+   * The minimum size of a copy that is worth deleting. Deleting a smaller copy would lose redundancy and free little
+   * space.
    */
   readonly minReleaseBytes: number;
   readonly isNearlyFull: boolean;

@@ -148,7 +148,7 @@ export async function deleteSnapshot(
     const nodes = found.map((snapshot) => snapshot.nodeName).join(" and ");
     throw new StatusError(409, "Conflict", `snapshot "${name}" is on ${nodes}: choose a node with --node`);
   }
-  // Do not delete the snapshot that preserves the data from before an interrupted rollback. Cancelling needs it.
+  // An interrupted rollback preserved the previous data in this snapshot, and cannot be cancelled without it.
   if (named.hold?.data?.keepAs === name) throw heldError(named.volumeName, named.hold);
   await cluster.caller.call(chosen.nodeName, deleteSnapshotOperation, { volumeName: named.volumeName, name });
   return (await membersWithSnapshot(cluster, others, chosen).catch(() => [])).map(({ claimName }) => claimName);

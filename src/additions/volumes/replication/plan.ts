@@ -57,8 +57,8 @@ function planHolding(holding: HolderObservation): Plan {
   if (records.some(({ state }) => state === "Promoting")) return wait;
   const conflict = records.find(({ state }) => state === "Conflict");
   if (conflict !== undefined) {
-    // Spread the conflict to the group's other volumes. Skip a record without a group, which a restore has just
-    // written.
+    // Spread the conflict to the group's other volumes. A record without a group was just written by a restore, and is
+    // skipped.
     const isAffected = ({ state, group }: ReplicaRecord) =>
       state !== "Conflict" && group !== undefined && isSameGroup(group, conflict.group);
     const fields = { state: "Conflict", reason: conflict.reason, requested: undefined, copiedAt: undefined } as const;
@@ -74,8 +74,8 @@ function planHolding(holding: HolderObservation): Plan {
 }
 
 /**
- * Updates the `group` field in the records. Volumes are removed from a group only while no switchover or failover is in
- * progress, because those delete the pods that define the group.
+ * Updates the `group` field in the records. A switchover or failover deletes the pods that define the group, so no
+ * volume is removed from the group while one is in progress.
  */
 function planGroupUpdate({ members, held }: HolderObservation, isStable: boolean): Plan | undefined {
   const allNames = groupField(members.map(({ name }) => name));

@@ -89,6 +89,7 @@ export interface Sources {
  * `chosen` is the name of a preserved ("kept") snapshot that the user selected, if any.
  */
 export function sourcesOn(statuses: readonly CopyStatus[], chosen: string | undefined): Sources {
+  // A round is a set of copies that were taken at the same instant.
   const round = newestRound(statuses);
   const sources = statuses.map((status, index): Source | undefined => {
     const kept = status.kept.find(({ name }) => name === chosen);

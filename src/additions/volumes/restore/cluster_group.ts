@@ -165,7 +165,7 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
 
   const kept = members.filter(isKept);
   const restored = members.filter((member) => !isKept(member) && member.pending.snapshot !== undefined);
-  // Run this check even on a host that appears to be new, because an uninstall removes everything except volume data.
+  // Run this check even if the host appears to be new: an uninstalled host looks new, but still has its volume data.
   await checkLaterDirectories(context, members, nodeName);
   for (const member of kept) await member.adopt();
   rejectIfMixed(kept, restored, nodeName);
@@ -205,8 +205,8 @@ async function nodeOfInterruptedRestore(
 }
 
 /**
- * Chooses the node to restore to: `home`, or another node if the workloads cannot run on `home`. Throws instead of
- * choosing another node if the user selected `home` with --map-node.
+ * Chooses the node to restore to: `defaultNode`, or another node if the workloads cannot run there. If the user
+ * selected `defaultNode` with --map-node, throws instead of choosing another node.
  */
 async function chooseNode(context: GroupContext, group: PendingGroup, members: readonly Member[], home: string) {
   const { plan, log } = context;

@@ -28,8 +28,8 @@ type Context = VolumeCluster & { readonly signal: AbortSignal };
 
 /**
  * Searches the ready nodes for unowned data that may be a newer version of this volume, and returns each match as "PATH
- * on NODE". Directories are matched by name. All unowned replicated volumes match, because a node does not record their
- * PVCs. `placed` lists the volumes that are restored together with this one, with their new paths.
+ * on NODE". Directories are matched by name. Every unowned replicated volume counts as a match, because a node does not
+ * record which PVC it belonged to. `restoredVolumes` are restored together with this volume, and have their new paths.
  */
 export async function findLaterData(context: Context, volume: Volume, placed: readonly Volume[]): Promise<string[]> {
   const { client } = context;
@@ -95,11 +95,11 @@ function identityOf(volume: Volume): string {
 }
 
 /**
- * Finds the node that has the volumes' data if all their directories are missing on the node `home`.
+ * If the volumes' directories are all missing on `targetNode`, finds the node that has their data.
  *
- * If the original host survived without the directories, they were probably moved. In that case this throws while any
- * other node is not ready, because that node may have them. After an uninstall, a "moved" entry in the trash is the
- * only evidence that the host survived.
+ * If the original host still exists but lacks the directories, they were probably moved. A node that is not ready may
+ * have them, so this function then throws until all other nodes are ready. After an uninstall, the only evidence that
+ * the original host still exists is a "moved" entry in the trash.
  */
 export async function findMovedData(
   context: Context & { readonly takeover: Takeover; readyNode(wanted: string): Promise<string> },

@@ -12,6 +12,7 @@ export interface StagedMember {
   readonly bytes: number;
   /** Puts a hold on the member. Returns false if an interrupted restore had already left one. */
   hold(): Promise<boolean>;
+  /** Stops the pods that use the member. */
   stop(): Promise<void>;
   commit(): Promise<Committed>;
   discard(): Promise<void>;
@@ -23,8 +24,9 @@ export interface RestoredMember extends Committed {
 }
 
 /**
- * Restores the members. On a failure before the first commit, no data is changed and the new holds are released. On a
- * later failure, `onHeld` is called, and all members stay held until another restore completes them.
+ * Restores the members, each of which is staged by one of `stageFunctions`. On a failure before the first commit, no
+ * data is changed and the new holds are released. On a later failure, `onHeld` is called, and all members stay held
+ * until another restore completes them.
  */
 export async function restoreGroup(
   members: readonly (() => Promise<StagedMember>)[],
@@ -41,6 +43,7 @@ export async function restoreGroup(
     for (const member of staged) restored.push({ ...(await member.commit()), bytes: member.bytes });
   } catch (error) {
     for (const member of staged.slice(restored.length)) await member.discard().catch(() => undefined);
+    // An unsafe path is rejected before any data changes, so it counts as a failure before the first commit.
     const wasRejected = restored.length === 0 && error instanceof StatusError && error.reason === unsafePathReason;
     if (isCommitting && !wasRejected) await onHeld?.();
     else for (const member of newlyHeld) await member.release().catch(() => undefined);

@@ -38,7 +38,7 @@ export const sameDeletionMs = 60_000;
 export const releasedAtMsOf = ({ volume: { status } }: TrashEntry): number | undefined =>
   (status?.phase === "Released" && Date.parse(status.lastPhaseTransitionTime ?? "")) || undefined;
 
-/** False if the entries are known to come from different deletions of one claim. */
+/** Whether the entries may come from the same deletion of a claim. Returns true if either time is unknown. */
 export function mayShareDeletion(a: TrashEntry, b: TrashEntry): boolean {
   const [first, second] = [releasedAtMsOf(a), releasedAtMsOf(b)];
   return first === undefined || second === undefined || Math.abs(first - second) < sameDeletionMs;
@@ -82,10 +82,7 @@ function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: Evidence): Pl
   return { target, remaining: holder === "has the data" && isOnlyCopy ? [target] : [], isReleased: holder !== "lost" };
 }
 
-/**
- * Returns the reason why the entry must neither expire nor be purged under disk pressure, or undefined if there is
- * none.
- */
+/** Returns the reason why the entry is protected from expiry and from purging under disk pressure, if there is one. */
 export function whyKeepEntry(entry: TrashEntry, evidence: Evidence): KeepReason | undefined {
   return whyKeep(plannedDeletionOf(entry, evidence));
 }

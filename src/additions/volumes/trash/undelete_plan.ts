@@ -34,6 +34,7 @@ export interface Source {
   readonly deletion: Deletion;
   readonly isEntireDeletion: boolean;
   readonly objects: readonly KeptObject[];
+  /** The claims to restore. */
   readonly wanted: readonly DeletedClaim[];
 }
 
@@ -42,6 +43,7 @@ export interface UndeletePlan extends Omit<GroupPlan, "along"> {
   readonly sources: readonly [Source, ...Source[]];
   readonly claims: readonly PlannedClaim[];
   readonly trash: TrashContents;
+  /** The current state of the namespace. */
   readonly present: NamespaceState;
 }
 
@@ -57,8 +59,8 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
     await readSource(context, deletion, request.kind === "pvc" ? request.name : undefined),
   ];
   for (const other of displacedWith(deletion, deletions)) sources.push(await readSource(context, other, undefined));
-  // Add the claims whose volumes an interrupted undelete has put on hold, because their data has already left the
-  // trash.
+  // An interrupted undelete has already moved some data out of the trash. Find those claims through their volumes'
+  // holds.
   for (const { deletion: id, claim } of heldFor(deletion, first.volumes)) {
     const other = deletions.find((each) => each.id === id);
     const isKnown = sources.some(({ wanted }) =>
@@ -74,6 +76,7 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
     const paths = sources.flatMap((source) => (source.deletion.kind === "path" ? source.deletion.name : []));
     return { states, ...planGroup(states, paths, present, deletions) };
   };
+  // Add the other deleted claims that the same pods used (`along`), until the group is complete.
   for (let [next] = groupIn(first.present).along; next !== undefined; [next] = groupIn(first.present).along) {
     const source = await readSource(context, next.deletion, next.name);
     if (source.wanted.length === 0) break;

@@ -54,8 +54,8 @@ export async function evictPod(registry: Registry, subject: Subject, request: Co
   for (let attempt = 1; ; attempt++) {
     const pod = await getObject(registry, subject, name, {});
     const isBudgetDecremented = !ignoresBudgets(pod) && (await decrementBudget(registry, subject, pod, deleteRequest));
-    // If the budget was not decremented, delete the pod only if it is unchanged. Otherwise it could become ready in the
-    // meantime and then be evicted without counting against the budget.
+    // If the budget was not decremented, delete the pod only if it is unchanged. This prevents a pod that has just
+    // become ready from being evicted without counting against the budget.
     const { resourceVersion = isBudgetDecremented ? undefined : pod.metadata.resourceVersion } = deleteRequest;
     try {
       await markAndDelete(registry, subject, name, { ...deleteRequest, resourceVersion });

@@ -246,6 +246,7 @@ function setPropagationFinalizers(
 ): void {
   const present = metadata.finalizers ?? [];
   const finalizers = present.filter((finalizer) => finalizer !== orphan && finalizer !== foreground);
+  // `orphanByDefaultWarning` is set only for kinds whose default policy is Orphan.
   const skipsOrphanDefault = finalizers.length < present.length || kind.orphanByDefaultWarning === undefined;
   const policy = propagationPolicy ?? (skipsOrphanDefault ? undefined : "Orphan");
   if (policy === undefined) return;

@@ -91,9 +91,9 @@ export async function listByPages(
 const expiredListKey = keyBytes("/wherry/expired-list");
 
 /**
- * Advances the store's revision with an empty write, if it is still `revision`. In Kubernetes, the rest of an expired
- * list always has a newer resourceVersion, because compaction is itself a write. This function gives clients the same
- * behavior on an idle store.
+ * Advances the store's revision with an empty write, if it is still `revision`. In Kubernetes, a list that resumes
+ * after its continue token expired always has a newer resourceVersion, because compaction is itself a write. This
+ * function gives clients the same behavior on an idle store.
  */
 async function advancePast({ storage: { store }, log }: Registry, revision: number): Promise<void> {
   if (store.status().revision !== revision) return;

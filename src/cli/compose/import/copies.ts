@@ -31,8 +31,7 @@ const normalizePath = (path: string) =>
 
 /**
  * Plans the copies from the containers' actual mounts, because the Compose file may have changed since the containers
- * were created. `declared` lists the copies for the file's named volumes, including volumes that are not currently
- * mounted.
+ * were created. `declaredCopies` are for the file's named volumes, including volumes that are not currently mounted.
  */
 export function planCopies(
   containers: readonly Pick<DockerContainer, "name" | "service" | "number" | "mounts">[],

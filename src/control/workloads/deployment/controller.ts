@@ -114,7 +114,8 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
       if (isAlreadyExists(error)) {
         const existing = await client.get(replicaSetKind, { namespace, name });
         const isOwned = controllerOf(existing)?.uid === deployment.metadata.uid;
-        // The cache is stale. The pending watch event triggers another reconcile.
+        // This Deployment already created the ReplicaSet, but the cache does not have it yet. Its watch event triggers
+        // another reconcile.
         if (isOwned && sameTemplate(existing.spec.template ?? {}, template)) return;
         await writeStatus(deployment, {
           ...editable(deployment.status),

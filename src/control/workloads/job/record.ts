@@ -142,7 +142,7 @@ function finalEvents({ succeeded, reason, message }: Verdict, tooMany: boolean):
   ];
 }
 
-/** Returns whether the conditions changed. A condition that does not exist yet is not added as False. */
+/** Sets a condition, and returns whether anything changed. A new condition is added only if its status is True. */
 function setCondition(
   conditions: JobCondition[],
   type: string,

@@ -147,8 +147,8 @@ async function listen(
       };
       server.once("error", failed).once("listening", resolve).listen({ host, port: options.port, ipv6Only: false });
     });
-  // Binding to "::" accepts IPv4 too. If that fails, fall back to IPv4 only. Either IPv6 is disabled, or the port is in
-  // use and the fallback reports that error.
+  // Binding to "::" accepts IPv4 too. It fails if IPv6 is disabled, so fall back to IPv4 only. If the port is in use,
+  // the fallback fails too and reports that error.
   if (options.dualStack && options.address === "0.0.0.0") await bind("::").catch(() => bind(options.address));
   else await bind(options.address);
   const address = server.address();

@@ -45,6 +45,7 @@ export class NetnsDialer {
     signal.addEventListener("abort", stop, { once: true });
     try {
       await once(socket, "connect");
+      // The helper reads the port, and replies with one line: an error message, or an empty line on success.
       socket.write(`${port}\n`);
       const [reply] = await once(socket, "data");
       socket.pause();

@@ -9,9 +9,8 @@ import { Version } from "../responses.ts";
  * The minor number of the newest Docker API version that this code was checked against. With an older Docker, the
  * daemon's own API version is used.
  *
- * Version 1.53 or later is preferred, because its image inspection reports whether an image was pulled or built. The
- * presence of a digest cannot show this, because the containerd image store (the default in Docker 29) gives every
- * image a digest.
+ * Version 1.53 or later is preferred, because its image inspection reports whether an image was pulled or built. A
+ * digest does not prove a pull: the containerd image store (the default in Docker 29) gives every image one.
  */
 const newestApiMinor = 54;
 /** The minor number of the oldest supported API version, which is that of Docker 20.10. */

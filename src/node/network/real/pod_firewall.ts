@@ -36,6 +36,7 @@ import { listedChains, removeRules } from "./firewall_rules.ts";
 import { admitIpv6, admittedIpv6, distrust, firewalldTable, trust } from "./firewalld.ts";
 
 export interface Openings {
+  /** Describes each rule or setting that was added. */
   readonly opened: string[];
   /** Describes each firewall that could not be opened. */
   readonly problems: string[];

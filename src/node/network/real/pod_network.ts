@@ -136,7 +136,8 @@ class LinuxPodNetwork implements PodNetwork {
         await writeFile(`/proc/sys/${path}`, value);
         this.#unwritableSysctls.delete(path);
       } catch (error) {
-        // /proc/sys may be read-only in a container. If forwarding is really off, the first probe or request will fail.
+        // Only warn, because /proc/sys may be read-only in a container. If forwarding is really off, the pod's first
+        // probe or request fails.
         if (!this.#unwritableSysctls.has(path))
           this.#log.warn("cannot set a sysctl", { path, value, error: describeError(error) });
         this.#unwritableSysctls.add(path);

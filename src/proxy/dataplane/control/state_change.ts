@@ -81,7 +81,7 @@ export function changedState(from: ProxyState, change: StateChange): ProxyState 
 }
 
 /**
- * The lists already known to be sorted. Each list is checked twice: first as the new list, and later as the old list.
+ * Caches which lists are sorted, because each list is checked twice: first as the new list, and later as the old list.
  */
 const knownSorted = new WeakSet<readonly unknown[]>();
 

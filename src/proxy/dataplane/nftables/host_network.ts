@@ -28,9 +28,9 @@ import {
  * use a fake that only records calls.
  */
 export interface HostNetwork {
-  /** Whether the kernel and nft support in-kernel forwarding. If not, all traffic goes through private sockets. */
+  /** Whether the kernel and nft support in-kernel forwarding. If not, all traffic goes through the userspace proxy. */
   canForward(): Promise<boolean>;
-  /** Adds the private address, so that sockets can bind to it, and routes the Service CIDR to this host. */
+  /** Adds the private address (see `defaultPrivateAddress`), and routes the Service CIDR to this host. */
   prepare(serviceCidr: string, privateAddress: string): Promise<void>;
   /** Programs `view` into the kernel atomically, or throws. Cheap if little or nothing has changed. */
   apply(view: KernelView): Promise<void>;

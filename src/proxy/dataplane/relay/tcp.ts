@@ -40,8 +40,8 @@ export interface TcpListener {
 }
 
 /**
- * How often to enable TCP keepalive on the connections that are open. Most short connections close before then, which
- * saves them the system calls.
+ * The interval of the sweep that enables TCP keepalive on open connections. Most short connections close before the
+ * next sweep, so they never need the system calls.
  */
 const keepAliveAfterMs = 30_000;
 

@@ -28,7 +28,7 @@ const Location = z
   );
 
 export const ScheduleRequest = z.strictObject({
-  /** The cron schedule. In this request, an omitted field keeps its current value. */
+  /** The cron schedule. If this or another optional field is omitted, it keeps its current value. */
   schedule: validatedString(scheduleProblem).optional(),
   to: Location.optional(),
   createDirectory: z.boolean().default(false),

@@ -15,7 +15,8 @@ export interface Setup {
   readonly port: "db" | "web" | "none";
   readonly hasRoute: boolean;
   /**
-   * How another project on the same cluster is deployed first. With "similar-", its name differs only in "_" and "-".
+   * How a second project on the same cluster is deployed beforehand. With a "similar-" value, its name differs from the
+   * main project's name only in "_" versus "-".
    */
   readonly neighbour: "none" | "up" | "apply" | "similar-up" | "similar-apply";
 }
@@ -87,7 +88,7 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
   const [first = "rename-service", ...otherEdits] = (Object.keys(weights) as EditName[])
     .filter((name) => isPossible(name) && random.chance(0.4))
     .flatMap((name) => Array<EditName>(weights[name]).fill(name));
-  // The project as it would be if every edit that can work were accepted.
+  // The project after all edits so far, assuming that every valid edit is accepted.
   let project = firstProject(setup);
   const edit = (): Edit[] => {
     for (let tries = 0; tries < 5; tries++) {

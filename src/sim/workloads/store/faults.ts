@@ -22,7 +22,7 @@ interface Fault {
 
 /** Prevents faults from which no store could recover in its current state. */
 export interface FaultLimits {
-  /** Whether bit rot may be injected. It may if the other members have everything that one member could lose. */
+  /** Whether bit rot may be injected. It is safe only if the other members have all data that one member could lose. */
   readonly mayRot: () => boolean;
   /**
    * True if a member may change its address, which requires that all members know each other's addresses. Members that

@@ -148,6 +148,7 @@ export class Backups {
     }
   }
 
+  /** Checks that `volume list` does not report a last good backup that is newer than the real one. */
   checkAges(rows: readonly VolumeRow[]): void {
     for (const volume of this.#parts.setup.volumes) {
       const reported = rows.find(({ claim }) => claim === claimOf(volume))?.lastGoodBackup;

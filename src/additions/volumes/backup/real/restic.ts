@@ -188,7 +188,8 @@ class OpenRepository implements ResticRepository {
       this.#holesOf(snapshot),
     ]);
     const holeBytes = (streamed ?? files).reduce((sum, file) => sum + file.holeBytes, 0);
-    // Keep the result positive: the holes of a file with several hard links may be counted more than once.
+    // If a sparse file has several hard links, its holes may be counted more than once, so the difference may be zero
+    // or negative. Return 1 in that case.
     return Math.max(Math.min(holeBytes, 1), z.object({ total_size: z.number() }).parse(stats).total_size - holeBytes);
   }
 
@@ -204,8 +205,8 @@ class OpenRepository implements ResticRepository {
     const directory = await realpath(requestedPath).catch(() => undefined);
     if (directory === undefined || directory === "/")
       throw new ResticError("NotFound", `${requestedPath} does not exist, or is /`);
-    // Anchor each pattern to the directory, because restic matches absolute paths, so a pattern could otherwise match a
-    // parent of the volume.
+    // Anchor each pattern to the directory. restic matches patterns against absolute paths, so an unanchored pattern
+    // could match a parent of the volume.
     const excludes = (options.excludes ?? []).map(
       (pattern) => `--exclude=${escapePattern(directory)}${pattern.startsWith("/") ? "" : "/**/"}${pattern}`,
     );

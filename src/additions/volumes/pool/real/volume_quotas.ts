@@ -50,13 +50,13 @@ export class VolumeQuotas {
   }
 
   /**
-   * Makes the files of a clone sparse again if the clone exceeds its size. An older Wherry release or an old
-   * btrfs-progs may have received the holes in them as zeros.
+   * Makes the files of a clone sparse again if the clone exceeds the volume's size. An older Wherry release or an old
+   * btrfs-progs may have filled the files' holes with zeros when it received them.
    */
   async restoreHoles(path: string, sizeBytes: number): Promise<void> {
     if ((await showQuota(path)).usedBytes <= sizeBytes) return;
-    // Do nothing if the files fit and only partly overwritten extents exceed the size. Punching holes would only delay
-    // the failover.
+    // The files themselves may fit, with the excess taken up by partly overwritten extents. Punching holes would then
+    // only delay the failover.
     if ((await fileBytesOf(path).catch(() => 0)) <= sizeBytes) return;
     await digHoles(path, digLimitSeconds);
     await syncFileSystem(path);

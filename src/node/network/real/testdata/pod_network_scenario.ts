@@ -165,7 +165,7 @@ try {
     closed(first, "192.0.2.1");
     assert.equal(await restored(), "rules in the iptables FORWARD chain");
     reaches(first, "192.0.2.1");
-    // Without iptables-legacy, those tables can only be reported as a problem.
+    // If the iptables-legacy tools are missing, legacy rules cannot be changed, so they are reported as a problem.
     const tool = realpathSync(run("which", "iptables-legacy-save").trim());
     run("mount", "--bind", "/dev/null", tool);
     const withoutTool = await problemsSoon();

@@ -90,6 +90,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     return peer;
   }
 
+  /** Reports that `bufferedBytes` may have grown. */
   buffered(): void {
     this.#link.remeasure();
   }

@@ -100,7 +100,7 @@ describe.each([
       const header = Buffer.from(
         proxyProtocolHeader(version, { address: "192.0.2.7", port: 5 }, { address, port: 80 }),
       );
-      // The client's own header passes through a TCP load balancer, and must be ignored.
+      // A TCP load balancer passes on the client's own X-Forwarded-For header, so that header must be ignored.
       const request = get("X-Forwarded-For: 6.6.6.6\r\n");
       expect(await forwardedValuesFor(dial(bench), header.toString("latin1") + request)).toStartWith("192.0.2.7 http ");
 
