@@ -80,7 +80,7 @@ async function uploadContext(
     for await (const body of piecesOf(archive()))
       await api.json({ method: "POST", path, query: query({ id, node }), body }, signal);
   } catch (error) {
-    // The build has already ended, and its last event gives the reason.
+    // Ignore 410: the build has already ended, and its last event gives the reason.
     if (!(error instanceof StatusError && error.code === 410)) throw error;
   }
 }

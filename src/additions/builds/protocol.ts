@@ -6,12 +6,18 @@ export const buildsPath = "/wherry/v1/builds";
 /** The maximum size of a context's archive, including the additional contexts. */
 export const maxContextBytes = 1_000_000_000;
 export const maxContextEntries = 200_000;
-/** The size of one uploaded piece before compression. It must pass a slow link within the API's 60-second deadline. */
+/**
+ * The size of one uploaded piece before compression. It must be small enough to upload over a slow link within the
+ * API's 60-second deadline.
+ */
 export const pieceBytes = 512 * 1024;
 /** The maximum size of a request to either route. */
 export const maxRequestBytes = 1_000_000;
 
-/** The limit for the lines of all secrets. The node searches the log for each line. */
+/**
+ * The maximum total number of lines in all secrets. It is limited because the node searches the log for each line to
+ * mask it.
+ */
 const maxSecretLines = 5000;
 
 const lineCount = (secrets: Readonly<Record<string, string>>) =>

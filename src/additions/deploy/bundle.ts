@@ -36,7 +36,9 @@ export interface Bundle {
    * generated_values.ts).
    */
   readonly generated?: Readonly<Record<string, string>> | undefined;
-  /** Starts the new pod of a stateless Compose service before the old pod stops (plan/rolling_updates.ts). */
+  /**
+   * If true, the new pod of a stateless Compose service starts before the old pod stops (see plan/rolling_updates.ts).
+   */
   readonly overlapsVersions?: boolean | undefined;
   /** What manages the deployment, such as a Git source (default: a user who applies it by hand). */
   readonly owner?: Owner | undefined;

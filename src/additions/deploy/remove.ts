@@ -41,7 +41,10 @@ export async function applyRemoval(
   });
 }
 
-/** The deployments that lose their record or their saved files. Their releases hold the same values. */
+/**
+ * Returns the deployments whose record or saved files are removed. Their releases must be deleted too, because they
+ * contain the same values.
+ */
 function forgottenDeployments({ plan }: CheckedPlan, request: RemovalRequest): DeploymentId[] {
   const { namespace, project, forgets, workloads, keepsAttached } = request;
   if (project !== undefined) {

@@ -40,8 +40,8 @@ export async function checkRunState(api: RestClient, request: RunRequest): Promi
 }
 
 /**
- * Executes the request and returns the workloads that it started. If a step fails, the independent steps still run, and
- * then it throws.
+ * Executes the request and returns the workloads that it started. If a step fails, the independent steps still run
+ * before the error is thrown.
  */
 export function changeRunState(
   baseContext: DeployContext,

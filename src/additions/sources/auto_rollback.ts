@@ -1,4 +1,7 @@
-/** Starts a commit's trial (trial.ts), and rolls back a commit that fails it. All requests have the source's rights. */
+/**
+ * Starts a commit's trial, the period in which its workloads are monitored (see trial.ts), and rolls back a commit that
+ * fails the trial. All requests use the permissions of the Git source's user.
+ */
 import { rfc3339 } from "../../env/clock.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
@@ -25,7 +28,7 @@ const visibleReleases = async ({ api }: Attempt, id: DeploymentId) =>
 
 /**
  * Returns the trial for a commit that is about to be applied, or undefined if no workload changes. If the previous
- * commit does not run, its trial continues, so that the release to fall back to is one that worked.
+ * commit is not running successfully, its trial continues, so that the fallback is still a release that worked.
  */
 export async function nextTrial(
   attempt: Attempt,
@@ -38,7 +41,7 @@ export async function nextTrial(
   const releases = await visibleReleases(attempt, id);
   const isUnsettled = (rollouts ?? unfinished ?? applied?.error) !== undefined;
   if (trial !== undefined && isUnsettled && equalJson(deployment, id) && releases[0]?.source === name) {
-    // Check now, because the new commit replaces the pods that are the evidence.
+    // Check for a migration now, because the check inspects the pods that the new commit is about to replace.
     const migration = await findMigration(attempt, id, trial, releases);
     const { startedAt, fallback } = trial;
     return { startedAt, fallback, migration, workloads: watchedWorkloads(trial.workloads, changes) };

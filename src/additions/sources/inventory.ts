@@ -53,7 +53,10 @@ export function previousObjects(objects: Inventory, others: readonly SourceStatu
   );
 }
 
-/** The inventory after a rollback, whose changes omit the objects that it leaves alone. */
+/**
+ * Returns the inventory after a rollback. A rollback's `changes` omit the objects that it does not touch, so those are
+ * copied from `before`.
+ */
 export function inventoryAfterRollback(
   before: Inventory,
   changes: readonly Change[],

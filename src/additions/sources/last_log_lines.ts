@@ -57,7 +57,7 @@ function failureRank(status: unknown): number {
   return fieldOf(status, "state", "running") && !fieldOf(status, "ready") ? 1 : 0;
 }
 
-/** Short values are left, because they could match unrelated text. */
+/** Replaces Secret values with "***". Short values are not masked, because they could match unrelated text. */
 function masked(line: string, secrets: readonly AnyObject[]): string {
   return secrets
     .flatMap((secret) => [...valuesIn(secret).values()].flatMap((value) => value.split("\n")))

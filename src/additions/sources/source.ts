@@ -38,7 +38,9 @@ const settings = {
       "must be 1 second to 24 hours",
     ),
   prune: z.boolean(),
-  /** Undefined if an earlier version has added the source, which means false. */
+  /**
+   * Whether a failed commit is rolled back. Undefined, which means false, if an older Wherry version added the source.
+   */
   autoRollback: z.boolean().optional(),
 };
 
@@ -177,15 +179,21 @@ export type Rollout = z.infer<typeof Rollout>;
 const AwaitedJob = z.object({ object: SourceObject, uid: z.string(), missingSinceMs: z.number().optional() });
 export type AwaitedJob = z.infer<typeof AwaitedJob>;
 
-/** The watch over a commit's workloads (trial.ts). It spans several commits if none of them runs. */
+/**
+ * The period in which a new commit's workloads are monitored for failure (see trial.ts). If they never start running,
+ * it continues into the next commit.
+ */
 const Trial = z.object({
   startedAt: z.string(),
-  /** The number of the release that ran before. */
+  /** The number of the previous release, which a rollback restores. */
   fallback: z.number().optional(),
   workloads: z.array(SourceObject),
-  /** What may have migrated the data. Once it is set, the trial cannot end in a rollback. */
+  /** Describes a change that may have migrated the data. Once it is set, the trial cannot end in a rollback. */
   migration: z.string().optional(),
-  /** The workloads run, but the apply had other errors. The trial is kept only for the next commit to continue. */
+  /**
+   * True if the workloads run, but the apply had other errors. The trial is kept only so that the next commit can
+   * continue it.
+   */
   hasPassed: z.boolean().optional(),
   /** Set when the applied commit has failed, and stays until its rollback has finished or its workloads recover. */
   failure: z

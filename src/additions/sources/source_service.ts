@@ -82,7 +82,8 @@ export class SourceService {
   async add(request: NewSource, signal: AbortSignal): Promise<StoredSource> {
     const { client, signingKey } = this.#context;
     const { url, name = nameFromUrl(url), namespace, defaultNamespace = "default" } = request;
-    // Authorize before connecting to the repository, although the files may still decide the namespace.
+    // Authorize before connecting to the repository. Without an explicit namespace, this check is preliminary: `#check`
+    // repeats it for the namespace that the files specify.
     if (namespace !== undefined) this.#authorize("create", namespace);
     else if (name === "" || !this.#may("create", name)) this.#authorize("create", defaultNamespace);
     parseRepositoryUrl(url);

@@ -321,7 +321,7 @@ export class SourceSync {
     return workloads;
   }
 
-  /** Ends the trial of the applied commit if its workloads run, and rolls the commit back if they fail. */
+  /** Ends the applied commit's trial (see trial.ts) if its workloads run, and rolls the commit back if they fail. */
   async #checkTrial(source: StoredSource, attempt: Attempt, workloads: readonly LiveWorkload[]): Promise<void> {
     const { name, definition } = source;
     const { applied, unfinished, rollouts = [] } = this.#status;

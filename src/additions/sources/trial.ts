@@ -1,6 +1,6 @@
 /**
- * A trial watches the workloads that a commit has changed, until they are ready or have failed. See "Automatic
- * rollback" in DESIGN.md. Pure.
+ * A trial monitors the workloads that a commit has changed, until they are ready or have failed. See "Automatic
+ * rollback" in DESIGN.md. Does no I/O.
  */
 import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf } from "../../lib/record.ts";
@@ -18,7 +18,7 @@ import { plainObject } from "./inventory.ts";
 import type { Rollout, SourceObject, Trial } from "./source.ts";
 import type { LiveWorkload } from "./workloads.ts";
 
-/** A release passes its trial no earlier than this, because a container can crash soon after it has become ready. */
+/** The minimum duration of a trial, because a container can crash soon after it has become ready. */
 const minTrialMs = 60_000;
 const workloadKinds: readonly string[] = ["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "Pod"];
 
@@ -30,7 +30,7 @@ export function watchedWorkloads(earlier: readonly SourceObject[], changes: read
   return [...new Map([...earlier, ...changed].map((one) => [keyOf(one), one])).values()];
 }
 
-/** Returns the rollout that has failed the trial, or else whether the trial has passed. */
+/** Returns the failing rollout, if there is one. Otherwise returns "passed", or "open" if the trial must continue. */
 export function verdictOf(
   trial: Trial,
   rollouts: readonly Rollout[],
@@ -46,8 +46,8 @@ export function verdictOf(
 }
 
 /**
- * Explains why the release `fallback` may no longer fit the data, or returns undefined if nothing in the trial can have
- * migrated it. `objects` are the live workloads, pods and claims.
+ * Returns why the data may have been migrated during the trial, which would make a rollback to `fallback` unsafe.
+ * Undefined if nothing can have migrated it. `objects` are the live workloads, pods and claims.
  */
 export function possibleMigration(trial: Trial, fallback: Release, objects: readonly LiveObject[]): string | undefined {
   for (const { kind, namespace, name } of trial.workloads) {
@@ -57,7 +57,8 @@ export function possibleMigration(trial: Trial, fallback: Release, objects: read
     const pods = allPods.filter(({ metadata }) => isInTrial(metadata?.creationTimestamp));
     const startedContainers = pods.flatMap((pod) => startedIn(pod).map((container) => ({ pod, container })));
     if (kind === "Job") {
-      // A Job can delete its pods or itself, so it counts as run unless the live objects show otherwise.
+      // A Job's pods, or the Job itself, may have been deleted. So assume that it has run unless the live objects show
+      // otherwise.
       const hasNoEvidence = !workload || (pods.length === 0 && isInTrial(workload.object.metadata?.creationTimestamp));
       if (hasNoEvidence || startedContainers.length > 0) return `the one-shot step ${name} has run`;
     }

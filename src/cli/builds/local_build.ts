@@ -105,7 +105,7 @@ async function contextFiles({ env }: Cli, directory: string, dockerfileIgnorePat
   return {
     ignoreFile:
       (await readIfPresent(dockerfileIgnorePath)) ?? (await readIfPresent(`${directory}/.dockerignore`)) ?? "",
-    // The trailing slash follows a symbolic link to the directory.
+    // The trailing slash makes this work if `directory` is a symbolic link.
     walk: (shouldEnter) => env.files.walk(`${directory}/`, shouldEnter),
   };
 }

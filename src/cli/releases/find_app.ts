@@ -29,7 +29,10 @@ export async function findApp(cli: Cli, app: string): Promise<DeploymentRecord> 
   throw new Error(`several apps are named "${app}". Use one of these instead:\n${choices.join("\n")}`);
 }
 
-/** Returns the source that owns the app. The source must confirm that, because editors can write the record. */
+/**
+ * Returns the Git source that owns the app. Namespace editors can forge the record's owner, so the source's status must
+ * also name this app.
+ */
 export async function findOwningSource(cli: Cli, { id, owner }: DeploymentRecord): Promise<Source | undefined> {
   if (owner.type !== "source") return undefined;
   const name = printable(owner.name);

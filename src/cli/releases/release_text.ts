@@ -1,4 +1,7 @@
-/** The text of `wherry releases`. Editors can write a release, so control characters are removed from every field. */
+/**
+ * Formats the output of `wherry releases`. Control characters are removed from every field, because any editor of the
+ * namespace can modify a release.
+ */
 import type { Release } from "../../additions/deploy/releases/release.ts";
 import { shortCommit } from "../../additions/sources/source_text.ts";
 import { ageOf } from "../../lib/duration.ts";

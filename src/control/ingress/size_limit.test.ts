@@ -12,7 +12,7 @@ import { testCluster } from "../cluster.test_support.ts";
 import { runIngressController } from "./ingress_controller.ts";
 
 test(
-  "the leader raises events on the Ingresses that the nodes shed",
+  "the leader records events on the Ingresses that nodes drop for exceeding the size limit",
   () =>
     simulate(1, async (sim) => {
       const cluster = testCluster(sim);

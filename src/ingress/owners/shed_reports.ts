@@ -1,4 +1,7 @@
-/** Adds the objects that exceed the size limit (see state_budget.ts) to the events and statuses of a translation. */
+/**
+ * Reports the objects that are dropped ("shed") for exceeding the size limit (see state_budget.ts), through Ingress
+ * events and Gateway API statuses.
+ */
 import { tooLargeReason } from "../../additions/wherry_api/networking/host_record.ts";
 import type { KubeObject, Observed } from "../../kinds/kind.ts";
 import { falseCondition } from "../gateway/gateway_objects.ts";
@@ -13,7 +16,7 @@ export interface ReportedRoutes {
   readonly warnings: readonly { readonly object: Observed<KubeObject>; readonly message: string }[];
 }
 
-/** Lists the Gateways, ListenerSets and routes, each with its source. */
+/** Lists the Gateways, ListenerSets and routes, each with its source key (see `sourceOf`). */
 export function gatewaySources({ routes, parents }: GatewayRoutes): [string, Observed<KubeObject>][] {
   return [
     ...parents.map(({ kind, parent }): [string, Observed<KubeObject>] => [sourceOf(kind, parent), parent]),
@@ -21,7 +24,10 @@ export function gatewaySources({ routes, parents }: GatewayRoutes): [string, Obs
   ];
 }
 
-/** `shed` has the namespace that is over its share, for each source that is not fully served. */
+/**
+ * `shed` maps the source key of each object that is not fully served to the namespace that exceeds its share of the
+ * limit.
+ */
 export function withShedReports(
   ingresses: IngressRoutes,
   gateways: GatewayRoutes,

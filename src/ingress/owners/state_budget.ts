@@ -22,7 +22,7 @@ interface Item {
   readonly namespace: string;
   /** The size while the item is served, without `shared`. */
   bytes: number;
-  /** The size while the item's routes return 503. */
+  /** The size while the item is shed, so that its routes are "closed" and return 503. */
   closedBytes: number;
   /** The CAs and backend client certificates that the item uses. The state has one copy of each. */
   readonly shared: Set<string>;
@@ -54,6 +54,7 @@ export function withinBudget(state: HttpState, translation: Translation, limit =
 
 const sourceOfRoute = ({ key }: HttpRoute) => key.split("/", 3).join("/");
 const namespaceOfSource = (source: string) => source.split("/", 2)[1] ?? "";
+/** Whether the host is a wildcard or matches all names. */
 const isBroad = ({ name }: HttpHost) => name === "" || name.startsWith("*.");
 const sum = (values: Iterable<number>) => [...values].reduce((a, b) => a + b, 0);
 
@@ -79,7 +80,7 @@ class Budget {
   readonly #owners: HostOwners;
   readonly #sizes: StateSizes;
   readonly #items = new Map<string, Item>();
-  /** The item of each route of a table, in the same order. ACME challenges belong to no item. */
+  /** For each host's route table, the item of each route, in the same order. ACME challenges belong to no item. */
   readonly #routeItems = new Map<HttpHost, readonly (Item | undefined)[]>();
   readonly #streamItems = new Map<TlsRoute, Item>();
   readonly #certificateItems = new Map<HttpCertificate, Item>();
@@ -157,7 +158,7 @@ class Budget {
     }
   }
 
-  /** Chooses the items to shed. */
+  /** Chooses the items to shed (stop serving). */
   allocate(limit: number): void {
     const namespaces = [...Map.groupBy(this.#items.values(), ({ namespace }) => namespace)].map(([name, items]) => ({
       name,

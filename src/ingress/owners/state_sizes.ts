@@ -4,7 +4,7 @@ import { isSharedPem } from "../shared_cas.ts";
 
 /** The size of the quoted digest that replaces a large CA in a filter. */
 const digestBytes = 73;
-/** The sizes of longer strings are cached. */
+/** The size of a string is cached if the string is longer than this. */
 const maxUncachedLength = 256;
 
 type Routing = Pick<HttpRoute, "filters" | "backends">;

@@ -4,7 +4,7 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
 
-/** Short, because eviction waits for the result. */
+/** The timeout is short, because eviction waits for the result. */
 const timeoutMs = 2000;
 
 /**
@@ -18,7 +18,7 @@ export function keptImagesReader(client: Client, clock: Clock): () => Promise<re
       const { data } = await client.get(configMapKind, keptImagesConfigMap);
       lastList = (data?.[keptImagesKey] ?? "").split("\n").filter(Boolean);
     } catch (error) {
-      // A server of an earlier version denies the request.
+      // A server that runs an older Wherry version denies the request.
       if (isNotFound(error) || isForbidden(error)) lastList = [];
     }
   };

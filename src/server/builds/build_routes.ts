@@ -21,7 +21,10 @@ export interface BuildRouteOptions extends CoordinatorOptions {
   readonly stopSignal: AbortSignal;
 }
 
-/** The interval of empty lines in a response. Proxies close idle connections, and a step can be silent for minutes. */
+/**
+ * How often an empty line is sent in an idle response. Proxies close idle connections, and a build step can be silent
+ * for minutes.
+ */
 const keepAliveMs = 15_000;
 const bodyOptions: JsonBodyOptions = {
   maxBytes: maxRequestBytes,
@@ -65,7 +68,9 @@ export async function serveContext(options: BuildRouteOptions, request: Request,
   return jsonResponse(200, await options.caller.call(node, writeContext, body, { signal: request.signal }));
 }
 
-/** Sends the events of `work` as lines of JSON. The node limits the log, so a slow client cannot use much memory. */
+/**
+ * Streams the events of `work` as JSON lines. No backpressure is needed, because the node limits the size of the log.
+ */
 function eventStream(
   { clock, stopSignal }: BuildRouteOptions,
   work: (send: (event: BuildEvent) => void, signal: AbortSignal) => Promise<void>,

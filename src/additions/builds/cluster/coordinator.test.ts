@@ -35,7 +35,7 @@ const imageOf = (version: number) => builtImageName("shop", "web", String(versio
 interface NodeOptions extends Partial<BuildStatus> {
   readonly labels?: Record<string, string>;
   readonly spec?: Node["spec"];
-  /** Replaces the node's successful build. */
+  /** A custom build handler (default: the build succeeds). */
   readonly run?: () => Promise<Outcome>;
 }
 

@@ -1,4 +1,6 @@
-/** The server's part of a build: places it, relays its events, and makes the image available to every node. */
+/**
+ * The server's part of a build: chooses a node, relays the build's events, and makes the image available to every node.
+ */
 import type { Client } from "../../../client/client.ts";
 import { describeError } from "../../../env/log.ts";
 import { type Node, nodeKind } from "../../../kinds/core/node.ts";
@@ -36,7 +38,7 @@ const prepareTimeoutMs = 5000;
 const copyTimeoutMs = 30 * 60_000;
 const removeTimeoutMs = 30_000;
 
-/** Never throws. */
+/** Runs the build. Never throws: a failure is returned in the outcome. */
 export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun): Promise<Outcome> {
   try {
     const { items: nodes } = await options.client.listAll(nodeKind);

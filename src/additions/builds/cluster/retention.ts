@@ -47,8 +47,8 @@ export async function recordAndPrune({ client, remove }: RetentionOptions, build
 }
 
 /**
- * Changes the list of a name's images, which is ordered from oldest to newest. The record is a ConfigMap in
- * kube-system, so that the namespace's users cannot change what is removed. It stores only the tags.
+ * Updates the recorded images for one image name, which are ordered from oldest to newest. The record is a ConfigMap in
+ * kube-system, so that the namespace's users cannot influence which images are removed. It stores only the tags.
  */
 async function updateRecord(
   client: Client,
@@ -73,7 +73,7 @@ async function updateRecord(
   }
 }
 
-/** Searches the workloads of all namespaces, and the ConfigMaps and Secrets of `namespace`. */
+/** Returns the built images that are referenced by any workload, or by a ConfigMap or Secret in `namespace`. */
 async function referencedImages(client: Client, namespace: string): Promise<Set<string>> {
   const lists = [
     () => client.listAll(deploymentKind),

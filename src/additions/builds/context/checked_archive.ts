@@ -12,9 +12,9 @@ const maxTotalPathLength = 30_000_000;
 const maxModifiedAt = 8 ** 11 - 1;
 
 /**
- * Throws BuildFailed unless each entry is new, and is either one of the directories `roots` or directly inside an
- * earlier directory. No entry can therefore be written through a symbolic link. Links may point anywhere, because
- * BuildKit resolves them inside the context.
+ * Yields the rewritten archive. Throws BuildFailed unless each entry has a unique path, and is either one of the
+ * `roots` directories or directly inside an earlier directory. This ensures that no entry is written through a symbolic
+ * link. Links may point anywhere, because BuildKit resolves them inside the context.
  */
 export async function* checkedArchive(
   archive: AsyncIterable<Uint8Array>,

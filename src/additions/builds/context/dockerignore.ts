@@ -67,8 +67,8 @@ function parsePattern(line: string): Pattern {
 }
 
 /**
- * Tracks every position in the path that the tokens can reach. A regular expression would take exponential time for
- * some patterns, and servers match the patterns of Git repositories.
+ * Matches by tracking every position in the path that the tokens can reach. A regular expression is not used, because
+ * it takes exponential time for some patterns, and servers match untrusted patterns from Git repositories.
  */
 function matchesPathOrParent(tokens: readonly Token[], path: string): boolean {
   const characters = [...path];

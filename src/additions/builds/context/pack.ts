@@ -63,7 +63,10 @@ function largestPart(entries: readonly LocalEntry[]): string {
   return `including ${formatBytes(largest.bytes)} in ${largest.name}`;
 }
 
-/** Yields an excluded directory only if something below it is included. */
+/**
+ * Yields the entries that .dockerignore does not exclude. An excluded directory is still yielded if something below it
+ * is included.
+ */
 async function* includedEntries({ ignoreFile, walk }: ContextFiles): AsyncGenerator<LocalEntry> {
   const rules = new IgnoreRules(ignoreFile);
   const excludedDirectories = new Map<string, LocalEntry>();

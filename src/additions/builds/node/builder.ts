@@ -2,7 +2,7 @@
 import type { BuildSpec, BuiltImage } from "../protocol.ts";
 
 export interface BuilderHost {
-  /** Returns why this host cannot build, with the next step. */
+  /** Returns why this host cannot build and how to fix that, or undefined if it can build. */
   problem(): Promise<string | undefined>;
   /** Starts a builder, and removes any earlier one. It does not wait for the builder's daemon. */
   start(settings: BuilderSettings): Promise<Builder>;

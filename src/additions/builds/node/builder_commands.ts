@@ -10,7 +10,10 @@ export const inputsRoot = "/run/inputs";
 /** The name of the built image inside the builder. */
 export const resultTag = "wherry.invalid/result:build";
 
-/** The network of the build's steps. It is link-local, so that it cannot hide a host that a build may reach. */
+/**
+ * The network of the build's steps. It is link-local, so that it cannot overlap the address of a host that a build
+ * needs.
+ */
 const stepNetwork = { cidr: "169.254.200.0/24", gateway: "169.254.200.1/24" };
 
 /**
@@ -75,7 +78,8 @@ export const unpackCommand = (directory: string): string[] => [
 export function inputsArchive({ dockerfile, secrets }: BuildSpec): Uint8Array[] {
   const files: [path: string, content: Uint8Array][] = [
     ["dockerfile/Dockerfile", Buffer.from(dockerfile)],
-    // This overrides the context's .dockerignore. The client has applied the rules, possibly from a different file.
+    // This empty file overrides the context's .dockerignore, because the client has already applied the ignore rules,
+    // possibly from a different file.
     ["dockerfile/Dockerfile.dockerignore", Buffer.from("# No rules.\n")],
     ...Object.entries(secrets).map(([id, value]): [string, Uint8Array] => [
       `secrets/${id}`,

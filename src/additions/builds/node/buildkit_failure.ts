@@ -15,7 +15,8 @@ const reasons: readonly (readonly [RegExp, FailureReason])[] = [
 ];
 
 export function buildKitFailure(logTail: string): Failure {
-  // The output of steps has a prefix, so only buildx itself writes lines that start like these.
+  // Each line of a step's output has a prefix, so a line that starts with "ERROR:" or "Dockerfile:" comes from buildx
+  // itself.
   const error = [...logTail.matchAll(/^(?:ERROR|error): (.*)$/gm)].at(-1)?.[1];
   const location = [...logTail.matchAll(/^Dockerfile:(\d+)$/gm)].at(-1)?.[1];
   if (error === undefined) {

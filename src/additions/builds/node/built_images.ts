@@ -1,4 +1,4 @@
-/** Serves, copies and removes the built images of this node. No other image can be named here. */
+/** Serves, copies and removes the built images of this node. The names of all other images are rejected. */
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { verifiedArchive } from "../../../lib/images/archive.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
@@ -26,7 +26,10 @@ export class BuiltImages {
     return this.#runtime.saveImage(builtImage(image), signal);
   }
 
-  /** Pulls the image from the node `from`. That node may be an agent, so its archive must not set any other tag. */
+  /**
+   * Pulls the image from the node `from`. That node may be an agent, which is less trusted than a server, so the
+   * archive is not allowed to set any other tag.
+   */
   async copy(image: string, from: string, signal: AbortSignal): Promise<void> {
     if ((await this.#runtime.imageStatus(builtImage(image))) !== undefined) return;
     const archive = await this.#caller.stream(from, downloadBuiltImage, { image }, signal);

@@ -40,7 +40,7 @@ export interface RunningBuild {
   report(progress: Progress): void;
 }
 
-/** How often the node's resources are checked, and the log is sent. */
+/** How often the node's resources are checked and new log output is sent. */
 const watchIntervalMs = 250;
 
 /** Throws BuildFailed. The builder has been removed when the promise settles. */
@@ -77,7 +77,7 @@ export async function executeBuild(options: ExecuteOptions, build: RunningBuild)
     const wasStopped = stop.signal.aborted;
     const isOom = !wasStopped && (await builder.wasOomKilled().catch(() => false));
     const failed = isOom ? outOfMemory(nodeName, memory) : asFailure(nodeName, wasStopped ? stop.signal.reason : error);
-    // A daemon that was killed while it started says nothing about its cache.
+    // If the daemon failed to start, assume that its cache is corrupt, unless the daemon was stopped or OOM-killed.
     isCacheUsable = failed.failure.reason !== "DiskFull" && (isCacheUsable || wasStopped || isOom);
     throw failed;
   } finally {
@@ -144,7 +144,8 @@ async function buildAndStore(
       await runtime.loadImage(verifiedArchive(await builder.saveResult(), { rename: image }), stop.signal);
     return { image, ...details };
   } finally {
-    // BuildKit does not count base images, so leave room for them below the limit for the directory.
+    // Prune to half of the cache limit, because the cache directory also holds base images, which BuildKit does not
+    // count.
     if (!stop.signal.aborted)
       await builder
         .prune(Math.floor(settings.cacheBytes / 2))

@@ -31,7 +31,8 @@ export class BuildQueue {
     const { host, measure, nodeName } = this.#options;
     this.#supersede(namespace, key);
     const resources = await measure();
-    // A running build frees its memory and disk space before the next one starts.
+    // Ignore a shortage while a build is running, because that build frees its memory and disk space before the next
+    // one starts.
     const shortage = this.#builds.size === 0 ? shortageOf(nodeName, resources) : undefined;
     return {
       problem: (await host.problem()) ?? this.#queueProblem(namespace),
@@ -73,8 +74,8 @@ export class BuildQueue {
   }
 
   /**
-   * Stops the running build, so that no pod has to be evicted. If no build is running and the disk is short, deletes
-   * the caches. Returns false if there was nothing to free.
+   * Frees resources for the eviction manager, so that no pod has to be evicted. Stops the running build or, if there is
+   * none and disk space is low, deletes the caches. Returns false if there was nothing to free.
    */
   async reclaim(resource: "memory" | "disk"): Promise<boolean> {
     const { nodeName, caches } = this.#options;
@@ -105,7 +106,7 @@ export class BuildQueue {
     return result;
   }
 
-  /** Deletes the caches if the disk is short. Throws BuildFailed if the node still has no room for a build. */
+  /** Deletes the caches if disk space is low. Throws BuildFailed if the node still lacks the resources for a build. */
   async #makeRoom(): Promise<void> {
     const { nodeName, caches, measure } = this.#options;
     if (shortageOf(nodeName, await measure())?.failure.reason === "DiskFull") await caches.deleteAll();

@@ -41,7 +41,7 @@ export interface MemoryLimit {
 /** `configuredBytes` defaults to half of the node's memory. */
 export function memoryLimitOf(node: NodeResources, configuredBytes: number | undefined): MemoryLimit {
   const wanted = configuredBytes ?? node.memoryBytes / 2;
-  // Leave a second margin, so that a build reaches its own limit before the node has to stop it.
+  // Subtract the margin a second time, so that a build reaches its own limit before the node has to stop it.
   const free = Math.max(minMemoryBytes, freeMemoryBytes(node) - memoryMarginBytes);
   return { bytes: Math.floor(Math.min(wanted, free) / mebibyte) * mebibyte, isLowered: free < wanted };
 }

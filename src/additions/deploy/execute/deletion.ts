@@ -52,8 +52,8 @@ export async function deleteAndWait(context: DeployContext, target: LiveObject, 
 }
 
 /**
- * Shortens the grace period of the workload's terminating pods, until `done` is aborted. Pods that the garbage
- * collector has not deleted yet are skipped, because a pod that is deleted before its controller would be replaced.
+ * Shortens the grace period of the workload's terminating pods, until `done` is aborted. Pods that are not terminating
+ * yet are skipped: if such a pod were deleted, its controller would replace it.
  */
 export async function shortenGrace(
   context: DeployContext,

@@ -16,8 +16,8 @@ import { undefinedIfHidden } from "../record/store.ts";
 import { listAt } from "../record/workloads.ts";
 
 /**
- * The result of a check. "pending" means that the result is not known yet. `mayPass` marks a problem that is often
- * transient.
+ * The result of a check. "pending" means that the result is not known yet. `mayPass` is true if the problem often
+ * resolves itself.
  */
 export type Outcome = "ok" | "pending" | { readonly problem: string; readonly mayPass?: boolean };
 

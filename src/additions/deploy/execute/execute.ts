@@ -207,9 +207,10 @@ class Execution {
       manifest,
       isNew ? undefined : liveObject(observed, manifest),
     );
-    // The preview has reported the server's warnings.
+    // Ignore the server's warnings, because the preview has already reported them.
     const options = { manager, annotations, resetsVariables: true, prunesStringData: true, warn: () => undefined };
-    // Create a new object instead of applying it, because the lock does not stop another project from taking this name.
+    // Use create instead of apply, so that the request fails if another project has just taken this name. The lock does
+    // not prevent that.
     if (isNew && this.#checked.isProject) {
       const created =
         this.#options.write === undefined &&

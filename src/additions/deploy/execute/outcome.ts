@@ -183,8 +183,8 @@ export async function reportEntrances<T extends Workload>(
 }
 
 /**
- * Reports the image volumes that were gone when the workloads' current pods started. Only the node knows that, and it
- * reports it in an event.
+ * Reports image volumes (the volumes for an image's VOLUME paths) whose data was missing when the workloads' current
+ * pods started. Only the node can detect this, and it reports it in an Event.
  */
 export async function reportLostVolumes(context: DeployContext, workloads: readonly Workload[]): Promise<void> {
   for (const [namespace, own] of Map.groupBy(workloads, (each) => each.namespace)) {

@@ -55,7 +55,9 @@ export function recordedImages(workload: AnyObject): LastImages | undefined {
   }
 }
 
-/** The images that `stop` recorded. Empty if the workload has changed since the stop. */
+/**
+ * The images that `stop` recorded. Empty if the workload has changed since the stop, which itself adds one generation.
+ */
 function imagesBeforeStop({ object }: LiveObject): LastImages["containers"] {
   const recorded = recordedImages(object);
   return recorded !== undefined && Number(object.metadata?.generation ?? 0) <= recorded.generation + 1

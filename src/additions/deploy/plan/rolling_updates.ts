@@ -1,6 +1,6 @@
 /**
- * Compose stops a container before it starts the replacement. This file rewrites a stateless service, so that its old
- * pod serves requests until the new pod accepts connections.
+ * Rewrites a stateless Compose service to use a rolling update, so that its old pod serves requests until the new pod
+ * accepts connections. By default, Compose stops a container before it starts the replacement.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
@@ -29,7 +29,8 @@ export function withRollingUpdates(observed: Observed, bundle: Bundle): Bundle {
     const [preferred, other] = isRolling ? [rolling, manifest] : [manifest, rolling];
     const hasAppliedTemplate = ({ object }: Manifest) =>
       equalJson(fieldOf(object, "spec", "template"), fieldOf(applied, "spec", "template"));
-    // Switch only when the pods are replaced anyway, because adding or removing the probe restarts them.
+    // Switch between the rolling and the plain form only if the pods are replaced anyway. The rolling form adds a
+    // startup probe, so switching restarts them.
     if (hasAppliedTemplate(preferred) || !hasAppliedTemplate(other)) return preferred;
     return other === manifest || fieldOf(applied, "spec", "minReadySeconds") !== undefined ? other : preferred;
   });
@@ -55,7 +56,8 @@ function isStateless(workload: AnyObject): boolean {
 }
 
 /**
- * The TCP ports of the pod that routes forward to. Without a route, the ports that the service publishes or exposes.
+ * Returns the pod's TCP ports that an Ingress routes to. If there are none, returns all TCP ports that the service
+ * publishes or exposes.
  */
 function targetPorts({ manifests }: Bundle, workload: AnyObject): unknown[] {
   const services = manifests.filter((one) => isKind(one, "Service") && selects(one.object, workload));
@@ -79,7 +81,7 @@ function asRolling(manifest: Manifest, bundle: Bundle): Manifest {
   const object = structuredClone(manifest.object);
   const [container] = podTemplateOf(object)?.spec.containers ?? [];
   if (!isRecord(object.spec) || container === undefined) return manifest;
-  // With several ports, it is unknown which of them the service really listens on.
+  // Add a probe only for a single port. With several ports, it is unknown which of them the service really listens on.
   const [port, ...otherPorts] = targetPorts(bundle, object);
   const hasProbe = containersOf(object).some(({ readinessProbe, startupProbe }) => readinessProbe ?? startupProbe);
   if (port !== undefined && otherPorts.length === 0 && !hasProbe)

@@ -46,7 +46,10 @@ export function dataOf(object: AnyObject): string[] {
 const nameOf = (object: AnyObject) => object.metadata?.name ?? "";
 const listAt = (value: unknown, ...path: readonly string[]): unknown[] => [fieldOf(value, ...path) ?? []].flat();
 
-/** Whether both are in the same namespace. A converted Compose object has no namespace yet, and matches any. */
+/**
+ * Whether both objects are in the same namespace. An object converted from Compose has no namespace yet, so it matches
+ * every namespace.
+ */
 const isInSameNamespace = ({ metadata: a }: AnyObject, { metadata: b }: AnyObject) =>
   a?.namespace === undefined || b?.namespace === undefined || a.namespace === b.namespace;
 

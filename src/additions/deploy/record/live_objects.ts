@@ -8,9 +8,7 @@ import type { LiveObject } from "../plan/plan.ts";
 import { undefinedIfHidden } from "./store.ts";
 import { targetKey } from "./workloads.ts";
 
-/**
- * The maximum number of concurrent requests. It is below the number that API Priority and Fairness queues for one user.
- */
+/** The maximum number of concurrent requests. It is below the per-user queue limit of API Priority and Fairness. */
 const parallelRequests = 16;
 
 export interface Listing {

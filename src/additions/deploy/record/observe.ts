@@ -46,6 +46,7 @@ import { unrecordedSources } from "./unrecorded_sources.ts";
 import { keyReferenceOf } from "./variables.ts";
 import { containersOf, isActive, isTopWorkload, listAt, targetKey } from "./workloads.ts";
 
+/** The workload kinds that are checked for writing to the same data. */
 const writerKinds = [deploymentKind, daemonSetKind, statefulSetKind, jobKind];
 const listedKinds = [
   ...writerKinds,

@@ -10,7 +10,8 @@ import { projectOf, targetKey } from "./workloads.ts";
 
 /**
  * Re-adds the annotation that marks objects as part of the deployment `id`, because `kubectl replace` drops it.
- * `applied` must come from a list that users cannot edit.
+ * `applied` lists the objects that the deployment applied. It is trusted, so it must come from storage that users
+ * cannot edit.
  */
 export async function restoreMembership(
   { api, manager }: Pick<DeployContext, "api" | "manager">,

@@ -1,4 +1,7 @@
-/** The Secret that holds what a release has deployed, and its log. Any editor of the namespace can write it. */
+/**
+ * Reads and writes the Secret that holds a release's deployed objects and its log. The content is untrusted, because
+ * any editor of the namespace can write the Secret.
+ */
 import { gunzipSync, gzipSync } from "node:zlib";
 import * as z from "zod/mini";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
@@ -13,7 +16,7 @@ import type { DeploymentId } from "../record/record.ts";
 import { recordName, undefinedIfHidden } from "../record/store.ts";
 import { readReleases, updateReleases } from "./ledger.ts";
 
-/** On a release's Secret: the deployment's name. */
+/** The label on a release's Secret. Its value is the deployment's name. */
 export const releaseLabel = "wherry.io/release-of";
 const [contentKey, logKey] = ["content.json.gz", "log"];
 /** Leaves room for the log in a Secret's 1 MiB. */
@@ -104,7 +107,8 @@ export async function readLog(api: RestClient, id: DeploymentId, number: number)
 /** Deletes the Secrets of the releases that are no longer listed. */
 export async function deleteUnlistedContent(api: RestClient, id: DeploymentId): Promise<void> {
   const labelSelector = `${releaseLabel}=${objectName(id.name)}`;
-  // List the Secrets first, because a concurrent deploy lists its release before it writes the Secret.
+  // Read the Secrets before the release list. A concurrent deploy adds its release to the list before it writes the
+  // Secret, so a new Secret is never mistaken for an unlisted one.
   const { items } = await readAnyList(api, secretKind, id.namespace, { labelSelector });
   const listed = (await readReleases(api, id)).map(({ number }) => secretName(id, number));
   for (const { metadata: { name = "", uid } = {} } of items)
@@ -112,7 +116,7 @@ export async function deleteUnlistedContent(api: RestClient, id: DeploymentId): 
       await deleteObject(api, { kind: secretKind, namespace: id.namespace, name }, { uid }).catch(undefinedIfHidden);
 }
 
-/** Deletes all releases of a deployment, as far as the caller may. */
+/** Deletes all releases of a deployment. Skips anything that the caller may not delete. */
 export async function deleteReleases(api: RestClient, id: DeploymentId): Promise<void> {
   await updateReleases(api, id, () => []).catch(undefinedIfHidden);
   await deleteUnlistedContent(api, id).catch(undefinedIfHidden);

@@ -1,4 +1,4 @@
-/** Makes a stored workload run the images that it ran, although their tags may have moved. */
+/** Pins the workloads of a stored release to the exact images that they ran, because the tags may have moved since. */
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { DeployError } from "../context.ts";
@@ -53,7 +53,10 @@ export async function withReleaseImages(
   return { manifest: preferredNode === undefined ? pinned : withPreferredNode(pinned, preferredNode), notes };
 }
 
-/** Returns the manifest with the live image references if its pods already run, so that they are not restarted. */
+/**
+ * If the live pods already run the release's images and pod template, returns the manifest with the live image
+ * references, so that the pods are not restarted.
+ */
 function asRunning(manifest: Manifest, entries: readonly ReleaseImage[], objects: readonly LiveObject[]) {
   const live = findWorkload(objects, titleOfObject(refOf(manifest)));
   const applied = live && lastApplied(live.object);
@@ -74,7 +77,10 @@ function withImages(manifest: Manifest, images: ReadonlyMap<string | undefined, 
   return { ...manifest, object };
 }
 
-/** Other nodes can neither pull an image by its ID nor request it from a peer. */
+/**
+ * Makes the pods prefer `node`. This is needed for an image that is referenced by ID, because other nodes can neither
+ * pull it nor request it from a peer.
+ */
 function withPreferredNode(manifest: Manifest, node: string): Manifest {
   const object = structuredClone(manifest.object);
   const spec = podTemplateOf(object)?.spec;

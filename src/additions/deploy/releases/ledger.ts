@@ -1,4 +1,4 @@
-/** Stores the list of releases beside the record, in the same ConfigMap. */
+/** Stores a deployment's list of releases in the ConfigMap that holds its deployment record. */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject, readAnyList } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";

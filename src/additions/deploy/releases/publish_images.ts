@@ -1,4 +1,7 @@
-/** Runs on the leader, and lists the images of recent releases for the nodes, which may not read the records. */
+/**
+ * Runs on the leader, and publishes the images of recent releases in a ConfigMap. Nodes need this list to keep those
+ * images, and are not allowed to read the deployment records.
+ */
 import type { Client } from "../../../client/client.ts";
 import { Informer } from "../../../client/informer.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
@@ -19,7 +22,7 @@ export interface PublishOptions {
 }
 
 const maxBytes = 900_000;
-/** Changes within this time are combined into one write. A failed write is retried after `retryMs`. */
+/** Changes within `batchMs` are combined into one write. A failed write is retried after `retryMs`. */
 const [batchMs, retryMs] = [1000, 10_000];
 
 /** Takes images from the namespaces in turn, so that one namespace cannot fill the list. Pure. */

@@ -20,14 +20,17 @@ import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
 /** Describes where a deploy comes from. */
 export interface ReleaseOrigin extends Pick<Release, "source" | "commit" | "restores"> {
   readonly via: "cli" | "console" | "git";
-  /** Default: the user of the context's client. */
+  /** The user who deploys (default: the user of the context's client). */
   readonly user?: string | undefined;
   readonly request?: ReleaseContent["request"];
   /** Objects outside the release's scope that the bundle lacks, because it was restored from a release. */
   readonly omitted?: ReleaseContent["omitted"] | undefined;
 }
 
-/** At three bytes for each character, this fits beside the largest content. */
+/**
+ * The maximum number of characters in the log. Even at three bytes per character, it fits in the Secret with the
+ * largest content.
+ */
 const maxLogLength = 15_000;
 
 export class ReleaseRecorder {
@@ -47,7 +50,7 @@ export class ReleaseRecorder {
     this.#only = only;
   }
 
-  /** Lists the release as unfinished. The record must exist. Later calls do nothing. */
+  /** Adds the release to the list as "unfinished". The deployment record must exist. Later calls do nothing. */
   async start(checked: CheckedPlan): Promise<void> {
     const id = checked.plan.record?.id;
     if (id === undefined || this.#hasStarted) return;
@@ -88,7 +91,7 @@ export class ReleaseRecorder {
     const earlier = await readReleases(api, id).catch(undefinedIfHidden);
     if (earlier === undefined) return;
     const [latest] = earlier;
-    // A rollback counts even if it changes nothing, so that the next rollback goes further back.
+    // Record a rollback even if it changes nothing, so that the next rollback goes further back.
     const isSameRelease = restores === undefined || restores === (latest?.restores ?? latest?.number);
     if (isIdle && isSameRelease && latest?.outcome === "deployed") return;
     const snapshot = snapshotOf(this.#bundle, observed, this.#only);
@@ -103,7 +106,7 @@ export class ReleaseRecorder {
     };
     const releases = await updateReleases(api, id, ([newest, ...older]) => [
       { number: (newest?.number ?? 0) + 1, ...entry },
-      // The previous release may have ended before its containers started.
+      // Fill in the previous release's image IDs, because its deploy may have finished before its containers started.
       ...(newest ? [{ ...newest, images: withImageIds(newest.images, observed.objects) }] : []),
       ...older,
     ]);

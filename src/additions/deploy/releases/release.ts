@@ -38,7 +38,7 @@ export const Release = z.object({
 export type Release = z.infer<typeof Release>;
 
 const maxReleases = 10;
-/** The running release and the five before it. */
+/** The number of deployed releases that are always kept: the running release and the five before it. */
 const maxRestorable = 6;
 
 /** Parses a stored list, newest first. Damaged entries are dropped. */
@@ -61,7 +61,7 @@ export function keptReleases(releases: readonly Release[]): Release[] {
   return releases.filter((release, index) => index < maxReleases || deployed.includes(release));
 }
 
-/** The images that must not be collected, by ID. An image whose ID is not known yet is listed by its name. */
+/** The images that must not be garbage-collected, by ID. An image whose ID is not known yet is listed by its name. */
 export function keptImages(releases: readonly Release[]): string[] {
   const images = [...releases.slice(0, 1), ...newestDeployed(releases)].flatMap((release) => release.images);
   return [...new Set(images.map(({ id, image }) => id ?? image))];

@@ -1,4 +1,4 @@
-/** Deploys a stored release again, with the caller's rights. */
+/** Deploys a stored release again, with the caller's permissions. */
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
@@ -28,11 +28,11 @@ export interface RollbackRequest {
   readonly id: DeploymentId;
   /** The deployment's present owner, which the caller has verified. A rollback does not change it. */
   readonly owner: Owner;
-  /** Default: see `previousRelease`. */
+  /** The release to restore (default: see `previousRelease`). */
   readonly number?: number | undefined;
-  /** Also restores the Jobs, which runs those that differ. */
+  /** Whether to also restore the Jobs. A Job that differs from the live one then runs again. */
   readonly runsJobs?: boolean | undefined;
-  /** Uses the images that the tags name now. */
+  /** Whether to use the images that the tags point to now, instead of the images that the release ran. */
   readonly usesTags?: boolean | undefined;
 }
 
@@ -45,7 +45,7 @@ export interface Rollback {
   readonly options: { readonly only: (manifest: Manifest) => boolean; readonly scope: PlanOptions["scope"] };
 }
 
-/** Only reads. Throws DeployError if the release cannot be restored. */
+/** Prepares a rollback without changing anything. Throws DeployError if the release cannot be restored. */
 export async function prepareRollback(
   context: DeployContext,
   request: RollbackRequest,

@@ -1,9 +1,10 @@
 /**
- * Limits a release to what the editors of its namespace can write themselves, because they can also write the release.
+ * Limits a release to the objects that editors of its namespace may write. Editors can also modify a stored release, so
+ * a rollback must not apply anything that they could not apply themselves.
  */
 import type { ObjectRef } from "../manifest.ts";
 
-/** The kinds of the `edit` role that a deployment can have, by API version. */
+/** The kinds that a release may contain, by API version. The `edit` role can write all of them. */
 const editableKinds: ReadonlyMap<string, readonly string[]> = new Map([
   ["v1", ["ConfigMap", "PersistentVolumeClaim", "Pod", "ReplicationController", "Secret", "Service", "ServiceAccount"]],
   ["apps/v1", ["DaemonSet", "Deployment", "ReplicaSet", "StatefulSet"]],
@@ -17,5 +18,5 @@ const editableKinds: ReadonlyMap<string, readonly string[]> = new Map([
 export const isInScope = (namespace: string, object: ObjectRef): boolean =>
   object.namespace === namespace && editableKinds.get(object.apiVersion)?.includes(object.kind) === true;
 
-/** Such as "Deployment/web". */
+/** Returns a title such as "Deployment/web". */
 export const titleOfObject = ({ kind, name }: Pick<ObjectRef, "kind" | "name">): string => `${kind}/${name}`;

@@ -21,8 +21,8 @@ export interface Snapshot {
 const [maxChanges, maxFields, maxImages] = [20, 8, 100];
 
 /**
- * If the deploy applies only some services, the snapshot has the other services as they run, not as the files have
- * them.
+ * Builds the snapshot. If the deploy applies only some services, the others are taken from the cluster, not from the
+ * files.
  */
 export function snapshotOf(bundle: Bundle, observed: Observed, only: PlanOptions["only"]): Snapshot {
   const isApplied = (manifest: Manifest) => only?.(manifest) !== false;

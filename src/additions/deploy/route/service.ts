@@ -104,7 +104,7 @@ export class DeployService {
       previewTimeoutMs,
     )((context) =>
       previewRemoval(context, request).catch((error: unknown) => {
-        // A preview returns its problems instead of throwing, so a DeployError here means a missing right.
+        // A preview returns its problems instead of throwing, so a DeployError here means a missing permission.
         throw error instanceof DeployError ? new StatusError(403, "Forbidden", error.message) : error;
       }),
     );
@@ -169,7 +169,8 @@ export class DeployService {
         return context.report({ type: "note", text });
       });
     };
-    // The saved files are in the namespace of the first object, which may have other readers than the record's.
+    // Store the request with the release only if the saved files are in the same namespace as the release record.
+    // Otherwise, users who may not read the files could read the request.
     const savedRequest = saved?.namespace === bundle.namespace ? savedPartOf(request) : undefined;
     const release = { via: "console", user: caller.name, request: savedRequest } as const;
     const { isOk } = await applyBundle({ ...context, report }, bundle, {

@@ -114,8 +114,8 @@ class Tree {
   }
 
   /**
-   * Returns the files below `root`, or undefined if they exceed the limits. `deployDirectory` is the directory to deploy, in which
-   * an escaping symlink is an error.
+   * Returns the files below `root`, or undefined if they exceed the limits. A symlink to outside the repository is an
+   * error if it is in `deployDirectory`, and is skipped otherwise.
    */
   select(root: string, deployDirectory: string, limits: FileLimits) {
     const files = new Map<string, TreeEntry>();

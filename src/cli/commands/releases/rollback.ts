@@ -73,7 +73,10 @@ export function define(cli: Cli) {
     });
 }
 
-/** Removes control characters from messages, because they can quote a stored release. */
+/**
+ * Returns a deploy context that strips control characters from messages, because they can quote a stored release, which
+ * users can edit.
+ */
 async function printableContext(cli: Cli): Promise<DeployContext> {
   const context = await deployContext(cli);
   const report: DeployContext["report"] = (event) => {

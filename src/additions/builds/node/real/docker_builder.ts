@@ -106,7 +106,8 @@ class DockerBuilder implements Builder {
       if ((await images.status(pauseImage)) === undefined) await images.loadPause();
       const info = DaemonInfo.parse(await this.#host.request("GET", "/info"));
       await this.#createAndStart(containerBody(settings, info, { BlkioWeight: 10 })).catch((error: unknown) => {
-        // Docker does not detect every kernel that lacks I/O weights.
+        // Retry without an I/O weight if the kernel does not support it, because Docker does not always detect that
+        // itself.
         if (!/\b(io|blkio)(\.bfq)?\.weight/.test(String(error))) throw error;
         return this.#createAndStart(containerBody(settings, info, {}));
       });

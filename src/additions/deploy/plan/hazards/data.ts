@@ -91,9 +91,9 @@ function lostMount(comparison: Comparison, change: ServiceChange, old: RecordedM
     isMissing(comparison, isMoved ? { ...change, next: before } : change, old.backing.name)
   )
     return undefined;
-  // Rename detection is a heuristic, so do not report a loss if a service still mounts the data. Ignore a service that
-  // already mounted the data before, such as a backup job, if it only reads the data or if the renamed service kept its
-  // image.
+  // Rename detection is a heuristic, so do not report a loss if a service still mounts the data. A service that already
+  // mounted the data before, such as a backup job, does not count in two cases: it only reads the data, or the renamed
+  // service kept its image.
   const isOnOld = ({ backing }: RecordedMount) => isSameBacking(backing, old.backing);
   const isStillMounted = services.some((one) => {
     const sameDataMount = isLeftInOldNamespace(old, before, one.next) ? undefined : one.next.mounts.find(isOnOld);

@@ -59,7 +59,7 @@ function takenDeployment(comparison: Comparison): Hazard | undefined {
     );
   if (owner.type === "user" || record.owner.type === "source" || record.isReleased || record.objects.length === 0)
     return undefined;
-  // It is no hazard if the source would deploy exactly what already runs.
+  // There is no hazard if the source would deploy exactly what already runs.
   const compared = selected.filter((one) => type !== "compose" || isTopWorkload(one));
   if (compared.some(liveOf) && compared.every((one) => !liveOf(one) || isUnchanged(one, liveOf(one)))) return undefined;
   const message = `a user has deployed ${title} from other files, and the source would replace it`;

@@ -26,7 +26,7 @@ import { describeBacking } from "../keep_data.ts";
 import type { Leftovers } from "../leftovers.ts";
 import type { LiveObject } from "../plan.ts";
 
-/** What it takes to transfer data or ports from old workloads to new ones. */
+/** The steps and hazards involved in transferring data or ports from old workloads to new ones. */
 export interface Handover {
   /** The workloads and Services that must be deleted before the manifests are applied. */
   readonly stopped: readonly LiveObject[];
@@ -95,8 +95,8 @@ interface Conflict {
  */
 function conflicts(comparison: Comparison, { superseded, orphans }: Leftovers): Conflict[] {
   const { observed, bundle, selected, liveOf } = comparison;
-  // For plain manifests, treat a stopped orphan as running, because the web console's Start button would resume it. For
-  // a Compose project, `replacedOrphans` in ../run_state.ts prevents that.
+  // For plain manifests, treat a stopped orphan as running, because the web console's Start button would resume it. A
+  // Compose project does not need this: `replacedOrphans` in ../run_state.ts keeps such an orphan stopped.
   const willResume = (one: LiveObject) =>
     bundle.project === undefined &&
     orphans.includes(one) &&

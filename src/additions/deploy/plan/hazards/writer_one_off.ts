@@ -32,8 +32,8 @@ function isCopyOf(pod: AnyObject, workload: AnyObject): boolean {
 }
 
 /**
- * Returns a hazard (a risky change that the user must confirm) for each workload that has such a one-off pod.
- * `starting` lists the workloads that are about to start.
+ * Returns a hazard (a risky change that the user must confirm) for each workload that is about to start while a one-off
+ * pod runs the same process on the same volumes.
  */
 export function oneOffHazards(objects: readonly LiveObject[], starting: readonly LiveObject[]): Hazard[] {
   const pods = objects.filter(
@@ -64,6 +64,7 @@ function runsAgain(live: AnyObject, next: AnyObject): boolean {
   return hasFailed || !equalJson(fieldOf(lastApplied(live), "spec"), spec);
 }
 
+/** Returns the one-off hazards for the workloads that a deploy would start. */
 export function deployedOneOffHazards({ observed, selected, liveOf, options }: Comparison): Hazard[] {
   const starting = selected.filter((manifest) => {
     const live = liveOf(manifest);

@@ -22,7 +22,7 @@ export function portHandover(comparison: Comparison, leftovers: Leftovers, prune
   const stopped: LiveObject[] = [];
   const hazards: Hazard[] = [];
   for (const [holder, requester, port] of heldPorts(comparison, leftovers)) {
-    // A Service that gives up a port is applied before the others.
+    // Skip a Service that this deploy updates: it is applied before the others, so it releases the port in time.
     if (selected.some((one) => targetKey(one) === targetKey(holder))) continue;
     const workload = isKind(holder, "Service")
       ? observed.objects.find((one) => isTopWorkload(one) && selects(holder.object, one.object))
