@@ -105,7 +105,7 @@ test.each<[string, string, Record<string, string>?]>([
   ["canary-weight", "ten", { canary: "true" }],
   ["canary-weight-total", "10", { canary: "true" }],
   ["canary-by-header-pattern", "(?R)", { canary: "true", "canary-by-header": "x" }],
-])("%s: %s cannot be honoured, and the event names the value", (name, value, others = {}) => {
+])("the unsupported annotation %s: %s is ignored, and the event names the value", (name, value, others = {}) => {
   const { ignored } = settingsOf({ ...others, [name]: value });
   expect(ignored).toHaveLength(1);
   expect(ignored[0]).toStartWith(`nginx.ingress.kubernetes.io/${name} (`);

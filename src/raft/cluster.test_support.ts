@@ -55,11 +55,9 @@ export interface ClusterOptions {
   readonly conf: ConfState;
   readonly random: () => number;
   readonly reads?: "readIndex" | "lease";
-  /**
-   * The IDs that are or may become witnesses (voters without data). `witnessOn` selects whether a witness is a process,
-   * or a record in shared storage (a register) that the members update themselves.
-   */
+  /** The IDs that are or may become witnesses (voters without data). */
   readonly witnesses?: readonly MemberId[];
+  /** Whether a witness is a process, or a record in shared storage (a register) that the members update. */
   readonly witnessOn?: "process" | "register";
   /** If true, the leader sends one entry per message, and has one message in flight at a time. */
   readonly slow?: boolean;

@@ -94,7 +94,7 @@ test("detects data loss if a peer reports an acknowledgement or candidacy that i
   }
 });
 
-test("a restarted member votes only for a candidate that has all reported commits, and at first also the longest reported log", () => {
+test("a restarted member requires candidates to have all reported commits, and for a while also the longest reported log", () => {
   const raft = startMember();
   respond(raft, 1n, { lastIndex: 6, lastTerm: 3, commit: 5, commitTerm: 3 });
   respond(raft, 3n);

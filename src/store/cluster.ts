@@ -39,10 +39,14 @@ export interface MemberConnection {
   /** The remote address. */
   readonly address: string | undefined;
   readonly roundTripMs: number | undefined;
-  /** Set if the peer rejects this member because another process with this member's key is already connected to it. */
+  /**
+   * Set if the peer rejects this member as a duplicate: another process is already connected to the peer with this
+   * member's key.
+   */
   readonly hasOurKey?: true;
   /**
-   * The last time that a second process using this peer's key was rejected: that process's address, and how long ago.
+   * Set if a second process tried to connect with this peer's key. Gives its address and the time since it was last
+   * rejected.
    */
   readonly clone?: { readonly address: string; readonly agoMs: number };
   /** How long the peer has been disconnected. `wasThere` is false if it has not connected since this member started. */

@@ -51,7 +51,7 @@ function diagnoseCluster(overrides: object) {
   return { cause: causes[0], ids: causes.map(({ id }) => id), findings };
 }
 
-test("reports a StatefulSet pod stuck on a lost node, and warns before releasing it", () => {
+test("reports a StatefulSet pod stuck on a lost node, and warns that the node must be powered off first", () => {
   const { cause, findings } = diagnoseCluster({ pods: [stuckPod("StatefulSet")] });
   expect(cause?.summary).toBe("the pod shop/db-0 is stuck in Terminating on the node n2, which is unreachable");
   expect(cause?.remedy.command).toBe("wherry taint node n2 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute");

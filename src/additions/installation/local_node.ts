@@ -53,8 +53,8 @@ export async function findLocalNode(
     flags.dockerHost ??
     (environment.WHERRY_DOCKER_HOST ||
       settings["docker-host"] ||
-      // If the node has an installation record without this setting, it uses the default Docker host, so ignore the
-      // shell's DOCKER_HOST.
+      // The shell's DOCKER_HOST applies only if no node is recorded. A recorded node without a docker-host setting uses
+      // the default.
       (record?.role === undefined && environment.DOCKER_HOST) ||
       defaultDockerHost);
   return { dataDir, dockerHost, settings, record, isService };

@@ -62,6 +62,7 @@ function nextToRestart({ nodes }: Upgrade, leader: string): NodeProgress | undef
  * `settleMs` if a node with the same role and architecture has already been upgraded.
  */
 function soakMsOf(node: NodeProgress, { archive, nodes, soakSeconds, timeoutSeconds }: Upgrade): number {
+  // An upgrade without an archive is a rollback.
   if (archive === undefined) return settleMs;
   const isLast = nodes.every(({ state }) => state !== "staged");
   const isProven = nodes.some(

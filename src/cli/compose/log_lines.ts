@@ -102,8 +102,8 @@ export class LogPrinter {
     const { id, state, exitCode } = container;
     if (id === "" || this.#streams.has(id) || this.#finished.has(id)) return;
     const hasExited = state === "exited" || state === "restarting";
-    // With --tail 0, record the current time as the resume position, so that older lines are not printed if the stream
-    // is reopened.
+    // With --tail 0, the stream resumes from the current time. This prevents a reopened stream from printing older
+    // lines.
     const isResumed = this.#lastLine.has(id);
     if (tail === 0) this.#lastLine.set(id, new Date(this.#cli.env.clock.now()).toISOString().replace("Z", "000000Z"));
     const stream = this.#copy(container, { tail: isResumed ? undefined : tail, follow: !hasExited }, signal)

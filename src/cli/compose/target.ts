@@ -106,8 +106,8 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
   if (definition !== undefined) return locate(cli, definition);
   const name = flags.projectName ?? cli.env.environment.COMPOSE_PROJECT_NAME;
   if (name === undefined) throw noFileError();
-  // The -p flag accepts only normalised names. So also accept a project whose real name is not normalised, such as
-  // My.App, if its label value matches.
+  // The -p flag accepts only normalised names, so it cannot spell a name such as My.App. Such a project matches by its
+  // label value alone.
   const matchesName = (exact: string) => exact === name || exact !== normalisedProjectName(exact);
   const [found] = await findProjectLocations(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
   const exact = found?.name ?? name;

@@ -89,8 +89,8 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
     const selected = claim.metadata.annotations?.[volumeAnnotations.selectedNode];
     if (selected !== undefined) {
       const node = nodes.get(undefined, selected);
-      // This is safe even if the node is still provisioning: the volume's name is fixed, so only one node can create
-      // it.
+      // Clearing the selection is safe even if the node is still provisioning. The volume's name is fixed, so only one
+      // node can create the volume.
       if (node === undefined || !isReady(node)) await setNode(claim, undefined);
       return;
     }

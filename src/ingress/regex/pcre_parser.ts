@@ -67,6 +67,7 @@ const maxDepth = 100;
 
 /** Parses PCRE syntax. Throws RegexError. */
 export function parsePcre(pattern: string, ignoreCase: boolean): ParsedRegex {
+  // Replace each \Q...\E section with its text, escaped so that it matches literally.
   const quoted = pattern.replace(/\\Q(.*?)(?:\\E|$)|\\./gs, (all, text?: string) =>
     text === undefined ? all : text.replace(/[ -/:-@[-^`{-~]/g, "\\$&"),
   );

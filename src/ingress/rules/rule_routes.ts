@@ -26,6 +26,7 @@ export interface ListenerContext {
 }
 
 const httpsRedirect: HttpFilter = { type: "redirect", scheme: "https", status: 308 };
+/** The action of a route that rejects every request. */
 const closedAction: RouteAction = { filters: [closed], backends: [] };
 
 export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: ListenerContext): RouteAction {

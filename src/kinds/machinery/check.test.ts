@@ -135,7 +135,7 @@ describe("unknown fields", () => {
     expect(checkMessage(ObjectMeta, many).problems.length).toBe(100);
   });
 
-  test("do not include map keys, even special ones such as __proto__", () => {
+  test("do not include map keys: any key is accepted, even __proto__", () => {
     const labels: unknown = JSON.parse('{"__proto__":"a","constructor":"b","toString":null}');
     const { object, problems } = checkMessage(ObjectMeta, { labels });
     expect(problems).toEqual([]);

@@ -64,6 +64,10 @@ export function formatTime(milliseconds: number): string {
   return `${new Date(Math.floor(milliseconds / 1000) * 1000).toISOString().slice(0, 19)}Z`;
 }
 
+/**
+ * Matches a time that is already canonical. Days after the 28th are excluded, because they must be checked against the
+ * month.
+ */
 const plainTime = /^\d{4}-(0[1-9]|1[0-2])-(0[1-9]|1\d|2[0-8])T([01]\d|2[0-3]):[0-5]\d:[0-5]\dZ$/;
 
 /** Converts a time to UTC with second precision. Throws TimeError if it is invalid. */

@@ -151,6 +151,7 @@ export class NodeDevices {
     }));
   }
 
+  /** Whether the kubelet has only just started, so that plugins may not have registered again yet. */
   #isStarting(): boolean {
     return this.#options.clock.monotonicMs() - this.#startedAtMs < disconnectedGraceMs;
   }

@@ -35,7 +35,7 @@ async function inspect(name: string, runtime: Runtime): Promise<ObservedImage | 
 async function list(runtime: Runtime, origins: ImageOrigins) {
   const rows = [];
   for (const listed of await runtime.listImages()) {
-    // Inspect an untagged image to get its `sources`, which a list omits. Tagged images do not need them.
+    // `listImages` omits each image's `sources`. Only untagged images need them, so inspect only those.
     const image = (listed.tags.length === 0 && (await runtime.imageStatus(listed.id))) || listed;
     const { id, tags, sizeBytes } = image;
     rows.push({ names: tags, sizeBytes, id, isRemovable: (await origins.policy(image)).isRemovable });

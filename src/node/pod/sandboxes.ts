@@ -81,8 +81,8 @@ export class PodSandboxes {
       await Promise.race([context.networkReady(), cancelled]);
       const { pod } = this.#podContext;
       const policiesEnforced = pod && context.policies.guarded(pod, address.split("/")[0] ?? address);
-      // Wait for the NetworkPolicy rules only for a new sandbox. If containers have already run in it, the kernel still
-      // has the rules, so a restart need not wait for the API.
+      // Only a new sandbox waits for the NetworkPolicy rules. If containers have already run in the sandbox, the kernel
+      // still has the rules, so a restart need not wait for the API.
       const { containers } = this.#podContext.observation();
       const hasRun = containers.some((one) => one.sandboxId === sandboxId && one.state !== "created");
       if (!hasRun) await Promise.race([policiesEnforced, cancelled]);

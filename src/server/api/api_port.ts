@@ -138,7 +138,8 @@ export async function serveApi(
     }),
     metrics: async () =>
       exposition([...options.meters.families(), ...api.requests.families(), ...front.families()]) +
-      // Omit the volume metrics if the store cannot be read, because that is when the other metrics are needed most.
+      // If the store cannot be read, omit the volume metrics instead of failing. The other metrics matter most in an
+      // outage.
       (await volumeMetricsText(api.admin, env.clock).catch(() => "")),
     jsonBytes: createJsonBytes(),
   });

@@ -137,7 +137,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     expect(await files()).toEqual([changed, fresh]);
   });
 
-  test("catches up after an attempt that ended between writing and pruning", async () => {
+  test("also prunes the leftovers of an attempt that ended between writing and pruning", async () => {
     const { nameOf, files } = await setUp(kind);
     const before = [await nameOf(1), await nameOf(2, { isChangedMeanwhile: true })];
     expect(await files()).toEqual(before);

@@ -1,7 +1,4 @@
-/**
- * CAs that are saved in the cluster's store, so that all servers share them without a separate way to distribute
- * secrets.
- */
+/** Saves CAs in the cluster's store, which distributes them to all servers. */
 import { z } from "zod";
 import { createCa } from "../../api/credentials.ts";
 import { encryptedValueVersion, type ValueCipher } from "../../api/registry/storage/encryption.ts";

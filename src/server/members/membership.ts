@@ -227,8 +227,8 @@ export function memberServers(store: ClusterStore, ownAddress: string): Servers 
       const { memberId } = store.status();
       if (member.id === memberId) return true;
       const fullDisks = store.fullDisks();
-      // A member with a full disk renews its Lease through the leader, so its health is judged by the Lease. This works
-      // only while the leader's disk has space.
+      // A member with a full disk renews its Lease through the leader, so its health is judged by the Lease. The leader
+      // needs disk space for that. The leader also judges node health, so this server checks its own disk.
       if (fullDisks.has(member.id) && !fullDisks.has(memberId)) return undefined;
       return store.connections().some(({ id, connected }) => id === member.id && connected);
     },

@@ -85,7 +85,7 @@ async function database(sim: Simulation, nodes: SimulatedNode[], parameters: Rec
     wait: (ms: number) => sleep(clock, ms),
     runsOn: (node: SimulatedNode) => until(`running on ${node.name}`, () => hasWritingPod(node)),
     wherry: (...argv: string[]) => runWherry(sim, third, argv),
-    /** Lists the snapshots in which a node has kept its old data after that data was replaced. */
+    /** Lists the snapshots that a node took of its old data before that data was replaced. */
     kept: async ({ pool }: SimulatedNode) =>
       (await pool.snapshots(names[0] ?? "")).map(({ name }) => name).filter((name) => name.startsWith("kept-")),
   };

@@ -1,5 +1,5 @@
 /**
- * The advice appended to every error about corrupt files. It covers only single-server clusters, because a member of a
+ * The advice appended to every error about corrupt files. It is meant for single-server clusters, because a member of a
  * multi-server cluster recovers automatically.
  */
 export const corruptionAdvice =

@@ -25,7 +25,10 @@ const optionsOf = (disk: SimulatedDisk, seed = 3) => ({
 const open = (disk: SimulatedDisk, recover?: "snapshot") =>
   openEmbeddedStore({ ...optionsOf(disk), snapshotBytes: 6000, compaction: "off", recover });
 
-/** Makes write number `number`. Each write adds one log entry and one revision, and its value contains its number. */
+/**
+ * Performs the write with this number. Each write adds one log entry and one revision, and its value contains its
+ * number.
+ */
 const put = (store: Store, number: number) =>
   store.txn({
     compare: [],

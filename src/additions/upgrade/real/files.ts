@@ -87,8 +87,8 @@ export class UpgradeFiles {
   architectureOf = (sha256: string) => architectureIn(join(this.#archives, sha256));
 
   /**
-   * Unpacks the archive, or without an archive, stages the previous executable. The metadata file is written last, so
-   * its presence shows that the executable is complete and runs on this host.
+   * Stages the executable from the archive, or the previous executable if `archive` is undefined. The metadata file is
+   * written last, so its presence shows that the executable is complete and runs on this host.
    */
   async stage(archive: ArchiveInfo | undefined): Promise<Executable> {
     const source = archive?.sha256 ?? "previous";

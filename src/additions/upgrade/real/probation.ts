@@ -102,6 +102,7 @@ export class Probation {
     await unlock();
     const [last, bootId] = [await readJson(this.#runPath, RunMarker), await this.#options.bootId()];
     await rm(this.#runPath, { force: true }).catch(() => undefined);
+    // A marker from an earlier boot means that the host rebooted or lost power, which does not count as a crash.
     if (last?.bootId === bootId) {
       const crash = { afterMs: Math.min(uptimeMs() - last.startedMs, probationMs), wasReady: last.wasReady };
       await this.#save({ ...this.#state, crashes: [...this.#state.crashes, crash] });

@@ -68,7 +68,8 @@ function storageJob(item: Item, statuses: ItemStatuses): StorageJob {
     claim: spec.claimRef?.name ? `${spec.claimRef.namespace}/${spec.claimRef.name}` : undefined,
     path,
     service: image && { namespace: image.namespace, project: image.project, service: image.service },
-    // A directory that Wherry provisioned may be empty, because it cannot be the mount point of a missing disk.
+    // An empty directory may mean that its disk is not mounted. That cannot happen to a directory that Wherry
+    // provisioned, so it may be empty.
     mustHaveFiles: hadData && metadata.annotations?.[volumeAnnotations.provisionedBy] === undefined,
   };
 }

@@ -78,8 +78,8 @@ async function poolHealth(pool: HealthSources["pool"]): Promise<NodeHealth> {
 }
 
 /**
- * Queries the ready nodes that may have volume data. Never throws: a node is omitted if it does not respond in time,
- * runs an older Wherry release, or may not be queried by the user.
+ * Queries the ready nodes that may have volume data. Never throws. A node is omitted if it does not respond in time, if
+ * it runs an older Wherry release, or if the user lacks permission to query it.
  */
 export async function readNodeHealth(
   { caller, clock }: { readonly caller: NodeCaller; readonly clock: Clock },

@@ -44,8 +44,8 @@ export async function standbyAgeMs(reader: StatusReader, volume: Volume): Promis
     ({ ageMs }) => ageMs,
     () => {
       const recordedMs = copyAgeMs(record, reader.clock.now());
-      // The standby is unreachable, so use the replica record. The holder sets `copiedAt` there only after replication
-      // has stalled for `stallMs`. If it is unset, report that threshold as an upper bound on the lag.
+      // The standby is unreachable, so use the replica record. The holder sets the record's `copiedAt` only after
+      // replication has stalled for `stallMs`. So if `copiedAt` is unset, `stallMs` is an upper bound on the lag.
       return recordedMs !== undefined && record.copiedAt === undefined ? stallMs + timeoutMs : recordedMs;
     },
   );

@@ -20,8 +20,9 @@ export interface NodeState {
   readonly silentForMs: number;
   /** How long the node has been cordoned or not ready. */
   readonly unavailableForMs: number;
-  /** The reason why the group's workloads cannot run on the node, other than the node being cordoned or not ready. */
+  /** Why the group's workloads cannot run on the node, if they cannot. Being cordoned or not ready does not count. */
   readonly unfit: string | undefined;
+  /** How long `unfit` has been set. */
   readonly unfitForMs: number;
 }
 

@@ -79,6 +79,7 @@ export interface CopiedObject {
   readonly warning?: string;
 }
 
+/** Stops a workload whose pods would write to the original's storage. Other objects are returned unchanged. */
 export function withoutSharedWrites(each: RestorableObject): CopiedObject {
   const shared = [...new Set(podSpecsOf(each.object).flatMap(sharedStorage))];
   if (shared.length === 0 || each.plural === "podtemplates") return { copy: each };

@@ -20,8 +20,8 @@ export interface RestoreFiles {
    */
   move(from: string, to: string): Promise<void>;
   /**
-   * Moves the entries of `from` into `to`, and copies its owner, mode and times. Then removes `from` and its empty
-   * parent.
+   * Moves the entries of `from` into `to`, and gives `to` the owner, mode and times of `from`. Then removes `from` and
+   * its empty parent.
    */
   moveContents(from: string, to: string): Promise<void>;
   /** Renames these entries of the directory `from` into the directory `to`. It is not durable. */

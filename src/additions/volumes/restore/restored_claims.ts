@@ -27,8 +27,9 @@ export type ClaimPlan =
   | { readonly action: "hold"; readonly why: string; readonly volumeName?: string };
 
 export interface VolumeState {
+  /** The volumes in the backup. */
   readonly backedUp: readonly Volume[];
-  /** Undefined if the user may not list volumes. */
+  /** The volumes in the cluster. Undefined if the user may not list volumes. */
   readonly present: readonly Volume[] | undefined;
   readonly nodes: readonly string[];
   /** Whether the backup is being restored into the cluster that it was taken from. */

@@ -79,6 +79,7 @@ export type DataPlan =
       readonly recovery: Recovery | undefined;
       /** The other nodes' copies of a replicated volume. */
       readonly parts: readonly Recovery[];
+      /** The copy that replaces the holder's lost data, if one is used. */
       readonly spare?: FallbackCopy | undefined;
     }
   /** Bind the claim to the existing PersistentVolume, which was retained or was created by an earlier undelete. */
@@ -172,8 +173,8 @@ function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | unde
   )
     return missingBecause(`its volume ${name} now belongs to ${claimRef.namespace}/${claimRef.name}`);
   const isReleased = claimRef?.uid !== undefined && claimRef.uid !== "" && claimRef.uid !== current?.metadata.uid;
-  // If the holder is lost, treat the volume as not being deleted, because the holder checks again before it deletes
-  // anything. The standby can be promoted in the meantime.
+  // A volume whose holder is lost does not count as being deleted, so its standby can be promoted. This is safe,
+  // because a holder that returns checks again before it deletes anything.
   const hasLostHolder = replicaRecordOf(present) !== undefined && !trash.retentionMs.has(nodeName);
   const isDeleted = isReleased && policy === "Delete" && present.status.phase !== "Failed" && !hasLostHolder;
   if ((isDeleted || recovery !== undefined) && trash.unreachable.has(nodeName)) return unreachable(nodeName);

@@ -32,8 +32,8 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
   if (plan.action !== "recover" && plan.action !== "rebind") return;
   const { name } = plan.volume.metadata;
   if (plan.action === "recover") {
-    // Recover the replicas on other nodes first. Otherwise the standby node would create the same directory for a new
-    // replica.
+    // Recover the replicas on other nodes before creating the volume. Once the volume exists, the standby node creates
+    // a new replica in the same directory.
     for (const { nodeName, id, path } of plan.parts)
       await caller.call(nodeName, recoverFromTrash, { id, path }).catch((error: unknown) => {
         const what = `the snapshots of claim ${claim.metadata.name} on node ${nodeName}`;
@@ -48,7 +48,8 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
     // can start while the directory is missing.
     const volume = { ...plan.volume, metadata: { ...plan.volume.metadata, annotations } };
     await client.create(persistentVolumeKind, volume).catch(async (error: unknown) => {
-      // The volume may exist if a killed undelete's last request was committed after this undelete listed the volumes.
+      // The volume may already exist: an earlier undelete was killed, and its create request was committed after this
+      // undelete listed the volumes.
       const present = isAlreadyExists(error) ? await client.get(persistentVolumeKind, { name }) : undefined;
       if (present === undefined || originOf(present)?.keys[0] !== planned.key) throw error;
     });

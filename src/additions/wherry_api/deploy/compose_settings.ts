@@ -38,16 +38,13 @@ export type DeviceRequest = z.infer<typeof DeviceRequest>;
 const hostName = z.string().regex(/^[\w.-]+$/);
 
 const ContainerSettings = z.object({
-  /** Replaces the image's USER. The spec's runAsUser takes precedence. */
+  /** The user to run as, instead of the image's USER. The spec's runAsUser takes precedence. */
   user: z.string().optional(),
   /** Supplementary groups: numbers, or names in the image. */
   groups: z.array(z.string()).optional(),
   /** If set, the image's HEALTHCHECK is used, with these overrides. */
   imageHealthCheck: HealthTiming.optional(),
-  /**
-   * When not to restart a container that exits: only after exit code 0 ("on-success"), or after any exit code
-   * ("always").
-   */
+  /** Which exits are final, so that the container is not restarted: exit code 0 ("on-success"), or any ("always"). */
   staysExited: z.enum(["on-success", "always"]).optional(),
   /** The mount paths of volumes that are populated with the image's files if they are empty. */
   fill: z.array(z.string()).optional(),
@@ -93,7 +90,7 @@ export function needsHostAccess({ ulimits = [], deviceRequests = [], deviceCgrou
   return deviceRequests.length > 0 || deviceCgroupRules.length > 0 || ulimits.some(isRaised);
 }
 
-/** Whether a Dockerfile's USER, or a Compose `user`, is root whatever the image contains. */
+/** Whether a Dockerfile's USER or a Compose `user` means root. It does not look at the image's /etc/passwd. */
 export const isRootUser = (user: string): boolean => /^(0*|root)(:|$)/.test(user);
 
 const ComposeSettings = z.object({

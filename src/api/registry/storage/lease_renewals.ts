@@ -54,8 +54,8 @@ export class LeaseRenewals {
   }
 
   /**
-   * Keeps `desired` in memory and returns its entry if it differs from `stored` only in renewTime. Returns undefined if
-   * it must be written to the store instead.
+   * If `desired` differs from `stored` only in renewTime, keeps it in memory and returns its entry. Returns undefined
+   * if it must be written to the store instead.
    */
   renewInMemory(stored: Entry, desired: StoredObject): Entry | undefined {
     if (!stored.key.startsWith(prefix)) return undefined;

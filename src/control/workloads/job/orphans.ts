@@ -49,7 +49,7 @@ export function runJobOrphans(context: ControlContext, signal: AbortSignal): Pro
     const pod = pods.byKey(key);
     if (pod === undefined || !isTracked(pod) || !mayBeOrphan(pod)) return;
     const owner = controllerOf(pod);
-    // Read the Job from the API, because the Job cache may be older than the pod.
+    // Read the Job from the API, because the cache may not have the Job of a new pod yet.
     const job = owner && (await getJobIfExists(pod.metadata.namespace, owner.name));
     if (job !== undefined && job.metadata.uid === owner?.uid && !(isManagedByJobController(job) && isFinished(job)))
       return;

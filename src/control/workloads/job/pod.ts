@@ -38,8 +38,8 @@ export function replacesOnlyFailed({ spec }: Observed<Job>): boolean {
 }
 
 /**
- * Whether the pod counts as failed. A terminating pod also counts, because it may never reach the Failed phase, unless
- * the Job waits for pods to terminate before it replaces them.
+ * Whether the pod counts as failed. A terminating pod also counts, because it may never reach the Failed phase. The
+ * exception is a Job that waits for pods to terminate before it replaces them.
  */
 export function hasFailed(job: Observed<Job>, { metadata, status }: ObservedPod): boolean {
   if (status.phase === "Failed") return true;

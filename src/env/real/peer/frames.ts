@@ -83,8 +83,8 @@ export class ProtocolError extends Error {
 }
 
 /**
- * Splits incoming data into messages. The caller may keep a payload: unless the payload fills most of its chunk, it is
- * copied, so it never retains more than twice its size in memory.
+ * Splits incoming data into messages. The caller may keep a payload. A payload that fills less than half of its chunk
+ * is copied, so keeping it retains at most twice its size in memory.
  */
 export class MessageReader {
   readonly #header = Buffer.alloc(headerBytes);
@@ -116,7 +116,7 @@ export class MessageReader {
       this.#headerLength = 0;
       const { type, length } = this.#parseHeader();
       if (chunk.length - at >= length) {
-        // Not a Buffer, because a Buffer's slice() does not copy.
+        // Use a Uint8Array, because the `slice()` below must copy, and a Buffer's does not.
         const view = new Uint8Array(chunk.buffer, chunk.byteOffset + at, length);
         const payload = 2 * length < chunk.buffer.byteLength ? view.slice() : view;
         at += length;

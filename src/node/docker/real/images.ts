@@ -144,6 +144,7 @@ export class DockerImages {
     }
   }
 
+  /** Resolves to false if Docker refuses because of a conflict, for example if a container uses the image. */
   async remove(reference: string): Promise<boolean> {
     try {
       await this.#connection.request("DELETE", `/images/${reference}`);

@@ -282,8 +282,8 @@ class DockerRuntime implements ContainerRuntime {
     if (inspected?.State.Status === "running") this.#list.recordRunning(sandboxId, inspected);
     const limits = inspected?.Config.Labels[labels.podLimits];
     const parent = inspected?.HostConfig.CgroupParent ?? "";
-    // Call limitPod even if the pod has no limits. It then only checks that the host's cgroups are visible, which node
-    // reservations require too.
+    // Call limitPod even if the pod has no limits. In that case it only checks that the host's cgroups are visible. The
+    // node's reservations depend on that too.
     if (parent !== "") await limitPod(pid, parent, JSON.parse(limits ?? "{}"));
     return { pid };
   }
@@ -398,8 +398,8 @@ class DockerRuntime implements ContainerRuntime {
     try {
       await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: slowRequestMs });
     } catch (error) {
-      // Look up containerd's version again. The start may have failed because containerd was upgraded and cannot use
-      // the old shims.
+      // The start may have failed because containerd was upgraded and cannot use the old shims. Clear the cached commit
+      // ID, so that it is read again.
       if (statusOf(error) !== undefined) this.#containerdCommit = undefined;
       if (statusOf(error) === 404 && /no such container/i.test(describeError(error)))
         throw dockerError(`start the container ${containerId}`, error);

@@ -92,11 +92,9 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   /** The response status, or 0 until the response starts. */
   #status = 0;
   #hasConnectTimedOut = false;
-  /**
-   * The monotonic deadlines from the Gateway API's timeouts: one for the current attempt's response headers, and one
-   * for the entire request.
-   */
+  /** The monotonic deadline for the current attempt's response headers, from the Gateway API's timeouts. */
   #responseDeadlineMs = never;
+  /** The monotonic deadline for the entire request, from the Gateway API's timeouts. */
   #requestDeadlineMs = never;
   #isFinished = false;
   #releases: Decision["releases"];

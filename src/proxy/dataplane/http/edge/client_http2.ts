@@ -33,6 +33,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
   readonly #requests = new InFlightMap<Http2Request>();
   /** When the connection last had a request. PINGs do not count. */
   #activeMs: number;
+  /** Whether a stream was opened since the last check. */
   #hasOpened = false;
   #isDraining = false;
   /** Caches the last request head, because the next one is often identical. */
@@ -145,10 +146,9 @@ class Http2Request implements StreamOwner, Client {
   #head: Uint8Array | undefined;
   #length = 0;
   #headBytes: number | undefined;
-  /**
-   * The total number of response bytes queued on the stream. `#sentBytes` is how many had been sent at the last check.
-   */
+  /** The total number of response bytes queued on the stream. */
   #queuedBytes = 0;
+  /** The number of response bytes that had been sent at the last check. */
   #sentBytes = 0;
   #hasProgressed = false;
   #stalledSinceMs: number | undefined;

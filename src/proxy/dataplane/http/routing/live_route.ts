@@ -62,7 +62,7 @@ export class Backends {
 
   /**
    * Applies the endpoints of the acquired backends, and drops all other backends. Returns the latest time at which a
-   * removed endpoint can have been picked.
+   * request may have been sent to a removed endpoint.
    */
   commit(acquired: Iterable<HttpBackend>): number {
     let lastPickMs = Number.NEGATIVE_INFINITY;

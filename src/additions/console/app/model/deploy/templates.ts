@@ -20,7 +20,7 @@ const binding = {
 };
 const backend = { service: { name, port: { number: 80 } } };
 
-/** The fields besides metadata, by "GROUP KIND". */
+/** Each template's fields other than metadata, keyed by "APIVERSION KIND". */
 const templates: Readonly<Record<string, object>> = {
   "v1 ConfigMap": { data: { key: "value" } },
   "v1 LimitRange": { spec: { limits: [{ type: "Container", defaultRequest: { cpu: "100m", memory: "128Mi" } }] } },

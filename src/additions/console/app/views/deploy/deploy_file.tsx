@@ -49,6 +49,7 @@ interface FileFormProps {
   readonly readSaved?: () => Promise<FileForm>;
   readonly isRedeploy?: boolean;
   readonly nowMs: number;
+  /** The namespace whose saved files are listed (default: all). */
   readonly filter?: string | undefined;
 }
 
