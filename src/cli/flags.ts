@@ -107,8 +107,8 @@ export const validateOption = new Option(
   });
 
 /**
- * The -k flag, which always fails with a suggested alternative, because Wherry does not include Kustomize as kubectl
- * does.
+ * The -k flag. Unlike kubectl, Wherry does not include Kustomize, so this flag always fails and suggests an
+ * alternative.
  */
 export const kustomizeOption = new Option("-k, --kustomize <dir>").hideHelp().argParser((directory: string): string => {
   throw new UsageError(

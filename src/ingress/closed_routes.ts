@@ -57,6 +57,7 @@ export async function findClosedRoutes(
     configMap: (namespace: string, name: string) => configMaps.get(namespace, name),
   } satisfies IngressObjects & { configMap: unknown };
   const owners = new HostOwners(ingressClaims(objects), namespaces);
+  // Computing the routes reveals which Secrets and ConfigMaps they need. Load those, and repeat until none is missing.
   for (;;) {
     const { findings } = ingressRoutes(objects, nowMs, owners);
     const loaded = await Promise.all([secrets.load(), configMaps.load()]);

@@ -18,7 +18,7 @@ export interface IngressSettings {
   readonly canary: CanarySettings | undefined;
 }
 
-/** Parses the annotations. Never throws: a value that cannot be honoured is recorded in `annotations` instead. */
+/** Parses the annotations. Never throws: if a value cannot be honoured, the problem is recorded in `annotations`. */
 export function ingressSettings(annotations: Annotations, context: AnnotationContext): IngressSettings {
   return {
     redirects: redirectSettings(annotations, context),

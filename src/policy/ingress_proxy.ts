@@ -1,7 +1,9 @@
 /**
  * Extends egress rules to Wherry's ingress proxy. The proxy runs on the nodes, but NetworkPolicies are usually written
- * for clusters where the ingress controller is a pod. An egress rule therefore also allows the proxy if it allows
- * either the address that the pod connects to, or the pods of ingress-nginx or Traefik. Pure.
+ * for clusters where the ingress controller is a pod. So an egress rule also allows the proxy if it allows one of
+ * these:
+ * - the address that the pod connects to
+ * - the pods of ingress-nginx or Traefik
  */
 
 import { matchesSelector } from "../kinds/meta/label_selector.ts";

@@ -1,4 +1,4 @@
-/** Lists the IPs and ports at which the cluster's Ingresses and Gateways are served. Pure. */
+/** Lists the IPs and ports at which the cluster's Ingresses and Gateways are served. */
 import type { Node } from "../kinds/core/node.ts";
 import type { Gateway } from "../kinds/gateway/gateway.ts";
 import type { Observed } from "../kinds/kind.ts";

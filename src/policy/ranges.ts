@@ -17,7 +17,7 @@ export function mergeRanges(ranges: readonly Range[]): Range[] {
   return result;
 }
 
-/** Subtracts `holes` from `range`. */
+/** Returns the parts of `range` that are outside all of the excluded ranges. */
 export function subtractRanges(range: Range, holes: readonly Range[]): Range[] {
   const result: Range[] = [];
   let { from } = range;

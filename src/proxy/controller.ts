@@ -55,7 +55,7 @@ export interface ProxyControllerOptions extends RuleOptions {
   readonly nodePortRange: { readonly from: number; readonly to: number };
   /** Changes within this interval are sent as one state. */
   readonly coalesceMs?: number;
-  /** How long `withdrawn` waits before it gives up. */
+  /** The timeout of `ProxyController.withdrawn`. */
   readonly withdrawTimeoutMs?: number;
 }
 
@@ -91,15 +91,15 @@ export function startProxyController(options: ProxyControllerOptions, signal: Ab
 
 const zoneLabel = "topology.kubernetes.io/zone";
 /**
- * The size limit of the routes after each has a copy of its NetworkPolicies' address ranges. It leaves 8 MiB of a
- * control message for Services and DNS.
+ * The size limit of the routes, measured after the address ranges of their NetworkPolicies are copied into them. This
+ * leaves 8 MiB of a control message for Services and DNS.
  */
 const maxRestrictedStateBytes = 24 * 1024 * 1024;
 const initialBackoffMs = 100;
 const maxBackoffMs = 5000;
 /**
- * The number of consecutive failures after which a problem is reported. With backoff, this takes three seconds, which
- * is longer than it takes to replace the proxy process.
+ * The number of consecutive failures after which a problem is reported. With backoff, these take three seconds, so a
+ * normal restart of the proxy process is not reported.
  */
 const persistentFailureCount = 6;
 /** How often to check whether a host process has started listening on a port that a pod uses as a host port. */

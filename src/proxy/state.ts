@@ -27,8 +27,8 @@ export interface ProxyState {
    */
   readonly ownEndpoints?: readonly string[];
   /**
-   * The sockets of host processes that stay reachable: traffic to them is not forwarded, even though a listener uses
-   * the same port on all addresses.
+   * Sockets of host processes that must stay reachable. Traffic to them is not forwarded, even if a listener uses the
+   * same port on all addresses.
    */
   readonly keptPorts?: readonly HostListeningPort[];
   /** The node ports at which load balancers check whether this node has endpoints. */

@@ -13,8 +13,9 @@ export interface RaftConfig {
    * is always included.
    */
   readonly maxReadyBytes: number;
-  /** The maximum entries and bytes that one Ready asks to apply. At least one entry is always included. */
+  /** The maximum number of entries that one `Ready` asks to apply. At least one entry is always included. */
   readonly maxAppliedEntries: number;
+  /** The same limit in bytes. */
   readonly maxAppliedBytes: number;
   /** The election timeout before randomization. Must be the same on all members. */
   readonly electionTicks: number;
@@ -34,9 +35,9 @@ export interface RaftConfig {
    */
   readonly reads?: "readIndex" | "lease";
   /**
-   * How many ticks shorter a lease is than `electionTicks`. Must be at least 1, because a tick may immediately follow a
-   * message. Defaults to a third of `electionTicks`. Leases are safe if the members' clock rates differ by at most a
-   * factor of (electionTicks - 1) / (electionTicks - leaseMarginTicks), which is 1.5 for 10 election ticks.
+   * The number of ticks by which a lease is shorter than `electionTicks` (default: a third of `electionTicks`). Must be
+   * at least 1, because a tick may immediately follow a message. Leases are safe if the members' clock rates differ by
+   * at most a factor of (electionTicks - 1) / (electionTicks - leaseMarginTicks), which is 1.5 for 10 election ticks.
    */
   readonly leaseMarginTicks?: number;
   /** Returns the membership after these pending confChange entries are applied in order. Used only with a witness. */

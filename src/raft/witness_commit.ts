@@ -31,8 +31,8 @@ export interface MarkInputs {
 }
 
 /**
- * Returns the highest index that the leader may mark. The entry must be durable on all other members that a commit
- * needs (§3.5).
+ * Returns the highest index that the leader may ask the witness to acknowledge. The entry must be durable on all other
+ * members that a commit needs (§3.5).
  *
  * A membership change must also be durable on a data member of the new configuration. Otherwise the witness could be
  * the only member in both the old and the new majority (§4.1), and the removed member could have the only copy of the

@@ -1,13 +1,13 @@
 import { z } from "zod";
 
 /**
- * An alert for one problem. It is stored from when the problem is detected until all notified targets (such as
- * webhooks) have been told that it is resolved.
+ * An alert for one problem. It is stored when the problem is detected. It is deleted once every target (such as a
+ * webhook) that received the alert has also been notified of the resolution.
  */
 export const Alert = z.object({
   /** The finding's ID and subject, such as "NodeNotReady n2". */
   key: z.string(),
-  /** The severity. The stored key keeps this name so that a leader on an earlier release can read the state. */
+  /** The severity. The field keeps its old name so that a leader on an earlier release can read the state. */
   gravity: z.enum(["high", "medium", "low"]),
   finding: z.string(),
   risk: z.string(),

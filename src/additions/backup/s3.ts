@@ -22,7 +22,7 @@ export function s3Destination(
 ): Destination {
   const [, bucket, path = ""] = /^s3:\/\/([^/]+)\/?(.*?)\/*$/.exec(url) ?? [];
   if (bucket === undefined) throw new BackupError(`"${url}" is not a bucket: use s3://BUCKET or s3://BUCKET/PREFIX`);
-  // URLs resolve dot segments, so the object would be written outside the prefix that is listed.
+  // Reject dot segments. A URL resolves them, so objects would be written outside the prefix that is listed.
   if (path.split("/").some((segment) => segment === "." || segment === ".."))
     throw new BackupError(`"${url}" has "." or ".." in its prefix: write the prefix without them`);
   const prefix = path === "" ? "" : `${path}/`;
@@ -54,7 +54,8 @@ export function s3Destination(
     name,
     list: () => list(""),
     async contains(file) {
-      // Only restic writes to subdirectories, and it removes repeated slashes from the prefix.
+      // Files in subdirectories are written only by restic, which collapses repeated slashes in the prefix. Do the same
+      // here.
       const directory = file.includes("/") ? prefix.replace(/\/+/g, "/") : prefix;
       return (await list(file, directory)).some((found) => found.name === file);
     },
@@ -110,7 +111,8 @@ async function uploadParts(
       }
     const body = `<CompleteMultipartUpload>${uploaded.join("")}</CompleteMultipartUpload>`;
     await client.send({ method: "POST", key, query: { uploadId }, body }).catch((error: unknown) => {
-      // If the response was lost, the retry finds the upload already completed. The read-back check verifies it.
+      // Ignore NoSuchUpload: if a response was lost, the retry finds the upload already completed. The caller verifies
+      // the object by reading it back.
       if (!(error instanceof S3Error && error.code === "NoSuchUpload")) throw error;
     });
   } catch (error) {

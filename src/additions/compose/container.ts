@@ -64,7 +64,7 @@ const isNumber = (text: string | undefined): text is string => text !== undefine
 
 /**
  * Returns the Compose settings that a container spec cannot express, which the node applies directly. Volumes and the
- * restart policy are handled elsewhere. `isAlone` is true if the pod has no other service.
+ * restart policy are handled elsewhere. `isOnlyService` is true if the pod has no other service.
  */
 export function settingsOf(service: string, spec: ServiceSpec, isAlone: boolean): ContainerSettings {
   const { user = "", group_add: addedGroups = [], healthcheck } = spec;
@@ -137,7 +137,8 @@ function resourcesOf({ note }: Context, service: string, spec: ServiceSpec): Fie
   const maximum = amounts(limits?.cpus ?? spec.cpus ?? quotaCpus, limits?.memory ?? spec.mem_limit);
   if (maximum.memory !== undefined)
     note(`${where}.mem_limit: unlike in Docker, the container cannot swap beyond its limit`);
-  // Without a request, Kubernetes would reserve the limit in full. Compose reserves nothing.
+  // Default each request to 0. Compose reserves nothing, but Kubernetes would reserve the full limit if there were no
+  // request.
   const reserved = amounts(reservations?.cpus, reservations?.memory ?? spec.mem_reservation);
   const requests = { ...Object.fromEntries(Object.keys(maximum).map((key) => [key, "0"])), ...reserved };
   if (Object.keys(requests).length === 0) return undefined;

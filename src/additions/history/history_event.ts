@@ -12,10 +12,10 @@ export const HistoryEvent = z.object({
    * by older Wherry releases.
    */
   namespaceUid: z.string().optional(),
-  /** The involved object's kind, name and field path: "Pod", "web-0", "spec.containers{web}". */
+  /** The involved object's kind and name, such as "Pod" and "web-0". */
   kind: z.string(),
   name: z.string(),
-  /** The involved object's `fieldPath`. */
+  /** The involved object's `fieldPath`, such as "spec.containers{web}". */
   part: z.string().optional(),
   type: z.string(),
   reason: z.string(),
@@ -141,6 +141,7 @@ export function asEvent(entry: HistoryEvent): Observed<Event> {
   };
 }
 
+/** Converts an Event to an entry, including the last log lines from its annotation. */
 export function historyEventOf(event: Observed<Event>): HistoryEvent {
   const lines = event.metadata.annotations?.[lastLinesAnnotation];
   return { ...historyEvent(event), ...(lines === undefined ? {} : { lastLines: lines.split("\n") }) };

@@ -22,7 +22,7 @@ export interface RequestContext {
   identity?: Identity;
   /** The parsed path, if it has the form of a resource path. */
   readonly parsedPath: ResourcePath | undefined;
-  /** The same value as `parsedPath`, but set only once the resource type is known to be served. */
+  /** The same value as `parsedPath`. It is set only after the server has confirmed that it serves the resource type. */
   path?: ResourcePath;
   /** True for a long-running request, such as a watch, a log or a proxied request. It has no timeout. */
   readonly isStream: boolean;

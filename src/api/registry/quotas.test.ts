@@ -134,7 +134,7 @@ describe("a quota", () => {
     expect(await used(cluster)).toEqual({ "requests.memory": "500Mi" });
   });
 
-  test("makes the controller's first count conflict if an object is created during that count", async () => {
+  test("rejects the controller's first usage report with a conflict if an object was created while it was counting", async () => {
     const cluster = await TestCluster.started();
     const quota = await cluster.create("resourcequotas", { metadata: { name: "q" }, spec: { hard: { pods: "1" } } });
     await cluster.create("pods", pod("a"));

@@ -37,12 +37,13 @@ export interface Registry {
   /** Used to query nodes for resource metrics. */
   readonly kubelets: KubeletDirectory;
   /**
-   * The allocators of exclusive values such as ClusterIPs, keyed by "PLURAL.GROUP" (for example "services." in the core
-   * group).
+   * The allocators of exclusive values such as ClusterIPs, keyed by "PLURAL.GROUP". The core group is empty, so the key
+   * for Services is "services.".
    */
   readonly claims: ReadonlyMap<string, ValueAllocator>;
   /** The handlers for requests that store nothing: reviews and ServiceAccount token requests. */
   readonly procedures: Procedures;
+  /** Called after each update that is stored. */
   readonly changed: ChangeListener | undefined;
 }
 

@@ -27,7 +27,9 @@ export interface Definition {
   readonly fullProject: Project;
   /** Returns the project with the enabled profiles plus the profiles of `services`. Throws if a service is unknown. */
   enabled(services?: readonly string[]): Promise<Project>;
+  /** Reads the project again under another name. */
   renamed(name: string): Promise<Definition>;
+  /** The contents of the files in `paths`. */
   readonly texts: readonly string[];
   /** The generated values of variables such as SERVICE_PASSWORD_DB. They are stored in the cluster on deploy. */
   readonly generated: Readonly<Record<string, string>>;

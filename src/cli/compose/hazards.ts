@@ -34,8 +34,8 @@ export function checkPreview({ problems, hazards }: Preview, allow: readonly str
 }
 
 /**
- * Awaits `work`, and adds the --allow hint if it fails with a HazardError. `hazardCode` is the exit code in that case:
- * 1 for the Compose commands, and 2 for `apply`.
+ * Awaits `work`, and adds the --allow hint if it fails with a HazardError. The command then exits with
+ * `hazardExitCode`: 1 for the Compose commands, and 2 for `apply`.
  */
 export async function withHazardHints<T>(work: Promise<T>, hazardCode: 1 | 2 = 1): Promise<T> {
   try {
@@ -43,6 +43,7 @@ export async function withHazardHints<T>(work: Promise<T>, hazardCode: 1 | 2 = 1
   } catch (error) {
     if (!(error instanceof DeployError)) throw error;
     if (!(error instanceof HazardError)) throw new Error(error.message);
+    // A DeployError exits with code 2, and a plain Error with code 1.
     throw new (hazardCode === 2 ? DeployError : Error)(error.message + allowHint(error.hazards));
   }
 }

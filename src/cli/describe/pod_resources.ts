@@ -26,7 +26,7 @@ export function sumOf(quantities: readonly Quantity[]): Quantity {
   return quantities.reduce((sum, quantity) => addQuantities(sum, quantity), parseQuantity("0"));
 }
 
-/** `part` as a percentage of `all`, rounded down. Returns 0 if `all` is zero. */
+/** `part` as a percentage of `whole`, rounded down. Returns 0 if `whole` is zero. */
 export function percentOf(part: Quantity, all: Quantity): number {
   const total = milliValue(all);
   return total > 0 ? Math.trunc((milliValue(part) / total) * 100) : 0;

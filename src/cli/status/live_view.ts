@@ -20,7 +20,7 @@ const pollMs = 500;
 const redrawMs = 5000;
 
 /**
- * Shows the output of `status`, the failing pods and recent warnings on one screen. Redraws the screen when the cluster
+ * Shows the cluster's status, the failing pods and recent warnings on one screen. Redraws the screen when the cluster
  * changes, until the user presses q or Ctrl-C.
  */
 export async function watchStatus(cli: Cli, status: (capturingCli: Cli) => Promise<unknown>): Promise<void> {
@@ -72,7 +72,7 @@ async function screenText(cli: Cli, status: (capturingCli: Cli) => Promise<unkno
     await print(await problemsText(cli));
   } catch (error) {
     if (!(error instanceof ExitError)) text.push(formatError(error));
-    // ExitError means that the cluster is unhealthy and `status` has printed the cause. Add details if the API still
+    // ExitError means that the cluster is unhealthy, and the cause has been printed. Add details if the API still
     // responds.
     else await print(await problemsText(cli).catch(() => ""));
   }

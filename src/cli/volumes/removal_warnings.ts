@@ -9,7 +9,7 @@ export interface RemainingCopy {
   readonly node: string;
   readonly volume: string;
   readonly ageMs: number;
-  /** True if this copy is not from the same point in time as the node's copies of the workload's other volumes. */
+  /** True if the node's copies of the workload's volumes, including this one, are from different points in time. */
   readonly isMixed?: boolean;
 }
 

@@ -9,8 +9,9 @@ import { readSecret } from "./secret_data.ts";
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 
 /**
- * Stores a certificate and its key in the Secret. Reads the Secret again first, because it may have changed during the
- * order. If a user created the Secret, their certificate and key are kept as previous.crt and previous.key.
+ * Stores a certificate and its key in the Secret. Reads the Secret again first, because it may have changed while the
+ * certificate was being issued. If a user created the Secret, their certificate and key are kept as previous.crt and
+ * previous.key.
  */
 export async function storeCertificate(
   client: Client,
@@ -41,7 +42,10 @@ export async function storeCertificate(
   });
 }
 
-/** Records the CA in a Secret that an older Wherry version wrote, so that a later change of CA is detected. */
+/**
+ * Records the CA's ACME directory URL in a Secret that an older Wherry release wrote, so that a later change of CA is
+ * detected.
+ */
 export async function recordDirectory(
   client: Client,
   { metadata }: Observed<Secret>,

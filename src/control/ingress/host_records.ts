@@ -32,10 +32,11 @@ export class HostReleases {
  * Records which hostnames each namespace owns, in an annotation on the Namespace. Tries every namespace, and then
  * throws if any write failed.
  *
- * The order of the writes matters, because a node may have observed only the first few. Namespaces that gain a host are
- * written after all other namespaces. If `markerNamespace` has no record yet, it is written last. Its record tells the
- * nodes that the migration from an earlier Wherry release is complete: every host that namespaces shared under that
- * release has been recorded.
+ * The order of the writes matters, because a node may have observed only the first few:
+ * 1. Namespaces that gain no host.
+ * 2. Namespaces that gain a host.
+ * 3. `markerNamespace`, if it has no record yet. Its record tells the nodes that the migration from an earlier Wherry
+ * release is complete, which means that all hosts shared under that release are recorded.
  */
 export async function writeHostRecords(
   client: Client,

@@ -235,7 +235,7 @@ export function runGarbageCollector(
         metadata: { uid, resourceVersion, finalizers: remaining.length > 0 ? remaining : null },
       });
     } catch (error) {
-      // The cache is stale, so try again later.
+      // A conflict means that the cache is stale, so try again later.
       if (!isConflict(error)) throw error;
       queue.addRateLimited(uid);
     }

@@ -15,7 +15,8 @@ export interface FilterFailure {
 export type NodeCheck = (view: NodeView) => FilterFailure | undefined;
 
 /**
- * A change of a node, or of a pod that occupies a node. `before` is undefined for an addition, and `now` for a removal.
+ * A change to a node, or to a pod on a node. `before` is undefined for an addition, and `now` is undefined for a
+ * removal.
  */
 export type ClusterChange =
   | { readonly what: "node"; readonly before: Observed<Node> | undefined; readonly now: Observed<Node> | undefined }
@@ -62,8 +63,8 @@ export interface Reservation {
 /** The dependencies of a plugin. Informers that the plugin requests are synced before the first pod is scheduled. */
 export interface PluginHost extends ControlContext {
   /**
-   * Retries the pods that this plugin rejected and for which the `concerns` predicate returns true. Set `atOnce` to
-   * skip their backoff.
+   * Retries the pods that this plugin rejected and that match the `filter` predicate. Set `atOnce` to skip their
+   * backoff.
    */
   retry(concerns?: (pod: ObservedPod) => boolean, options?: { readonly atOnce?: boolean }): void;
 }

@@ -12,7 +12,7 @@ import type { NodeView } from "./node_view.ts";
 export class StorageCapacity {
   readonly #informers: Informers;
 
-  /** `changed` is called when more capacity may be available. */
+  /** `onChange` is called when more capacity may be available. */
   constructor(informers: Informers, changed: () => void) {
     this.#informers = informers;
     informers.of(csiDriverKind).on({ add: changed, update: changed });

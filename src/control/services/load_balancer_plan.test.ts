@@ -18,6 +18,7 @@ const metadataOf = (name: string, namespace?: string) => ({
 
 interface ServiceOptions {
   readonly ports?: readonly number[];
+  /** The load balancer IP that the Service already has. */
   readonly has?: string;
   readonly annotations?: Record<string, string>;
   readonly spec?: Service["spec"];

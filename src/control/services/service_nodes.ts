@@ -7,7 +7,7 @@ export interface EndpointNodes {
   readonly synced: Promise<unknown>;
   /** The nodes on which the Service has a ready endpoint. */
   of(service: ObservedService): ReadonlySet<string>;
-  /** Calls the listener whenever a result of `of` may have changed. */
+  /** Calls the listener whenever these nodes may have changed for any Service. */
   changed(listener: () => void): void;
 }
 

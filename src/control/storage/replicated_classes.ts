@@ -8,8 +8,8 @@ import type { ControlContext } from "../context.ts";
 import { type Claim, classOf } from "./volume_match.ts";
 
 /**
- * The delay before creating a built-in class. It gives a manifest time to create a custom class of the same name after
- * the claim, which would otherwise fail because classes are immutable.
+ * The delay before creating a built-in class. A manifest may define its own class of the same name after the claim.
+ * Classes are immutable, so applying it would fail if the built-in class already existed.
  */
 const graceMs = 3000;
 

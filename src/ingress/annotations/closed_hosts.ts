@@ -66,7 +66,8 @@ function closeTables(
   ingresses: readonly Observed<Ingress>[],
   governs: (namespace: string, host: string) => boolean,
 ): HttpHost[] {
-  // Wildcard rules, rules without a host and default backends are also copied into the tables of other hosts.
+  // Other hosts' tables must be checked too, because they contain copies of wildcard rules, rules without a host and
+  // default backends.
   const affected = ingresses.map((ingress) => ({
     keyPrefix: `ingress/${ingress.metadata.namespace}/${ingress.metadata.name}/`,
     openHosts: hostsOf(ingress).filter((host) => !names.has(host)),
@@ -98,8 +99,8 @@ function hostWideRestrictions({ metadata: { annotations = {} } }: Observed<Ingre
   const isMaster = annotations["nginx.org/mergeable-ingress-type"]?.trim() === "master";
   return restrictions.flatMap(({ key }) => {
     const { scope, implemented } = classify(key) ?? {};
-    // If an unsupported annotation changes path matching, the paths that another access-control annotation protects are
-    // unknown, and any route of the host might serve them.
+    // An unsupported annotation may change how paths match. It is then unknown which paths another access-control
+    // annotation protects, so any route of the host might serve them.
     const hidesRestrictedPaths = scope === "paths" && restrictions.length > 1;
     return scope === "host" || hidesRestrictedPaths || (isMaster && !implemented) ? [key] : [];
   });

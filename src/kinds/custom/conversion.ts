@@ -22,8 +22,8 @@ export interface VersionsOptions {
 
 /**
  * Converts objects between the store and a client, in either direction. Each object is defaulted with the schema of its
- * current version, converted, and pruned with the schema of the target version. Stored objects therefore reflect later
- * changes to the schema.
+ * current version, converted, and pruned with the schema of the target version. This also happens on reads, so later
+ * schema changes apply to objects that are already stored.
  */
 export function customVersions({ schemas, converter, ...resource }: VersionsOptions): Versions {
   return {

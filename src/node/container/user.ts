@@ -1,6 +1,6 @@
 /**
  * Resolves the user and groups of a container's process from the image's /etc/passwd and /etc/group, as containerd
- * does. Pure.
+ * does. The functions here do no I/O.
  */
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -53,8 +53,8 @@ function entriesOf(text: string) {
 /**
  * Resolves the container's user and groups. Throws ConfigError if a required name is not in the image.
  *
- * Docker ignores supplementalGroupsPolicy: it adds the user's groups from the image exactly when no group is passed.
- * Therefore, if a group is set or the policy is Strict, the IDs are resolved here and passed as numbers.
+ * Docker ignores supplementalGroupsPolicy. It adds the user's groups from the image if, and only if, no group is
+ * passed. So if a group is set or the policy is Strict, the IDs are resolved here and passed as numbers.
  */
 export function resolveUser({ pod, container, imageUser, accounts, overrides }: UserInput): ResolvedUser {
   const podContext = pod.spec.securityContext ?? {};

@@ -1,4 +1,7 @@
-/** Detects which image store Docker uses (classic or containerd), and locates a container's writable layer. Pure. */
+/**
+ * Detects which image store Docker uses (classic or containerd), and locates a container's writable layer. The
+ * functions here do no I/O.
+ */
 
 export type ImageStore = "classic" | "containerd";
 

@@ -47,8 +47,7 @@ test("a recorded pull applies only to the same name and content", async () => {
   expect(await policyFlags(origins, image(["shop:1"], { id: "sha256:other-store", content: "c" }))).toBe(all);
   expect(await policyFlags(origins, image(["good:1", "shop:1"]))).toBe("isShareable");
   expect(await policyFlags(origins, image(["shop:1"], { id: "sha256:built", sources: [] }))).toBe("isShareable");
-  // Simulate that the tag has moved to a new image in the registry, and that a user has then tagged the earlier image
-  // with the same name.
+  // The tag moves to a new image in the registry. A user then gives the earlier image the same tag again.
   await origins.record("shop:1", { id: "sha256:2" }, pull(true));
   expect(await policyFlags(origins, image(["shop:1"]))).toBe("isShareable");
   expect(await policyFlags(origins, image([]))).toBe("isRemovable isShareable");

@@ -48,8 +48,8 @@ export class UsageHistory {
   }
 
   /**
-   * Returns a time series for the node and for the pods of one namespace. It covers the last `count` minutes, divided
-   * into `steps` intervals of whole minutes.
+   * Returns a time series for the node and for the pods of one namespace. It covers the last `minuteCount` minutes,
+   * divided into `steps` intervals of whole minutes.
    */
   timeSeries(minute: number, count: number, steps: number, namespace: string | undefined): UsageTimeSeries {
     const parts = Math.max(1, Math.min(steps, count, maxMinutes));
@@ -69,7 +69,7 @@ export class UsageHistory {
     };
   }
 
-  /** The averages and peaks of the `count` minutes up to `minute`. */
+  /** The averages and peaks of the `minuteCount` minutes up to `minute`. */
   report(minute: number, count: number): UsageHistoryReport {
     const from = minute - Math.min(count, maxMinutes) + 1;
     const pods = new Map<string, { readonly name: string; readonly minutes: MinuteSamples }[]>();
@@ -101,7 +101,7 @@ export class UsageHistory {
   }
 }
 
-/** Splits the `count` minutes that end at minute `to` into `steps` intervals, and averages each interval. */
+/** Splits the `minuteCount` minutes that end at minute `to` into `steps` intervals, and averages each interval. */
 function seriesOf(series: readonly MinuteSamples[], to: number, count: number, steps: number): UsageSeries {
   const size = count / steps;
   const parts = Array.from({ length: steps }, (_, step) =>

@@ -1,4 +1,4 @@
-/** Generates a pod's /etc/hosts and /etc/resolv.conf. Pure. */
+/** Generates the text of a pod's /etc/hosts and /etc/resolv.conf. */
 
 import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import type { Pod } from "../../kinds/core/pod.ts";

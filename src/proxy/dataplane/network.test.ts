@@ -430,7 +430,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       link.close();
       const copy = mkdtempSync(join(tmpdir(), "wherry-proxy-copy-"));
       execFileSync("cp", ["-a", `${directory}/.`, copy]);
-      // An earlier version wrote no directory ID.
+      // Simulate a PID file from an earlier release, which has no directory ID.
       const pidFile = join(copy, "proxy.pid");
       if (!isGone) writeFileSync(pidFile, readFileSync(pidFile, "utf8").split(" ").slice(0, 2).join(" "));
       // The original disk may already have been removed from the host.

@@ -6,13 +6,13 @@
 export interface KernelFlow {
   /** The conntrack ID. */
   readonly id: number;
-  /**
-   * The original source IP, as a number. `to` is the original destination, and `replyFrom` is the source of replies.
-   * These two differ if the flow was forwarded to a Service's endpoint.
-   */
+  /** The original source IP, as a number. */
   readonly from: number;
+  /** The original destination IP. */
   readonly to: number;
+  /** The original destination port. */
   readonly port: number;
+  /** The source IP of replies. It differs from `to` if the flow was forwarded to a Service's endpoint. */
   readonly replyFrom: number;
   /** The bytes transferred in both directions since the flow began. */
   readonly bytes: number;
@@ -21,6 +21,7 @@ export interface KernelFlow {
 /** Lists all conntrack entries in batches, so that other work can run in between. Throws if they cannot be read. */
 export type ReadFlows = () => AsyncIterable<readonly KernelFlow[]>;
 
+// Netlink attribute types (CTA_*).
 const [original, reply, originalCounters, replyCounters, idAttribute] = [1, 2, 9, 10, 12];
 const [addresses, protocol] = [1, 2];
 const headBytes = 4;

@@ -1,7 +1,6 @@
 /**
- * Tests the restore of bind mounts and of groups through the command line, on a new host and in place. A group is a set
- * of volumes that one workload uses, and that must be restored together. A volume or path is "held" while a restore
- * blocks pods from using it.
+ * Tests restoring bind mounts and volume groups with the CLI, both on a new host and in place. A group consists of the
+ * volumes that one workload uses, which must be restored together.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { sleep } from "../../env/clock.ts";
@@ -65,8 +64,8 @@ function hostNamed(sim: Simulation, name: string, old?: SimulatedNode) {
   const { clock } = sim;
   const node = new SimulatedNode(sim, { name, ...(old && { backups: old.backups, address: "198.51.100.9" }) });
   const run = async (argv: string | string[], options = {}) => {
-    // Keep a timer pending. Without one, and with no server running, the clock would skip to its limit while a module
-    // is loaded.
+    // Keep a timer pending. Otherwise, if no server is running, the virtual clock would jump to its time limit while a
+    // module is loading.
     const done = new AbortController();
     void (async () => {
       while (!done.signal.aborted) await sleep(clock, 100, done.signal);

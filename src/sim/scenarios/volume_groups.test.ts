@@ -1,9 +1,9 @@
 /**
- * Tests that the two replicated volumes of a pod, "data" and "wal", are copied and promoted together.
+ * Tests that a pod's two replicated volumes, "data" and "wal", are copied and promoted together.
  *
- * The holder is the node with a volume's primary copy, and the standby is the node with its replica. A pool is the
- * btrfs file system that stores them. A volume is armed when automatic failover is enabled. `kept` lists the snapshots
- * in which a node has preserved replaced data.
+ * - The holder is the node that serves a volume, and the standby is the node with its replica.
+ * - A pool is the btrfs file system in which a node stores its volumes.
+ * - A volume is "armed" when automatic failover is enabled.
  */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { takeHold } from "../../additions/volumes/hold/hold.ts";
@@ -57,7 +57,8 @@ test("a failover during a copy uses the last complete copy and cancels a pending
       expect(counters(standby)[0]).toBeGreaterThan(0);
       expect((await volumes()).map(holdOf)).toEqual([undefined, undefined]);
       expect((await wherry("get", "events")).stdout).toContain("RollbackCancelled");
-      // The standby keeps its part of the incomplete copy, because no other reachable node has that data.
+      // The standby keeps its part of the incomplete copy as a "kept" snapshot, because no other reachable node has
+      // that data.
       await until("kept", async () => (await kept(standby)).length === 1);
     },
   ));
@@ -111,7 +112,7 @@ async function addRivals({ holder, standby, third, patchNode, until, records }: 
       .sort();
 }
 
-test("a drain sends workloads that do not fit on their standby together to different servers", () =>
+test("a drain spreads workloads over different servers if they do not all fit on their standby", () =>
   run({}, async (scene) => {
     const { holder, standby, third, wherry, until } = scene;
     const running = await addRivals(scene);
@@ -190,7 +191,7 @@ test("a holder that returns with an older disk causes a conflict in which no dat
     }
   }));
 
-test("a holder that was stopped arms only after a fresh copy, and an idle group fails over to a restarted standby", () =>
+test("a restarted holder enables failover only after a fresh copy, and an idle group fails over to a restarted standby", () =>
   run(automatic, async ({ holder, standby, wait, records, untilProtected, untilAll, state, runsOn }) => {
     await holder.stop();
     await wait(30_000);

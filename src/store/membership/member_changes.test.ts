@@ -109,7 +109,7 @@ describe("membership changes", () => {
       await cluster.until(() => removedMember.store.wasRemoved());
       expect(leader.store.wasRemoved()).toBe(false);
 
-      // Disaster recovery here would create a second cluster beside the healthy one.
+      // The error must not suggest --recover, which would create a second cluster beside the healthy one.
       await cluster.clock.advance(10_000);
       const error = await cluster.wait(removedMember.store.range({ key: new Uint8Array([0]) }).catch(String));
       expect(error).toContain("it has probably been removed from the cluster");

@@ -35,8 +35,8 @@ export interface LeaseProposals {
 }
 
 /**
- * The minimum remaining time for which a lease is checkpointed. A checkpoint writes the remaining time to the log once
- * half of that time has passed. The threshold is high so that an idle store rarely writes.
+ * A lease is checkpointed only if it has at least this much time left. The checkpoint is written once half of that time
+ * has passed. The threshold is high so that an idle store rarely writes.
  */
 const checkpointFromSeconds = 600;
 const retryMs = 1000;
@@ -73,6 +73,7 @@ export class Leases implements LeaseLookup {
     return this.#leases.has(id);
   }
 
+  /** Moves the key `name` from one lease to another. */
   move(name: string, from: bigint, to: bigint): void {
     this.#leases.get(from)?.keys.delete(name);
     this.#leases.get(to)?.keys.add(name);

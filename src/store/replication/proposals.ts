@@ -47,8 +47,8 @@ export class Proposals {
   }
 
   /**
-   * Removes and returns the unsubmitted proposals, oldest first. The caller must then call `submitted`, `returned` or
-   * `rejected` for each one.
+   * Removes and returns the unsubmitted proposals, oldest first. The caller must then submit, requeue or reject each
+   * one.
    */
   takeUnsubmitted(): Proposal[] {
     const taken = [...this.#unsubmitted].sort((a, b) => a.number - b.number);
@@ -79,7 +79,7 @@ export class Proposals {
     this.#unsubmitted.add(proposal);
   }
 
-  /** Like `returned`, but fails the proposal instead of requeuing it. */
+  /** Fails a proposal that is known not to have committed in `term`. Does nothing if it has been resubmitted since. */
   rejected(number: number, error: StoreError, term = 0): void {
     if (this.#all.get(number)?.term === term) this.#take(number)?.reject(error);
   }

@@ -15,9 +15,9 @@ export interface EntryVersions {
 export const ownVersions: EntryVersions = { version: commandsVersion, since: (kind) => commandSince[kind] };
 
 /**
- * Tracks the versions that peers have reported since this member started, which allows rolling upgrades. A newer entry
- * kind is not proposed until every data member has reported support, because an offline member may still run an old
- * release.
+ * Supports rolling upgrades by tracking the versions that peers have reported since this member started. A new entry
+ * kind is not proposed until every member that stores data has reported support for it. This includes offline members,
+ * which may still run an old release.
  */
 export class PeerVersions {
   readonly #own: EntryVersions;
@@ -35,6 +35,7 @@ export class PeerVersions {
     this.#sendVersion(id, true);
   }
 
+  /** Records a peer's version, and replies with this member's version if the peer asks for it. */
   received(from: MemberId, { version, asks }: Extract<PeerFrame, { readonly kind: "version" }>): void {
     this.#reportedVersions.set(from, version);
     if (asks) this.#sendVersion(from, false);

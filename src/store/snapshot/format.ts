@@ -62,8 +62,8 @@ const oldHeaderBytes = 12;
 const frameHeaderBytes = 8;
 const frameBytes = 128 * 1024;
 /**
- * The largest frame length accepted when reading. A valid frame exceeds `frameBytes` by at most one value, so a larger
- * length indicates corruption and must not exhaust memory.
+ * The largest frame length accepted when reading, so that a corrupt length cannot exhaust memory. A valid frame exceeds
+ * the target size by at most one value.
  */
 const maxFrameBytes = 16 * 1024 * 1024;
 const digestBytes = 32;

@@ -140,8 +140,8 @@ describe("two data members and a witness", () => {
     const restarting = witness.start();
     restarting.catch(() => undefined);
     await cluster.clock.advance(20_000);
-    // The leader cannot replace the witness on its own, because the witness's earlier votes and acknowledgements are
-    // unknown.
+    // The leader cannot replace the witness without the follower, because the witness's earlier votes and
+    // acknowledgements are unknown.
     expect(witness.isUp).toBe(false);
     await cluster.wait(follower.start());
     await cluster.wait(restarting);

@@ -1,7 +1,6 @@
 /**
- * Finds replicated volumes that pods cannot use, or that would not survive the loss of their node. A volume's `record`
- * is its replication state. It names the holder (the node with the writable data) and the standby (the node that
- * receives copies), and is `armed` if automatic failover is active.
+ * Finds replicated volumes that pods cannot use, or that would not survive the loss of their node. The holder is the
+ * node with a volume's writable data, and the standby is the node that receives copies of it.
  */
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
@@ -77,8 +76,9 @@ function replicatedVolumes(input: ReplicaInput): VolumeProtection[] {
 interface Outage extends Pick<Cause, "summary"> {
   readonly id: Cause["id"] & Finding["id"];
   readonly risk: string;
-  /** `next` is the command to run, and `hint` explains when or why to run it. */
+  /** The command to run. */
   readonly next: string;
+  /** When or why to run the command. */
   readonly hint: string;
 }
 

@@ -43,6 +43,7 @@ export async function surveyNode(options: SurveyOptions, name: string, images: s
   const { clock, signal, nodeWaitMs = 0 } = options;
   for (const deadlineMs = clock.monotonicMs() + nodeWaitMs; ; await sleep(clock, 5000, signal)) {
     const withImages = await survey(options, name, images);
+    // Return on success, or if the node needs setup. Other failures may be temporary.
     if (withImages.obstacle?.needsSetup !== false) return withImages;
     // Retry without images. On a node with an older Wherry release, one bad image fails the whole request, which must
     // not prevent the volumes from being saved.
@@ -54,8 +55,8 @@ export async function surveyNode(options: SurveyOptions, name: string, images: s
 }
 
 /**
- * Checks that each node sees the destination directory at the path `to`, and returns the problems by node name. It
- * looks for a temporary probe file, because the backup's archive can be written only after this check.
+ * Checks that each node can see the destination directory, and returns the problems by node name. The nodes look for a
+ * temporary probe file, because the backup's archive is written only after this check.
  */
 export async function checkSharedDirectory(options: SurveyOptions, nodes: readonly string[], to: string) {
   const { destination, random } = options;

@@ -89,7 +89,7 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
     const [claim, volume, copy] = [claims.byKey(key), volumes.byKey(key), deletedElsewhere.get(key)];
     if (claim !== undefined) await (awaitsProvisioningOnNode(claim, nodeName) ? provision : expand)(options, claim);
     else if (copy !== undefined) {
-      // If the volume has been undeleted in the meantime, the copy is needed again.
+      // If the volume has been undeleted in the meantime, this node's snapshots of it are needed again.
       if (volume === undefined || volume.metadata.uid === copy.metadata.uid) await moveToTrash(options, copy);
       deletedElsewhere.delete(key);
     } else if (volume !== undefined && isReleased(volume) && replicaRecordOf(volume)?.holder === nodeName) {

@@ -1,7 +1,8 @@
 /**
- * Updates a node's local data when it becomes or stops being a replicated volume's holder (the node that serves it) or
- * standby (the node that stores its copy). Each change of the holder starts a new epoch, and the node records its
- * latest epoch in a marker file. Every function here is safe to repeat after a power cut.
+ * Updates a node's local data when its role for a replicated volume changes. The holder is the node that serves the
+ * volume, and the standby stores a copy of it.
+ * Each change of holder starts a new epoch. A node records its latest epoch in a marker file. Every function here is
+ * safe to repeat after a power cut.
  */
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -62,8 +63,8 @@ export async function takeOver(context: NodeContext, member: Member): Promise<bo
     await changeWhilePromoting((current) => ({ ...current, reason: current.reason ?? describeError(error) }));
     throw error;
   }
-  // Stay in Promoting until all of the group's records are updated, because the leader updates the remaining ones only
-  // while this record is in that state.
+  // The leader updates the records of the group's other volumes only while this record is Promoting. Stay in that state
+  // until they are all updated.
   if (remainingPromotionRecords(record, await readFollowers(context, record)).length > 0) return false;
   await cancelInterruptedRollback(context, member);
   await changeWhilePromoting((current) => ({
@@ -93,6 +94,7 @@ async function installData(context: NodeContext, member: Member): Promise<boolea
   return true;
 }
 
+/** Reads the other volumes of the group that are promoted together with this one. */
 async function readFollowers({ client }: NodeContext, { promotion }: ReplicaRecord): Promise<Member[]> {
   const read = (name: string) =>
     client.get(persistentVolumeKind, { name }).then(memberOf, (error: unknown) => {
@@ -120,8 +122,7 @@ async function cancelInterruptedRollback(context: NodeContext, { name, volume, r
 
 /**
  * Gives up this node's role from an earlier epoch. Data that the new holder may lack is preserved as a "kept-"
- * snapshot. The epoch marker is updated last, because live data with a current marker would count as a conflict.
- * Returns false if a pod has to stop first.
+ * snapshot. Returns false if a pod has to stop first.
  */
 export async function stepDown(context: NodeContext, member: Member): Promise<boolean> {
   const { pool, clock, log, nodeName } = context;
@@ -148,6 +149,7 @@ export async function stepDown(context: NodeContext, member: Member): Promise<bo
     // The user chose older data, so preserve every copy. They may be all that is left of the former holder's data.
     await pruneCopies(context, name, { except: [], replacedAtMs: clock.now(), descendsFrom: () => false });
   }
+  // Update the marker last, because live data with a current marker would count as a conflict.
   await pool.writeEpoch(name, record.epoch);
   return true;
 }

@@ -31,8 +31,8 @@ export interface ClusterRestoreOptions extends VolumeCluster {
 const firstRetryMs = 1000;
 const longestRetryMs = 60_000;
 /**
- * The maximum backoff after a failure. It is longer than for a waiting step, because a step may download data for hours
- * before it fails.
+ * The maximum backoff for a failed step. It is longer than the limit for a step that is only waiting, because a step
+ * may download data for hours before it fails.
  */
 const longestFailureRetryMs = 900_000;
 
@@ -45,7 +45,9 @@ interface Step {
   run(): Promise<readonly string[] | undefined>;
   /** Returns the plan with this step removed. */
   without(plan: ClusterPlan): ClusterPlan;
+  /** Reports to the user why the step has not finished. */
   explain?(problem: string): Promise<void>;
+  /** The last error message, kept so that it is logged only once. */
   problem?: string;
   failures?: number;
   notBeforeMs?: number;
@@ -70,8 +72,7 @@ export async function completeClusterRestore(
       const name = await readyNode(context, wanted);
       const { [wanted]: deleted, ...expected } = plan.takeover?.expected ?? {};
       if (name === wanted || deleted === undefined) return name;
-      // Put holds on the host paths first, because the deleted node's workloads can start on this node once it is
-      // replaced.
+      // Put holds on the host paths first. Once the deleted node is replaced, its workloads can start on this node.
       await replaceDeletedNode(context, takeover, wanted, await takeOverPathsOf(context, groupsIn(plan), wanted));
       plan = { ...plan, takeover: { ...takeover, ...plan.takeover, expected } };
       await save(plan);

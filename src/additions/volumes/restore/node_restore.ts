@@ -85,8 +85,8 @@ export class NodeRestore {
       try {
         const directory = await this.#createStage(target, bytes);
         const id = Buffer.from(random.bytes(8)).toString("hex");
-        // Use a random name, because in the pool the restored files are later moved up into `directory` and must not
-        // collide with it.
+        // Restore into a subdirectory with a random name. In the pool, the files are later moved up into `directory`,
+        // so the subdirectory's name must not collide with any of them.
         const output = `${directory}/${id}`;
         const root = `${output}/${snapshot.root}`;
         await files.makeDirectory(root);
@@ -161,8 +161,8 @@ export class NodeRestore {
     const { files, trash } = this.#options;
     const { path, volume, backupTimeMs: timeMs, runId: group } = request;
     const trashFields = { reason: "restored", replacement: timeMs === undefined ? undefined : { timeMs } } as const;
-    // A replaced path is trashed under another name and without a claim, so that `wherry undelete` never mistakes it
-    // for the entire volume.
+    // If only one path is restored, its old content is trashed under another volume name and without a claim. This
+    // keeps `wherry undelete` from mistaking it for the entire volume.
     const pathTrashVolume = {
       ...volume,
       metadata: { ...volume.metadata, name: `${volume.metadata.name}-path` },
@@ -171,8 +171,9 @@ export class NodeRestore {
     if (path === undefined) {
       // An empty directory is overwritten, not trashed, so that it cannot later be undeleted in place of the data.
       const isEmpty = (await files.list(directory)).length === 0;
-      // If the staging directory contains preserved excluded files, move the data out of it first. Staging directories
-      // are deleted after a crash, and those files must survive a crash between the two renames.
+      // Files that backups exclude have been carried over into the staged data, and must survive a crash between the
+      // two renames below. Staging directories are deleted after a crash, so move the data out of its staging directory
+      // first.
       const source = stage.excludes.length === 0 ? stage.root : incomingDirectory(stage.target.volume, directory);
       if (source !== stage.root) await files.rename(stage.root, source);
       // After an interrupted swap, the workload's original data is already in the trash, so do not record this
@@ -194,8 +195,8 @@ export class NodeRestore {
   }
 
   /**
-   * Completes a swap that crashed between its two renames, so that the excluded files are in the volume again. Resolves
-   * to true if it did.
+   * Completes an interrupted swap: a commit that crashed after trashing the old directory, but before renaming the new
+   * one into place. This returns the excluded files to the volume. Resolves to true if it completed a swap.
    */
   async #finishSwap(volume: string, directory: string): Promise<boolean> {
     const { files } = this.#options;

@@ -14,9 +14,13 @@ export interface FormerConsumer {
   readonly hasReplacedPath: boolean;
 }
 
-/** Finds a workload in `live` (the target namespace's workloads) that has stopped mounting the member's data. */
+/**
+ * Finds a workload that has stopped mounting the data that is being restored. `liveWorkloads` are the workloads in the
+ * target namespace.
+ */
 export function formerConsumerOf({ saved, claimName }: Member, live: readonly Workload[]): FormerConsumer | undefined {
-  // Skip a volume for an image's VOLUME path, which pod specs do not list, and a PVC restored under a new name.
+  // Skip image volumes (for an image's VOLUME path), because pod specs do not list them. Also skip a PVC that is
+  // restored under a new name.
   if (saved === undefined || saved.kind === "image-volume" || claimName !== saved.claim?.metadata.name)
     return undefined;
   const mountsOf = (workload: Workload) => writableMounts(workload).filter(({ path }) => path === saved.path);

@@ -37,8 +37,9 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
         `nothing was undeleted: ${deletion.name} has other data now. To restart its pods on the old data and move its data to the trash, add --replace`,
       );
 
-  // Only warn about a host path that backups exclude, such as a media library, because it can never be restored with
-  // the other data. When undoing a restore, the same applies to an excluded claim, which that restore did not change.
+  // "Mixed" data is used by the same pods, but is from another point in time. Two cases only cause a warning:
+  // - A host path that backups exclude, such as a media library. It can never be restored with the other data.
+  // - An excluded claim, when undoing a restore. That restore did not change the claim.
   const isUndo = plan.sources[0].deletion.reason === "restored";
   const skipped = plan.mixed.filter(({ volume, coverage }) => (!volume || isUndo) && coverage.action === "excluded");
   const members = plan.mixed.filter((item) => !skipped.includes(item));

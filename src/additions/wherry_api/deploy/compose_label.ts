@@ -6,7 +6,10 @@ export const composeProjectLabel = "compose.wherry.io/project";
  * the key of their `ImageVolume` annotation, and the provisioner name.
  */
 export const imageVolumeKey = "compose.wherry.io/image-volume";
-/** Labels a Secret that holds a service's environment with the service's name. Older Secrets remain for rollbacks. */
+/**
+ * The label on a Secret that holds a service's environment. Its value is the service's name. Older Secrets are kept for
+ * rollbacks.
+ */
 export const environmentLabel = "compose.wherry.io/environment";
 /**
  * The annotation on a stopped Deployment that records its previous replica count. A DaemonSet is stopped by adding this
@@ -19,7 +22,10 @@ export const stoppedKey = "compose.wherry.io/stopped";
 export const imagePullLabel = "wherry.io/image-pull";
 /** The waiting reason of an image-pull pod's container after its node has pulled the image. */
 export const imagePulledReason = "ImagePulled";
-/** Labels a `compose run` pod with its service. The pod lacks the service's own label, so that it gets no traffic. */
+/**
+ * The label that names a `compose run` pod's service. The pod lacks the service's usual label, so that it gets no
+ * traffic.
+ */
 export const oneOffLabel = "compose.wherry.io/one-off";
 /** Labels a `compose run` pod with its own name, so that its NetworkPolicy can select it. */
 export const runLabel = "compose.wherry.io/run";

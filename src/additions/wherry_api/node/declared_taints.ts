@@ -31,9 +31,9 @@ export function isSystemTaint(keyOrText: string): boolean {
 
 /**
  * Returns the taints that stay in the declared-taints annotation after a write to the Node. A removed taint is dropped
- * from the annotation, so if an administrator adds the same taint later, the node cannot remove it.
- * `before` is the previous Node, and is omitted if the node itself is the writer. It is used to drop stale entries,
- * which older Wherry releases left in the annotation after a taint was removed.
+ * from the annotation. That way, if an administrator adds the same taint later, the node cannot remove it.
+ * `before` is the previous Node. It is used to drop stale entries, which older Wherry releases left in the annotation.
+ * Pass undefined if the node itself is the writer.
  */
 export function remainingDeclarations(updated: DeepReadonly<Node>, before: DeepReadonly<Node> | undefined): string[] {
   const has = ({ spec }: DeepReadonly<Node>, text: string) =>

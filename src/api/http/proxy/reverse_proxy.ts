@@ -30,7 +30,7 @@ export async function reverseProxy(
   upstream: UpstreamRequest,
 ): Promise<Response | ProtocolSwitch> {
   const isGetOrHead = request.method === "GET" || request.method === "HEAD";
-  // Request does not expose the body of a GET or HEAD, so the upstream would wait for a body that never arrives.
+  // The Fetch API's Request hides the body of a GET or HEAD, so the upstream would wait for a body that never arrives.
   if (
     isGetOrHead &&
     (Number(request.headers.get("content-length") ?? 0) > 0 || request.headers.has("transfer-encoding"))

@@ -45,7 +45,7 @@ test("a schedule keeps its ID when changed, and gets a new ID after --off", asyn
   expect(schedule().id).toMatch(/^[\da-f-]{36}$/);
 });
 
-test("--off warns about other settings", async () => {
+test("--off warns that other flags have no effect", async () => {
   const { run } = cluster(legacySchedule);
   expect((await run(["schedule", "--off", "--keep", "3"])).err).toContain("no effect with --off");
   expect((await run(["schedule", "--off"])).err).toBe("");

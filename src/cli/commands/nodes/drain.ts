@@ -91,6 +91,7 @@ export function define(cli: Cli) {
 }
 
 interface EvictionOptions {
+  /** True to use the Eviction API, and false to delete the pods directly. */
   readonly evict: boolean;
   readonly deleteOptions: { readonly gracePeriodSeconds?: number };
   readonly remainingMs: () => number;

@@ -15,9 +15,9 @@ export interface PodFailure {
 }
 
 /**
- * Returns the most recent pod failures since the last success. `before` is the previous result, which is needed because
- * failed pods may have been deleted since. A new leader has no previous result, so it counts only the pods that still
- * exist.
+ * Returns the most recent pod failures since the last success. `previous` is the last result of this function. It is
+ * needed because failed pods may have been deleted since. A new leader has no previous result, so it counts only the
+ * pods that still exist.
  */
 export function consecutiveFailures(
   job: Observed<Job>,

@@ -42,7 +42,7 @@ export async function stopService(unit: string): Promise<void> {
 /** The timeout for stopping a unit. It is longer than systemd's default stop timeout. */
 const stopTimeoutMs = 120_000;
 
-/** Removes the installed files and the directories that held only them. A running executable keeps running. */
+/** Removes the installed files, and the directories that are then empty. This does not stop a running executable. */
 export async function removeInstallation(root = "/"): Promise<void> {
   const files = await installedFiles(root);
   for (const path of [...files, installedListPath]) {

@@ -43,9 +43,9 @@ export function clusterHttpClient(log?: Log): HttpClient {
 const insideLimits = { connectMs: 30_000, headersMs: 0, bodyIdleMs: 0 };
 
 /**
- * Sends a request inside the cluster. Prefers Bun's fetch, which adds no startup time. Uses undici if a header is
- * repeated, because Bun's fetch would join the values with commas, and on other runtimes, whose fetch does not accept
- * certificates.
+ * Sends a request inside the cluster. Prefers Bun's fetch, which adds no startup time. Uses undici in two cases:
+ * - A header is repeated. Bun's fetch would join the values with commas.
+ * - The runtime is not Bun. Other runtimes' fetch does not accept certificates.
  */
 async function fetchInside(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
   const repeatsHeader = [...new Headers(init.headers).values()].some((value) => Array.isArray(toNodeHeader(value)));

@@ -17,7 +17,7 @@ export class RulesGeneration {
     this.#netlink = netlink;
   }
 
-  /** Whether the rules have changed since the last call. Changes made through the `own` method do not count. */
+  /** Whether another process has changed the rules since the last call. */
   haveChanged(): boolean {
     this.#check();
     const changed = this.#hasChanged;
@@ -25,7 +25,7 @@ export class RulesGeneration {
     return changed;
   }
 
-  /** Runs `work`, which changes the rules, without `haveChanged` reporting that change. */
+  /** Runs `work`, in which this process changes the rules. `haveChanged` does not report that change. */
   async own<T>(work: () => Promise<T>): Promise<T> {
     this.#check();
     try {

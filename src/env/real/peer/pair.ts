@@ -34,10 +34,12 @@ const probeLimitTicks = 3;
 
 /**
  * Selects the connection to use with one peer. Both sides may dial, even at the same time, and one may notice a closed
- * connection before the other does. The side with the lower key therefore decides, and announces its choice on the
- * chosen connection. A connection in use is replaced only if it stops responding, or if the peer has restarted on the
- * same host. Peers that dial each other at once thus keep the first connection and lose nothing, and a clone cannot
- * displace its original.
+ * connection before the other does. So only the side with the lower key decides. It announces its choice on the chosen
+ * connection.
+ *
+ * A connection in use is replaced only if it stops responding, or if the peer has restarted on the same host. As a
+ * result, peers that dial each other simultaneously keep the first connection and lose no data, and a clone cannot
+ * displace the original.
  */
 export class Pair<C extends Candidate> {
   readonly #decides: boolean;
@@ -46,9 +48,8 @@ export class Pair<C extends Candidate> {
   #inUse: C | undefined;
   #probeTicks = 0;
   /**
-   * The latest connection from a rival: a process with the peer's key that is not the connected process. A single such
-   * connection does not prove that there is a clone, because it may be a delayed connection from a process that has
-   * exited.
+   * The latest connection from a rival: another process that has the peer's key. A rival is reported as a clone only if
+   * it connects repeatedly, because a single connection may be a delayed one from a process that has exited.
    */
   #rival: { readonly connection: C; readonly isRepeated: boolean } | undefined;
 

@@ -1,8 +1,10 @@
 /**
- * Generates the nftables chains that map elements jump to. A chain's name determines its rules, and all Services share
- * a few chains. A packet passes through two of them: first the chain for the Service's exposure (who can reach it, such
- * as "local"), then the chain for its number of endpoints (such as "pick_3"). Adding or removing an endpoint therefore
- * changes only map elements, never a rule.
+ * Generates the nftables chains that map elements jump to. All Services share a few chains, and a chain's name
+ * determines its rules. A packet passes through two chains:
+ * 1. The chain for the Service's exposure (which clients can reach it), such as "local".
+ * 2. The chain for its number of endpoints, such as "pick_3".
+ *
+ * Adding or removing an endpoint therefore changes only map elements, never a rule.
  */
 import { externalIndexOffset } from "./forwarding.ts";
 
@@ -87,8 +89,8 @@ export function chainRules(name: string): string[] {
 }
 
 /**
- * Whether nft can add the chain to an existing table. The "pick" chains cannot be added, because they refer to the
- * endpoint maps, which some nft versions cannot read back from the kernel.
+ * Whether nft can add the chain to an existing table. This works only for "remember" chains. The "pick" chains refer to
+ * the endpoint maps, which some nft versions cannot read back from the kernel.
  */
 export const canBeAddedLater = (name: string) => name.startsWith("remember_");
 

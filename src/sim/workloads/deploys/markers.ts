@@ -1,7 +1,6 @@
 /**
- * Detects data loss in the deploy tests: writes a marker file to each volume, and checks that services still see it
- * after later commands. A service's role identifies it across renames. A hazard is a risk that Wherry asks the user to
- * confirm.
+ * Detects data loss in the deploy tests. It writes a marker file to each volume, and checks that services still see the
+ * file after later commands.
  */
 import type { Container } from "./cluster.ts";
 import { dataOf, type Project, readme, type Service } from "./project.ts";
@@ -12,8 +11,10 @@ export const markerFile = "marker";
 /** What a service saw at a path after a successful deploy. */
 interface Sighting {
   readonly name: string;
+  /** Identifies the service across renames. */
   readonly role: number;
   readonly path: string;
+  /** Identifies the volume or directory that is mounted at the path. */
   readonly data: string;
   /** Undefined if the path was read-only. */
   readonly marker: string | undefined;
@@ -55,7 +56,10 @@ export class Markers {
     for (const data of this.#byData.keys()) if (isGone(data, true)) this.#byData.delete(data);
   }
 
-  /** Checks that each service still sees its earlier markers, unless a confirmed hazard names the path. */
+  /**
+   * Checks that each service still sees its earlier markers. Skips paths for which the user has confirmed a risk of
+   * data loss.
+   */
   async checkUnchanged(list: () => Promise<Container[]>, isExcused: (name: string, path: string) => boolean) {
     const containers = await list();
     for (const { name, role, path, marker, data } of this.#sightings) {
@@ -101,7 +105,7 @@ export class Markers {
       if (isNamed(path)) continue;
       const sightingsAtPath = sightingsOfRole.filter((sighting) => sighting.path === path);
       const [last, data] = [sightingsAtPath.at(-1), mounts.get(path)];
-      // A service that gets an earlier name back may also get that name's data back.
+      // A service that is renamed back to an earlier name may also get back the data that it had under that name.
       const earlier = [last, sightingsAtPath.find((sighting) => sighting.name === name)];
       const expected = last?.marker ?? this.#byData.get(data ?? "");
       const found = await readAll(replicas, `${path}/${markerFile}`);

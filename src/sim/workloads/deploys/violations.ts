@@ -30,8 +30,8 @@ export const invariants = {
 export type ViolationName = keyof typeof invariants;
 
 /**
- * Collects violations. The test continues after the ones listed here, because its expected state still matches the
- * cluster.
+ * Collects violations. The ones listed here do not stop the test, because its expected state still matches the cluster
+ * after them.
  */
 export class Violations extends ViolationList<ViolationName> {
   constructor() {

@@ -91,6 +91,7 @@ export class Copies {
     return versionsOf(volume, data)[0];
   }
 
+  /** Checks that all data that must still exist is on some disk. */
   async checkKept(): Promise<void> {
     const { cluster, violations } = this.#parts;
     this.#kept = this.#kept.filter(({ sinceMs }) => cluster.nowMs() - sinceMs < trashRetentionMs);
@@ -166,7 +167,7 @@ export class Copies {
     }
   }
 
-  /** Checks a report's statement that the node has every write up to `completeUntilMs`. */
+  /** Checks a report that the node has every write up to `completeUntilMs`. */
   async #checkAge(report: string, copy: ReportedCopy, completeUntilMs: number) {
     const { app, violations } = this.#parts;
     const stored = (await this.stored()).filter(({ path }) => path.includes(copy.name));

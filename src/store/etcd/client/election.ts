@@ -160,7 +160,8 @@ class HeldLease {
   }
 
   /**
-   * Extends the deadline after a renewal. Counts from when the request was sent, because etcd reset the TTL after that.
+   * Extends the deadline after a renewal. Counting from when the request was sent is safe, because etcd cannot have
+   * reset the TTL any earlier.
    */
   #extendDeadline(requestedAtMs: number): void {
     const { clock, ttlSeconds } = this.#options;

@@ -303,7 +303,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(await readAt(6)).toBe("done");
   });
 
-  test("a watch that is compacted while disconnected ends with Compacted", async () => {
+  test("a watch ends with Compacted if its revision is compacted while it is disconnected", async () => {
     const proxy = await TcpProxy.to(etcd.port);
     cleanups.push(() => proxy.close());
     const direct = await open(etcd.url);

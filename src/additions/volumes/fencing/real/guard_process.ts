@@ -63,6 +63,7 @@ export class GuardProcess implements Guard {
     return Math.round(Number.parseFloat(readFileSync("/proc/uptime", "utf8")) * 1000);
   }
 
+  /** Returns the orders that were last written to the guard, or undefined if there is no orders file. */
   async inherited(): Promise<GuardOrder[] | undefined> {
     const [header, ...lines] = this.#readOrders();
     if (header === undefined) return undefined;
@@ -139,8 +140,8 @@ export class GuardProcess implements Guard {
     this.#possiblyFrozen = new Set([...this.#possiblyFrozen, ...orderedPodUids]);
     this.#replaceFile("orders", `${lines.join("\n")}\n`);
     let status = await this.#awaitConfirmation(action, () => this.#pid() !== undefined);
-    // If the scope cannot be started, start the guard without one. It then gets SIGTERM together with Wherry's unit and
-    // freezes its pods early, which is still safe.
+    // If the systemd scope cannot be started, start the guard without one. Stopping Wherry's unit then also sends
+    // SIGTERM to the guard, which freezes its pods early. That is still safe.
     for (const inScope of systemd ? [true, false] : [false]) {
       if (status !== undefined) break;
       const unresponsivePid = this.#pid();

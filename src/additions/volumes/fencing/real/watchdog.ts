@@ -31,7 +31,7 @@ export async function prepareWatchdog(device: string): Promise<string> {
     throw unusableError("cannot be stopped (nowayout), so an upgrade would reboot");
   if ((((await attribute("options")) ?? magicClose) & magicClose) === 0)
     throw unusableError("stops if its process dies");
-  // Run wdctl only if the timeout is wrong, because wdctl stops a running watchdog, which a guard may be using.
+  // Run wdctl only if the timeout is wrong. It stops a running watchdog, and a guard may be using this one.
   if ((await attribute("timeout")) !== watchdogSeconds)
     await tryRun("wdctl", "--settimeout", String(watchdogSeconds), path);
   const timeout = await attribute("timeout");

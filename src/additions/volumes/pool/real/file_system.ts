@@ -40,8 +40,9 @@ export class PoolFileSystem {
   readonly #options: PoolOptions;
   /** The path of the image file. Undefined if the pool is a directory given by --volume-pool-path. */
   readonly #image: string | undefined;
-  /** The pool's random ID is stored twice: in the data directory, and in the pool. */
+  /** The file in the data directory that records the pool's random ID. */
   readonly #expectedIdFile: string;
+  /** The file inside the pool that contains the same ID. */
   readonly #idFile: string;
   #openId: string | undefined;
 

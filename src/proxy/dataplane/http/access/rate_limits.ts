@@ -34,7 +34,7 @@ export class RateLimits {
       const key = `${client} ${requests}/${perMs}`;
       const emptyMs = Math.max(nowMs, this.#current.get(key) ?? this.#previous.get(key) ?? nowMs);
       const intervalMs = perMs / requests;
-      // The 0.001 absorbs floating-point errors that accumulate in `emptyMs`.
+      // The 0.001 absorbs accumulated floating-point errors.
       return { key, emptyMs, intervalMs, waitMs: emptyMs - nowMs - (burst + 0.001) * intervalMs };
     });
     const waitMs = Math.max(0, ...buckets.map((bucket) => bucket.waitMs));

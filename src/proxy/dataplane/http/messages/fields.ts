@@ -21,8 +21,8 @@ for (const char of "!#$%&'*+-.^_`|~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghi
   tokenChars[char.charCodeAt(0)] = 1;
 
 /**
- * A lookup table by character code. An entry is 1 if the character is valid in a field value: any character except a
- * control character other than tab.
+ * A lookup table by character code. An entry is 1 if the character is valid in a field value. Only control characters
+ * are invalid, except for tab.
  */
 export const valueChars = new Uint8Array(256).map((_, code) => ((code >= 32 && code !== 127) || code === 9 ? 1 : 0));
 

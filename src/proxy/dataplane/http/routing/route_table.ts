@@ -77,6 +77,8 @@ export class RouteTable<T> {
     const match = firstMatch(entries, path, request);
     if (typeof match === "string" || !hasGuards) return match;
 
+    // A backend may interpret the path differently, so also apply the access control of the routes that those paths
+    // match.
     const readings = pathReadings(rawPath);
     if (readings === undefined) return "badPath";
     const candidates = [...(match.alsoGuardedBy ?? [])];

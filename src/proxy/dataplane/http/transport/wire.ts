@@ -34,8 +34,8 @@ export interface Wire {
 export const closeTimeoutMs = 60_000;
 
 /**
- * A connection that a listener accepted. On a TLS listener, it cannot be used for HTTP until `startTls` has called
- * `secured`.
+ * A connection that a listener accepted. On a TLS listener, it cannot be used for HTTP until `startTls` has completed
+ * the handshake.
  */
 export interface AcceptedWire extends Wire {
   /** The peer's address. Costs a system call. */
@@ -43,9 +43,9 @@ export interface AcceptedWire extends Wire {
   /** Called after `events.closed`, even if `events` has been replaced. */
   whenClosed: (() => void) | undefined;
   /**
-   * Runs the server's TLS handshake and calls `secured` when it succeeds. If it fails, the wire closes instead. `first`
-   * holds handshake bytes that were already read, which is possible only on a listener with `hasPreamble`. If
-   * `offersHttp` is false, no ALPN protocols are offered and no client certificate is requested.
+   * Runs the server's TLS handshake and calls `onSecured` when it succeeds. If it fails, the wire closes instead.
+   * `initialData` holds handshake bytes that were already read, which is possible only on a listener with
+   * `hasPreamble`. If `offersHttp` is false, no ALPN protocols are offered and no client certificate is requested.
    */
   startTls(first: Uint8Array, secured: () => void, options?: { readonly offersHttp: boolean }): void;
   /** Verifies the client's certificate against this CA, if the handshake requested one and the host has the CA. */
@@ -86,6 +86,7 @@ export type PeerCertificate =
    * for another host or a previous CA, or the runtime cannot request certificates.
    */
   | { readonly status: "notRequested" }
+  /** The client sent no certificate. */
   | { readonly status: "none" }
   | { readonly status: "verified"; readonly certificate: X509Certificate }
   /** "untrusted" means that the chain does not lead to the CA. `reason` is OpenSSL's message for the error. */

@@ -137,7 +137,10 @@ class BunWire implements AcceptedWire {
     }
   }
 
-  /** Writes to the kernel, and queues whatever the kernel does not accept. */
+  /**
+   * Writes to the kernel, and queues whatever the kernel does not accept. Set `isShared` if `bytes` is the batch
+   * buffer, which is reused.
+   */
   writeOrQueue(bytes: Uint8Array, from: number, to: number, isShared: boolean): void {
     if (this.#isClosed) return;
     let at = from;
@@ -312,7 +315,7 @@ function peerChainOf(socket: Socket<BunWire>): X509Certificate[] {
   return chain;
 }
 
-/** Requests a client certificate if the host has a CA. Returns the host. */
+/** Looks up the TLS settings for a server name, and requests a client certificate if they include a client CA. */
 function selectHost(socket: Socket<BunWire>, tls: ServerTls, serverName: string): TlsHost {
   const { pair, clientTrust } = tls.tlsHost(serverName);
   const trust = tls.offersHttp === false ? undefined : clientTrust;
@@ -488,10 +491,12 @@ function handshakeProblem(
   error: Error | null,
   verify: BackendVerification | undefined,
 ): Error | undefined {
-  // Bun also reports failure for an untrusted certificate, so check for a negotiated cipher to detect real failures.
+  // Bun also reports an untrusted certificate as a failure. The handshake really failed only if no cipher was
+  // negotiated.
   if (!socket.getCipher()?.name) return new Error("the TLS handshake failed");
   if (verify === undefined) return undefined;
-  // Bun compares the certificate with the SNI name after verifying the chain, but the expected name may differ.
+  // Ignore Bun's name mismatch error. Bun checks the certificate against the SNI name, but the expected name may
+  // differ. That check comes after the chain is verified.
   const isOtherName = !!error && "code" in error && error.code === "ERR_TLS_CERT_ALTNAME_INVALID";
   return error && !isOtherName ? error : identityProblem(verify, socket.getPeerCertificate());
 }

@@ -1,6 +1,6 @@
 /**
- * Checks whether applied workloads are running, because the server does not wait for Jobs and rollouts. The functions
- * here are pure.
+ * Checks whether applied workloads are running. The console needs this because the server does not wait for Jobs and
+ * rollouts to finish. The functions here are pure.
  */
 import type { ObjectRef } from "../../../../deploy/manifest.ts";
 import type { Health } from "../../../../diagnosis/app_health.ts";
