@@ -29,8 +29,8 @@ test("rollouts stay within their bounds and converge under API faults", async ()
       const created = await client.create(deploymentKind, deploymentOf("web", { replicas: 6 }));
       const { maxSurge, maxUnavailable } = fenceposts(created);
 
-      // Deletes are exempt from faults. A rollout counts desired replicas, so a failed delete would push the pod count
-      // above maxSurge, as in Kubernetes.
+      // Do not inject faults into deletes. A rollout counts desired replicas rather than existing pods, as in
+      // Kubernetes. After a failed delete, the number of pods could therefore exceed the maxSurge limit.
       const startFaults = () => injectFaults(cluster, ({ verb }) => verb === "delete");
       let stopFaults = startFaults();
 

@@ -126,7 +126,8 @@ function restoreReply(reply: Reply, { name: rewritten, responseRewrites }: Rewri
   const [mapName, mapValue] = [mapper("name"), mapper("value")];
   const restore = (record: ResourceRecord, isAnswer: boolean): ResourceRecord => {
     const mapped = mapName(record.name);
-    // Without an answer rule CoreDNS leaves the rewritten name in place, and glibc then discards the answer.
+    // Always restore the original name in answers, because glibc discards an answer that has the rewritten name.
+    // CoreDNS does this only if there is an answer rule.
     const name = isAnswer && mapped === rewritten ? original : mapped;
     if ("target" in record) return { ...record, name, target: mapValue(record.target) };
     if (record.type === "SOA") return { ...record, name, server: mapValue(record.server) };

@@ -13,7 +13,7 @@ export interface ResponseRewrite {
 }
 
 export interface RewriteRule {
-  /** False for `rewrite continue`: later rules see the rewritten name. */
+  /** Whether rewriting stops after this rule. With `rewrite continue`, later rules see the rewritten name instead. */
   readonly stops: boolean;
   readonly map: NameMap;
   responseRewrites(original: string, rewritten: string): readonly ResponseRewrite[];

@@ -72,8 +72,8 @@ export class HostCertificates {
   }
 
   /**
-   * Whether the host has a certificate. This enables the redirect to HTTPS, so a wildcard certificate from a namespace
-   * that may not serve the host counts only if an Ingress lists the host under `tls`.
+   * Whether the host has a certificate, which enables the redirect to HTTPS. A certificate counts if its namespace may
+   * serve the host. Any wildcard certificate also counts if an Ingress lists the host under `tls`.
    */
   has(host: string): boolean {
     const [exact = [], wildcard = []] = [host, host.replace(/^[^.]+/, "*")].map((name) => [

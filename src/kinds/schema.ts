@@ -107,7 +107,9 @@ export function message<Fields extends FieldMap>(
 
 const none: FieldOptions = {};
 
-/** Declares a required field. If it is absent, it gets its zero value, as in Go. See `Field.number` for `number`. */
+/**
+ * Declares a required field with its protobuf field number. If the field is absent, it gets its zero value, as in Go.
+ */
 export function required<T extends Type>(
   number: number | readonly number[],
   of: T | (() => T),

@@ -12,6 +12,7 @@ const pods: PolicyPod[] = ["web", "till"].map((app, at) => ({
 }));
 const podSelector = { matchLabels: { app: "web" } };
 
+/** Returns the client CIDRs that may reach the web pod, or undefined if all clients may. */
 function admitted(...specs: NetworkPolicySpec[]): readonly string[] | undefined {
   const policies = specs.map((spec, at) => ({ metadata: { name: `p${at}`, namespace: "shop" }, spec }));
   return admittedClients({ policies, pods, namespaces: new Map([["shop", {}]]) })("10.42.0.2", 8080);

@@ -38,6 +38,7 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly git?: () => Promise<Git>;
   /** Loads the code that runs builders. Absent in the simulator. */
   readonly builderHost?: () => Promise<BuilderHost>;
+  /** Pauses containers during a volume backup. */
   readonly freezer?: Freezer;
   /** The file operations for restoring volumes. Absent if `restic` is absent. */
   readonly restoreFiles?: RestoreFiles;
@@ -50,9 +51,11 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly guard: Guard;
   /** Manages the load balancer addresses that this host announces. */
   readonly addressLink: AddressLink;
+  /** Applies NetworkPolicies in the kernel. */
   readonly policyLink: PolicyLink;
   readonly shutdownInhibitor: ShutdownInhibitor;
   readonly podFiles: PodFiles;
+  /** Connects to CSI drivers and device plugins. */
   readonly plugins: PluginLink;
   /** The btrfs file system that stores replicated volumes. */
   readonly pool: Pool;

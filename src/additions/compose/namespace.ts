@@ -3,8 +3,8 @@ import { projectLabel } from "./context.ts";
 import { objectName } from "./names.ts";
 
 /**
- * An annotation on a project's namespace with the exact project name. The label is ambiguous, because `my_app` and
- * `my-app` have the same label value.
+ * An annotation on a project's namespace that holds the exact project name. The project label cannot serve this
+ * purpose, because `my_app` and `my-app` get the same label value.
  */
 export const projectNameAnnotation = "compose.wherry.io/project-name";
 

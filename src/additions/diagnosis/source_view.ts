@@ -14,6 +14,7 @@ interface SourceFailure {
   readonly message: string;
   readonly commit?: { readonly id: string } | undefined;
   readonly logLines?: readonly string[] | undefined;
+  /** The reason why the failed commit was not rolled back. */
   readonly notRolledBack?: string | undefined;
   /** The risks of the commit, such as data loss, that a user must approve before it is applied. */
   readonly hazards?: readonly { readonly message: string }[] | undefined;

@@ -66,6 +66,7 @@ export function groupOfVolume(items: readonly Item[], volumeName: string): Group
  * and its write-ahead log.
  */
 function assignGroups(items: readonly UngroupedItem[]): Item[] {
+  // A union-find structure over item IDs. A group's ID is the smallest ID of its items.
   const parents = new Map<string, string>();
   const rootOf = (id: string): string => {
     let root = id;

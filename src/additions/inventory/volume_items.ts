@@ -87,7 +87,8 @@ export function volumeItems(
     const mountingWorkloads = (byNamespace.get(claim?.metadata.namespace ?? "") ?? []).filter(
       ({ claims: names, service, pod }) =>
         names.includes(claim?.metadata.name ?? "") ||
-        // A replica on another node has its own image volumes.
+        // An image volume is used only by the service's replica on the same node. Replicas on other nodes have their
+        // own.
         (image && isSameService(service, image) && (pod?.spec.nodeName || image.node) === image.node),
     );
     const node = nodeOfVolume(volume) ?? mountingWorkloads.find(({ pod }) => pod?.spec.nodeName)?.node;

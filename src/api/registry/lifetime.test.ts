@@ -63,7 +63,7 @@ describe("a node's lease", () => {
     expect(cluster.store.writes).toBe(writes + 2);
   });
 
-  test("is always persisted outside kube-node-lease, because it may be a lock there", async () => {
+  test("is always persisted in other namespaces, where a Lease may be used as a lock", async () => {
     const cluster = await withLease();
     await cluster.create("leases", lease(0));
     const { writes } = cluster.store;

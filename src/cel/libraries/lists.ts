@@ -146,7 +146,6 @@ const sortCost = (index: number): CostRule => ({
   },
   actual: ([list]) => 1 + costSize(list ?? null),
 });
-/** The cost of `slice`. */
 const part: CostRule = {
   estimate: ([list = unknownSize, from, to]) =>
     allocationEstimate(exactly(Math.max(0, (to?.literal ?? list.max) - (from?.literal ?? 0)))),

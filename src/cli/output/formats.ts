@@ -14,7 +14,7 @@ import { alignTabs, tableStops } from "./tab_writer.ts";
 export type OutputFormat =
   | { readonly type: "table"; readonly wide: boolean }
   | { readonly type: "name" }
-  /** `text` renders a single object or a List. `laterText`, if set, renders each object of a watch after the first. */
+  /** `text` renders a single object or a List. In a watch, `laterText` (if set) renders every object but the first. */
   | { readonly type: "text"; readonly text: RenderObject; readonly laterText?: RenderObject };
 
 type RenderObject = (object: AnyObject) => Promise<string> | string;

@@ -28,7 +28,7 @@ test("the warning depends on whether the removed node has the only copy, the liv
   expect(warning(behind, "c")).toBeUndefined();
 });
 
-test("suggests promoting only a copy that exists on a node, even if the volume's annotation names another standby", () => {
+test("suggests promoting the copy that actually exists, even if the volume's annotation names another standby", () => {
   expect(warning({ standby: "b", state: "Protected" }, "a")).toContain("has no complete copy");
   const copyOnFormerStandby = { node: "c", volume: "pv-db", ageMs: 5000 };
   expect(warning({ standby: "b", state: "Copying" }, "a", [copyOnFormerStandby])).toEndWith(

@@ -33,7 +33,8 @@ export function certificateSpecs(
     // console's Ingress.
     const isAllowed = (host: string) =>
       isConsoleIngress(ingress) || (!reserved.includes(host) && owners.allows(namespace, host));
-    // The internal CA does no validation, so a wildcard certificate would also cover other namespaces' hosts.
+    // The internal CA does not validate hosts. If a wildcard would cover another namespace's hosts, replace it with the
+    // matching hosts of this namespace.
     const narrowWildcard = (host: string, issuer: TlsMode) =>
       issuer === "internal" && owners.foreignHostUnder(namespace, host) !== undefined
         ? owners.hostsUnder(host).filter((entry) => owners.ownerOf(entry) === namespace)
@@ -162,8 +163,7 @@ export function uncoveredHosts(current: ServedCertificate | undefined, hosts: re
 export interface HostProblem {
   readonly host: string;
   /**
-   * Whether DNS does not send the host's clients to this cluster. If so, nothing breaks if the certificate omits the
-   * host.
+   * True if the host's DNS records do not point to this cluster. Such a host can safely be left out of the certificate.
    */
   readonly isUnreachable: boolean;
 }
@@ -213,7 +213,7 @@ export function dnsProblem(
     found.filter((entry) => !isIpv6(entry)),
     nodeAddresses.filter((entry) => !isIpv6(entry)),
   ];
-  // Behind NAT, the cluster does not know its public address.
+  // Skip the check if all node addresses are private: behind NAT, the cluster does not know its public address.
   if (
     foundV4.length === 0 ||
     foundV4.some((entry) => nodeAddresses.includes(entry)) ||

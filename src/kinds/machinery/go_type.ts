@@ -117,8 +117,8 @@ export function goFieldType(owner: Message, name: string, type: Type): string {
 }
 
 /**
- * Required fields that are pointers in Go. They stay absent, so that validation reports "Required value" instead of an
- * error about an empty object.
+ * Required fields that are pointers in Go. If one is missing, it does not get a zero value. Validation then reports
+ * "Required value" instead of an error about an empty object.
  */
 const pointers: ReadonlySet<string> = new Set([
   "DeploymentSpec.selector",

@@ -137,19 +137,16 @@ test.each([
   ["arm64", "arm64", true],
   [undefined, "amd64", true],
   ["386", "amd64", true],
-])(
-  "offering an image for %p to an %s node results in a transfer: %p",
-  async (architecture, nodeArchitecture, isSent) => {
-    const first = createNode("n1");
-    first.docker.addImage("built:1");
-    const second = createNode("n2", [first], (offer) => ({ ...offer, architecture }), nodeArchitecture);
-    expect(await second.has("built:1")).toBe(isSent);
-    expect(first.served).toEqual(isSent ? ["built:1"] : []);
-    expect(second.events.some((event) => event.includes(`Build it with --platform linux/${nodeArchitecture}`))).toBe(
-      !isSent,
-    );
-  },
-);
+])("an image for %p is transferred to an %s node: %p", async (architecture, nodeArchitecture, isSent) => {
+  const first = createNode("n1");
+  first.docker.addImage("built:1");
+  const second = createNode("n2", [first], (offer) => ({ ...offer, architecture }), nodeArchitecture);
+  expect(await second.has("built:1")).toBe(isSent);
+  expect(first.served).toEqual(isSent ? ["built:1"] : []);
+  expect(second.events.some((event) => event.includes(`Build it with --platform linux/${nodeArchitecture}`))).toBe(
+    !isSent,
+  );
+});
 
 test("in a mixed cluster, an image is fetched only from a node with the same architecture", async () => {
   const [amd64, arm64] = [createNode("n1"), createNode("n2", [], undefined, "arm64")];

@@ -35,6 +35,7 @@ const maxFileBytes = 4 << 20;
 
 interface State {
   pulls: readonly Pull[];
+  /** The IDs of the images that a pull added to the node. Garbage collection considers only these images. */
   readonly added: Set<string>;
 }
 
@@ -62,7 +63,10 @@ export class ImageOrigins {
     this.#runtime = runtime;
   }
 
-  /** Returns the image's policy without calling Docker, using only the `sources` that `image` already has. */
+  /**
+   * Returns the image's policy (such as whether it can be pulled again) without calling Docker. Uses only the recorded
+   * pulls and `image.sources`.
+   */
   async policy(image: PolicyImage, name?: string): Promise<ImagePolicy> {
     return imagePolicy((await this.#load()).pulls, image, name);
   }

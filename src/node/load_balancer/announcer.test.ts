@@ -101,7 +101,7 @@ test("the standby takes over about a second after the holder fails, even without
     expect(holders()).toBe("b");
   }));
 
-test("the holder does not change without a Raft leader while all hosts are reachable", () =>
+test("the holder keeps the IP during a loss of quorum if all hosts are reachable", () =>
   simulate(2, async (sim) => {
     const { connected, writeLease, holders, waitForHolders } = startAnnouncers(sim, ["a", "b", "c"]);
     await writeLease({ holder: "a", standby: "b" });

@@ -17,6 +17,7 @@ import { UsageTracker } from "./usage_tracker.ts";
 export interface KubeletStatsOptions {
   readonly clock: Clock;
   readonly runtime: ContainerRuntime;
+  /** The containers that Docker last reported. */
   readonly observed: RuntimeCache;
   readonly files: PodFiles;
   readonly kernelFiles: KernelFiles;

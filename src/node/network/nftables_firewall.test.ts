@@ -34,10 +34,10 @@ test("a chain that could drop pod traffic gets the accept rules once", () => {
   ]);
   expect(missingAccepts(input, `${open}jump zones\n`, names)).toEqual(rules);
   expect(missingAccepts(input, `${closed}${rules.join("\n")}`, names)).toEqual([]);
-  // nft pads marks with zeroes in its listing. Also cover a chain from an earlier Wherry version, which inserted only
-  // the first rule.
+  // The rules are recognized although nft pads marks with zeroes in its listing.
   const listed = `${closed}${rules.join("\n").replaceAll("0x8000", "0x00008000")}`;
   expect(missingAccepts(input, listed, names)).toEqual([]);
+  // Earlier Wherry versions inserted only the first rule.
   expect(missingAccepts(input, `${closed}${rules[0]}`, names)).toEqual(rules.slice(1));
   expect(missingAccepts(input, `${closed}\t\tct status dnat accept\n`, names)).toEqual([]);
   expect(missingAccepts(forward, closed, names)).toHaveLength(3);

@@ -40,7 +40,7 @@ export interface ProxyProcessOptions {
    * process.
    */
   readonly signal?: AbortSignal;
-  /** Replaces the real kernel configuration, for tests without root. */
+  /** A substitute for the host's network configuration, for tests that run without root. */
   readonly network?: HostNetwork;
   readonly privateAddress?: string;
   /** How often to check for rules and routes that another process has removed. The default is 5 s. */
@@ -52,7 +52,7 @@ export interface ProxyProcessOptions {
  * to switch to that process.
  */
 const handoverMs = 5000;
-/** How long a retired proxy waits for the next proxy process to start. */
+/** How long a proxy that is being replaced waits for the next proxy process to start. */
 const successorTimeoutMs = 20_000;
 
 /** Runs the proxy until the process should exit. Throws if the proxy cannot start. */

@@ -111,7 +111,7 @@ export class IntervalIndex<T extends Interval> {
     return updateReach(right);
   }
 
-  /** Appends the intervals that contain `name` to `into`, in sorted order. */
+  /** Appends the intervals that contain the key to `into`, in sorted order. */
   collectContaining(name: string, into: T[]): void {
     collect(this.#root, name, into);
   }

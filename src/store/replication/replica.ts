@@ -35,7 +35,7 @@ export interface ReplicaOptions {
   readonly snapshotBytes: number;
   readonly maxRequestBytes: number;
   readonly requestTimeoutMs: number;
-  /** Overrides the entry kinds that this release supports. For tests only. */
+  /** A substitute for the entry kinds that this release supports. For tests only. */
   readonly versions: EntryVersions | undefined;
   /** If undefined, the store has a single member and uses no network. */
   readonly cluster: ClusterOptions | undefined;

@@ -166,8 +166,9 @@ function resultOf(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undef
 function lastSeenMs(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undefined, backups: Backups) {
   const attemptMs = timeMs(attempt?.time);
   if (item.volume !== undefined) return Math.max(attemptMs ?? 0, timeMs(item.volume.metadata.creationTimestamp) ?? 0);
-  // Items other than volumes have no creation time, and a leader on an earlier release backs them up without recording
-  // a result. So they count as overdue only if the schedule also reports a problem.
+  // Items other than volumes have no creation time. Their last result may also be old just because the leader runs an
+  // earlier release, which backs them up without recording results. Treat them as overdue only if the schedule also
+  // reports a problem.
   const hasProblem = typeof backups === "object" && (backups.problem ?? backups.state?.volumeProblem) !== undefined;
   return hasProblem && attempt?.result === "good" ? attemptMs : undefined;
 }

@@ -53,8 +53,8 @@ interface Rollback {
 export async function installPrevious(files: UpgradeFiles, { dataDir, version, executable, reason }: Rollback) {
   // Check again, because a server that has run since the staging may have recorded a newer stored format.
   await throwIfTooOld(files, dataDir, version);
-  // Stage the executable again, because it may be gone: during a trial run, an older release deletes the staged file if
-  // the leader sends a "discard" request.
+  // Stage the executable again, because the staged file may be gone. An older release that is on a trial run deletes
+  // that file if the leader sends a "discard" request.
   await files.stage(undefined);
   await files.install(executable, version);
   // Ignore cleanup errors, such as a full disk, because the rollback has already succeeded.

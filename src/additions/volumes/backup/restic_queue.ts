@@ -48,7 +48,7 @@ export class Mutex {
 
 /**
  * How long a job keeps its restic lock while it waits for a pod's backup command. Most commands finish within this
- * time, so their pods never wait for restic while holding a database lock.
+ * time. Their job then keeps the lock, so the pod does not wait for restic while it holds a database lock.
  */
 const commandGraceMs = 15_000;
 

@@ -3,7 +3,7 @@
  * lease on their replicated volume expires. An "order" gives the guard one pod's deadline. See DESIGN.md.
  */
 
-/** The time after which the watchdog resets a host whose guard has stopped feeding it. */
+/** If the guard stops feeding the watchdog, the watchdog resets the host after this time. */
 export const watchdogSeconds = 10;
 
 export interface GuardOrder {

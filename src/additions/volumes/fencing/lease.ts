@@ -1,7 +1,7 @@
 /**
- * The rules for a node's lease on a replicated volume that it holds. The node renews the lease by reading the volume's
- * replica record. If the volume is "armed" for automatic failover and the lease expires, a separate "guard" process
- * freezes the pods. The volume's "epoch" increases whenever it changes nodes. Does no I/O.
+ * The rules for a node's lease on a replicated volume. The node that holds the volume renews its lease by reading the
+ * volume's replica record. If the lease expires, a separate guard process freezes the volume's pods. This applies only
+ * to an "armed" volume, which means that automatic failover is active for it. Does no I/O.
  */
 import { grantsLease, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import type { GuardOrder } from "./guard.ts";
@@ -11,8 +11,8 @@ export const renewEveryMs = 2000;
 
 export interface Lease {
   /**
-   * The epoch in which this node holds the volume, "lost" if it does not hold the volume, or undefined until the record
-   * has been read.
+   * The epoch (a counter that increases whenever the volume changes nodes) in which this node holds the volume. It is
+   * "lost" if this node does not hold the volume, and undefined until the record has been read.
    */
   readonly epoch: number | "lost" | undefined;
   /** When the lease expires, as a time of `Guard.nowMs`. */
@@ -28,7 +28,7 @@ export interface RecordRead {
   readonly record: ReplicaRecord | undefined;
   /** When the request was sent. */
   readonly requestedAtMs: number;
-  /** False if the holder must let an armed lease expire. */
+  /** Whether this read may renew the lease. Ignored unless the volume may be armed. */
   readonly mayRenew: boolean;
 }
 
@@ -60,7 +60,7 @@ export function isSuperseded(epochs: Epochs, leases: ReadonlyMap<string, Lease>)
   return [...epochs].some(([name, epoch]) => (leases.get(name)?.epoch ?? epoch) !== epoch);
 }
 
-/** Returns the pod's deadline for the guard, or undefined if the pod uses none of the `guarded` volumes. */
+/** Returns the pod's deadline for the guard, or undefined if the pod uses no guarded volume. */
 export function orderFor(
   podUid: string,
   epochs: Epochs,

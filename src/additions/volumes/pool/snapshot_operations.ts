@@ -170,7 +170,8 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
       throw conflict(`cannot roll back volume ${volumeName}, because pods may be using it: run the command again`);
     const stored = await storedName(volumeName, name);
     if (stored === undefined) throw conflict(`node ${nodeName} has no snapshot "${name}" of volume ${volumeName}`);
-    // An older Wherry CLI omits `keepAs`. Reject it, because it would not roll back the other volumes in the set.
+    // An older Wherry CLI omits `keepAs`. Reject its request, because that CLI would not roll back the other volumes in
+    // the set.
     if (keepAs === undefined && setSuffix.test(stored))
       throw conflict(`snapshot "${name}" covers several volumes: roll it back with an upgraded wherry command`);
     const keptAs = freeName(

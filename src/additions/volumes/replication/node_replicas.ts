@@ -2,9 +2,8 @@
  * The part of volume replication that runs on every node. It watches each volume's replica record (the replication
  * state in its annotation), executes what `planNode` decides, and handles replication requests from other nodes.
  *
- * A volume's "holder" is the node that serves it, and its "standby" stores its copy. The "epoch" increases whenever the
- * holder changes. Volumes that the same pods use form a "group", which is copied in "rounds": snapshots of all its
- * volumes, taken at one instant.
+ * A volume's "holder" is the node that serves it, and its "standby" is the node that stores its copy. DESIGN.md defines
+ * the other terms.
  */
 import { runController, syncedOrAborted } from "../../../client/controller.ts";
 import type { Informer } from "../../../client/informer.ts";
@@ -57,7 +56,7 @@ export class NodeReplicas {
   readonly #volumes: Informer<PersistentVolume>;
   readonly #queue: WorkQueue;
   readonly #receiver: Receiver;
-  /** The senders by volume name. The volumes of a group share one sender. */
+  /** The senders by volume name. Volumes that the same pods use form a group, and share one sender. */
   readonly #senders = new Map<string, Sender>();
   /** The last task in each volume's queue. */
   readonly #lastTask = new Map<string, Promise<unknown>>();
@@ -68,7 +67,10 @@ export class NodeReplicas {
   readonly #transfers = new Map<string, AbortController>();
   /** The volumes for which a DataStranded event has been reported: their old data cannot be preserved as a snapshot. */
   readonly #stranded = new Set<string>();
-  /** The epoch in which each volume's record was last checked against the data on the other nodes. */
+  /**
+   * The epoch in which each volume's record was last checked against the data on the other nodes. The epoch increases
+   * whenever the holder changes.
+   */
   readonly #comparedEpochs = new Map<string, number>();
 
   /** The caller must run the `volumes` informer. */
@@ -131,8 +133,8 @@ export class NodeReplicas {
   }
 
   /**
-   * Whether this volume allows the node to renew its fencing lease, without which its pods are frozen. Returns false
-   * while the record says that the standby is up to date, but this node has failed to keep it so.
+   * Whether the node may renew its fencing lease on this volume. Returns false if the record claims that the standby is
+   * up to date although replication is overdue. If the lease then expires, the volume's pods are frozen.
    */
   mayRenew(name: string): boolean {
     const volume = this.#volumes.get(undefined, name);

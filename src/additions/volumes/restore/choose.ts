@@ -19,8 +19,9 @@ export interface BackupChoice {
 }
 
 export interface BackupQuery {
-  /** The directory or bucket, and the names of its files. */
+  /** The directory or bucket that holds the backups. */
   readonly source: string;
+  /** The names of the files in `source`. */
   readonly files: readonly string[];
   readonly atMs: number | undefined;
   /** The UID of the cluster to restore into. Undefined if the restore creates the cluster. */
@@ -52,6 +53,7 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
   const candidates = backups.filter(isEarlyEnough);
   const [newest] = candidates;
   if (newest === undefined) throw noEarlyBackupError(backups.at(-1));
+  // A tag identifies the cluster that wrote an archive. If the file name has no tag, `tagOf` reads the archive.
   const tags = new Map(backups.flatMap(({ name, owner }) => (owner ? [[name, owner.cluster] as const] : [])));
   const locked = new Set<string>();
   const tagOf = async (name: string) => {

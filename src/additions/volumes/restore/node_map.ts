@@ -1,4 +1,4 @@
-/** Parses `--map-node OLD=NEW`, which specifies the node that replaces a node in a backup. */
+/** Parses `--map-node OLD=NEW`, which restores the volumes of node OLD in a backup onto node NEW. */
 import { BackupError } from "../../backup/backup_error.ts";
 
 export type NodeMap = Readonly<Record<string, string>>;

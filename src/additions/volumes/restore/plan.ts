@@ -1,6 +1,6 @@
 /**
- * Decides whether a restore creates, replaces or keeps each member of a group (the volumes and host paths that the same
- * pods use), or why the restore must not run. These functions do no I/O.
+ * Plans the restore of a group of volumes and host paths that the same pods use. Decides whether each member of the
+ * group is created, replaced or kept, or rejects the restore. These functions do no I/O.
  */
 import { BackupError } from "../../backup/backup_error.ts";
 import type { BackupContents, ChosenSnapshot, MissingData } from "./contents.ts";
@@ -76,8 +76,8 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   };
   const planned = members.map((member) => ({ ...member, action: actionOf(member), warnings: [] as string[] }));
   const toWrite = planned.filter(isWritten);
-  // Reject a host path without data, because its pod would start on an empty directory. A PVC without data is safe,
-  // because its pod waits.
+  // Reject the restore if a host path has no data, because its pod would start on an empty directory. A PVC without
+  // data is safe, because its pod waits.
   const pathWithoutData = planned.find(
     ({ claimName, missing, presence, live }) =>
       claimName === undefined &&

@@ -47,7 +47,10 @@ export class DataRestore {
     this.#opened = opened;
   }
 
-  /** Opens the backup through a ready node, so that the CLI needs no restic. Undefined if there is no volume data. */
+  /**
+   * Opens the backup through a ready node, so that the CLI does not need restic. Returns undefined if the backup has no
+   * volume data.
+   */
   static async open(
     context: RestoreContext,
     source: RestoreSource,

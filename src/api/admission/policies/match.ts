@@ -45,8 +45,8 @@ async function namespaceOf(request: AdmissionRequest, storage: ObjectStorage): P
 }
 
 /**
- * Returns the CEL variable values for the request, converted to the API version of `kind`. `last` is the previous
- * result, which is reused if it already has that version.
+ * Returns the CEL variable values for the request, converted to the API version of `kind`. The previous values are
+ * reused if they already have that version.
  */
 export async function valuesFor(
   request: AdmissionRequest,

@@ -82,7 +82,7 @@ describe("an eviction", () => {
     expect(await isTerminating(cluster, "b")).toBe(false);
   });
 
-  test("of two pods at once succeeds for only one if the budget allows one disruption", async () => {
+  test("is allowed for only one of two concurrent requests if the budget allows one disruption", async () => {
     const cluster = await clusterWithBudget();
     const results = await Promise.allSettled(["a", "b"].map((name) => evict(cluster, name)));
     expect(results.map(({ status }) => status).sort()).toEqual(["fulfilled", "rejected"]);

@@ -5,7 +5,7 @@ export function strictDecodingError(
   body: unknown,
   /** Duplicate keys that the decoder found, identified by path in JSON and by line in YAML. */
   decodeProblems: readonly string[],
-  /** Unknown fields. */
+  /** The messages about unknown fields. */
   problems: readonly string[],
 ): string {
   const isYaml = decodeProblems.some((problem) => problem.startsWith("line "));

@@ -30,7 +30,7 @@ export interface WatchPlan {
 
 /** Reads a watch's query; throws StatusError 400 or 422. */
 export function watchPlan(subject: Subject, query: Query): WatchPlan {
-  // Rejects invalid selectors.
+  // Called only to reject invalid selectors.
   selectionOf(subject.kind, query);
   const revision = revisionOf(query.resourceVersion);
   const sendInitialEvents = query.sendInitialEvents;

@@ -158,7 +158,7 @@ async function supervise(
   } catch (error) {
     if (interrupt.signal.aborted || error instanceof StartError || error instanceof BrokenPipe)
       await removeOneOff(cli, oneOff);
-    // Leave the pod running, because a lost client connection must not interrupt a task such as a migration.
+    // After any other error, leave the pod running: a lost connection must not interrupt a task such as a migration.
     else
       await cli.warn(
         `note: ${oneOff.name} may still run. To see its output, run: wherry logs -f ${oneOff.name} -n ${oneOff.namespace}`,

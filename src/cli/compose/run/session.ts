@@ -94,9 +94,9 @@ export const awaitStarted = (cli: Cli, oneOff: OneOff, signal: AbortSignal) =>
   untilStarted(cli, oneOff, signal, async (container) => (container.state === "created" ? undefined : container));
 
 /**
- * Attaches to the container, or returns undefined if the container is not ready for that yet. The node reports that
- * case in the first message of the stream, so this function briefly waits for that message. Returning a failed
- * connection would waste stdin, which can be read only once.
+ * Attaches to the container, or returns undefined if the container is not ready for that yet. The node reports an
+ * unready container in the stream's first message, so this function briefly waits for one. The check must happen here,
+ * because stdin can be read only once and would be lost on a failed connection.
  */
 async function tryAttach(cli: Cli, { namespace, name, container }: OneOff, options: StreamOptions) {
   const { api } = await cli.session();

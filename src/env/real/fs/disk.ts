@@ -9,8 +9,8 @@ import { type Disk, DiskError, type DiskFile } from "../../disk.ts";
  */
 const smallWriteBytes = 64 * 1024;
 /**
- * The chunk of zeros that `allocate` writes. It is small because the page cache sizes its folios (groups of pages) by a
- * file's first writes, and marks a whole folio as dirty when one byte changes.
+ * The chunk of zeros that `allocate` writes. Large writes would make the page cache use large folios (groups of pages)
+ * for the file. A later change of one byte would then mark a whole large folio as dirty.
  */
 const zeros = new Uint8Array(32 * 1024);
 

@@ -90,8 +90,8 @@ const sysctlName = "([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\\./])*[a-z0-9]([-_a-z0-9]*[
 const sysctlRegExp = new RegExp(`^${sysctlName}$`);
 
 /**
- * Maps each Linux namespace to the pod field that makes the pod use the host's namespace. A pod may not set sysctls in
- * a namespace that it shares with the host.
+ * For each Linux namespace, the pod field that shares it with the host. A pod may not set sysctls in a shared
+ * namespace.
  */
 const sharedNamespaces = { network: "hostNetwork", ipc: "hostIPC" } as const;
 

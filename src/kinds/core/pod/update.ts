@@ -38,6 +38,7 @@ export function validatePodSpecUpdate(spec: Spec, old: Spec): Errors {
   if (deadline.length > 0 && spec.activeDeadlineSeconds !== undefined) return errors;
   errors.push(...validateTolerationsUpdate(spec, old), ...validateGatesUpdate(spec, old));
 
+  // Reset the mutable fields to their old values, so that any remaining difference is a forbidden change.
   const comparable: Spec = {
     ...spec,
     containers: withImagesOf(spec.containers, old.containers),

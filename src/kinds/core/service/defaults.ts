@@ -70,7 +70,8 @@ export function prepareServiceForUpdate(service: ServiceLike, old: DeepReadonly<
   if (!isLoadBalancer(spec) && service.status !== undefined) service.status.loadBalancer = {};
   if (spec.type === "ExternalName") return;
   if (before.type !== "ExternalName") {
-    // If an older client changes only clusterIP, change clusterIPs too, so that the error reports the immutable field.
+    // An older client may change only clusterIP. Copy the change to clusterIPs, so that validation rejects it as a
+    // change to an immutable field.
     if (spec.clusterIP && spec.clusterIP !== before.clusterIP && String(spec.clusterIPs) === String(before.clusterIPs))
       spec.clusterIPs = [spec.clusterIP];
     if (!spec.clusterIP && before.clusterIP !== undefined) spec.clusterIP = before.clusterIP;

@@ -1,7 +1,5 @@
 /**
- * Tracks the expected state of a Compose project during a randomized deploy test, and checks the cluster against it. A
- * hazard is a risk that Wherry asks the user to confirm. An orphan is a service that still runs although it was removed
- * from the Compose file. The neighbour is another project, which must not be affected.
+ * Tracks the expected state of a Compose project during a randomized deploy test, and checks the cluster against it.
  */
 import type { Container, DeployCluster } from "./cluster.ts";
 import { History, type Version } from "./history.ts";
@@ -26,12 +24,16 @@ export class Model {
   running: Version | undefined;
   /** The version that a command is deploying right now. */
   deploying: Project | undefined;
+  /** Another project, which the deploys must not affect. */
   neighbour: { readonly project: string; readonly ids: string; readonly marker: string } | undefined;
-  /** The hazards confirmed since the last successful deploy, with the messages that named them. */
+  /**
+   * The hazards (risks that Wherry asks the user to confirm) that were confirmed since the last successful deploy, with
+   * the messages that named them.
+   */
   #confirmed: { readonly id: string; readonly output: string }[] = [];
   /**
-   * Whether the user has confirmed that two services may write to one volume. It is never reset, because the orphan
-   * keeps running.
+   * Whether the user has confirmed that two services may write to one volume. It is never reset, because a service that
+   * was removed from the Compose file keeps running as an orphan.
    */
   #hasConfirmedWriter = false;
   readonly #rolesWithPassword = new Set<string>();
@@ -128,7 +130,7 @@ export class Model {
   }
 
   /**
-   * Forgets which services had a password. Call it when they are removed, because their values are removed with them.
+   * Forgets which services had a password. Call it when the services are removed, which also removes their passwords.
    */
   forgetValues(): void {
     this.#rolesWithPassword.clear();

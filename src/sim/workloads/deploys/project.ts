@@ -33,8 +33,8 @@ export interface Service {
 
 export interface Volume {
   /**
-   * The volume's original key in the Compose file. After the key is renamed, the `name` field refers to the same
-   * volume.
+   * The volume's original key in the Compose file. If the key is renamed, the file gets a `name` field that is derived
+   * from the original key, so that it still refers to the same volume.
    */
   readonly firstKey: string;
   readonly hasOwnName: boolean;
@@ -47,7 +47,7 @@ export interface Project {
   /** The bind-mounted directories that contain files. A "large" one is too big to copy from another host. */
   directories: Record<string, "small" | "large">;
   password: string | undefined;
-  /** A job that must complete before the service with role 0 starts with the same release number. */
+  /** A job that must complete before the service with role 0 starts. Both get the same release number. */
   migration?: { readonly release: number; readonly outcome: "succeeds" | "slow" | "fails" } | undefined;
   /** A counter for generating unique names. */
   serial: number;

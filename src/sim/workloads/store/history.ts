@@ -164,8 +164,8 @@ function checkResponses(history: History, operations: readonly Operation[]): voi
     if (action.type === "compareAndSwap") {
       const changed = outcome.succeeded === true;
       advance(changed ? outcome.revision - 1 : outcome.revision);
-      // `state` may already be past that revision, because several operations can share one. So look up the key in the
-      // history.
+      // Several operations can share a revision, so `state` may already include this transaction's changes. If it
+      // succeeded, look up the key in the history instead.
       const before = changed
         ? modRevisionAt(history, action.key, outcome.revision - 1)
         : (state.get(action.key)?.modRevision ?? 0);

@@ -203,7 +203,7 @@ describe("messages", () => {
   });
 });
 
-// The test copies of the .proto files name enum values differently from etcd, so only the enum numbers are compared.
+// The test copies of the .proto files use different names for enum values than etcd, so only the numbers are compared.
 // See testdata/proto/README.md.
 const protoDirectory = join(import.meta.dirname, "testdata", "proto");
 

@@ -9,6 +9,7 @@ export interface Members {
     readonly clientUrls?: readonly string[];
     readonly roundTripMs?: number;
     readonly missingSince?: string;
+    /** The member's store directory, if its disk is full. */
     readonly fullDisk?: string;
   }[];
   /** How many more members can fail before the cluster loses quorum. */

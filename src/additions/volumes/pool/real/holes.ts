@@ -108,7 +108,8 @@ function holeOf(command: Buffer): Hole | undefined {
 class HoleFilter {
   #hole: Hole | undefined;
   /**
-   * The file that the stream has just created. The sender skips the holes of a new file, so its zeros are real data.
+   * The path of the file that the stream has just created. The sender omits the holes of a new file, so any zeros that
+   * it writes to that file are real data.
    */
   #newFile: Buffer | undefined;
 

@@ -105,8 +105,8 @@ export async function scrub(root: string, counters: Counters, targets: readonly 
     try {
       const file = await firstUnreadableFile(scratch, signal);
       if (file === undefined) continue;
-      // Record the damage against the latest subvolume, under the volume's lock, because snapshots that were received
-      // during the check share the damaged blocks.
+      // Record the damage for the latest subvolume, because snapshots that were received during the check share the
+      // damaged blocks. `withPath` holds the volume's lock.
       await withPath(async (path, part) => {
         damagedVolumes.add(volume);
         await recordDamage(root, { volume, part, file, lastSubvolume: (await showSubvolume(path)).number });
@@ -125,6 +125,7 @@ export async function scrub(root: string, counters: Counters, targets: readonly 
 }
 
 async function countErrors(root: string, counters: Counters, signal: AbortSignal): Promise<number> {
+  // Limit the speed only on devices that have no limit yet.
   const unsetSpeedLimitFiles: string[] = [];
   for (const device of await counters.devices())
     if ((await readText(`${device}/scrub_speed_max`))?.trim() === "0")
