@@ -116,7 +116,7 @@ if (flag !== undefined) {
     usageError(`${flag} cannot be combined with --fleet, --store or --minutes`);
   const { simulateSequences } = await import("./simulate_sequences.ts");
   if (parsed.volumes) {
-    const { drawPlan } = await import("../src/sim/workloads/volumes/plan.ts");
+    const { generatePlan: drawPlan } = await import("../src/sim/workloads/volumes/plan.ts");
     const { simulatePlan } = await import("../src/sim/workloads/volumes/simulate_plan.ts");
     process.exit(await simulateSequences({ flag, drawPlan, simulatePlan }, seeds, parsed));
   }

@@ -14,20 +14,20 @@ async function run(): Promise<number> {
     case "witness":
       return (await import("./server/process/witness.ts")).witness(args, version);
     case "data-plane":
-      return dataPlane(args);
+      return runDataPlaneCommand(args);
     case "relay-thread":
       // Hidden: the entry point of a worker thread that the data plane starts from this file.
       await (await import("./proxy/dataplane/relay/thread/thread_main.ts")).runRelayThread();
       return 0;
     case "thaw-containers":
-      return thaw(args);
+      return runThawCommand(args);
     case "inner-door":
-      return netnsHelper(args);
+      return runNetnsHelperCommand(args);
     case "read-deploy-input":
       // Hidden: a server runs this command to parse a user's files without blocking its own event loop.
       return (await import("./additions/deploy/read/real/child.ts")).readFromStandardInput();
     default:
-      return commandLine();
+      return runCli();
   }
 }
 
@@ -35,7 +35,7 @@ async function run(): Promise<number> {
  * Runs the hidden `data-plane` command, the process that proxies Service and Ingress traffic. `wherry up` starts it,
  * and it keeps running after `wherry up` exits.
  */
-async function dataPlane([flag, directory]: readonly string[]): Promise<number> {
+async function runDataPlaneCommand([flag, directory]: readonly string[]): Promise<number> {
   if (flag !== "--directory" || directory === undefined) {
     process.stderr.write(
       "error: wherry data-plane requires --directory DIR; it is an internal command that wherry up starts\n",
@@ -52,7 +52,7 @@ async function dataPlane([flag, directory]: readonly string[]): Promise<number> 
     entry: import.meta.filename,
     clock: realClock,
     random: (await import("./env/real/random.ts")).realRandom,
-    log: await textLog("info"),
+    log: await createTextLog("info"),
     dnsServers: (await import("./env/real/net/dns_servers.ts")).hostDnsServers(realClock),
     signal: shutdown.signal,
   });
@@ -63,7 +63,7 @@ async function dataPlane([flag, directory]: readonly string[]): Promise<number> 
  * Runs the hidden `inner-door` command. This helper runs in a pod's network namespace, so that port forwarding can
  * reach the pod's loopback address.
  */
-async function netnsHelper([path]: readonly string[]): Promise<number> {
+async function runNetnsHelperCommand([path]: readonly string[]): Promise<number> {
   if (path === undefined) {
     process.stderr.write(
       "error: wherry inner-door requires a socket path; it is an internal command that wherry up starts\n",
@@ -79,7 +79,7 @@ async function netnsHelper([path]: readonly string[]): Promise<number> {
  * Runs the hidden `thaw-containers` command, which resumes containers that were frozen for a backup. A watchdog process
  * runs it if Wherry exits or hangs during the backup.
  */
-async function thaw([dockerHost, ...containerIds]: readonly string[]): Promise<number> {
+async function runThawCommand([dockerHost, ...containerIds]: readonly string[]): Promise<number> {
   if (dockerHost === undefined) {
     process.stderr.write("error: wherry thaw-containers is an internal command that wherry up starts\n");
     return 2;
@@ -90,14 +90,14 @@ async function thaw([dockerHost, ...containerIds]: readonly string[]): Promise<n
 }
 
 /** Creates a logger that writes text to standard error. */
-async function textLog(level: LogLevel): Promise<Log> {
+async function createTextLog(level: LogLevel): Promise<Log> {
   const { realClock } = await import("./env/real/clock.ts");
   const { createLog } = await import("./env/real/log.ts");
   const write = (line: string) => void process.stderr.write(`${line}\n`);
   return createLog({ level, format: "text", clock: realClock, write });
 }
 
-async function commandLine(): Promise<number> {
+async function runCli(): Promise<number> {
   const { runCommandLine } = await import("./cli/run.ts");
   const { realClock } = await import("./env/real/clock.ts");
   const { realDisk } = await import("./env/real/fs/disk.ts");
@@ -133,7 +133,7 @@ async function commandLine(): Promise<number> {
     httpServer: {
       listen: async (options, handler) => {
         const { realHttpServer } = await import("./env/real/http/server.ts");
-        return realHttpServer(await textLog("warn")).listen(options, handler);
+        return realHttpServer(await createTextLog("warn")).listen(options, handler);
       },
     },
     editor: {

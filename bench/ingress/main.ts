@@ -13,7 +13,7 @@ import { createLog } from "../../src/env/real/log.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
 import { connectProxy } from "../../src/proxy/dataplane/control/spawn.ts";
 import { ProxyDirectory } from "../../src/proxy/dataplane/directory.ts";
-import { selfSigned } from "../../src/proxy/dataplane/http/tls/self_signed.ts";
+import { createSelfSigned } from "../../src/proxy/dataplane/http/tls/self_signed.ts";
 import { proxyState } from "../../src/proxy/state.test_support.ts";
 import type { ProxyState } from "../../src/proxy/state.ts";
 import { runBenchProxy } from "../proxy_process.ts";
@@ -131,7 +131,7 @@ async function main(): Promise<void> {
     return child;
   };
   const backendPort = await freePort();
-  const pair = selfSigned(host, realClock.now());
+  const pair = createSelfSigned(host, realClock.now());
   const self = [process.execPath, import.meta.filename] as const;
   let proxyPid = 0;
   try {

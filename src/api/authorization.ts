@@ -57,10 +57,10 @@ export interface EffectiveRules {
   readonly problems: readonly string[];
 }
 
-const masters = "system:masters";
+const mastersGroup = "system:masters";
 
 export function isMaster({ groups }: Identity): boolean {
-  return groups.includes(masters);
+  return groups.includes(mastersGroup);
 }
 
 const allowed: Decision = { allowed: true };
@@ -109,9 +109,9 @@ export function authorize(authorizer: Authorizer, attributes: Attributes): void 
 /** A 403 with Kubernetes' message: `pods "web" is forbidden: User "x" cannot get resource "pods" in API group ...`. */
 export function forbidden(attributes: Attributes, reason: string): StatusError {
   const text = forbiddenMessage(attributes);
-  const explained = reason === "" ? text : `${text}: ${reason}`;
-  if ("path" in attributes) return new StatusError(403, "Forbidden", `forbidden: ${explained}`, {});
-  return forbiddenObject(attributes, attributes.name ?? "", explained);
+  const message = reason === "" ? text : `${text}: ${reason}`;
+  if ("path" in attributes) return new StatusError(403, "Forbidden", `forbidden: ${message}`, {});
+  return forbiddenObject(attributes, attributes.name ?? "", message);
 }
 
 /** Formats a denial: `User "x" cannot get resource "pods" in API group "" in the namespace "y"`. */
@@ -119,12 +119,12 @@ export function forbiddenMessage(attributes: Attributes): string {
   const user = `User ${JSON.stringify(attributes.identity.name)}`;
   if ("path" in attributes) return `${user} cannot ${attributes.verb} path ${JSON.stringify(attributes.path)}`;
   const { verb, group, resource, subresource, namespace } = attributes;
-  const what = subresource === undefined || subresource === "" ? resource : `${resource}/${subresource}`;
-  const where =
+  const fullResource = subresource === undefined || subresource === "" ? resource : `${resource}/${subresource}`;
+  const scope =
     namespace === undefined || namespace === ""
       ? "at the cluster scope"
       : `in the namespace ${JSON.stringify(namespace)}`;
-  return `${user} cannot ${verb} resource "${what}" in API group "${group}" ${where}`;
+  return `${user} cannot ${verb} resource "${fullResource}" in API group "${group}" ${scope}`;
 }
 
 /** Builds a 403 with a message such as `clusterroles.rbac.authorization.k8s.io "x" is forbidden: WHY`. */

@@ -14,7 +14,7 @@ export interface ClusterService {
    * after the token is verified. A host that rejoins starts without data and gets a new member ID. A witness (a member
    * that only votes in Raft) receives no secrets.
    */
-  admit(token: string, applicant: () => Promise<JoiningMember>): Promise<JoinGrant | MemberGrant>;
+  admit(token: string, readApplicant: () => Promise<JoiningMember>): Promise<JoinGrant | MemberGrant>;
   /** Creates a join token. */
   createToken(tokenRequest: JoinTokenRequest): Promise<GrantedToken>;
   members(): Promise<ClusterMembers>;

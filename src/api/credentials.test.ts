@@ -29,14 +29,15 @@ test("the CA is created once, and its key file has mode 0600", async () => {
 });
 
 test("the CA is not created until the clock is set", async () => {
-  const unset = realPki({ ...realClock, now: () => 86_400_000 }, realRandom);
-  await expect(loadCa(unset, options())).rejects.toThrow("this host's clock is set to 1970-01-02");
+  const pkiWithUnsetClock = realPki({ ...realClock, now: () => 86_400_000 }, realRandom);
+  await expect(loadCa(pkiWithUnsetClock, options())).rejects.toThrow("this host's clock is set to 1970-01-02");
   await loadCa(pki, options());
 });
 
 test("the server certificate is reused until a name is missing or it is about to expire", async () => {
   const ca = await loadCa(pki, options());
-  const loadAt = (nowMs: number, more = names) => loadServerCertificate(pki, ca, more, { ...options(), nowMs });
+  const loadAt = (nowMs: number, serverNames = names) =>
+    loadServerCertificate(pki, ca, serverNames, { ...options(), nowMs });
   const now = realClock.now();
   const first = await loadAt(now);
   const info = await pki.inspect(first.certificatePem);
@@ -50,35 +51,35 @@ test("the server certificate is reused until a name is missing or it is about to
 
   const renewed = await loadAt(now + 300 * dayMs);
   expect(renewed.certificatePem).not.toBe(first.certificatePem);
-  const moved = await loadAt(now, { ...names, nodeIps: ["192.0.2.8"] });
-  expect((await pki.inspect(moved.certificatePem)).ipAddresses).toContain("192.0.2.8");
+  const withNewIp = await loadAt(now, { ...names, nodeIps: ["192.0.2.8"] });
+  expect((await pki.inspect(withNewIp.certificatePem)).ipAddresses).toContain("192.0.2.8");
 });
 
 test("certificates are valid after correcting a clock that ran ahead at the first start", async () => {
   const now = realClock.now();
-  const ahead = realPki({ ...realClock, now: () => now + 30 * dayMs }, realRandom);
-  const ca = await loadCa(ahead, options());
-  await loadServerCertificate(ahead, ca, names, { ...options(), nowMs: now + 30 * dayMs });
-  const served = await loadServerCertificate(pki, ca, names, { ...options(), nowMs: now });
-  for (const { certificatePem } of [ca, served])
+  const pkiWithFastClock = realPki({ ...realClock, now: () => now + 30 * dayMs }, realRandom);
+  const ca = await loadCa(pkiWithFastClock, options());
+  await loadServerCertificate(pkiWithFastClock, ca, names, { ...options(), nowMs: now + 30 * dayMs });
+  const serverCertificate = await loadServerCertificate(pki, ca, names, { ...options(), nowMs: now });
+  for (const { certificatePem } of [ca, serverCertificate])
     expect((await pki.inspect(certificatePem)).notBefore).toBeLessThan(now);
-  expect(await pki.isIssuedBy(served.certificatePem, ca.certificatePem)).toBe(true);
+  expect(await pki.isIssuedBy(serverCertificate.certificatePem, ca.certificatePem)).toBe(true);
 });
 
 test("a certificate from another CA is re-issued", async () => {
   const load = async (ca: KeyPair) => loadServerCertificate(pki, ca, names, { ...options(), nowMs: realClock.now() });
-  const [old, next] = [await pki.createCa("one", 1), await pki.createCa("one", 1)];
-  const first = await load(old);
-  expect(await pki.isIssuedBy(first.certificatePem, next.certificatePem)).toBe(false);
-  expect(await pki.isIssuedBy((await load(next)).certificatePem, next.certificatePem)).toBe(true);
+  const [oldCa, newCa] = [await pki.createCa("one", 1), await pki.createCa("one", 1)];
+  const first = await load(oldCa);
+  expect(await pki.isIssuedBy(first.certificatePem, newCa.certificatePem)).toBe(false);
+  expect(await pki.isIssuedBy((await load(newCa)).certificatePem, newCa.certificatePem)).toBe(true);
 });
 
 /** A disk that fails when the named file is written, to simulate a power loss. */
 function powerCutAt(name: string): Disk {
   return {
     ...realDisk,
-    writeFileAtomic: (path, bytes, more) =>
-      path.endsWith(name) ? Promise.reject(new Error("no power")) : realDisk.writeFileAtomic(path, bytes, more),
+    writeFileAtomic: (path, bytes, writeOptions) =>
+      path.endsWith(name) ? Promise.reject(new Error("no power")) : realDisk.writeFileAtomic(path, bytes, writeOptions),
   };
 }
 

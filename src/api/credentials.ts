@@ -10,10 +10,10 @@ import type { Random } from "../env/random.ts";
 import { ipFamily } from "../lib/ip.ts";
 
 const caValidityDays = 3650;
-const serverDays = 365;
+const serverValidityDays = 365;
 const dayMs = 86_400_000;
 /** If the system clock is earlier than this time, it is assumed not to be set yet. */
-const clockIsSetMs = Date.UTC(2025, 0, 1);
+const earliestPlausibleTimeMs = Date.UTC(2025, 0, 1);
 /**
  * How often a served certificate is checked. The wall clock can jump, for example when it is set after boot, and a
  * certificate with the wrong dates must be replaced soon.
@@ -53,14 +53,14 @@ export class CaError extends Error {
  * is replaced because no client trusts it yet. Any other incomplete or mismatched pair throws CaError.
  */
 export async function loadCa(pki: Pki, options: CredentialOptions): Promise<KeyPair> {
-  const present = await readPair(pki, options, "ca");
-  if (typeof present === "object") return present;
+  const stored = await readPair(pki, options, "ca");
+  if (typeof stored === "object") return stored;
   const { disk, dataDir } = options;
   const files = pathsOf(dataDir, "ca");
   // The server certificate is issued after the CA is written, so if it exists, clients may already trust the CA.
   if ((await disk.exists(files.certificate)) || (await disk.exists(pathsOf(dataDir, "apiserver").certificate)))
     throw new CaError(
-      `Cannot use the cluster's certificate authority: ${files.certificate} ${present === "mismatch" ? `does not belong to ${files.key}` : `or ${files.key} is missing`}. ` +
+      `Cannot use the cluster's certificate authority: ${files.certificate} ${stored === "mismatch" ? `does not belong to ${files.key}` : `or ${files.key} is missing`}. ` +
         "Clients trust this CA, so it is not replaced automatically. Restore both files from a backup. " +
         `To start with a new CA instead, move ca.* and apiserver.* out of ${dataDir}/pki and give every client the new kubeconfig.`,
     );
@@ -75,7 +75,7 @@ export async function createCa(pki: Pki, commonName: string): Promise<KeyPair> {
   const createdMs = (await pki.inspect(created.certificatePem)).notAfter - caValidityDays * dayMs;
   // A host without a real-time clock boots in 1970. A CA created then would already have expired when the clock is set,
   // and a CA is never replaced.
-  if (createdMs < clockIsSetMs)
+  if (createdMs < earliestPlausibleTimeMs)
     throw new CaError(
       `Cannot create the cluster's certificate authority: this host's clock is set to ${new Date(createdMs).toISOString().slice(0, 10)}. ` +
         "Set the clock, or wait until it is synchronised (check with timedatectl), then start the server again.",
@@ -97,16 +97,16 @@ export async function adoptCredentials(
 
 /** Loads the key that identifies this server to its peers. It is created on the first call and never replaced. */
 export async function loadPeerIdentity(pki: Pki, nodeName: string, options: CredentialOptions): Promise<PeerIdentity> {
-  const present = await readPair(pki, options, "peer");
-  if (typeof present === "object") {
-    const { publicKeySha256 } = await pki.inspect(present.certificatePem);
-    return { ...present, publicKeySha256 };
+  const stored = await readPair(pki, options, "peer");
+  if (typeof stored === "object") {
+    const { publicKeySha256 } = await pki.inspect(stored.certificatePem);
+    return { ...stored, publicKeySha256 };
   }
   const { certificate, key } = pathsOf(options.dataDir, "peer");
   // The certificate is written last, so without it no peer has seen the key yet.
   if (await options.disk.exists(certificate))
     throw new CaError(
-      `Cannot use this server's peer key: ${certificate} ${present === "mismatch" ? `does not belong to ${key}` : `exists, but ${key} is missing`}. ` +
+      `Cannot use this server's peer key: ${certificate} ${stored === "mismatch" ? `does not belong to ${key}` : `exists, but ${key} is missing`}. ` +
         "Restore both files from a backup. Alternatively, remove this server from the cluster (wherry member remove), run wherry uninstall --keep-program on it, and join it again.",
     );
   const created = await pki.createPeerIdentity(nodeName);
@@ -136,8 +136,8 @@ export async function loadServerCertificate(
   // Record the configured extra names in a file, to detect when one is removed. An unexpected address in the
   // certificate does not prove a removal, because it may be a node IP that the host has temporarily lost.
   const listPath = `${dataDir}/pki/apiserver.names`;
-  const issuedFor = (await disk.exists(listPath)) ? new TextDecoder().decode(await disk.readFile(listPath)) : "";
-  const isStale = issuedFor !== extra.join("\n");
+  const recordedNames = (await disk.exists(listPath)) ? new TextDecoder().decode(await disk.readFile(listPath)) : "";
+  const isStale = recordedNames !== extra.join("\n");
   const pair = await loadCertificate(pki, ca, "apiserver", request, { ...options, isStale });
   if (isStale) await disk.writeFileAtomic(listPath, new TextEncoder().encode(extra.join("\n")), { mode: 0o600 });
   return pair;
@@ -156,17 +156,17 @@ export async function loadCertificate(
 ): Promise<KeyPair> {
   const { dnsNames = [], ipAddresses = [] } = request;
   const renew = async () => {
-    const renewed = await pki.issue(ca, { ...request, validDays: serverDays });
+    const renewed = await pki.issue(ca, { ...request, validDays: serverValidityDays });
     await writePair(options, file, renewed);
     return renewed;
   };
-  const present = await readPair(pki, options, file);
+  const stored = await readPair(pki, options, file);
   // "mismatch" means that the last renewal wrote the key but not the certificate.
-  if (typeof present !== "object" || options.isStale) return renew();
-  const [info, issuer, isOurs] = await Promise.all([
-    pki.inspect(present.certificatePem),
+  if (typeof stored !== "object" || options.isStale) return renew();
+  const [info, issuer, isIssuedByCa] = await Promise.all([
+    pki.inspect(stored.certificatePem),
     pki.inspect(ca.certificatePem),
-    pki.isIssuedBy(present.certificatePem, ca.certificatePem),
+    pki.isIssuedBy(stored.certificatePem, ca.certificatePem),
   ]);
   const hasAllNames =
     dnsNames.every((name) => info.dnsNames.includes(name)) &&
@@ -176,7 +176,7 @@ export async function loadCertificate(
   const isClockUnset = options.nowMs < issuer.notBefore;
   const isWithinValidity =
     isClockUnset || (info.notAfter - options.nowMs > renewBeforeMs && info.notBefore <= options.nowMs);
-  if (hasAllNames && isWithinValidity && isOurs) return present;
+  if (hasAllNames && isWithinValidity && isIssuedByCa) return stored;
   return renew();
 }
 
@@ -244,8 +244,8 @@ preferences: {}
 
 /** Whether a kubeconfig still has this server, CA and token. Other edits, such as contexts, are ignored. */
 export function kubeconfigMatches(text: string, { server, caPem, token }: KubeconfigOptions): boolean {
-  const tokens = new Set(text.split(/[\s"']+/));
-  return [server, token, ...(caPem === undefined ? [] : [btoa(caPem)])].every((value) => tokens.has(value));
+  const words = new Set(text.split(/[\s"']+/));
+  return [server, token, ...(caPem === undefined ? [] : [btoa(caPem)])].every((value) => words.has(value));
 }
 
 function pathsOf(dataDir: string, name: string) {

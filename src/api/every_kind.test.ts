@@ -157,13 +157,13 @@ async function runLifecycle(kind: AnyKind): Promise<void> {
   if (verbs.includes("update")) expect(await client.send("update", { name, body: before })).toEqual(before);
   if (!verbs.includes("delete")) return;
   await client.send("delete", { name, body: { gracePeriodSeconds: 0 } });
-  const last = await nextEvent();
-  if (last?.type === "MODIFIED") {
+  const deletionEvent = await nextEvent();
+  if (deletionEvent?.type === "MODIFIED") {
     // A finalizer blocks the deletion.
-    expect(valueAt(last.object, "metadata.deletionTimestamp")).toMatch(/./);
+    expect(valueAt(deletionEvent.object, "metadata.deletionTimestamp")).toMatch(/./);
     return;
   }
-  expect(last?.type).toBe("DELETED");
+  expect(deletionEvent?.type).toBe("DELETED");
   expect((await rejectionOf(client.send("get", { name }))).code).toBe(404);
 }
 

@@ -19,7 +19,7 @@ async function startCluster(): Promise<TestCluster> {
   return cluster;
 }
 
-const pods = { verb: "get", resource: "pods", namespace: "default" };
+const getPods = { verb: "get", resource: "pods", namespace: "default" };
 
 test("users can review their own identity and permissions, but not those of other users", async () => {
   const cluster = await startCluster();
@@ -30,13 +30,15 @@ test("users can review their own identity and permissions, but not those of othe
     uid: "7",
     extra: { reason: ["audit"] },
   });
-  const own = await cluster.create("selfsubjectaccessreviews", { spec: { resourceAttributes: pods } }, asJane);
-  expect(own.status).toEqual({
+  const ownReview = await cluster.create("selfsubjectaccessreviews", { spec: { resourceAttributes: getPods } }, asJane);
+  expect(ownReview.status).toEqual({
     allowed: true,
     reason: 'RBAC: allowed by RoleBinding "jane/default" of ClusterRole "system:aggregate-to-view" to User "jane"',
   });
-  const elsewhere = { spec: { resourceAttributes: { ...pods, namespace: "shop" } } };
-  expect((await cluster.create("selfsubjectaccessreviews", elsewhere, asJane)).status).toEqual({ allowed: false });
+  const otherNamespaceReview = { spec: { resourceAttributes: { ...getPods, namespace: "shop" } } };
+  expect((await cluster.create("selfsubjectaccessreviews", otherNamespaceReview, asJane)).status).toEqual({
+    allowed: false,
+  });
   const rules = await cluster.create("selfsubjectrulesreviews", { spec: { namespace: "default" } }, asJane);
   expect(valueAt(rules, "status.incomplete")).toBeFalse();
   expect(valueAt(rules, "status.resourceRules")).toContainEqual({
@@ -45,7 +47,7 @@ test("users can review their own identity and permissions, but not those of othe
     resources: ["namespaces"],
   });
 
-  const reviewOfBob = { spec: { user: "bob", resourceAttributes: pods } };
+  const reviewOfBob = { spec: { user: "bob", resourceAttributes: getPods } };
   expect((await rejectionOf(cluster.create("subjectaccessreviews", reviewOfBob, asJane))).code).toBe(403);
   expect((await rejectionOf(cluster.create("tokenreviews", { spec: { token: "x" } }, asJane))).code).toBe(403);
 });
@@ -54,20 +56,24 @@ test("a SubjectAccessReview works for users and groups, and for resources and pa
   const cluster = await startCluster();
   const review = async (spec: object) =>
     valueAt(await cluster.create("subjectaccessreviews", { spec }, clusterScope), "status.allowed");
-  expect(await review({ user: "jane", resourceAttributes: pods })).toBeTrue();
-  expect(await review({ user: "bob", resourceAttributes: pods })).toBeFalse();
+  expect(await review({ user: "jane", resourceAttributes: getPods })).toBeTrue();
+  expect(await review({ user: "bob", resourceAttributes: getPods })).toBeFalse();
   const path = { nonResourceAttributes: { verb: "get", path: "/apis" } };
   expect(await review({ groups: ["system:authenticated"], ...path })).toBeTrue();
   expect(await review({ user: "bob", ...path })).toBeFalse();
   expect((await rejectionOf(review({ user: "bob" }))).message).toContain("exactly one of nonResourceAttributes");
-  expect((await rejectionOf(review({ resourceAttributes: pods }))).message).toContain("at least one of user or group");
-  expect((await rejectionOf(review({ user: "bob", resourceAttributes: pods, ...path }))).code).toBe(422);
+  expect((await rejectionOf(review({ resourceAttributes: getPods }))).message).toContain(
+    "at least one of user or group",
+  );
+  expect((await rejectionOf(review({ user: "bob", resourceAttributes: getPods, ...path }))).code).toBe(422);
 });
 
 test("a LocalSubjectAccessReview must be for its own namespace", async () => {
   const cluster = await startCluster();
   const review = (namespace: string) =>
-    cluster.create("localsubjectaccessreviews", { spec: { user: "jane", resourceAttributes: { ...pods, namespace } } });
+    cluster.create("localsubjectaccessreviews", {
+      spec: { user: "jane", resourceAttributes: { ...getPods, namespace } },
+    });
   expect(valueAt(await review("default"), "status.allowed")).toBeTrue();
   expect((await rejectionOf(review("shop"))).message).toContain("must match metadata.namespace");
 });

@@ -22,7 +22,7 @@ import type { Procedure, Procedures } from "./registry/registry.ts";
  * Returns the review handlers, keyed by "PLURAL.GROUP". If `tokens` is undefined, every TokenReview reports its token
  * as unauthenticated.
  */
-export function reviews(tokens: BearerTokens | undefined): Procedures {
+export function reviewProcedures(tokens: BearerTokens | undefined): Procedures {
   const all: readonly [AnyKind, Procedure][] = [
     [selfSubjectReviewKind, reviewSelf],
     [tokenReviewKind, (_registry, _subject, { body }) => reviewToken(tokens, body)],
@@ -40,12 +40,12 @@ const reviewSelf: Procedure = async (_registry, { identity }, { body }): Promise
 };
 
 function userInfoOf({ name, uid, groups, extra = {} }: Identity): UserInfo {
-  const more = Object.entries(extra).map(([key, values]): [string, string[]] => [key, [...values]]);
+  const extraEntries = Object.entries(extra).map(([key, values]): [string, string[]] => [key, [...values]]);
   return {
     username: name,
     ...(uid === undefined ? {} : { uid }),
     groups: [...groups],
-    ...(more.length === 0 ? {} : { extra: Object.fromEntries(more) }),
+    ...(extraEntries.length === 0 ? {} : { extra: Object.fromEntries(extraEntries) }),
   };
 }
 
@@ -56,8 +56,8 @@ async function reviewToken(tokens: BearerTokens | undefined, body: unknown): Pro
   try {
     const verified = await tokens?.review(token, audiences);
     if (verified === undefined) return { ...object, status: { user: {} } };
-    const { identity, audiences: agreed } = verified;
-    return { ...object, status: { authenticated: true, user: userInfoOf(identity), audiences: [...agreed] } };
+    const { identity, audiences: matchedAudiences } = verified;
+    return { ...object, status: { authenticated: true, user: userInfoOf(identity), audiences: [...matchedAudiences] } };
   } catch (error) {
     if (!(error instanceof InvalidToken)) throw error;
     return { ...object, status: { user: {}, error: `[invalid bearer token, ${error.message}]` } };
@@ -75,14 +75,14 @@ const reviewLocalAccess: Procedure = async ({ authorizer }, { namespace = "" }, 
   const { object } = checkObject(localSubjectAccessReviewKind, body);
   const { spec } = object;
   const errors = specProblems(spec);
-  const requested = spec.resourceAttributes?.namespace ?? "";
+  const requestedNamespace = spec.resourceAttributes?.namespace ?? "";
   const path = "spec.resourceAttributes.namespace";
-  if (spec.resourceAttributes && requested !== (object.metadata?.namespace ?? namespace))
-    errors.push(invalidValue(path, requested, "must match metadata.namespace"));
+  if (spec.resourceAttributes && requestedNamespace !== (object.metadata?.namespace ?? namespace))
+    errors.push(invalidValue(path, requestedNamespace, "must match metadata.namespace"));
   if (spec.nonResourceAttributes)
     errors.push(invalidValue("spec.nonResourceAttributes", null, "disallowed on this kind of request"));
   if (errors.length > 0) throw invalid(localSubjectAccessReviewKind, "", errors);
-  if (requested !== namespace) throw badRequest(`${path} must match namespace: ${namespace}`);
+  if (requestedNamespace !== namespace) throw badRequest(`${path} must match namespace: ${namespace}`);
   return { ...object, status: accessReviewStatus(authorizer, spec, subjectOf(spec)) };
 };
 
@@ -133,10 +133,10 @@ function attributesOf({ resourceAttributes, nonResourceAttributes }: AccessAttri
   }
   const { verb = "", group = "", resource = "", subresource, namespace, name, fieldSelector } = resourceAttributes;
   const { rawSelector, requirements = [] } = fieldSelector ?? {};
-  const exact = requirements.flatMap(({ key, operator, values = [] }) =>
+  const equalityTerms = requirements.flatMap(({ key, operator, values = [] }) =>
     operator === "In" && values.length === 1 ? [`${key}=${values[0]}`] : [],
   );
-  const selector = rawSelector ?? exact.join(",");
+  const selector = rawSelector ?? equalityTerms.join(",");
   return {
     identity,
     verb,

@@ -75,11 +75,11 @@ export class WebhookClient {
     const { namespace, name, port = 443, path = "/" } = service;
     const address = await this.#options.services.addressOf(namespace, name, port);
     const serverName = `${name}.${namespace}.svc`;
-    const rooted = path.startsWith("/") ? path : `/${path}`;
+    const absolutePath = path.startsWith("/") ? path : `/${path}`;
     return {
-      url: `https://${address}${rooted}`,
+      url: `https://${address}${absolutePath}`,
       host: `${serverName}:${port}`,
-      path: rooted,
+      path: absolutePath,
       tls: { ...ca, serverName },
     };
   }

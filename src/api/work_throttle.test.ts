@@ -6,22 +6,22 @@ import { WorkThrottle } from "./work_throttle.ts";
 
 test("a small request does not wait for all queued large request bodies", async () => {
   const { fetch, core } = testServer();
-  const done: string[] = [];
+  const handledVerbs: string[] = [];
   core.respond = ({ verb }) => {
-    done.push(verb);
+    handledVerbs.push(verb);
     return { code: 200, object: {}, warnings: [] };
   };
   const body = JSON.stringify({ data: { a: "x".repeat(100_000) } });
   const path = "/api/v1/namespaces/default/configmaps";
-  const long = Array.from({ length: 10 }, () =>
+  const largeRequests = Array.from({ length: 10 }, () =>
     fetch(path, { method: "POST", headers: { "content-type": "application/json" }, body }),
   );
   // Send the small request while the first large bodies are being read.
   await new Promise<void>((resolve) => realClock.schedule(0, resolve));
   await fetch(`${path}/a`);
-  await Promise.all(long);
-  expect(done).toHaveLength(11);
-  expect(done.indexOf("get")).toBeLessThan(9);
+  await Promise.all(largeRequests);
+  expect(handledVerbs).toHaveLength(11);
+  expect(handledVerbs.indexOf("get")).toBeLessThan(9);
 });
 
 test("a user with many queued tasks does not delay users with few", async () => {

@@ -6,7 +6,7 @@ import type { Clock } from "../env/clock.ts";
  */
 export class WorkThrottle {
   readonly #clock: Clock;
-  readonly #pause: number;
+  readonly #idleRatio: number;
   /** The queued tasks by user. A user who was just served moves to the end. */
   readonly #waiting = new Map<string, (() => void)[]>();
   #isRunning = false;
@@ -15,9 +15,9 @@ export class WorkThrottle {
    * `idleRatio` is the idle time after each task, as a multiple of the task's duration. With 0, the throttle yields for
    * only one timer tick.
    */
-  constructor(clock: Clock, pause = 1) {
+  constructor(clock: Clock, idleRatio = 1) {
     this.#clock = clock;
-    this.#pause = pause;
+    this.#idleRatio = idleRatio;
   }
 
   /**
@@ -41,13 +41,13 @@ export class WorkThrottle {
       const startMs = this.#clock.monotonicMs();
       begin?.();
       // The timer fires only after the task's synchronous work has finished.
-      await this.#after(0);
-      if (this.#pause > 0) await this.#after((this.#clock.monotonicMs() - startMs) * this.#pause);
+      await this.#sleep(0);
+      if (this.#idleRatio > 0) await this.#sleep((this.#clock.monotonicMs() - startMs) * this.#idleRatio);
     }
     this.#isRunning = false;
   }
 
-  #after(delayMs: number): Promise<void> {
+  #sleep(delayMs: number): Promise<void> {
     return new Promise((resolve) => this.#clock.schedule(delayMs, resolve));
   }
 }

@@ -135,7 +135,11 @@ class Checker {
       case "literal":
         return literalType(expr.value);
       case "name":
-        return this.#local(expr.name) ?? this.#global(expr, expr.name) ?? this.#undeclared(expr.at, expr.name);
+        return (
+          this.#lookUpLocal(expr.name) ??
+          this.#lookUpGlobal(expr, expr.name) ??
+          this.#reportUndeclared(expr.at, expr.name)
+        );
       case "select":
         return this.#select(expr);
       case "call":
@@ -143,10 +147,10 @@ class Checker {
       case "list":
         return this.#list(expr);
       case "map": {
-        const allowedMixedTypes = this.#allowsMixedTypes;
+        const savedAllowsMixedTypes = this.#allowsMixedTypes;
         const keys = expr.entries.map(({ key }) => [key, this.#checkAndResolve(key)] as const);
         const values = expr.entries.map((entry) => [entry.value, this.#item(entry.value, entry.optional)] as const);
-        this.#allowsMixedTypes = allowedMixedTypes;
+        this.#allowsMixedTypes = savedAllowsMixedTypes;
         return mapOf(this.#commonType(keys), this.#commonType(values));
       }
       case "struct":
@@ -154,7 +158,7 @@ class Checker {
       case "fold":
         return this.#fold(expr);
       case "let": {
-        if (expr.isExplicitBind && !this.#declarations.bindings) return this.#undeclared(expr.at, "cel");
+        if (expr.isExplicitBind && !this.#declarations.bindings) return this.#reportUndeclared(expr.at, "cel");
         const value = this.check(expr.value);
         return this.#withScope(new Map([[expr.name, value]]), () => this.check(expr.body));
       }
@@ -168,7 +172,7 @@ class Checker {
     return result;
   }
 
-  #local(name: string): Type | undefined {
+  #lookUpLocal(name: string): Type | undefined {
     for (let at = this.#scopes.length - 1; at >= 0; at--) {
       const type = this.#scopes[at]?.get(name);
       if (type !== undefined) return type;
@@ -176,7 +180,7 @@ class Checker {
     return undefined;
   }
 
-  #global(expr: Expr, name: string): Type | undefined {
+  #lookUpGlobal(expr: Expr, name: string): Type | undefined {
     const variable = this.#declarations.variables.get(name);
     if (variable !== undefined) {
       this.#references.set(expr, { variable: name });
@@ -188,14 +192,14 @@ class Checker {
     return { kind: "type", of: type };
   }
 
-  #undeclared(at: number, name: string): Type {
+  #reportUndeclared(at: number, name: string): Type {
     return this.#reportProblem(at, `undeclared reference to '${name}' (in container '')`);
   }
 
   #select(expr: Select): Type {
     const name = qualifiedName(expr);
-    if (name !== undefined && this.#local(name.slice(0, name.indexOf("."))) === undefined) {
-      const global = this.#global(expr, name);
+    if (name !== undefined && this.#lookUpLocal(name.slice(0, name.indexOf("."))) === undefined) {
+      const global = this.#lookUpGlobal(expr, name);
       if (global !== undefined) return global;
     }
     const operand = this.#checkAndResolve(expr.operand);
@@ -222,28 +226,28 @@ class Checker {
   #call(expr: Call): Type {
     const { name, target, args, at } = expr;
     const container = target === undefined ? undefined : qualifiedName(target);
-    const absolute = container === undefined ? name : `${container}.${name}`;
-    const isLocal = container !== undefined && this.#local(container.split(".")[0] ?? "") !== undefined;
-    const member =
-      target !== undefined && (container === undefined || isLocal || !this.#declarations.functions.has(absolute));
-    const found = this.#declarations.functions.get(member ? name : absolute);
-    const operands = member && target !== undefined ? [target, ...args] : args;
-    const allowedMixedTypes = this.#allowsMixedTypes;
+    const fullName = container === undefined ? name : `${container}.${name}`;
+    const isLocal = container !== undefined && this.#lookUpLocal(container.split(".")[0] ?? "") !== undefined;
+    const isMemberCall =
+      target !== undefined && (container === undefined || isLocal || !this.#declarations.functions.has(fullName));
+    const candidates = this.#declarations.functions.get(isMemberCall ? name : fullName);
+    const operands = isMemberCall && target !== undefined ? [target, ...args] : args;
+    const savedAllowsMixedTypes = this.#allowsMixedTypes;
     const types = operands.map((operand, index) => {
-      this.#allowsMixedTypes = allowedMixedTypes || (member && name === "format" && index > 0);
+      this.#allowsMixedTypes = savedAllowsMixedTypes || (isMemberCall && name === "format" && index > 0);
       return this.check(operand);
     });
-    this.#allowsMixedTypes = allowedMixedTypes;
-    if (found === undefined) return this.#undeclared(at, name);
-    this.#checkLiteralArguments(expr, member);
-    return this.#resolve(expr, found, types, member);
+    this.#allowsMixedTypes = savedAllowsMixedTypes;
+    if (candidates === undefined) return this.#reportUndeclared(at, name);
+    this.#checkLiteralArguments(expr, isMemberCall);
+    return this.#resolveOverloads(expr, candidates, types, isMemberCall);
   }
 
-  #resolve(expr: Call, candidates: readonly Overload[], types: readonly Type[], member: boolean): Type {
+  #resolveOverloads(expr: Call, candidates: readonly Overload[], types: readonly Type[], isMemberCall: boolean): Type {
     const matching: Overload[] = [];
     let result: Type | undefined;
     for (const overload of candidates) {
-      if (overload.member !== member || overload.params.length !== types.length) continue;
+      if (overload.member !== isMemberCall || overload.params.length !== types.length) continue;
       const instance = this.#unification.instance([...overload.params, overload.result]);
       const fits = this.#unification.try(() =>
         types.every((type, at) => this.#unification.assignable(type, instance[at] ?? dyn)),
@@ -256,7 +260,7 @@ class Checker {
     if (result === undefined) {
       const argumentTypes = argumentsText(
         types.map((type) => this.#unification.resolved(type, dyn)),
-        member,
+        isMemberCall,
       );
       return this.#reportProblem(
         expr.at,
@@ -268,8 +272,8 @@ class Checker {
   }
 
   /** Rejects invalid duration, timestamp and regex literals, which would always fail at run time. */
-  #checkLiteralArguments({ name, args, at }: Call, member: boolean): void {
-    const literal = args[name === "matches" && !member ? 1 : 0];
+  #checkLiteralArguments({ name, args, at }: Call, isMemberCall: boolean): void {
+    const literal = args[name === "matches" && !isMemberCall ? 1 : 0];
     if (literal?.op !== "literal" || typeof literal.value !== "string") return;
     const isInvalid =
       (name === "duration" && parseDuration(literal.value) === undefined) ||
@@ -309,7 +313,7 @@ class Checker {
 
   #struct(expr: Struct): Type {
     const struct = this.#declarations.struct?.(expr.type);
-    if (struct === undefined) return this.#undeclared(expr.at, expr.type);
+    if (struct === undefined) return this.#reportUndeclared(expr.at, expr.type);
     this.#structs.set(expr, struct);
     for (const { name, value, optional } of expr.fields) {
       const type = this.#item(value, optional);
@@ -330,12 +334,12 @@ class Checker {
     const types = this.#loopVariableTypes(range, second !== undefined, expr.range.at);
     const init = this.check(expr.init);
     const scope = new Map([[accumulator, init]]);
-    const inner = new Map([
+    const loopScope = new Map([
       ...scope,
       [first, types[0]],
       ...(second === undefined ? [] : [[second, types[1]] as const]),
     ]);
-    this.#withScope(inner, () => {
+    this.#withScope(loopScope, () => {
       this.#expect(expr.condition, bool);
       this.#expect(expr.step, init);
     });

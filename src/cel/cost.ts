@@ -64,7 +64,7 @@ export const scaled = (range: Range, factor: number): Range => ({
 });
 
 const sizeAt = (sizes: readonly SizeEstimate[], index: number) => sizes[index] ?? unknownSize;
-const actualAt = (args: readonly Value[], index: number) => costSize(args[index] ?? null);
+const actualSizeAt = (args: readonly Value[], index: number) => costSize(args[index] ?? null);
 
 /** The cost of traversing the argument at `index`. `size` estimates the size of a string or list result. */
 export function traversalCost(
@@ -77,7 +77,7 @@ export function traversalCost(
       cost: scaled(sizeAt(sizes, index), factor),
       ...(size === undefined ? {} : { size: size(sizes) }),
     }),
-    actual: (args) => Math.ceil(actualAt(args, index) * factor),
+    actual: (args) => Math.ceil(actualSizeAt(args, index) * factor),
   };
 }
 
@@ -87,7 +87,7 @@ export const comparison: CostRule = {
     const max = Math.min(sizeAt(sizes, 0).max, sizeAt(sizes, 1).max);
     return { cost: scaled({ min: max > 0 ? 1 : 0, max }, costs.text) };
   },
-  actual: (args) => Math.ceil(Math.min(actualAt(args, 0), actualAt(args, 1)) * costs.text),
+  actual: (args) => Math.ceil(Math.min(actualSizeAt(args, 0), actualSizeAt(args, 1)) * costs.text),
 };
 
 /**
@@ -95,8 +95,8 @@ export const comparison: CostRule = {
  */
 export const equality: CostRule = {
   estimate: (sizes) => {
-    const [{ typeName } = unknownSize, { typeName: other, ...right } = unknownSize] = sizes;
-    if (typeName === undefined || typeName !== other) return comparison.estimate(sizes);
+    const [{ typeName } = unknownSize, { typeName: rightTypeName, ...right } = unknownSize] = sizes;
+    if (typeName === undefined || typeName !== rightTypeName) return comparison.estimate(sizes);
     if (typeName === "kubernetes.NamedFormat") return { cost: scaled({ min: 1, max: maxFormatLength }, costs.text) };
     if (typeName === "kubernetes.URL") return { cost: scaled({ min: 1, max: right.max }, costs.text) };
     return { cost: exactly(1) };
@@ -115,7 +115,8 @@ export function patternMatch(size?: (sizes: readonly SizeEstimate[]) => SizeEsti
       const cost = times(text, scaled(sizeAt(sizes, 1), costs.pattern));
       return { cost, ...(size === undefined ? {} : { size: size(sizes) }) };
     },
-    actual: (args) => Math.ceil((1 + actualAt(args, 0)) * costs.text) * Math.ceil(actualAt(args, 1) * costs.pattern),
+    actual: (args) =>
+      Math.ceil((1 + actualSizeAt(args, 0)) * costs.text) * Math.ceil(actualSizeAt(args, 1) * costs.pattern),
   };
 }
 
@@ -123,11 +124,11 @@ export function patternMatch(size?: (sizes: readonly SizeEstimate[]) => SizeEsti
 export function pairwiseCost(factor: number): CostRule {
   return {
     estimate: (sizes) => ({ cost: plus(scaled(times(sizeAt(sizes, 0), sizeAt(sizes, 1)), factor), exactly(1)) }),
-    actual: (args) => 1 + Math.ceil(actualAt(args, 0) * actualAt(args, 1) * factor),
+    actual: (args) => 1 + Math.ceil(actualSizeAt(args, 0) * actualSizeAt(args, 1) * factor),
   };
 }
 
-export function fixed(cost: number): CostRule {
+export function fixedCost(cost: number): CostRule {
   return { estimate: () => ({ cost: exactly(cost) }), actual: () => cost };
 }
 

@@ -76,7 +76,7 @@ export interface Program {
    */
   run(variables: Variables, options?: RunOptions): Outcome;
   /** Like `run`, but waits for asynchronous authorizers. */
-  settle(variables: Variables, options?: RunOptions): Promise<Outcome>;
+  runAsync(variables: Variables, options?: RunOptions): Promise<Outcome>;
 }
 
 /**
@@ -127,7 +127,7 @@ export class Environment {
         reads: (variable) => usedVariables.has(variable),
         estimate: (sizes) => estimateCost(checked, sizes),
         run,
-        async settle(variables, options = {}) {
+        async runAsync(variables, options = {}) {
           const decisions = options.decisions ?? new AccessDecisionCache();
           for (;;) {
             try {
@@ -148,16 +148,16 @@ export class Environment {
 }
 
 function withLibraries(libraries: readonly Library[]): Functions {
-  const more = functionsOf(libraries);
+  const extraFunctions = functionsOf(libraries);
   const all = new Map(kubernetesFunctions);
-  for (const [name, overloads] of more) all.set(name, [...(all.get(name) ?? []), ...overloads]);
+  for (const [name, overloads] of extraFunctions) all.set(name, [...(all.get(name) ?? []), ...overloads]);
   return all;
 }
 
 function problemText(source: string, { message, at }: Problem): string {
-  const before = source.slice(0, at).split("\n");
-  const column = [...(before[before.length - 1] ?? "")].length;
-  const line = source.split("\n")[before.length - 1] ?? "";
+  const linesUpToProblem = source.slice(0, at).split("\n");
+  const column = [...(linesUpToProblem[linesUpToProblem.length - 1] ?? "")].length;
+  const line = source.split("\n")[linesUpToProblem.length - 1] ?? "";
   const caretLine = `${".".repeat(column)}^`;
-  return `ERROR: <input>:${before.length}:${column + 1}: ${message}\n | ${line.replaceAll("\t", " ")}\n | ${caretLine}`;
+  return `ERROR: <input>:${linesUpToProblem.length}:${column + 1}: ${message}\n | ${line.replaceAll("\t", " ")}\n | ${caretLine}`;
 }

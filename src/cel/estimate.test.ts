@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { compileAll } from "./schema_rules.ts";
+import { compileRuleList } from "./schema_rules.ts";
 import { type RuleSchema, schemaType, sizesOf } from "./schema_type.ts";
 import { estimates } from "./testdata/estimates.json";
 
@@ -41,7 +41,7 @@ const mapOf =
 
 function maxCost(schema: RuleSchema, rule: string): number {
   const type = schemaType(schema, false);
-  const [compiled] = type ? compileAll([{ rule }], type) : [];
+  const [compiled] = type ? compileRuleList([{ rule }], type) : [];
   if (type === undefined || compiled === undefined || typeof compiled.program === "string")
     throw new Error(`${rule}: ${String(compiled?.program)}`);
   return compiled.program.estimate(sizesOf(type)).max;
@@ -138,7 +138,7 @@ test("the estimate of every library function matches Kubernetes", () => {
   const type = schemaType(allTypesSchema, false);
   if (type === undefined) throw new Error("the schema has no type");
   const actual = estimates.map(([rule]) => {
-    const program = compileAll([{ rule: String(rule) }], type)[0]?.program;
+    const program = compileRuleList([{ rule: String(rule) }], type)[0]?.program;
     const cost = typeof program === "object" ? program.estimate(sizesOf(type)).max : -1;
     return [rule, cost > 1e15 ? 2 ** 64 : cost];
   });

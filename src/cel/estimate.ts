@@ -11,7 +11,7 @@ import { Uint } from "./values.ts";
 export type Sizes = (path: readonly string[]) => SizeEstimate | undefined;
 
 /** The size ranges of a list's or map's keys (or indices) and values. */
-interface Entries {
+interface EntrySizes {
   readonly kind: "list" | "map";
   readonly key: Range;
   readonly value: Range;
@@ -23,7 +23,7 @@ interface ExprEstimate {
   readonly size?: Range | undefined;
   /** The value's path in the input. */
   readonly path?: readonly string[] | undefined;
-  readonly entries?: Entries | undefined;
+  readonly entries?: EntrySizes | undefined;
 }
 
 const zero = exactly(0);
@@ -47,8 +47,8 @@ class Estimator {
     switch (expr.op) {
       case "literal": {
         const { value } = expr;
-        const sized = typeof value === "string" || (value instanceof Uint8Array && !(value instanceof Uint));
-        return { cost: zero, size: exactly(sized ? value.length : 1) };
+        const hasLength = typeof value === "string" || (value instanceof Uint8Array && !(value instanceof Uint));
+        return { cost: zero, size: exactly(hasLength ? value.length : 1) };
       }
       case "name": {
         let local: ExprEstimate | undefined;
@@ -62,18 +62,18 @@ class Estimator {
         return this.#call(expr);
       case "list": {
         const items = expr.items.map((item) => this.visit(item));
-        const entries: Entries = { kind: "list", key: exactly(1), value: sizeUnion(items) };
-        return { cost: plus(total(items), exactly(costs.list)), size: exactly(items.length), entries };
+        const entries: EntrySizes = { kind: "list", key: exactly(1), value: sizeUnion(items) };
+        return { cost: plus(totalCost(items), exactly(costs.list)), size: exactly(items.length), entries };
       }
       case "map": {
         const keys = expr.entries.map(({ key }) => this.visit(key));
         const values = expr.entries.map(({ value }) => this.visit(value));
-        const entries: Entries = { kind: "map", key: sizeUnion(keys), value: sizeUnion(values) };
-        const cost = plus(total([...keys, ...values]), exactly(costs.map));
+        const entries: EntrySizes = { kind: "map", key: sizeUnion(keys), value: sizeUnion(values) };
+        const cost = plus(totalCost([...keys, ...values]), exactly(costs.map));
         return { cost, size: exactly(keys.length), entries };
       }
       case "struct":
-        return { cost: plus(total(expr.fields.map(({ value }) => this.visit(value))), exactly(costs.struct)) };
+        return { cost: plus(totalCost(expr.fields.map(({ value }) => this.visit(value))), exactly(costs.struct)) };
       case "fold":
         return this.#fold(expr);
       case "let": {
@@ -107,8 +107,8 @@ class Estimator {
 
   #call(expr: Call): ExprEstimate {
     const overloads = this.#checked.overloads.get(expr) ?? [];
-    const member = overloads[0]?.member === true && expr.target !== undefined;
-    const operands = member ? [expr.target, ...expr.args] : expr.args;
+    const isMethodCall = overloads[0]?.member === true && expr.target !== undefined;
+    const operands = isMethodCall ? [expr.target, ...expr.args] : expr.args;
     const args = operands.map((operand) => this.visit(operand));
     const [first, second, third] = args;
     if (expr.name === "dyn" && first) return { ...first, cost: plus(first.cost, exactly(1)) };
@@ -129,7 +129,7 @@ class Estimator {
       ownCost = ownCost === undefined ? estimate.cost : union(ownCost, estimate.cost);
       if (estimate.size !== undefined) size = size === undefined ? estimate.size : union(size, estimate.size);
     }
-    const cost = plus(total(args), ownCost ?? exactly(1));
+    const cost = plus(totalCost(args), ownCost ?? exactly(1));
     if (expr.name === "_[_]" && first) {
       const path = childPath(first, this.#isList(operands[0]) ? "@items" : "@values");
       return { cost, path, size: first.entries?.value ?? this.#sizeOf(expr, path) };
@@ -139,13 +139,13 @@ class Estimator {
   }
 
   /** The sizes of a list's or map's entries: from its literal elements, or else from the schema at its path. */
-  #entriesOf({ entries, path }: ExprEstimate, expr: Expr | undefined): Entries | undefined {
+  #entriesOf({ entries, path }: ExprEstimate, expr: Expr | undefined): EntrySizes | undefined {
     const kind = expr && this.#checked.typeOf(expr).kind;
     if (entries !== undefined || path === undefined || (kind !== "list" && kind !== "map")) return entries;
-    const of = (step: string) => this.#sizes([...path, step]) ?? unknownSize;
+    const sizeAt = (step: string) => this.#sizes([...path, step]) ?? unknownSize;
     return kind === "list"
-      ? { kind, key: of("@indices"), value: of("@items") }
-      : { kind, key: of("@keys"), value: of("@values") };
+      ? { kind, key: sizeAt("@indices"), value: sizeAt("@items") }
+      : { kind, key: sizeAt("@keys"), value: sizeAt("@values") };
   }
 
   #isList(expr: Expr | undefined): boolean {
@@ -168,26 +168,26 @@ class Estimator {
     const init = this.visit(expr.init);
     const [first = "", second] = expr.variables;
     const isList = range.entries?.kind === "list" || (range.entries === undefined && this.#isList(expr.range));
-    const part = (which: "key" | "value"): ExprEstimate => ({
+    const loopVariable = (which: "key" | "value"): ExprEstimate => ({
       cost: zero,
       size: range.entries?.[which],
       path: childPath(range, which === "key" ? (isList ? "@indices" : "@keys") : isList ? "@items" : "@values"),
     });
-    const accumulated = [accumulator, init] as const;
+    const accumulatorBinding = [accumulator, init] as const;
     const variables: (readonly [string, ExprEstimate])[] =
       second === undefined
-        ? [[first, part(isList ? "value" : "key")]]
+        ? [[first, loopVariable(isList ? "value" : "key")]]
         : [
-            [first, part("key")],
-            [second, part("value")],
+            [first, loopVariable("key")],
+            [second, loopVariable("value")],
           ];
-    const [condition, step] = this.#withScope([accumulated, ...variables], () => [
+    const [condition, step] = this.#withScope([accumulatorBinding, ...variables], () => [
       this.visit(expr.condition),
       this.visit(expr.step),
     ]);
-    const result = this.#withScope([accumulated], () => this.visit(expr.result));
+    const result = this.#withScope([accumulatorBinding], () => this.visit(expr.result));
     const count = range.size ?? unknownSize;
-    const cost = plus(total([range, init, result]), times(count, plus(condition.cost, step.cost)));
+    const cost = plus(totalCost([range, init, result]), times(count, plus(condition.cost, step.cost)));
     return expr.init.op === "literal" ? { cost, size: init.size } : { cost, size: count, entries: step.entries };
   }
 }
@@ -198,14 +198,14 @@ class Estimator {
  */
 const childPath = ({ path = [] }: ExprEstimate, step: string): readonly string[] => [...path, step];
 
-const total = (parts: readonly ExprEstimate[]) => parts.reduce((sum, { cost }) => plus(sum, cost), zero);
+const totalCost = (parts: readonly ExprEstimate[]) => parts.reduce((sum, { cost }) => plus(sum, cost), zero);
 
 function sizeUnion(parts: readonly ExprEstimate[]): Range {
   const [first, ...rest] = parts.map(({ size }) => size ?? unknownSize);
   return first === undefined ? zero : rest.reduce(union, first);
 }
 
-function unionEntries(a: Entries | undefined, b: Entries | undefined): Entries | undefined {
+function unionEntries(a: EntrySizes | undefined, b: EntrySizes | undefined): EntrySizes | undefined {
   return a && b && { kind: a.kind, key: union(a.key, b.key), value: union(a.value, b.value) };
 }
 

@@ -53,7 +53,7 @@ export class Evaluation implements Run {
   readonly variables: Variables;
   readonly checks: AccessChecker;
   readonly #limit: number;
-  #work = 0;
+  #workSteps = 0;
 
   constructor(variables: Variables, checks: AccessChecker, limit: number) {
     this.variables = variables;
@@ -67,8 +67,8 @@ export class Evaluation implements Run {
   }
 
   work(steps: number): void {
-    this.#work += steps;
-    if (this.#work > maxWork) throw new CostExceeded();
+    this.#workSteps += steps;
+    if (this.#workSteps > maxWork) throw new CostExceeded();
   }
 }
 

@@ -116,8 +116,8 @@ export function functionsOf(libraries: readonly Library[]): Functions {
   const functions = new Map<string, Overload[]>();
   for (const { overloads } of libraries)
     for (const overload of overloads) {
-      const named = functions.get(overload.name);
-      if (named) named.push(overload);
+      const sameNameOverloads = functions.get(overload.name);
+      if (sameNameOverloads) sameNameOverloads.push(overload);
       else functions.set(overload.name, [overload]);
     }
   return functions;

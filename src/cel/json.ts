@@ -85,38 +85,38 @@ class JsonList extends ListValue {
 class JsonMap extends MapValue {
   override readonly typeName: string;
   readonly #data: Readonly<Record<string, unknown>>;
-  readonly #object: ObjectType | undefined;
-  readonly #value: Type;
+  readonly #objectType: ObjectType | undefined;
+  readonly #valueType: Type;
   #size: number | undefined;
 
   constructor(data: Readonly<Record<string, unknown>>, type: Type) {
     super();
     this.#data = data;
-    this.#object = type.kind === "object" ? type : undefined;
-    this.#value = type.kind === "map" ? type.value : dyn;
-    this.typeName = this.#object?.name ?? "map";
+    this.#objectType = type.kind === "object" ? type : undefined;
+    this.#valueType = type.kind === "map" ? type.value : dyn;
+    this.typeName = this.#objectType?.name ?? "map";
   }
 
   get size(): number {
-    this.#size ??= this.#object === undefined ? Object.keys(this.#data).length : [...this.keys()].length;
+    this.#size ??= this.#objectType === undefined ? Object.keys(this.#data).length : [...this.keys()].length;
     return this.#size;
   }
 
   get(key: Value): Value | undefined {
     if (typeof key !== "string") return undefined;
-    const field = this.#object?.fields.get(key);
-    if (this.#object !== undefined && field === undefined) return undefined;
+    const field = this.#objectType?.fields.get(key);
+    if (this.#objectType !== undefined && field === undefined) return undefined;
     const name = field?.jsonName ?? key;
     if (!Object.hasOwn(this.#data, name)) return undefined;
     const data = this.#data[name];
-    return data === undefined ? undefined : fromJson(data, field?.type ?? this.#value);
+    return data === undefined ? undefined : fromJson(data, field?.type ?? this.#valueType);
   }
 
   *keys(): Iterable<Value> {
-    if (this.#object === undefined) {
+    if (this.#objectType === undefined) {
       for (const key of Object.keys(this.#data)) if (this.#data[key] !== undefined) yield key;
     } else {
-      for (const [name, { jsonName }] of this.#object.fields)
+      for (const [name, { jsonName }] of this.#objectType.fields)
         if (Object.hasOwn(this.#data, jsonName) && this.#data[jsonName] !== undefined) yield name;
     }
   }
@@ -130,23 +130,23 @@ const maxValues = 1_000_000;
  * million values. Values of library types become strings.
  */
 export function toJson(value: Value): unknown {
-  let values = 0;
+  let valueCount = 0;
   const visit = (value: Value): unknown => {
-    if (++values > maxValues) return new CelError("the value is too large for JSON");
+    if (++valueCount > maxValues) return new CelError("the value is too large for JSON");
     if (value === null || typeof value === "boolean" || typeof value === "string") return value;
     if (value instanceof CelError) return value;
     if (typeof value === "number") return Number.isFinite(value) ? value : new CelError(`${value} has no JSON form`);
-    if (typeof value === "bigint" || value instanceof Uint) return integer(value);
+    if (typeof value === "bigint" || value instanceof Uint) return toJsonInteger(value);
     if (value instanceof Uint8Array) return btoa(Array.from(value, (byte) => String.fromCharCode(byte)).join(""));
     if (value instanceof Timestamp) return timestampText(value);
     if (value instanceof Duration) return durationText(value);
     if (value instanceof Optional) return value.value === undefined ? null : visit(value.value);
-    if (value instanceof ListValue) return list(value);
-    if (value instanceof MapValue) return map(value);
+    if (value instanceof ListValue) return visitList(value);
+    if (value instanceof MapValue) return visitMap(value);
     if (value instanceof ObjectValue) return String(value);
     return value instanceof TypeValue ? value.name : noSuchOverload;
   };
-  const list = (value: ListValue): unknown => {
+  const visitList = (value: ListValue): unknown => {
     const items: unknown[] = [];
     for (let at = 0; at < value.size; at++) {
       const item = visit(value.at(at));
@@ -155,7 +155,7 @@ export function toJson(value: Value): unknown {
     }
     return items;
   };
-  const map = (value: MapValue): unknown => {
+  const visitMap = (value: MapValue): unknown => {
     const entries: [string, unknown][] = [];
     for (const key of value.keys()) {
       if (typeof key !== "string") return new CelError("the keys of a JSON object must be strings");
@@ -168,7 +168,7 @@ export function toJson(value: Value): unknown {
   return visit(value);
 }
 
-function integer(value: bigint | Uint): number | bigint | CelError {
+function toJsonInteger(value: bigint | Uint): number | bigint | CelError {
   const narrowed = narrowInteger(typeof value === "bigint" ? value : value.value);
   if (typeof narrowed === "bigint" || Number.isSafeInteger(narrowed)) return narrowed;
   return new CelError(`integer ${narrowed} is too large for JSON`);

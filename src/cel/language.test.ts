@@ -226,12 +226,12 @@ describe("limits", () => {
   });
 
   test("every form of excessive nesting is rejected", () => {
-    const limit = "!expression recursion limit exceeded: 250";
-    expect(evaluateToJson(`${"(".repeat(300)}1${")".repeat(300)}`)).toBe(limit);
-    expect(evaluateToJson(`1${" + 1".repeat(300)}`)).toBe(limit);
-    expect(evaluateToJson(`o${".a".repeat(300)}`, { o: object })).toBe(limit);
+    const limitError = "!expression recursion limit exceeded: 250";
+    expect(evaluateToJson(`${"(".repeat(300)}1${")".repeat(300)}`)).toBe(limitError);
+    expect(evaluateToJson(`1${" + 1".repeat(300)}`)).toBe(limitError);
+    expect(evaluateToJson(`o${".a".repeat(300)}`, { o: object })).toBe(limitError);
     const sum = `1${" + 1".repeat(200)}`;
-    expect(evaluateToJson(`${"(".repeat(200)}${sum}${`)${" + 1".repeat(20)}`.repeat(200)}`)).toBe(limit);
+    expect(evaluateToJson(`${"(".repeat(200)}${sum}${`)${" + 1".repeat(20)}`.repeat(200)}`)).toBe(limitError);
     expect(evaluateToJson(`true${" && true".repeat(2_000)}`)).toBe(true);
   });
 
@@ -242,13 +242,13 @@ describe("limits", () => {
   test("operations on small values that expand to huge trees are bounded", () => {
     const hugeTree = `optional.of([1])${".optMap(x, [x, x])".repeat(40)}.value()`;
     expect(evaluateToJson(hugeTree)).toBe("!the value is too large for JSON");
-    for (const use of [
+    for (const expression of [
       `${hugeTree} == ${hugeTree}`,
       `'%s'.format([${hugeTree}])`,
       `[${hugeTree}].indexOf([])`,
       `${hugeTree}.flatten(99).size()`,
     ])
-      expect(evaluateToJson(use)).toBe("!operation cancelled: actual cost limit exceeded");
+      expect(evaluateToJson(expression)).toBe("!operation cancelled: actual cost limit exceeded");
   });
 
   test("string growth is bounded by the limits", () => {

@@ -7,22 +7,23 @@ export type Token =
   | { readonly type: "end"; readonly text: "<EOF>"; readonly at: number };
 
 const symbols = ["==", "!=", "<=", ">=", "&&", "||", ..."()[]{}.,:?+-*/%!<>"];
-const blank = /(?:[ \t\r\n\f]|\/\/[^\n]*)*/y;
-const name = /[A-Za-z_][A-Za-z0-9_]*/y;
-const number = /0x[0-9a-fA-F]+[uU]?|(?:\d+\.\d+(?:[eE][+-]?\d+)?|\d+[eE][+-]?\d+|\.\d+(?:[eE][+-]?\d+)?)|\d+[uU]?/y;
+const blankPattern = /(?:[ \t\r\n\f]|\/\/[^\n]*)*/y;
+const namePattern = /[A-Za-z_][A-Za-z0-9_]*/y;
+const numberPattern =
+  /0x[0-9a-fA-F]+[uU]?|(?:\d+\.\d+(?:[eE][+-]?\d+)?|\d+[eE][+-]?\d+|\.\d+(?:[eE][+-]?\d+)?)|\d+[uU]?/y;
 const stringStart = /(?:[rR]?[bB]|[bB]?[rR])?("""|'''|"|')/y;
 
 /** Splits the source into tokens. The last token has the type "end". Throws SyntaxProblem. */
 export function tokenize(source: string): Token[] {
-  const found: Token[] = [];
+  const tokens: Token[] = [];
   let at = skipBlanks(source, 0);
   while (at < source.length) {
     const token = nextToken(source, at);
-    found.push(token);
+    tokens.push(token);
     at = skipBlanks(source, at + token.text.length);
   }
-  found.push({ type: "end", text: "<EOF>", at: source.length });
-  return found;
+  tokens.push({ type: "end", text: "<EOF>", at: source.length });
+  return tokens;
 }
 
 function match(pattern: RegExp, source: string, at: number): RegExpExecArray | null {
@@ -31,18 +32,18 @@ function match(pattern: RegExp, source: string, at: number): RegExpExecArray | n
 }
 
 function skipBlanks(source: string, at: number): number {
-  return at + (match(blank, source, at)?.[0].length ?? 0);
+  return at + (match(blankPattern, source, at)?.[0].length ?? 0);
 }
 
 function nextToken(source: string, at: number): Token {
   const quote = match(stringStart, source, at);
   if (quote) return stringToken(source, at, quote[0], quote[1] ?? "");
-  const word = match(name, source, at)?.[0];
+  const word = match(namePattern, source, at)?.[0];
   if (word !== undefined) {
     const value = word === "true" ? true : word === "false" ? false : word === "null" ? null : undefined;
     return value === undefined ? { type: "name", text: word, at } : { type: "literal", text: word, value, at };
   }
-  const digits = match(number, source, at)?.[0];
+  const digits = match(numberPattern, source, at)?.[0];
   if (digits !== undefined) return { type: "literal", text: digits, value: numberOf(digits, at), at };
   const symbol = symbols.find((known) => source.startsWith(known, at));
   if (symbol === undefined) {
@@ -105,21 +106,24 @@ const plainEscapes: Readonly<Record<string, string>> = {
   "`": "`",
   "?": "?",
 };
-const escapes =
+const escapePattern =
   /\\(?:([abfnrtv\\'"`?])|[xX]([0-9a-fA-F]{2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|([0-3][0-7]{2})|([\s\S]?))/g;
 
 /** Resolves the escape sequences of a string literal. Here `\xhh` and `\ooo` denote code points, not bytes. */
 function unescapeString(body: string, at: number): string {
   if (!body.includes("\\")) return body;
-  return body.replace(escapes, (_, plain?: string, hex?: string, short?: string, long?: string, octal?: string) => {
-    if (plain !== undefined) return plainEscapes[plain] ?? plain;
-    if (hex !== undefined) return String.fromCodePoint(Number.parseInt(hex, 16));
-    if (octal !== undefined) return String.fromCodePoint(Number.parseInt(octal, 8));
-    const code = Number.parseInt(short ?? long ?? "", 16);
-    if (Number.isNaN(code) || code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff))
-      throw new SyntaxProblem("invalid string literal: unable to unescape string", at);
-    return String.fromCodePoint(code);
-  });
+  return body.replace(
+    escapePattern,
+    (_, plain?: string, hex?: string, hex4?: string, hex8?: string, octal?: string) => {
+      if (plain !== undefined) return plainEscapes[plain] ?? plain;
+      if (hex !== undefined) return String.fromCodePoint(Number.parseInt(hex, 16));
+      if (octal !== undefined) return String.fromCodePoint(Number.parseInt(octal, 8));
+      const code = Number.parseInt(hex4 ?? hex8 ?? "", 16);
+      if (Number.isNaN(code) || code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff))
+        throw new SyntaxProblem("invalid string literal: unable to unescape string", at);
+      return String.fromCodePoint(code);
+    },
+  );
 }
 
 function byteString(body: string, raw: boolean, at: number): Uint8Array {
@@ -130,15 +134,15 @@ function byteString(body: string, raw: boolean, at: number): Uint8Array {
     for (const byte of encoder.encode(text)) parts.push(byte);
   };
   let last = 0;
-  for (const found of body.matchAll(escapes)) {
+  for (const found of body.matchAll(escapePattern)) {
     add(body.slice(last, found.index));
-    const [whole, , hex, short, long, octal] = found;
-    if (short !== undefined || long !== undefined)
+    const [sequence, , hex, hex4, hex8, octal] = found;
+    if (hex4 !== undefined || hex8 !== undefined)
       throw new SyntaxProblem("invalid bytes literal: unable to unescape string", at);
     if (hex !== undefined) parts.push(Number.parseInt(hex, 16));
     else if (octal !== undefined) parts.push(Number.parseInt(octal, 8));
-    else add(unescapeString(whole, at));
-    last = found.index + whole.length;
+    else add(unescapeString(sequence, at));
+    last = found.index + sequence.length;
   }
   add(body.slice(last));
   return Uint8Array.from(parts);

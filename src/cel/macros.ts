@@ -62,8 +62,8 @@ function fold(
       throw new SyntaxProblem(`duplicate variable name: ${variables[0]}`, names[1]?.at ?? at);
     return { op: "fold", at, range, variables, init, condition: whileTrue, step, result: value };
   };
-  const always = literal(true, at);
-  const where = (test: Expr | undefined, step: Expr) =>
+  const alwaysTrue = literal(true, at);
+  const stepIf = (test: Expr | undefined, step: Expr) =>
     test === undefined ? step : call("_?_:_", at, test, step, result);
   const append = (item: Expr) => call("_+_", at, result, list(at, item));
   const hasTwoVariables = names.length === 2;
@@ -80,22 +80,22 @@ function fold(
     case "existsOne":
       return build(
         literal(0n, at),
-        always,
-        where(body, call("_+_", at, result, literal(1n, at))),
+        alwaysTrue,
+        stepIf(body, call("_+_", at, result, literal(1n, at))),
         call("_==_", at, result, literal(1n, at)),
       );
     case "map":
-      return hasTwoVariables ? undefined : build(list(at), always, where(condition, append(body)));
+      return hasTwoVariables ? undefined : build(list(at), alwaysTrue, stepIf(condition, append(body)));
     case "filter":
-      return hasTwoVariables || !names[0] ? undefined : build(list(at), always, where(body, append(names[0])));
+      return hasTwoVariables || !names[0] ? undefined : build(list(at), alwaysTrue, stepIf(body, append(names[0])));
     case "transformList":
-      return hasTwoVariables ? build(list(at), always, where(condition, append(body))) : undefined;
+      return hasTwoVariables ? build(list(at), alwaysTrue, stepIf(condition, append(body))) : undefined;
     case "transformMap":
     case "transformMapEntry": {
       if (!hasTwoVariables || !names[0]) return undefined;
       const entry = macro === "transformMap" ? [names[0], body] : [body];
       const empty: Expr = { op: "map", at, entries: [] };
-      return build(empty, always, where(condition, call("cel.@mapInsert", at, result, ...entry)));
+      return build(empty, alwaysTrue, stepIf(condition, call("cel.@mapInsert", at, result, ...entry)));
     }
     default:
       return undefined;
@@ -107,10 +107,16 @@ function fold(
  * chain of these macros grow exponentially.
  */
 function optionalMap(target: Expr, variableName: string, body: Expr, flat: boolean, at: number): Expr {
-  const member = (text: string): Expr => ({ op: "call", at, name: text, target: name("@optional", at), args: [] });
-  const inner: Expr = { op: "let", at, name: variableName, value: member("value"), body };
+  const callOnTarget = (text: string): Expr => ({
+    op: "call",
+    at,
+    name: text,
+    target: name("@optional", at),
+    args: [],
+  });
+  const inner: Expr = { op: "let", at, name: variableName, value: callOnTarget("value"), body };
   const mapped = flat ? inner : call("optional.of", at, inner);
-  const choice = call("_?_:_", at, member("hasValue"), mapped, call("optional.none", at));
+  const choice = call("_?_:_", at, callOnTarget("hasValue"), mapped, call("optional.none", at));
   return { op: "let", at, name: "@optional", value: target, body: choice };
 }
 

@@ -22,14 +22,14 @@ export function messageType(message: Message): Type {
   const fields = new Map<string, ObjectField>();
   for (const [name, field] of Object.entries(message.fields)) {
     let type: Type | undefined;
-    const typed: ObjectField = {
+    const objectField: ObjectField = {
       jsonName: name,
       get type() {
         type ??= typeOf(fieldType(field));
         return type;
       },
     };
-    fields.set(name, typed);
+    fields.set(name, objectField);
   }
   return { kind: "object", name: message.name, fields };
 }

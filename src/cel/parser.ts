@@ -7,7 +7,7 @@ const maxLength = 100_000;
 const maxDepth = 250;
 
 /** Reserved words. They cannot be variable names, but may be field names. */
-const reserved: ReadonlySet<string> = new Set(
+const reservedWords: ReadonlySet<string> = new Set(
   "as break const continue else for function if import let loop package namespace return var void while".split(" "),
 );
 
@@ -31,17 +31,17 @@ export function parse(source: string): Expr {
 const maxTreeDepth = 1_000;
 
 function checkDepth(root: Expr): void {
-  const open: [Expr, number][] = [[root, 1]];
-  for (let next = open.pop(); next !== undefined; next = open.pop()) {
+  const stack: [Expr, number][] = [[root, 1]];
+  for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
     const [expr, depth] = next;
     if (depth > maxTreeDepth) throw new SyntaxProblem(`expression recursion limit exceeded: ${maxDepth}`, expr.at);
-    for (const child of children(expr)) open.push([child, depth + 1]);
+    for (const child of children(expr)) stack.push([child, depth + 1]);
   }
 }
 
 const relations: ReadonlySet<string> = new Set(["==", "!=", "<", "<=", ">", ">=", "in"]);
 /** The binary operators, grouped by precedence from lowest to highest. */
-const binary: readonly ReadonlySet<string>[] = [relations, new Set(["+", "-"]), new Set(["*", "/", "%"])];
+const binaryOperators: readonly ReadonlySet<string>[] = [relations, new Set(["+", "-"]), new Set(["*", "/", "%"])];
 
 class Parser {
   readonly #tokens: readonly Token[];
@@ -78,17 +78,17 @@ class Parser {
   }
 
   expression(): Expr {
-    return this.#nested(() => {
-      const test = this.#logical("||", () => this.#logical("&&", () => this.#operation(0)));
+    return this.#withDepthLimit(() => {
+      const condition = this.#logicalChain("||", () => this.#logicalChain("&&", () => this.#binaryOperation(0)));
       const { at } = this.#token;
-      if (!this.#take("?")) return test;
-      const yes = this.#logical("||", () => this.#logical("&&", () => this.#operation(0)));
+      if (!this.#take("?")) return condition;
+      const whenTrue = this.#logicalChain("||", () => this.#logicalChain("&&", () => this.#binaryOperation(0)));
       this.#expect(":");
-      return { op: "call", at, name: "_?_:_", target: undefined, args: [test, yes, this.expression()] };
+      return { op: "call", at, name: "_?_:_", target: undefined, args: [condition, whenTrue, this.expression()] };
     });
   }
 
-  #nested<T>(parse: () => T): T {
+  #withDepthLimit<T>(parse: () => T): T {
     if (++this.#depth > maxDepth)
       throw new SyntaxProblem(`expression recursion limit exceeded: ${maxDepth}`, this.#token.at);
     const result = parse();
@@ -100,7 +100,7 @@ class Parser {
    * Parses a chain of `&&` or `||` into a balanced tree, so that a long chain does not overflow the stack in the
    * checker or the evaluator.
    */
-  #logical(operator: "&&" | "||", operand: () => Expr): Expr {
+  #logicalChain(operator: "&&" | "||", operand: () => Expr): Expr {
     const terms = [operand()];
     const offsets: number[] = [];
     for (let at = this.#token.at; this.#take(operator); at = this.#token.at) {
@@ -108,8 +108,8 @@ class Parser {
       terms.push(operand());
     }
     const balance = (from: number, to: number): Expr => {
-      const only = terms[from];
-      if (from === to && only) return only;
+      const firstTerm = terms[from];
+      if (from === to && firstTerm) return firstTerm;
       const middle = Math.floor((from + to) / 2);
       const args = [balance(from, middle), balance(middle + 1, to)];
       return { op: "call", at: offsets[middle] ?? 0, name: `_${operator}_`, target: undefined, args };
@@ -117,17 +117,17 @@ class Parser {
     return balance(0, terms.length - 1);
   }
 
-  #operation(level: number): Expr {
-    const operators = binary[level];
+  #binaryOperation(level: number): Expr {
+    const operators = binaryOperators[level];
     if (operators === undefined) return this.#unary();
-    let left = this.#operation(level + 1);
+    let left = this.#binaryOperation(level + 1);
     for (let length = 0; operators.has(this.#token.text) && this.#token.type !== "literal"; length++) {
       if (length >= maxDepth)
         throw new SyntaxProblem(`expression recursion limit exceeded: ${maxDepth}`, this.#token.at);
       const { text, at } = this.#token;
       this.#next++;
       const name = text === "in" ? "@in" : `_${text}_`;
-      left = { op: "call", at, name, target: undefined, args: [left, this.#operation(level + 1)] };
+      left = { op: "call", at, name, target: undefined, args: [left, this.#binaryOperation(level + 1)] };
     }
     return left;
   }
@@ -166,9 +166,9 @@ class Parser {
       if (this.#take(".")) {
         const optional = this.#take("?");
         const field = this.#name();
-        const open = this.#token.at;
+        const parenOffset = this.#token.at;
         if (!optional && this.#take("("))
-          operand = expand({ op: "call", at: open, name: field, target: operand, args: this.#items(")").items });
+          operand = expand({ op: "call", at: parenOffset, name: field, target: operand, args: this.#items(")").items });
         else operand = { op: "select", at, operand, field, mode: optional ? "optional" : "value" };
       } else if (this.#take("[")) {
         const name = this.#take("?") ? "_[?_]" : "_[_]";
@@ -213,9 +213,10 @@ class Parser {
         "expecting {'[', '{', '(', '.', '-', '!', 'true', 'false', 'null', NUM_FLOAT, NUM_INT, NUM_UINT, STRING, BYTES, IDENTIFIER}",
       );
     const name = this.#name();
-    if (reserved.has(name)) throw new SyntaxProblem(`reserved identifier: ${name}`, at);
-    const open = this.#token.at;
-    if (this.#take("(")) return expand({ op: "call", at: open, name, target: undefined, args: this.#items(")").items });
+    if (reservedWords.has(name)) throw new SyntaxProblem(`reserved identifier: ${name}`, at);
+    const parenOffset = this.#token.at;
+    if (this.#take("("))
+      return expand({ op: "call", at: parenOffset, name, target: undefined, args: this.#items(")").items });
     return { op: "name", at, name };
   }
 

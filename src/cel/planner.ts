@@ -52,7 +52,7 @@ interface Local {
 class Planner {
   readonly #checked: Checked;
   readonly #scopes: ReadonlyMap<string, Local>[] = [];
-  #slots = 0;
+  #slotCount = 0;
 
   constructor(checked: Checked) {
     this.#checked = checked;
@@ -79,7 +79,7 @@ class Planner {
       case "fold":
         return this.#fold(expr);
       case "let": {
-        const slot = this.#slots++;
+        const slot = this.#slotCount++;
         const lazy = this.step(expr.value);
         const body = this.#withScope(new Map([[expr.name, { slot, lazy }]]), () => this.step(expr.body));
         return (run) => {
@@ -106,11 +106,11 @@ class Planner {
     }
     if (reference !== undefined) {
       const { variable } = reference;
-      const missing = new CelError(`no such attribute(s): ${variable}`);
+      const missingVariableError = new CelError(`no such attribute(s): ${variable}`);
       return (run) => {
         run.spend(costs.name);
         const value = run.variables[variable];
-        return value === undefined ? missing : value;
+        return value === undefined ? missingVariableError : value;
       };
     }
     let local: Local | undefined;
@@ -128,18 +128,19 @@ class Planner {
 
   #select({ operand: from, field, mode }: Select): Step {
     const operand = this.step(from);
-    const absent = noSuchKey(field);
+    const noSuchKeyError = noSuchKey(field);
     return (run) => {
       const base = operand(run);
       if (isError(base)) return base;
       if (mode !== "test") run.spend(costs.select);
-      const chained = base instanceof Optional;
-      const container = chained ? base.value : base;
+      const isOptionalChain = base instanceof Optional;
+      const container = isOptionalChain ? base.value : base;
       if (container === undefined) return mode === "test" ? false : base;
-      if (!(container instanceof MapValue)) return mode === "test" ? false : mode === "value" ? absent : new Optional();
+      if (!(container instanceof MapValue))
+        return mode === "test" ? false : mode === "value" ? noSuchKeyError : new Optional();
       const value = container.get(field);
       if (mode === "test") return value !== undefined && !isError(value);
-      if (mode === "value" && !chained) return value === undefined ? absent : value;
+      if (mode === "value" && !isOptionalChain) return value === undefined ? noSuchKeyError : value;
       return value === undefined
         ? new Optional()
         : isError(value) || value instanceof Optional
@@ -151,10 +152,10 @@ class Planner {
   #call(expr: Call): Step {
     const { name, target, args } = expr;
     const overloads = this.#checked.overloads.get(expr) ?? [];
-    const member = overloads[0]?.member === true && target !== undefined;
-    const special = this.#special(name, member ? [target, ...args] : args);
+    const isMemberCall = overloads[0]?.member === true && target !== undefined;
+    const special = this.#specialCall(name, isMemberCall ? [target, ...args] : args);
     if (special !== undefined) return special;
-    const steps = (member ? [target, ...args] : args).map((arg) => this.step(arg));
+    const steps = (isMemberCall ? [target, ...args] : args).map((arg) => this.step(arg));
     return (run) => {
       const values: Value[] = [];
       for (const step of steps) {
@@ -170,7 +171,7 @@ class Planner {
    * Compiles a call that short-circuits or modifies a fold's accumulator in place. Returns undefined for ordinary
    * calls.
    */
-  #special(name: string, args: readonly Expr[]): Step | undefined {
+  #specialCall(name: string, args: readonly Expr[]): Step | undefined {
     const [first, second, third] = args;
     if (first === undefined) return undefined;
     if (name === "@not_strictly_false") return notFalseStep(this.step(first));
@@ -224,7 +225,7 @@ class Planner {
       optional,
     }));
     return (run) => {
-      const found = new Map<string, readonly [Value, Value]>();
+      const mapEntries = new Map<string, readonly [Value, Value]>();
       for (const entry of steps) {
         const key = entry.key(run);
         if (isError(key)) return key;
@@ -235,11 +236,11 @@ class Planner {
           if (value.value === undefined) continue;
           value = value.value;
         }
-        const problem = put(found, key, value);
+        const problem = put(mapEntries, key, value);
         if (problem !== undefined) return problem;
       }
       run.spend(costs.map);
-      return new PlainMap(found);
+      return new PlainMap(mapEntries);
     };
   }
 
@@ -264,21 +265,21 @@ class Planner {
     const growsList = start.op === "list";
     const growsMap = start.op === "map";
     const init = this.step(start);
-    const slots = { accumulator: this.#slots++, first: this.#slots++, second: this.#slots++ };
+    const slots = { accumulator: this.#slotCount++, first: this.#slotCount++, second: this.#slotCount++ };
     const [firstName = "", secondName] = variables;
-    const outer = new Map<string, Local>([[accumulator, { slot: slots.accumulator }]]);
-    const inner = new Map<string, Local>([...outer, [firstName, { slot: slots.first }]]);
-    if (secondName !== undefined) inner.set(secondName, { slot: slots.second });
-    const [condition, step] = this.#withScope(inner, () => [this.step(test), this.step(next)]);
-    const result = this.#withScope(outer, () => this.step(last));
+    const resultScope = new Map<string, Local>([[accumulator, { slot: slots.accumulator }]]);
+    const loopScope = new Map<string, Local>([...resultScope, [firstName, { slot: slots.first }]]);
+    if (secondName !== undefined) loopScope.set(secondName, { slot: slots.second });
+    const [condition, step] = this.#withScope(loopScope, () => [this.step(test), this.step(next)]);
+    const result = this.#withScope(resultScope, () => this.step(last));
     const visitsAll = test.op === "literal";
 
     return (run) => {
       const items = range(run);
       if (isError(items)) return items;
       const { locals } = run;
-      const started = init(run);
-      locals[slots.accumulator] = growsList ? new GrowingList([]) : growsMap ? new GrowingMap() : started;
+      const initialValue = init(run);
+      locals[slots.accumulator] = growsList ? new GrowingList([]) : growsMap ? new GrowingMap() : initialValue;
       /** Runs one iteration. Returns false to stop the loop. */
       const iterate = (first: Value, second: Value): boolean => {
         run.work(1);
@@ -316,8 +317,14 @@ const notFalseStep =
 const ternaryStep =
   (test: Step, yes: Step, no: Step): Step =>
   (run) => {
-    const holds = test(run);
-    return holds === true ? yes(run) : holds === false ? no(run) : isError(holds) ? holds : noSuchOverload;
+    const condition = test(run);
+    return condition === true
+      ? yes(run)
+      : condition === false
+        ? no(run)
+        : isError(condition)
+          ? condition
+          : noSuchOverload;
   };
 
 /**
@@ -335,13 +342,13 @@ const optionalOrStep =
   };
 
 /** Implements `&&` and `||`. An error in one operand is ignored if the other operand decides the result. */
-function logicalStep(left: Step, right: Step, decisive: boolean): Step {
+function logicalStep(left: Step, right: Step, shortCircuitValue: boolean): Step {
   return (run) => {
     const first = left(run);
-    if (first === decisive) return decisive;
+    if (first === shortCircuitValue) return shortCircuitValue;
     const second = right(run);
-    if (second === decisive) return decisive;
-    if (first === !decisive && second === !decisive) return !decisive;
+    if (second === shortCircuitValue) return shortCircuitValue;
+    if (first === !shortCircuitValue && second === !shortCircuitValue) return !shortCircuitValue;
     return isError(first) ? first : isError(second) ? second : noSuchOverload;
   };
 }
@@ -364,37 +371,42 @@ const indexStep =
 /** Implements `accumulator + [item]`, which only macros generate. */
 function appendStep(list: Step, item: Step): Step {
   return (run) => {
-    const growing = list(run);
+    const growingList = list(run);
     const value = item(run);
-    if (isError(growing)) return growing;
+    if (isError(growingList)) return growingList;
     if (isError(value)) return value;
     run.spend(costs.list + 1);
-    if (!(growing instanceof GrowingList)) return noSuchOverload;
-    growing.items.push(value);
-    return growing;
+    if (!(growingList instanceof GrowingList)) return noSuchOverload;
+    growingList.items.push(value);
+    return growingList;
   };
 }
 
 function insertStep(map: Step, key: Step, value: Step | undefined): Step {
   return (run) => {
-    const growing = map(run);
-    if (isError(growing)) return growing;
+    const growingMap = map(run);
+    if (isError(growingMap)) return growingMap;
     const first = key(run);
     if (isError(first)) return first;
     run.spend(1);
-    if (!(growing instanceof GrowingMap)) return noSuchOverload;
+    if (!(growingMap instanceof GrowingMap)) return noSuchOverload;
     if (value !== undefined) {
       const evaluated = value(run);
       return isError(evaluated)
         ? evaluated
-        : (put(growing.entries, first, evaluated, "insert failed: key %s already exists") ?? growing);
+        : (put(growingMap.entries, first, evaluated, "insert failed: key %s already exists") ?? growingMap);
     }
     if (!(first instanceof MapValue)) return noSuchOverload;
-    for (const inner of first.keys()) {
-      const problem = put(growing.entries, inner, first.get(inner) ?? null, "insert failed: key %s already exists");
+    for (const entryKey of first.keys()) {
+      const problem = put(
+        growingMap.entries,
+        entryKey,
+        first.get(entryKey) ?? null,
+        "insert failed: key %s already exists",
+      );
       if (problem !== undefined) return problem;
     }
-    return growing;
+    return growingMap;
   };
 }
 
@@ -413,7 +425,7 @@ function put(
 
 function invoke(overloads: readonly Overload[], values: readonly Value[], run: Evaluation): Value {
   for (const overload of overloads) {
-    if (!fits(overload.params, values)) continue;
+    if (!argumentsMatch(overload.params, values)) continue;
     const result = overload.call(values, run);
     run.spend(overload.cost?.actual(values, result) ?? 1);
     return result;
@@ -422,7 +434,7 @@ function invoke(overloads: readonly Overload[], values: readonly Value[], run: E
   return noSuchOverload;
 }
 
-function fits(params: readonly Type[], values: readonly Value[]): boolean {
+function argumentsMatch(params: readonly Type[], values: readonly Value[]): boolean {
   for (let at = 0; at < params.length; at++) {
     const type = params[at];
     if (type !== undefined && !accepts(type, values[at] ?? null)) return false;

@@ -7,10 +7,10 @@ import { CelError, type Meter, PlainList } from "./values.ts";
  * A cache of compiled RE2 patterns, most recently used last. RE2 matches in time linear in the input for any pattern,
  * whereas JavaScript's engine can take exponential time.
  */
-const compiled = new Map<string, RE2JS>();
+const patternCache = new Map<string, RE2JS>();
 const maxCached = 200;
 /** The maximum size of a compiled pattern, in instructions. For comparison, [a-z]{1000} has 2,000. */
-const maxProgram = 20_000;
+const maxProgramSize = 20_000;
 
 /** The pattern is not valid RE2, or is too large. */
 export class PatternProblem extends Error {
@@ -19,17 +19,17 @@ export class PatternProblem extends Error {
 
 /** Compiles a pattern, or returns it from the cache. Throws PatternProblem if the pattern is invalid. */
 export function compilePattern(pattern: string): RE2JS {
-  const cached = compiled.get(pattern);
+  const cached = patternCache.get(pattern);
   if (cached !== undefined) {
-    compiled.delete(pattern);
-    compiled.set(pattern, cached);
+    patternCache.delete(pattern);
+    patternCache.set(pattern, cached);
     return cached;
   }
   const newProgram = compile(pattern);
-  compiled.set(pattern, newProgram);
-  for (const oldest of compiled.keys()) {
-    if (compiled.size <= maxCached) break;
-    compiled.delete(oldest);
+  patternCache.set(pattern, newProgram);
+  for (const oldest of patternCache.keys()) {
+    if (patternCache.size <= maxCached) break;
+    patternCache.delete(oldest);
   }
   return newProgram;
 }
@@ -43,11 +43,11 @@ function compile(pattern: string): RE2JS {
     if (error instanceof RE2JSException) throw new PatternProblem(error.message, { cause: error });
     throw error;
   }
-  if (program.programSize() > maxProgram) throw new PatternProblem("error parsing regexp: expression too large");
+  if (program.programSize() > maxProgramSize) throw new PatternProblem("error parsing regexp: expression too large");
   return program;
 }
 
-function patternOf(pattern: string, text: string, meter: Meter): RE2JS | CelError {
+function compileMetered(pattern: string, text: string, meter: Meter): RE2JS | CelError {
   try {
     const found = compilePattern(pattern);
     meter.work(20 + (text.length * found.programSize()) / 16);
@@ -59,7 +59,7 @@ function patternOf(pattern: string, text: string, meter: Meter): RE2JS | CelErro
 }
 
 function findAll(text: string, pattern: string, limit: bigint, meter: Meter): PlainList | CelError {
-  const program = patternOf(pattern, text, meter);
+  const program = compileMetered(pattern, text, meter);
   if (program instanceof CelError) return program;
   const found: string[] = [];
   const matcher = program.matcher(text);
@@ -67,8 +67,8 @@ function findAll(text: string, pattern: string, limit: bigint, meter: Meter): Pl
   return new PlainList(found);
 }
 
-const matches = (text: string, pattern: string, run: Meter) => {
-  const program = patternOf(pattern, text, run);
+const matches = (text: string, pattern: string, meter: Meter) => {
+  const program = compileMetered(pattern, text, meter);
   return program instanceof CelError ? program : program.matcher(text).find();
 };
 const findCost = patternMatch((sizes) => ({ min: 0, max: (sizes[0] ?? unknownSize).max }));
@@ -77,8 +77,8 @@ export const regexLibrary = new Library()
   .add(["string.matches(string) -> bool", "matches(string, string) -> bool"], matches, patternMatch())
   .add(
     "string.find(string) -> string",
-    (text: string, pattern: string, run: Meter) => {
-      const program = patternOf(pattern, text, run);
+    (text: string, pattern: string, meter: Meter) => {
+      const program = compileMetered(pattern, text, meter);
       if (program instanceof CelError) return program;
       const matcher = program.matcher(text);
       return matcher.find() ? (matcher.group() ?? "") : "";
@@ -87,11 +87,11 @@ export const regexLibrary = new Library()
   )
   .add(
     "string.findAll(string) -> list(string)",
-    (text: string, pattern: string, run: Meter) => findAll(text, pattern, -1n, run),
+    (text: string, pattern: string, meter: Meter) => findAll(text, pattern, -1n, meter),
     findCost,
   )
   .add(
     "string.findAll(string, int) -> list(string)",
-    (text: string, pattern: string, limit: bigint, run: Meter) => findAll(text, pattern, limit, run),
+    (text: string, pattern: string, limit: bigint, meter: Meter) => findAll(text, pattern, limit, meter),
     findCost,
   );

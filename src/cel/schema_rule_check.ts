@@ -7,7 +7,7 @@ import {
 } from "../kinds/meta/status_error.ts";
 import { exactly, times } from "./cost.ts";
 import type { Program } from "./environment.ts";
-import { compileAll } from "./schema_rules.ts";
+import { compileRuleList } from "./schema_rules.ts";
 import {
   itemsOf,
   type RuleSchema,
@@ -28,9 +28,9 @@ const reasons = ["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvali
  * "spec.versions[0].schema.openAPIV3Schema".
  */
 export function ruleProblems(schema: RuleSchema, path: string): FieldError[] {
-  const check = new RuleCheck();
-  check.node(schema, { path, root: true, count: 1, uncomparable: undefined });
-  return [...check.errors, ...check.total(path)];
+  const check = new RuleChecker();
+  check.visit(schema, { path, root: true, count: 1, uncorrelatablePath: undefined });
+  return [...check.errors, ...check.totalCostErrors(path)];
 }
 
 interface SchemaContext {
@@ -43,33 +43,33 @@ interface SchemaContext {
    * The path of an enclosing list whose old and new items cannot be correlated, if there is one. Rules inside such a
    * list cannot use oldSelf.
    */
-  readonly uncomparable: string | undefined;
+  readonly uncorrelatablePath: string | undefined;
 }
 
-class RuleCheck {
+class RuleChecker {
   readonly errors: FieldError[] = [];
   readonly #costs: { readonly path: string; readonly cost: number }[] = [];
 
-  node(schema: RuleSchema, context: SchemaContext): void {
-    const { path, uncomparable } = context;
+  visit(schema: RuleSchema, context: SchemaContext): void {
+    const { path, uncorrelatablePath } = context;
     const count = context.count === undefined ? undefined : childCount(schema, context.count);
-    const visitChild = (part: RuleSchema | undefined, step: string, uncomparablePath = uncomparable) => {
+    const visitChild = (part: RuleSchema | undefined, step: string, uncomparablePath = uncorrelatablePath) => {
       if (part === undefined) return;
       const root = part["x-kubernetes-embedded-resource"] === true;
-      this.node(part, { path: `${path}.${step}`, root, count, uncomparable: uncomparablePath });
+      this.visit(part, { path: `${path}.${step}`, root, count, uncorrelatablePath: uncomparablePath });
     };
     visitChild(valuesOf(schema), "additionalProperties");
     for (const [name, property] of Object.entries(schema.properties ?? {})) visitChild(property, `properties[${name}]`);
     visitChild(
       itemsOf(schema),
       "items",
-      schema["x-kubernetes-list-type"] === "map" ? uncomparable : (uncomparable ?? path),
+      schema["x-kubernetes-list-type"] === "map" ? uncorrelatablePath : (uncorrelatablePath ?? path),
     );
     const rules = schema["x-kubernetes-validations"] ?? [];
-    if (rules.length > 0) this.#rules(rules, schema, context);
+    if (rules.length > 0) this.#checkRules(rules, schema, context);
   }
 
-  #rules(rules: readonly SchemaRule[], schema: RuleSchema, context: SchemaContext): void {
+  #checkRules(rules: readonly SchemaRule[], schema: RuleSchema, context: SchemaContext): void {
     const at = `${context.path}.x-kubernetes-validations`;
     const type = schemaType(schema, context.root);
     const fieldErrors = rules.flatMap((rule, index) => ruleFieldProblems(rule, `${at}[${index}]`, type));
@@ -80,19 +80,20 @@ class RuleCheck {
       this.errors.push(invalidValue(at, schema.type ?? "", unsupportedMessage));
       return;
     }
-    for (const [index, { rule, program, message, readsOldSelf }] of compileAll(rules, type).entries()) {
+    for (const [index, { rule, program, message, readsOldSelf }] of compileRuleList(rules, type).entries()) {
       const path = `${at}[${index}]`;
-      if (typeof program === "string") this.errors.push(invalidRule(`${path}.rule`, rule, program));
-      else this.#cost(`${path}.rule`, "estimated rule cost", program, type, context.count ?? unboundedCount(type));
-      if (typeof message === "string") this.errors.push(invalidRule(`${path}.messageExpression`, rule, message));
+      if (typeof program === "string") this.errors.push(invalidRuleError(`${path}.rule`, rule, program));
+      else
+        this.#recordCost(`${path}.rule`, "estimated rule cost", program, type, context.count ?? unboundedCount(type));
+      if (typeof message === "string") this.errors.push(invalidRuleError(`${path}.messageExpression`, rule, message));
       else if (message !== undefined)
-        this.#cost(`${path}.messageExpression`, "estimated messageExpression cost", message, type, 1);
-      if (readsOldSelf && context.uncomparable !== undefined)
+        this.#recordCost(`${path}.messageExpression`, "estimated messageExpression cost", message, type, 1);
+      if (readsOldSelf && context.uncorrelatablePath !== undefined)
         this.errors.push(
           invalidValue(
             `${path}.rule`,
             rule.rule,
-            `oldSelf cannot be used on the uncorrelatable portion of the schema within ${context.uncomparable}`,
+            `oldSelf cannot be used on the uncorrelatable portion of the schema within ${context.uncorrelatablePath}`,
           ),
         );
       if (!readsOldSelf && typeof program !== "string" && rule.optionalOldSelf !== undefined)
@@ -106,13 +107,13 @@ class RuleCheck {
     }
   }
 
-  #cost(path: string, label: string, program: Program, type: SchemaType, count: number): void {
+  #recordCost(path: string, label: string, program: Program, type: SchemaType, count: number): void {
     const { max } = times(program.estimate(sizesOf(type)), exactly(count));
     this.#costs.push({ path, cost: max });
-    if (max > maxRuleCost) this.errors.push(forbiddenValue(path, overBudget(label, max / maxRuleCost)));
+    if (max > maxRuleCost) this.errors.push(forbiddenValue(path, overBudgetMessage(label, max / maxRuleCost)));
   }
 
-  total(path: string): FieldError[] {
+  totalCostErrors(path: string): FieldError[] {
     const sum = this.#costs.reduce((total, { cost }) => total + cost, 0);
     if (sum <= maxSchemaCost) return [];
     const costliest = this.#costs
@@ -128,7 +129,7 @@ class RuleCheck {
       ),
       forbiddenValue(
         path,
-        overBudget(
+        overBudgetMessage(
           "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema",
           sum / maxSchemaCost,
         ),
@@ -152,7 +153,7 @@ function unboundedCount(type: SchemaType): number {
   return Math.floor((3 * 1024 * 1024) / (type.minJsonBytes + 1));
 }
 
-function overBudget(label: string, factor: number): string {
+function overBudgetMessage(label: string, factor: number): string {
   const times = factor > 100 ? "more than 100x" : `${factor.toFixed(factor < 1.5 ? 6 : 1)}x`;
   return `${label} exceeds budget by factor of ${times} (try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)`;
 }
@@ -199,7 +200,7 @@ function isValidFieldPath(fieldPath: string, type: SchemaType | undefined): bool
 }
 
 /** Formats the rule as Go prints it, to match Kubernetes' message. */
-function invalidRule(path: string, rule: SchemaRule, detail: string): FieldError {
+function invalidRuleError(path: string, rule: SchemaRule, detail: string): FieldError {
   const quoted = (text: string | undefined) => JSON.stringify(text ?? "");
   const pointer = (type: string, value: unknown) => `(*${type})(${value === undefined ? "nil" : "0xc000000000"})`;
   const ruleText = `apiextensions.ValidationRule{Rule:${quoted(rule.rule)}, Message:${quoted(rule.message)}, MessageExpression:${quoted(rule.messageExpression)}, Reason:${pointer("apiextensions.FieldValueErrorReason", rule.reason)}, FieldPath:${quoted(rule.fieldPath)}, OptionalOldSelf:${pointer("bool", rule.optionalOldSelf)}}`;

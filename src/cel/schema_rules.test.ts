@@ -82,13 +82,13 @@ describe("rules of a custom resource", () => {
     expect(validationMessages(schema, { n: 1 })).toEqual([]);
     expect(validationMessages(schema, { n: 1 }, {})).toEqual([]);
     expect(validationMessages(schema, { n: 2 }, { n: 1 })).toEqual(['n: Invalid value: "integer": may not change']);
-    const optional = schemaWithRule({
+    const optionalOldSelfSchema = schemaWithRule({
       rule: "oldSelf.hasValue() || self == 0",
       message: "starts at 0",
       optionalOldSelf: true,
     });
-    expect(validationMessages(optional, { n: 1 })).toEqual(['n: Invalid value: "integer": starts at 0']);
-    expect(validationMessages(optional, { n: 1 }, { n: 0 })).toEqual([]);
+    expect(validationMessages(optionalOldSelfSchema, { n: 1 })).toEqual(['n: Invalid value: "integer": starts at 0']);
+    expect(validationMessages(optionalOldSelfSchema, { n: 1 }, { n: 0 })).toEqual([]);
   });
 
   test("items of a map list are correlated by their keys", () => {
@@ -173,18 +173,18 @@ describe("validation of a CRD's rules", () => {
   });
 
   test("a rule whose estimated cost is too high is rejected, with advice", () => {
-    const nested = (max?: number): RuleSchema => {
+    const nestedLoopSchema = (max?: number): RuleSchema => {
       const list = { type: "array", items: text, ...(max === undefined ? {} : { maxItems: max }) };
       return object({ l: list }, { rule: "self.l.all(x, self.l.exists(y, x == y))" });
     };
-    expect(problems(nested())).toContain(
+    expect(problems(nestedLoopSchema())).toContain(
       "schema.x-kubernetes-validations[0].rule: Forbidden: estimated rule cost exceeds budget by factor of more than 100x (try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)",
     );
-    const short = object(
+    const boundedSchema = object(
       { l: { type: "array", items: { ...text, maxLength: 10 }, maxItems: 10 } },
       { rule: "self.l.all(x, self.l.exists(y, x == y))" },
     );
-    expect(problems(short)).toEqual([]);
+    expect(problems(boundedSchema)).toEqual([]);
   });
 
   test("a rule in an unbounded list is counted once for each item that fits in a request", () => {

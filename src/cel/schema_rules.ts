@@ -35,7 +35,7 @@ export function compileRules(schema: RuleSchema): SchemaRules | undefined {
   return {
     validate(object, old) {
       const run = new RuleRun();
-      run.node(
+      run.validateNode(
         root,
         object,
         { value: old, known: old !== undefined, same: memoize(() => old !== undefined && sameValue(object, old)) },
@@ -73,20 +73,22 @@ function compileNode(rules: RuleSchema, schema: RuleSchema, root: boolean, name:
   if (!hasRules(rules)) return undefined;
   const type = schemaType(schema, root, name);
   if (type === undefined) return undefined;
-  const inner = (part: RuleSchema | undefined, typed: RuleSchema | undefined, step: string) =>
-    part && typed && compileNode(part, typed, typed["x-kubernetes-embedded-resource"] === true, `${name}.${step}`);
+  const compileChild = (childRules: RuleSchema | undefined, childSchema: RuleSchema | undefined, step: string) =>
+    childRules &&
+    childSchema &&
+    compileNode(childRules, childSchema, childSchema["x-kubernetes-embedded-resource"] === true, `${name}.${step}`);
   const properties = new Map<string, RuleNode>();
   for (const [property, part] of Object.entries(rules.properties ?? {})) {
-    const node = inner(part, schema.properties?.[property], property);
+    const node = compileChild(part, schema.properties?.[property], property);
     if (node !== undefined) properties.set(property, node);
   }
   return {
     schema,
     type,
-    rules: compileAll(rules["x-kubernetes-validations"] ?? [], type),
+    rules: compileRuleList(rules["x-kubernetes-validations"] ?? [], type),
     properties,
-    values: inner(valuesOf(rules), valuesOf(schema), "@values"),
-    items: inner(itemsOf(rules), itemsOf(schema), "@items"),
+    values: compileChild(valuesOf(rules), valuesOf(schema), "@values"),
+    items: compileChild(itemsOf(rules), itemsOf(schema), "@items"),
     allOf: (rules.allOf ?? []).flatMap((part) => compileNode(part, schema, root, name) ?? []),
   };
 }
@@ -97,22 +99,22 @@ function hasRules(schema: RuleSchema): boolean {
   return parts.some((part) => part !== undefined && hasRules(part));
 }
 
-export function compileAll(rules: readonly SchemaRule[], { type }: SchemaType): CompiledRule[] {
+export function compileRuleList(rules: readonly SchemaRule[], { type }: SchemaType): CompiledRule[] {
   if (rules.length === 0) return [];
-  const plain = new Environment({
+  const defaultEnvironment = new Environment({
     variables: new Map([
       ["self", type],
       ["oldSelf", type],
     ]),
   });
-  const optional = new Environment({
+  const optionalOldSelfEnvironment = new Environment({
     variables: new Map([
       ["self", type],
       ["oldSelf", { kind: "opaque", name: "optional_type", params: [type] }],
     ]),
   });
   return rules.map((rule) => {
-    const environment = rule.optionalOldSelf === true ? optional : plain;
+    const environment = rule.optionalOldSelf === true ? optionalOldSelfEnvironment : defaultEnvironment;
     const compiled = environment.compile(rule.rule);
     const program =
       "problems" in compiled
@@ -163,10 +165,10 @@ class RuleRun {
   #budget = maxRequestCost;
   #isExhausted = false;
 
-  node(node: RuleNode, value: unknown, before: OldValue, path: string): void {
+  validateNode(node: RuleNode, value: unknown, before: OldValue, path: string): void {
     if (this.#isExhausted || value === null || value === undefined) return;
-    this.#rules(node, value, before, path);
-    for (const part of node.allOf) this.node(part, value, before, path);
+    this.#evaluateRules(node, value, before, path);
+    for (const part of node.allOf) this.validateNode(part, value, before, path);
     if (Array.isArray(value)) {
       if (node.items === undefined) return;
       const keys =
@@ -174,20 +176,30 @@ class RuleRun {
       const old = keys && Array.isArray(before.value) ? byKeys(before.value, keys) : undefined;
       for (const [index, item] of value.entries()) {
         const found = old?.get(keyOf(item, keys ?? []));
-        this.node(node.items, item, childOldValue(before, item, found, keys !== undefined), `${path}[${index}]`);
+        this.validateNode(
+          node.items,
+          item,
+          childOldValue(before, item, found, keys !== undefined),
+          `${path}[${index}]`,
+        );
       }
     } else if (isRecord(value)) {
       const old = isRecord(before.value) ? before.value : {};
       for (const [name, part] of Object.entries(value)) {
-        const inner = node.values ?? node.properties.get(name);
-        if (inner === undefined) continue;
-        const at = node.values === undefined ? (path === "" ? name : `${path}.${name}`) : `${path}[${name}]`;
-        this.node(inner, part, childOldValue(before, part, Object.hasOwn(old, name) ? old[name] : undefined, true), at);
+        const childNode = node.values ?? node.properties.get(name);
+        if (childNode === undefined) continue;
+        const childPath = node.values === undefined ? (path === "" ? name : `${path}.${name}`) : `${path}[${name}]`;
+        this.validateNode(
+          childNode,
+          part,
+          childOldValue(before, part, Object.hasOwn(old, name) ? old[name] : undefined, true),
+          childPath,
+        );
       }
     }
   }
 
-  #rules(node: RuleNode, value: unknown, before: OldValue, path: string): void {
+  #evaluateRules(node: RuleNode, value: unknown, before: OldValue, path: string): void {
     if (node.rules.length === 0) return;
     const schemaTypeName = node.schema.type ?? "";
     const at = path === "" ? "<nil>" : path;
@@ -199,10 +211,13 @@ class RuleRun {
         this.errors.push(invalidValue(at, schemaTypeName, `rule compile error: ${program}`));
         continue;
       }
-      const optional = rule.optionalOldSelf === true;
+      const isOldSelfOptional = rule.optionalOldSelf === true;
       // A transition rule applies only if there is an old value.
-      if (readsOldSelf && !hasOldValue && !optional) continue;
-      const variables = { self, oldSelf: optional ? new Optional(hasOldValue ? oldSelf : undefined) : oldSelf };
+      if (readsOldSelf && !hasOldValue && !isOldSelfOptional) continue;
+      const variables = {
+        self,
+        oldSelf: isOldSelfOptional ? new Optional(hasOldValue ? oldSelf : undefined) : oldSelf,
+      };
       const outcome = program.run(variables);
       if (!this.#spend(outcome.cost)) {
         this.errors.push(
@@ -219,7 +234,7 @@ class RuleRun {
         continue;
       }
       if (outcome.value === true) continue;
-      const detail = this.#message(message, variables) ?? (rule.message?.trim() || `failed rule: ${ruleLabel}`);
+      const detail = this.#evaluateMessage(message, variables) ?? (rule.message?.trim() || `failed rule: ${ruleLabel}`);
       const target = rule.fieldPath ? `${path}${path === "" ? rule.fieldPath.replace(/^\./, "") : rule.fieldPath}` : at;
       const error = errorFor(rule.reason, target, schemaTypeName, detail);
       if (!readsOldSelf && before.same()) this.warnings.push(`${error.field}: ${error.message}`);
@@ -236,7 +251,10 @@ class RuleRun {
   /**
    * Evaluates a messageExpression. Returns undefined if it fails, or if the result is empty, multi-line or too long.
    */
-  #message(program: Program | string | undefined, variables: Readonly<Record<string, Value>>): string | undefined {
+  #evaluateMessage(
+    program: Program | string | undefined,
+    variables: Readonly<Record<string, Value>>,
+  ): string | undefined {
     if (program === undefined || typeof program === "string") return undefined;
     const outcome = program.run(variables);
     if (!this.#spend(outcome.cost) || "error" in outcome || typeof outcome.value !== "string") return undefined;

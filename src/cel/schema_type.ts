@@ -48,7 +48,7 @@ export interface SchemaType {
 }
 
 const scalar = (type: Type, minJsonBytes: number, max = 0): SchemaType => ({ type, minJsonBytes, max });
-const plainText = scalar(string, 2, 0);
+const mapKeyType = scalar(string, 2, 0);
 
 /**
  * Converts a schema to a CEL type. Returns undefined if expressions cannot access the value, because the schema (or its
@@ -57,9 +57,9 @@ const plainText = scalar(string, 2, 0);
  * `isResourceRoot` is true for the schema of a resource, which implicitly has a kind and a name. `name` distinguishes
  * object types.
  */
-export function schemaType(declared: RuleSchema, root: boolean, name = "self"): SchemaType | undefined {
+export function schemaType(declared: RuleSchema, isResourceRoot: boolean, name = "self"): SchemaType | undefined {
   if (declared["x-kubernetes-int-or-string"] === true) return scalar(dyn, 1, textLimit(declared));
-  const schema = root ? withTypeAndName(declared) : declared;
+  const schema = isResourceRoot ? withImplicitFields(declared) : declared;
   switch (schema.type) {
     case "array":
       return listType(schema, name);
@@ -119,7 +119,7 @@ function mapType(schema: RuleSchema, name: string): SchemaType | undefined {
 
 function objectType(schema: RuleSchema, name: string): SchemaType {
   const fields = new Map<string, SchemaType>();
-  const typed = new Map<string, ObjectField>();
+  const celFields = new Map<string, ObjectField>();
   const required = new Set(schema.required);
   let minJsonBytes = 2;
   for (const [jsonName, property] of Object.entries(schema.properties ?? {})) {
@@ -128,12 +128,12 @@ function objectType(schema: RuleSchema, name: string): SchemaType {
     const escapedName = escapeName(jsonName);
     if (escapedName !== undefined) {
       fields.set(escapedName, field);
-      typed.set(escapedName, { jsonName, type: field.type });
+      celFields.set(escapedName, { jsonName, type: field.type });
     }
     if (required.has(jsonName) && property.default === undefined)
       minJsonBytes += jsonName.length + field.minJsonBytes + 4;
   }
-  return { type: { kind: "object", name, fields: typed }, fields, max: 0, minJsonBytes };
+  return { type: { kind: "object", name, fields: celFields }, fields, max: 0, minJsonBytes };
 }
 
 /** The maximum length in bytes, at up to four bytes per character. */
@@ -157,16 +157,19 @@ function textType(schema: RuleSchema): SchemaType {
   return scalar(string, 2, Math.max(...values.map((value) => (typeof value === "string" ? value.length : 0))));
 }
 
-const text: RuleSchema = { type: "string" };
+const stringSchema: RuleSchema = { type: "string" };
 /** The schema of metadata.name, with Kubernetes' length limit. */
-const nameText: RuleSchema = { type: "string", maxLength: 253 };
+const nameSchema: RuleSchema = { type: "string", maxLength: 253 };
 
-function withTypeAndName(schema: RuleSchema): RuleSchema {
+function withImplicitFields(schema: RuleSchema): RuleSchema {
   const { kind, apiVersion, metadata } = schema.properties ?? {};
   const { name, generateName } = metadata?.properties ?? {};
   if ([kind, apiVersion, name, generateName].every((property) => property?.type === "string")) return schema;
-  const metadataSchema = { type: "object", properties: { name: nameText, generateName: nameText } };
-  return { ...schema, properties: { ...schema.properties, kind: text, apiVersion: text, metadata: metadataSchema } };
+  const metadataSchema = { type: "object", properties: { name: nameSchema, generateName: nameSchema } };
+  return {
+    ...schema,
+    properties: { ...schema.properties, kind: stringSchema, apiVersion: stringSchema, metadata: metadataSchema },
+  };
 }
 
 const keywords: ReadonlySet<string> = new Set(
@@ -189,7 +192,7 @@ export function escapeName(name: string): string | undefined {
   return keywords.has(name) ? `__${name}__` : name.replace(/__|[./-]/g, (found) => escapes[found] ?? found);
 }
 
-/** Returns the size bounds for estimating the cost of an expression whose `self` and `oldSelf` have the type `root`. */
+/** Returns the size bounds for estimating the cost of an expression whose `self` and `oldSelf` have the type `isResourceRoot`. */
 export function sizesOf(root: SchemaType): Sizes {
   return ([, ...path]): SizeEstimate | undefined => {
     let node: SchemaType | undefined = root;
@@ -197,7 +200,7 @@ export function sizesOf(root: SchemaType): Sizes {
       if (step === "@indices") return undefined;
       node =
         step === "@keys" && node.type.kind === "map"
-          ? plainText
+          ? mapKeyType
           : step === "@items" || step === "@values"
             ? node.item
             : node.fields?.get(step);

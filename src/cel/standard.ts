@@ -71,7 +71,7 @@ const listConcatCost: CostRule = {
 const maxJoins = 32;
 
 function join(a: ListValue, b: ListValue, run: Meter): ListValue {
-  if (a.merge !== undefined) return merged(a, b, a.merge, run);
+  if (a.merge !== undefined) return mergeLists(a, b, a.merge, run);
   const list = new JoinedList(a, b);
   if (list.depth <= maxJoins) return list;
   run.work(list.size);
@@ -82,7 +82,7 @@ function join(a: ListValue, b: ListValue, run: Meter): ListValue {
  * Concatenates lists whose x-kubernetes-list-type is set or map. New items are appended, and an item with an existing
  * key replaces the old one.
  */
-function merged(a: ListValue, b: ListValue, merge: NonNullable<ListValue["merge"]>, run: Meter): ListValue {
+function mergeLists(a: ListValue, b: ListValue, merge: NonNullable<ListValue["merge"]>, run: Meter): ListValue {
   const items = Array.from({ length: a.size }, (_, index) => a.at(index));
   const identity = (item: Value) =>
     merge === "set" || !isMap(item) ? item : new PlainList(merge.keys.map((key) => item.get(key) ?? null));
@@ -137,21 +137,23 @@ const arithmetic = new Library()
   .add("_-_(timestamp, timestamp) -> duration", (a: Timestamp, b: Timestamp) => durationOf(a.nanos - b.nanos));
 
 const ordering = new Library();
-const orders: readonly [string, (order: number) => boolean][] = [
+const orderingOperators: readonly [string, (order: number) => boolean][] = [
   ["_<_", (order) => order < 0],
   ["_<=_", (order) => order <= 0],
   ["_>_", (order) => order > 0],
   ["_>=_", (order) => order >= 0],
 ];
-const numbers = ["int", "uint", "double"];
-for (const [operator, holds] of orders) {
+const numericTypes = ["int", "uint", "double"];
+for (const [operator, holds] of orderingOperators) {
   const test = (a: Value, b: Value, run: Meter) => {
     const order = compare(a, b, run);
     return order === undefined ? noSuchOverload : holds(order);
   };
-  const mixed = numbers.flatMap((left) => numbers.map((right) => `${operator}(${left}, ${right}) -> bool`));
-  const same = ["bool", "timestamp", "duration"].map((type) => `${operator}(${type}, ${type}) -> bool`);
-  ordering.add([...mixed, ...same], test);
+  const numericOverloads = numericTypes.flatMap((left) =>
+    numericTypes.map((right) => `${operator}(${left}, ${right}) -> bool`),
+  );
+  const sameTypeOverloads = ["bool", "timestamp", "duration"].map((type) => `${operator}(${type}, ${type}) -> bool`);
+  ordering.add([...numericOverloads, ...sameTypeOverloads], test);
   ordering.add([`${operator}(string, string) -> bool`, `${operator}(bytes, bytes) -> bool`], test, comparison);
 }
 
@@ -187,18 +189,18 @@ export function codePoints(text: string): number {
   return count;
 }
 
-const same = (value: Value) => value;
+const identityConversion = (value: Value) => value;
 const decimal = /^[+-]?\d+$/;
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-function whole(value: number): bigint | undefined {
+function truncateToBigInt(value: number): bigint | undefined {
   return Number.isFinite(value) ? BigInt(Math.trunc(value)) : undefined;
 }
 
 const conversions = new Library()
   .add("type(A) -> type(A)", (value: Value) => new TypeValue(typeName(value)))
-  .add("dyn(A) -> dyn", same)
-  .add("bool(bool) -> bool", same)
+  .add("dyn(A) -> dyn", identityConversion)
+  .add("bool(bool) -> bool", identityConversion)
   .add("bool(string) -> bool", (text: string) =>
     /^(1|t|T|true|TRUE|True)$/.test(text)
       ? true
@@ -206,10 +208,10 @@ const conversions = new Library()
         ? false
         : conversionError("string", "bool"),
   )
-  .add("int(int) -> int", same)
+  .add("int(int) -> int", identityConversion)
   .add("int(uint) -> int", ({ value }: Uint) => intOf(value))
   .add("int(double) -> int", (value: number) => {
-    const integer = whole(value);
+    const integer = truncateToBigInt(value);
     // cel-go rejects the int64 limits themselves, because doubles of that size are imprecise.
     return integer === undefined || !fitsInt(integer) || Math.abs(value) >= 2 ** 63 ? intOverflow : integer;
   })
@@ -219,27 +221,27 @@ const conversions = new Library()
   })
   .add("int(timestamp) -> int", ({ nanos }: Timestamp) => floorSeconds(nanos))
   .add("int(duration) -> int", ({ nanos }: Duration) => nanos)
-  .add("uint(uint) -> uint", same)
+  .add("uint(uint) -> uint", identityConversion)
   .add("uint(int) -> uint", (value: bigint) => uintOf(value))
   .add("uint(double) -> uint", (value: number) => {
-    const integer = whole(value);
+    const integer = truncateToBigInt(value);
     return integer === undefined || value < 0 ? uintOverflow : uintOf(integer);
   })
   .add("uint(string) -> uint", (text: string) => {
     if (!/^\d{1,30}$/.test(text) || BigInt(text) > maxUint) return conversionError("string", "uint");
     return new Uint(BigInt(text));
   })
-  .add("double(double) -> double", same)
+  .add("double(double) -> double", identityConversion)
   .add("double(int) -> double", Number)
   .add("double(uint) -> double", ({ value }: Uint) => Number(value))
   .add("double(string) -> double", (text: string) => parseDouble(text) ?? conversionError("string", "double"))
-  .add("bytes(bytes) -> bytes", same)
+  .add("bytes(bytes) -> bytes", identityConversion)
   .add(
     "bytes(string) -> bytes",
     (text: string) => new TextEncoder().encode(text),
     traversalCost(0, 0.1, ([text = unknownSize]) => ({ min: text.min, max: text.max * 4 })),
   )
-  .add("string(string) -> string", same)
+  .add("string(string) -> string", identityConversion)
   .add("string(bool) -> string", String)
   .add("string(int) -> string", String)
   .add("string(uint) -> string", ({ value }: Uint) => String(value))
@@ -258,17 +260,17 @@ const conversions = new Library()
     },
     traversalCost(0, 0.1, ([data = unknownSize]) => ({ min: Math.floor(data.min / 4), max: data.max })),
   )
-  .add("timestamp(timestamp) -> timestamp", same)
+  .add("timestamp(timestamp) -> timestamp", identityConversion)
   .add("timestamp(int) -> timestamp", (seconds: bigint) => timestampOf(seconds * 1_000_000_000n))
   .add(
     "timestamp(string) -> timestamp",
     (text: string) => parseTimestamp(text) ?? conversionError("string", "timestamp"),
   )
-  .add("duration(duration) -> duration", same)
+  .add("duration(duration) -> duration", identityConversion)
   .add("duration(int) -> duration", (nanos: bigint) => durationOf(nanos))
   .add("duration(string) -> duration", (text: string) => parseDuration(text) ?? conversionError("string", "duration"));
 
-const text = new Library()
+const stringFunctions = new Library()
   .add(
     "string.contains(string) -> bool",
     (whole: string, part: string, run: Meter) => {
@@ -291,7 +293,7 @@ function affixCost(): CostRule {
   return { estimate: traversalCost(1).estimate, actual: traversalCost(0).actual };
 }
 
-const clock = new Library();
+const timeFunctions = new Library();
 const dayOfYear = (date: Date) => Math.floor((date.getTime() - new Date(date).setUTCMonth(0, 1)) / 86_400_000);
 const fields: readonly [string, (date: Date) => number][] = [
   ["getFullYear", (date) => date.getUTCFullYear()],
@@ -306,11 +308,11 @@ const fields: readonly [string, (date: Date) => number][] = [
   ["getMilliseconds", (date) => date.getUTCMilliseconds()],
 ];
 for (const [name, field] of fields) {
-  clock.add(`timestamp.${name}() -> int`, (time: Timestamp) => {
+  timeFunctions.add(`timestamp.${name}() -> int`, (time: Timestamp) => {
     const date = wallClock(time, "");
     return date instanceof CelError ? date : BigInt(field(date));
   });
-  clock.add(`timestamp.${name}(string) -> int`, (time: Timestamp, zone: string, run: Meter) => {
+  timeFunctions.add(`timestamp.${name}(string) -> int`, (time: Timestamp, zone: string, run: Meter) => {
     run.work(5_000);
     const date = wallClock(time, zone);
     return date instanceof CelError ? date : BigInt(field(date));
@@ -322,7 +324,7 @@ for (const [name, unit] of [
   ["getSeconds", 1_000_000_000n],
   ["getMilliseconds", 1_000_000n],
 ] as const)
-  clock.add(`duration.${name}() -> int`, ({ nanos }: Duration) => nanos / unit);
+  timeFunctions.add(`duration.${name}() -> int`, ({ nanos }: Duration) => nanos / unit);
 
 /** CEL's standard library: operators, conversions, and string and time functions. */
 export const standardLibraries: readonly Library[] = [
@@ -331,6 +333,6 @@ export const standardLibraries: readonly Library[] = [
   ordering,
   collections,
   conversions,
-  text,
-  clock,
+  stringFunctions,
+  timeFunctions,
 ];

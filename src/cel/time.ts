@@ -1,10 +1,10 @@
 import { goDuration } from "../kinds/meta/timestamp.ts";
 import { CelError, Duration, maxInt, minInt, Timestamp } from "./values.ts";
 
-const second = 1_000_000_000n;
+const nanosPerSecond = 1_000_000_000n;
 /** The range of valid timestamps: from 0001-01-01T00:00:00Z to the last nanosecond of the year 9999. */
-const minTimestamp = -62_135_596_800n * second;
-const maxTimestamp = 253_402_300_800n * second - 1n;
+const minTimestamp = -62_135_596_800n * nanosPerSecond;
+const maxTimestamp = 253_402_300_800n * nanosPerSecond - 1n;
 
 export function timestampOf(nanos: bigint): Timestamp | CelError {
   return nanos < minTimestamp || nanos > maxTimestamp ? new CelError("timestamp overflow") : new Timestamp(nanos);
@@ -28,7 +28,7 @@ export function parseTimestamp(text: string): Timestamp | undefined {
   if (date.toISOString().slice(-24, -5) !== text.slice(0, 19).toUpperCase()) return undefined;
   const offset = BigInt((part(9) * 60 + part(10)) * 60 * (match[8] === "-" ? -1 : 1));
   const nanos = BigInt((match[7] ?? "").padEnd(9, "0"));
-  const time = timestampOf((BigInt(date.getTime()) / 1000n - offset) * second + nanos);
+  const time = timestampOf((BigInt(date.getTime()) / 1000n - offset) * nanosPerSecond + nanos);
   return time instanceof Timestamp ? time : undefined;
 }
 
@@ -38,9 +38,9 @@ const units: Readonly<Record<string, bigint>> = {
   µs: 1_000n,
   μs: 1_000n,
   ms: 1_000_000n,
-  s: second,
-  m: 60n * second,
-  h: 3_600n * second,
+  s: nanosPerSecond,
+  m: 60n * nanosPerSecond,
+  h: 3_600n * nanosPerSecond,
 };
 
 /**
@@ -67,26 +67,29 @@ function fractionText(nanos: bigint): string {
 }
 
 /** Converts nanoseconds to seconds, rounding towards negative infinity. */
-export const floorSeconds = (nanos: bigint) => (nanos - (((nanos % second) + second) % second)) / second;
+export const floorSeconds = (nanos: bigint) =>
+  (nanos - (((nanos % nanosPerSecond) + nanosPerSecond) % nanosPerSecond)) / nanosPerSecond;
 
 /** Formats a timestamp as RFC 3339, without trailing zeros in the fraction. */
 export function timestampText({ nanos }: Timestamp): string {
   const seconds = floorSeconds(nanos);
   const date = new Date(Number(seconds) * 1000).toISOString().slice(0, 19);
-  return `${date}${fractionText(nanos - seconds * second)}Z`;
+  return `${date}${fractionText(nanos - seconds * nanosPerSecond)}Z`;
 }
 
 /** Formats a duration in seconds, such as "3600s" or "1.5s". */
 export function durationText({ nanos }: Duration): string {
   const magnitude = nanos < 0n ? -nanos : nanos;
-  return `${nanos < 0n ? "-" : ""}${magnitude / second}${fractionText(magnitude % second)}s`;
+  return `${nanos < 0n ? "-" : ""}${magnitude / nanosPerSecond}${fractionText(magnitude % nanosPerSecond)}s`;
 }
 
 /**
  * The local time in `zone` ("America/New_York", "+05:30", or "" for UTC), as a Date whose UTC fields hold that time.
  */
 export function wallClock({ nanos }: Timestamp, zone: string): Date | CelError {
-  const milliseconds = Number(floorSeconds(nanos)) * 1000 + Number((((nanos % second) + second) % second) / 1_000_000n);
+  const milliseconds =
+    Number(floorSeconds(nanos)) * 1000 +
+    Number((((nanos % nanosPerSecond) + nanosPerSecond) % nanosPerSecond) / 1_000_000n);
   if (zone === "" || zone === "UTC") return new Date(milliseconds);
   const offset = /^([+-]?)(\d{1,2}):(\d\d)$/.exec(zone);
   if (offset) {

@@ -5,14 +5,14 @@ import { dyn, type Type, typeText } from "./types.ts";
  * `list(A).indexOf(A)` is int. Each function call gets fresh parameters.
  */
 export class Unification {
-  readonly #bound = new Map<string, Type>();
+  readonly #bindings = new Map<string, Type>();
   /** The previous bindings, to restore if an overload does not match. */
   #trail: [string, Type | undefined][] = [];
-  #fresh = 0;
+  #nextParamId = 0;
 
   /** Creates a fresh type parameter. */
   parameter(): Type {
-    return { kind: "param", name: `_var${this.#fresh++}` };
+    return { kind: "param", name: `_var${this.#nextParamId++}` };
   }
 
   /** Instantiates a signature's types with fresh parameters. */
@@ -28,23 +28,23 @@ export class Unification {
 
   /** Runs `attempt`, and undoes its bindings if it returns false. */
   try(attempt: () => boolean): boolean {
-    const outer = this.#trail;
+    const outerTrail = this.#trail;
     this.#trail = [];
     const fits = attempt();
     if (!fits)
       for (const [name, before] of this.#trail.reverse()) {
-        if (before === undefined) this.#bound.delete(name);
-        else this.#bound.set(name, before);
+        if (before === undefined) this.#bindings.delete(name);
+        else this.#bindings.set(name, before);
       }
-    this.#trail = fits ? [...outer, ...this.#trail] : outer;
+    this.#trail = fits ? [...outerTrail, ...this.#trail] : outerTrail;
     return fits;
   }
 
   /** Replaces the bound type parameters with their types. Unbound parameters are replaced with `fallback`, if given. */
-  resolved(type: Type, free?: Type): Type {
+  resolved(type: Type, fallback?: Type): Type {
     return mapParams(type, (name) => {
-      const bound = this.#bound.get(name);
-      return bound === undefined ? (free ?? { kind: "param", name }) : this.resolved(bound, free);
+      const bound = this.#bindings.get(name);
+      return bound === undefined ? (fallback ?? { kind: "param", name }) : this.resolved(bound, fallback);
     });
   }
 
@@ -74,7 +74,7 @@ export class Unification {
 
   #bind(name: string, type: Type): boolean {
     if (type.kind === "param" && type.name === name) return true;
-    const bound = this.#bound.get(name);
+    const bound = this.#bindings.get(name);
     if (bound === undefined) {
       if (this.#mentions(type, name)) return false;
       this.#set(name, type);
@@ -88,8 +88,8 @@ export class Unification {
   }
 
   #set(name: string, type: Type): void {
-    this.#trail.push([name, this.#bound.get(name)]);
-    this.#bound.set(name, type);
+    this.#trail.push([name, this.#bindings.get(name)]);
+    this.#bindings.set(name, type);
   }
 
   #mentions(type: Type, name: string): boolean {
@@ -144,8 +144,8 @@ export function moreGeneral(a: Type, b: Type): Type {
 }
 
 /** Formats argument types as in cel-go's messages: "(int, string)", or "string.(int)" for a member call. */
-export function argumentsText(types: readonly Type[], member: boolean): string {
+export function argumentsText(types: readonly Type[], isMemberCall: boolean): string {
   const [target, ...rest] = types;
-  if (!member || target === undefined) return `(${types.map(typeText).join(", ")})`;
+  if (!isMemberCall || target === undefined) return `(${types.map(typeText).join(", ")})`;
   return `${typeText(target)}.(${rest.map(typeText).join(", ")})`;
 }

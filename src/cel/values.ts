@@ -207,7 +207,7 @@ export interface Meter {
   work(steps: number): void;
 }
 
-const numeric = (value: Value): bigint | number | undefined =>
+const numericValueOf = (value: Value): bigint | number | undefined =>
   typeof value === "bigint" || typeof value === "number" ? value : value instanceof Uint ? value.value : undefined;
 
 /**
@@ -216,9 +216,9 @@ const numeric = (value: Value): bigint | number | undefined =>
  */
 export function equal(a: Value, b: Value, meter: Meter): boolean {
   meter.work(1);
-  const left = numeric(a);
+  const left = numericValueOf(a);
   if (left !== undefined) {
-    const right = numeric(b);
+    const right = numericValueOf(b);
     // biome-ignore lint/suspicious/noDoubleEquals: == compares a bigint with a number by value, exactly.
     return right !== undefined && left == right;
   }
@@ -281,8 +281,8 @@ function compareText(a: string, b: string): number {
   for (let at = 0; at < length; at++) {
     const [left, right] = [a.charCodeAt(at), b.charCodeAt(at)];
     if (left === right) continue;
-    const surrogate = (code: number) => code >= 0xd800 && code <= 0xdfff;
-    return surrogate(left) === surrogate(right) ? left - right : surrogate(left) ? 1 : -1;
+    const isSurrogate = (code: number) => code >= 0xd800 && code <= 0xdfff;
+    return isSurrogate(left) === isSurrogate(right) ? left - right : isSurrogate(left) ? 1 : -1;
   }
   return a.length - b.length;
 }
@@ -292,8 +292,8 @@ function compareText(a: string, b: string): number {
  * NaN, and undefined if the types are not comparable.
  */
 export function compare(a: Value, b: Value, meter: Meter): number | undefined {
-  const left = numeric(a);
-  const right = numeric(b);
+  const left = numericValueOf(a);
+  const right = numericValueOf(b);
   if (left !== undefined && right !== undefined)
     // biome-ignore lint/suspicious/noDoubleEquals: == compares a bigint with a number by value, exactly.
     return left < right ? -1 : left > right ? 1 : left == right ? 0 : Number.NaN;

@@ -9,16 +9,16 @@ const falseValues = new Set(["false", "0", "f", "F", "FALSE", "False"]);
  * such as `--dry-run`, whose optional value must follow "=". Arguments after "--" are left unchanged.
  */
 export function normaliseFlags(
-  given: readonly string[],
+  args: readonly string[],
   command: CommandUnknownOpts,
   stopsAtFirstArgument = false,
 ): string[] {
-  const argv = [...given];
+  const argv = [...args];
   const normalised: string[] = [];
   /** The positions of the boolean flags in `normalised`, so that a later `--flag=false` can remove them. */
-  const enabled = new Map<number, Option>();
-  const cancelled = new Set<number>();
-  const result = () => normalised.filter((_, position) => !cancelled.has(position));
+  const booleanFlagsByPosition = new Map<number, Option>();
+  const cancelledPositions = new Set<number>();
+  const result = () => normalised.filter((_, position) => !cancelledPositions.has(position));
   const byName = new Map<string, Option>();
   for (const option of command.options) {
     if (option.long) byName.set(option.long, option);
@@ -31,25 +31,26 @@ export function normaliseFlags(
       argv.splice(index, 1, first, `-${second}${rest}`);
     const arg = argv[index] ?? "";
     if (arg === "--" || (stopsAtFirstArgument && !arg.startsWith("-"))) return [...result(), ...argv.slice(index)];
-    const equals = /^(--[^=]+|-[A-Za-z])=([\s\S]*)$/.exec(arg);
-    const name = equals?.[1] ?? arg;
+    const assignment = /^(--[^=]+|-[A-Za-z])=([\s\S]*)$/.exec(arg);
+    const name = assignment?.[1] ?? arg;
     const option = byName.get(name);
     if (option === undefined) normalised.push(arg);
     else if (option.required) {
-      if (equals) normalised.push(option.long ?? name, equals[2] ?? "");
+      if (assignment) normalised.push(option.long ?? name, assignment[2] ?? "");
       else if (index + 1 < argv.length) normalised.push(name, argv[++index] ?? "");
       else normalised.push(name);
     } else if (option.optional) {
       // Safe cast: every option with an optional value has a string preset.
-      normalised.push(`${option.long ?? name}=${equals ? equals[2] : (option.presetArg as string)}`);
-    } else if (equals === null || trueValues.has(equals[2] ?? "")) {
-      enabled.set(normalised.length, option);
+      normalised.push(`${option.long ?? name}=${assignment ? assignment[2] : (option.presetArg as string)}`);
+    } else if (assignment === null || trueValues.has(assignment[2] ?? "")) {
+      booleanFlagsByPosition.set(normalised.length, option);
       normalised.push(name);
-    } else if (falseValues.has(equals[2] ?? "")) {
-      for (const [position, earlier] of enabled) if (earlier === option) cancelled.add(position);
+    } else if (falseValues.has(assignment[2] ?? "")) {
+      for (const [position, earlier] of booleanFlagsByPosition)
+        if (earlier === option) cancelledPositions.add(position);
       const negated = `--no-${name.slice(2)}`;
       if (byName.has(negated)) normalised.push(negated);
-    } else throw new UsageError(`invalid argument "${equals[2]}" for "${name}" flag: must be true or false`);
+    } else throw new UsageError(`invalid argument "${assignment[2]}" for "${name}" flag: must be true or false`);
   }
   return result();
 }

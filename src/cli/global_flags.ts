@@ -42,25 +42,25 @@ export const globalBooleanFlags = flagNames(false);
 
 /** Extracts the global flags from commander's parsed options. Throws UsageError for an invalid combination. */
 export function readGlobalFlags(options: Readonly<Record<string, unknown>>): GlobalFlags {
-  const text = (value: unknown) => (typeof value === "string" ? value : undefined);
-  const texts = (value: unknown) => (Array.isArray(value) ? value.map(String) : undefined);
+  const asString = (value: unknown) => (typeof value === "string" ? value : undefined);
+  const asStrings = (value: unknown) => (Array.isArray(value) ? value.map(String) : undefined);
   const [user, groups, uid, extra] = [
-    text(options.as),
-    texts(options.asGroup),
-    text(options.asUid),
-    texts(options.asUserExtra),
+    asString(options.as),
+    asStrings(options.asGroup),
+    asString(options.asUid),
+    asStrings(options.asUserExtra),
   ];
   if (user === undefined && (groups ?? uid ?? extra) !== undefined)
     throw new UsageError("--as-group, --as-uid and --as-user-extra require --as USER");
   return {
-    namespace: text(options.namespace),
-    kubeconfig: text(options.kubeconfig),
-    context: text(options.context),
-    cluster: text(options.cluster),
-    user: text(options.user),
-    server: text(options.server),
-    token: text(options.token),
-    tlsServerName: text(options.tlsServerName),
+    namespace: asString(options.namespace),
+    kubeconfig: asString(options.kubeconfig),
+    context: asString(options.context),
+    cluster: asString(options.cluster),
+    user: asString(options.user),
+    server: asString(options.server),
+    token: asString(options.token),
+    tlsServerName: asString(options.tlsServerName),
     requestTimeoutMs: typeof options.requestTimeout === "number" ? options.requestTimeout : 0,
     insecureSkipTlsVerify: options.insecureSkipTlsVerify === true,
     as: user === undefined ? undefined : { user, groups: groups ?? [], uid, extra: extraOf(extra ?? []) },
@@ -70,10 +70,10 @@ export function readGlobalFlags(options: Readonly<Record<string, unknown>>): Glo
 function extraOf(pairs: readonly string[]): Readonly<Record<string, readonly string[]>> {
   const extra: Record<string, string[]> = {};
   for (const pair of pairs) {
-    const equals = pair.indexOf("=");
-    if (equals < 1) throw new UsageError(`--as-user-extra must be KEY=VALUE, not "${pair}"`);
-    const key = pair.slice(0, equals);
-    extra[key] = [...(extra[key] ?? []), pair.slice(equals + 1)];
+    const equalsIndex = pair.indexOf("=");
+    if (equalsIndex < 1) throw new UsageError(`--as-user-extra must be KEY=VALUE, not "${pair}"`);
+    const key = pair.slice(0, equalsIndex);
+    extra[key] = [...(extra[key] ?? []), pair.slice(equalsIndex + 1)];
   }
   return extra;
 }

@@ -153,16 +153,18 @@ describe("the command line", () => {
   });
 
   test("the error for an invalid kubeconfig gives the cause", async () => {
-    const withKubeconfig = async (text: string) =>
+    const errorForKubeconfig = async (text: string) =>
       (await wherry(["get", "pods", "--kubeconfig", "k"], { files: { "/home/me/k": text } })).err;
-    expect(await withKubeconfig("a: [b")).toMatch(/^error: the kubeconfig \/home\/me\/k is not YAML: [^\n]+\d\n$/);
-    expect(await withKubeconfig("apiVersion: v1")).toContain(
+    expect(await errorForKubeconfig("a: [b")).toMatch(/^error: the kubeconfig \/home\/me\/k is not YAML: [^\n]+\d\n$/);
+    expect(await errorForKubeconfig("apiVersion: v1")).toContain(
       "has no current-context; choose one with --context (available: none)",
     );
     const cluster = (ca: string) =>
       `current-context: c\ncontexts: [{name: c, context: {cluster: c}}]\nclusters: [{name: c, cluster: {server: "https://x", certificate-authority-data: ${ca}}}]\n`;
     for (const ca of ["aGk=", "%%%"])
-      expect(await withKubeconfig(cluster(`"${ca}"`))).toContain("its certificate-authority-data contains no PEM data");
+      expect(await errorForKubeconfig(cluster(`"${ca}"`))).toContain(
+        "its certificate-authority-data contains no PEM data",
+      );
   });
 
   test("reports an excess argument, and shows an example in the help of a command group", async () => {
@@ -258,9 +260,9 @@ describe("the command line", () => {
         removed++;
       },
     };
-    const no = await wherry(["uninstall"], { uninstall, terminal: true, input: "no\n" });
-    expect(no.out).toContain("every container of its pods");
-    expect(no.out).toContain("Nothing was removed.");
+    const declined = await wherry(["uninstall"], { uninstall, terminal: true, input: "no\n" });
+    expect(declined.out).toContain("every container of its pods");
+    expect(declined.out).toContain("Nothing was removed.");
     const endOfInput = await wherry(["uninstall"], { uninstall, terminal: true, input: "" });
     expect(endOfInput.out).toContain("Nothing was removed.");
     expect(removed).toBe(0);

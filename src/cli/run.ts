@@ -73,7 +73,7 @@ async function execute(
   kinds: KindRegistry,
 ): Promise<void> {
   const { terminal } = env;
-  const dash = resolved.rest.indexOf("--");
+  const dashIndex = resolved.rest.indexOf("--");
   let session: Promise<Session> | undefined;
   let flags: GlobalFlags = {};
   const warnings: Promise<void>[] = [];
@@ -82,7 +82,7 @@ async function execute(
     get flags() {
       return flags;
     },
-    afterDash: dash < 0 ? undefined : resolved.rest.slice(dash + 1),
+    afterDash: dashIndex < 0 ? undefined : resolved.rest.slice(dashIndex + 1),
     kinds,
     session: () => {
       session ??= openSession(env, flags, (text) => warnings.push(terminal.writeError(`Warning: ${text}\n`)));
@@ -103,9 +103,9 @@ async function execute(
   try {
     // Commander's own error gives only the number of excess arguments, so report their values instead.
     command.allowExcessArguments().hook("preAction", ({ args, registeredArguments }) => {
-      const surplus = args.slice(registeredArguments.length);
-      if (surplus.length > 0 && registeredArguments.at(-1)?.variadic !== true)
-        throw new UsageError(`unexpected argument "${surplus.join(" ")}"\nSee ${path} --help.`);
+      const excessArgs = args.slice(registeredArguments.length);
+      if (excessArgs.length > 0 && registeredArguments.at(-1)?.variadic !== true)
+        throw new UsageError(`unexpected argument "${excessArgs.join(" ")}"\nSee ${path} --help.`);
     });
     await command.parseAsync(normaliseFlags(resolved.rest, command, resolved.entry.endsFlagsEarly), { from: "user" });
   } catch (error) {
@@ -115,8 +115,8 @@ async function execute(
     // leaves unknown flags in `args`.
     if (error instanceof CommanderError)
       for (const arg of command.args.filter((argument) => !cli.afterDash?.includes(argument))) {
-        const onlyInKubectl = missingFlagError(resolved.path, /^(--[^=]+|-\w)/.exec(arg)?.[0] ?? "");
-        if (onlyInKubectl !== undefined) throw onlyInKubectl;
+        const kubectlOnlyError = missingFlagError(resolved.path, /^(--[^=]+|-\w)/.exec(arg)?.[0] ?? "");
+        if (kubectlOnlyError !== undefined) throw kubectlOnlyError;
       }
     if (!(error instanceof UnknownKind) || kinds.generation > 1) throw error;
     const { discoverCustomKinds } = await import("./client/custom_kinds.ts");
@@ -141,9 +141,9 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
     const arg = argv[position] ?? "";
     if (arg === "--") return finish(entry, path, [...remainingArgs, ...argv.slice(position)]);
     const [, flag = "", value] = /^(--[^=]+|-[a-z])=?(.+)?$/s.exec(arg) ?? [];
-    const long = entry?.leadingFlags?.[flag];
-    if (long !== undefined)
-      remainingArgs.push(long, ...(value === undefined ? argv.slice(++position, position + 1) : [value]));
+    const longFlag = entry?.leadingFlags?.[flag];
+    if (longFlag !== undefined)
+      remainingArgs.push(longFlag, ...(value === undefined ? argv.slice(++position, position + 1) : [value]));
     else if (globalValueFlags.includes(arg)) {
       remainingArgs.push(arg, ...argv.slice(position + 1, position + 2));
       position++;
@@ -160,9 +160,10 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
         );
       // Detect commands that only kubectl has. If the Wherry command has no subcommands, include the next argument in
       // the check, because it may be a kubectl subcommand, as in `apply view-last-applied`.
-      const typed = found === undefined ? [arg] : found.subcommands ? [] : [found.name, argv[position + 1] ?? ""];
-      const onlyInKubectl = missingCommandError([...path, ...typed]);
-      if (onlyInKubectl !== undefined) throw onlyInKubectl;
+      const wordsToCheck =
+        found === undefined ? [arg] : found.subcommands ? [] : [found.name, argv[position + 1] ?? ""];
+      const kubectlOnlyError = missingCommandError([...path, ...wordsToCheck]);
+      if (kubectlOnlyError !== undefined) throw kubectlOnlyError;
       // For an unknown command, first check whether the argument is really the value of a global flag that only kubectl
       // has.
       if (found === undefined) throw missingFlagError([], argv[position - 1] ?? "") ?? unknownCommand(arg, path, table);

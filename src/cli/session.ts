@@ -20,11 +20,11 @@ export async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<s
     if (await env.disk.exists(path)) return path;
     throw new UsageError(`no kubeconfig at ${path} (set by --kubeconfig)`);
   }
-  const listed = (env.environment.KUBECONFIG ?? "").split(":").filter((path) => path !== "");
+  const pathsFromEnvironment = (env.environment.KUBECONFIG ?? "").split(":").filter((path) => path !== "");
   const home = env.environment.HOME;
   const candidates =
-    listed.length > 0
-      ? listed.map((path) => absolutePath(env.workingDirectory, path))
+    pathsFromEnvironment.length > 0
+      ? pathsFromEnvironment.map((path) => absolutePath(env.workingDirectory, path))
       : [...(await nodeKubeconfigs(env)), ...(home === undefined ? [] : [`${home}/.kube/config`])];
   for (const path of candidates) if (await env.disk.exists(path)) return path;
   for (const path of candidates)

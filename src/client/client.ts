@@ -46,7 +46,7 @@ export type WatchEvent<T extends KubeObject> =
   | { readonly type: "ADDED" | "MODIFIED" | "DELETED"; readonly object: Observed<T> }
   | { readonly type: "BOOKMARK"; readonly resourceVersion: string; readonly initialEventsEnd: boolean };
 
-const initialEventsEnd = "k8s.io/initial-events-end";
+const initialEventsEndAnnotation = "k8s.io/initial-events-end";
 
 /**
  * The typed API client.
@@ -67,7 +67,7 @@ export class Client {
   }
 
   async get<T extends KubeObject>(kind: Kind<T>, name: ObjectName): Promise<Observed<T>> {
-    return asObserved<T>(await this.#transport.send({ verb: "get", resource: kind, ...scope(kind, name) }));
+    return asObserved<T>(await this.#transport.send({ verb: "get", resource: kind, ...scopedName(kind, name) }));
   }
 
   async list<T extends KubeObject>(kind: Kind<T>, options: ListOptions = {}): Promise<ListResult<T>> {
@@ -147,7 +147,7 @@ export class Client {
   async #put<T extends KubeObject>(kind: Kind<T>, object: T, subresource: string | undefined): Promise<Observed<T>> {
     const name = object.metadata?.name ?? "";
     const body = { ...object, apiVersion: kind.apiVersion, kind: kind.kind };
-    const objectName = scope(kind, { namespace: object.metadata?.namespace, name });
+    const objectName = scopedName(kind, { namespace: object.metadata?.namespace, name });
     return asObserved<T>(
       await this.#transport.send({ verb: "update", resource: kind, ...objectName, subresource, body }),
     );
@@ -164,7 +164,7 @@ export class Client {
       await this.#transport.send({
         verb: "patch",
         resource: kind,
-        ...scope(kind, name),
+        ...scopedName(kind, name),
         subresource: options.subresource,
         query: options.query,
         patchType,
@@ -180,7 +180,7 @@ export class Client {
     options: DeepReadonly<DeleteOptions> = {},
   ): Promise<void> {
     const body = { apiVersion: "v1", kind: "DeleteOptions", ...options };
-    await this.#transport.send({ verb: "delete", resource: kind, ...scope(kind, name), body });
+    await this.#transport.send({ verb: "delete", resource: kind, ...scopedName(kind, name), body });
   }
 
   async deleteCollection<T extends KubeObject>(
@@ -217,7 +217,7 @@ export class Client {
         yield {
           type: "BOOKMARK",
           resourceVersion: anyObserved<T>(object).metadata.resourceVersion,
-          initialEventsEnd: anyObserved<T>(object).metadata.annotations?.[initialEventsEnd] === "true",
+          initialEventsEnd: anyObserved<T>(object).metadata.annotations?.[initialEventsEndAnnotation] === "true",
         };
       } else yield { type: event.type, object };
     }
@@ -251,7 +251,7 @@ export class Client {
     const response = await this.#transport.send({
       verb: "create",
       resource: serviceAccountKind,
-      ...scope(serviceAccountKind, account),
+      ...scopedName(serviceAccountKind, account),
       subresource: "token",
       body: { apiVersion: "authentication.k8s.io/v1", kind: "TokenRequest", spec },
     });
@@ -265,7 +265,7 @@ export class Client {
     return (await this.#transport.send({
       verb: "get",
       resource: kind,
-      ...scope(kind, name),
+      ...scopedName(kind, name),
       subresource: "scale",
     })) as DeepReadonly<Scale>;
   }
@@ -275,7 +275,7 @@ export class Client {
     await this.#transport.send({
       verb: "patch",
       resource: kind,
-      ...scope(kind, name),
+      ...scopedName(kind, name),
       subresource: "scale",
       patchType: "application/merge-patch+json",
       body: { spec: { replicas } },
@@ -283,7 +283,7 @@ export class Client {
   }
 }
 
-function scope(kind: { readonly namespaced: boolean }, { namespace, name }: ObjectName): ObjectName {
+function scopedName(kind: { readonly namespaced: boolean }, { namespace, name }: ObjectName): ObjectName {
   return kind.namespaced ? { namespace, name } : { name };
 }
 

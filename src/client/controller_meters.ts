@@ -30,7 +30,7 @@ export class ControllerMetrics {
     this.#queues.set(name, queue);
     const phaseStartMs = new Map<string, number>();
     const labels = { name };
-    const secondsOf = (key: string) =>
+    const secondsInPhase = (key: string) =>
       (this.#clock.monotonicMs() - (phaseStartMs.get(key) ?? this.#clock.monotonicMs())) / 1000;
     queue.observe({
       added: (key) => {
@@ -38,11 +38,11 @@ export class ControllerMetrics {
         phaseStartMs.set(key, this.#clock.monotonicMs());
       },
       taken: (key) => {
-        this.#queueDurations.observe(secondsOf(key), labels);
+        this.#queueDurations.observe(secondsInPhase(key), labels);
         phaseStartMs.set(key, this.#clock.monotonicMs());
       },
       done: (key) => {
-        this.#workDurations.observe(secondsOf(key), labels);
+        this.#workDurations.observe(secondsInPhase(key), labels);
         phaseStartMs.delete(key);
       },
     });

@@ -41,8 +41,8 @@ const maxCacheEntries = 4096;
  * Events with the same reason are combined once there are this many distinct messages, each within `similarWindowMs` of
  * the previous event. Matches client-go.
  */
-const similarLimit = 10;
-const similarMs = 600_000;
+const combineThreshold = 10;
+const similarWindowMs = 600_000;
 
 /**
  * Records Kubernetes Events.
@@ -56,7 +56,7 @@ const similarMs = 600_000;
 export class EventRecorder {
   readonly #options: EventOptions;
   readonly #recordedEvents = new Map<string, RecordedEvent>();
-  readonly #similar = new Map<string, { readonly messages: Set<string>; atMs: number }>();
+  readonly #similarEvents = new Map<string, { readonly messages: Set<string>; atMs: number }>();
   readonly #buckets = new Map<string, { tokens: number; atMs: number }>();
   #lastWrite: Promise<void> = Promise.resolve();
   #sequence = 0;
@@ -111,12 +111,13 @@ export class EventRecorder {
   /** Whether the object has recently had so many distinct messages for this reason that they should be combined. */
   #shouldCombine(uid: string | undefined, type: string, reason: string, message: string, atMs: number): boolean {
     const key = JSON.stringify([uid, type, reason]);
-    const before = this.#similar.get(key);
-    const similar = before && atMs - before.atMs <= similarMs ? before : { messages: new Set<string>(), atMs };
+    const previous = this.#similarEvents.get(key);
+    const similar =
+      previous && atMs - previous.atMs <= similarWindowMs ? previous : { messages: new Set<string>(), atMs };
     similar.atMs = atMs;
     similar.messages.add(message);
-    putInLru(this.#similar, key, similar);
-    if (similar.messages.size < similarLimit) return false;
+    putInLru(this.#similarEvents, key, similar);
+    if (similar.messages.size < combineThreshold) return false;
     similar.messages.delete(message);
     return true;
   }

@@ -27,7 +27,7 @@ const namespace = "default";
 let core: RunningApiCore;
 let listening: Listening;
 let transport: Transport;
-let unauthenticated: Transport;
+let unauthenticatedTransport: Transport;
 
 beforeAll(async () => {
   const pki = realPki(realClock, realRandom);
@@ -74,7 +74,7 @@ beforeAll(async () => {
   const server = `https://127.0.0.1:${listening.port}`;
   const options = { http: realHttpClient, server, tls: { caPem: ca.certificatePem } };
   transport = httpTransport({ ...options, token });
-  unauthenticated = httpTransport({ ...options, token: "not-the-token" });
+  unauthenticatedTransport = httpTransport({ ...options, token: "not-the-token" });
   await transport.send({
     verb: "create",
     resource: { group: "", version: "v1", plural: "namespaces" },
@@ -86,7 +86,7 @@ afterAll(async () => {
   await listening.close(0);
 });
 
-async function rejection(promise: Promise<unknown>): Promise<StatusError> {
+async function expectStatusError(promise: Promise<unknown>): Promise<StatusError> {
   const error = await promise.then(
     () => new Error("it was not refused"),
     (reason: unknown) => reason,
@@ -122,7 +122,7 @@ test("an object is created, read, patched, listed and deleted over TLS", async (
 });
 
 test("an error response becomes the same StatusError that an in-process client gets", async () => {
-  const error = await rejection(transport.send({ verb: "get", resource: configMaps, namespace, name: "none" }));
+  const error = await expectStatusError(transport.send({ verb: "get", resource: configMaps, namespace, name: "none" }));
   expect(error).toMatchObject({
     code: 404,
     reason: "NotFound",
@@ -130,17 +130,21 @@ test("an error response becomes the same StatusError that an in-process client g
     details: { name: "none", kind: "configmaps" },
   });
   const body = { metadata: { name: "Not_A_Name" } };
-  const invalid = await rejection(transport.send({ verb: "create", resource: configMaps, namespace, body }));
+  const invalid = await expectStatusError(transport.send({ verb: "create", resource: configMaps, namespace, body }));
   expect(invalid.code).toBe(422);
   expect(invalid.details?.causes?.[0]?.field).toBe("metadata.name");
-  expect((await rejection(unauthenticated.send({ verb: "list", resource: configMaps }))).code).toBe(401);
+  expect((await expectStatusError(unauthenticatedTransport.send({ verb: "list", resource: configMaps }))).code).toBe(
+    401,
+  );
   const unknownResource = { group: "none", version: "v1", plural: "nothings" };
-  expect((await rejection(transport.send({ verb: "list", resource: unknownResource }))).reason).toBe("NotFound");
+  expect((await expectStatusError(transport.send({ verb: "list", resource: unknownResource }))).reason).toBe(
+    "NotFound",
+  );
 });
 
 test("an unreachable server causes a 503 error with the server's URL", async () => {
   const unreachable = httpTransport({ http: realHttpClient, server: "https://127.0.0.1:1", token });
-  const error = await rejection(unreachable.send({ verb: "list", resource: configMaps }));
+  const error = await expectStatusError(unreachable.send({ verb: "list", resource: configMaps }));
   expect(error.code).toBe(503);
   expect(error.message).toContain("https://127.0.0.1:1");
 });
@@ -148,19 +152,19 @@ test("an unreachable server causes a 503 error with the server's URL", async () 
 test("a watch yields events as they happen, and ends when it is aborted", async () => {
   const stop = new AbortController();
   const received: string[] = [];
-  const first = Promise.withResolvers<void>();
+  const firstEvent = Promise.withResolvers<void>();
   const watching = (async () => {
     const call = { resource: configMaps, namespace, query: { resourceVersion: "0" } };
     for await (const event of transport.watch(call, stop.signal)) {
       received.push(nameOf(event));
-      if (received.length === 1) first.resolve();
+      if (received.length === 1) firstEvent.resolve();
       if (received.length === 3) stop.abort();
     }
   })();
   const create = (name: string) =>
     transport.send({ verb: "create", resource: configMaps, namespace, body: { metadata: { name } } });
   await create("w1");
-  await first.promise;
+  await firstEvent.promise;
   await create("w2");
   await transport.send({ verb: "delete", resource: configMaps, namespace, name: "w1" });
   await watching;
@@ -170,7 +174,7 @@ test("a watch yields events as they happen, and ends when it is aborted", async 
 test("a rejected watch throws its StatusError", async () => {
   const call = { resource: configMaps, namespace, query: { fieldSelector: "spec.none=1" } };
   const watch = transport.watch(call, new AbortController().signal)[Symbol.asyncIterator]();
-  expect((await rejection(Promise.resolve(watch.next()))).code).toBe(400);
+  expect((await expectStatusError(Promise.resolve(watch.next()))).code).toBe(400);
 });
 
 function nameOf({ type, object }: TransportEvent): string {

@@ -83,7 +83,7 @@ export function httpTransport(options: HttpTransportOptions): Transport {
       if (!response.ok) throw statusErrorOf(response.status, await response.text());
       if (!response.body) return;
       try {
-        for await (const line of lines(response.body)) {
+        for await (const line of readLines(response.body)) {
           const event = parse(line, options.server);
           if (!isEvent(event))
             throw new StatusError(500, "InternalError", `Unexpected watch event: ${line.slice(0, 200)}`);
@@ -119,7 +119,7 @@ function queryString(query: Readonly<Record<string, string>> | undefined): strin
   return text === "" ? "" : `?${text}`;
 }
 
-async function* lines(body: ReadableStream<Uint8Array>): AsyncGenerator<string> {
+async function* readLines(body: ReadableStream<Uint8Array>): AsyncGenerator<string> {
   const reader = body.getReader();
   const decoder = new TextDecoder();
   let partialLine = "";

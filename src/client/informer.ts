@@ -26,17 +26,17 @@ export class Informer<T extends KubeObject> {
   readonly #indexes = new Map<string, Index<T>>();
   readonly #handlers: Handlers<T>[] = [];
   readonly synced: Promise<void>;
-  #markSynced: () => void = () => {};
+  #resolveSynced: () => void = () => {};
   #isSynced = false;
   #isOptional = false;
-  #version = "";
+  #resourceVersion = "";
 
   constructor(kind: Kind<T>, options: InformerOptions) {
     this.kind = kind;
     this.#options = options;
     this.#log = options.log.with({ area: "informer", kind: kind.kind });
     this.synced = new Promise((resolve) => {
-      this.#markSynced = resolve;
+      this.#resolveSynced = resolve;
     });
     this.addIndex(byNamespace, (object) => [anyObserved<T>(object).metadata.namespace ?? ""]);
   }
@@ -47,7 +47,7 @@ export class Informer<T extends KubeObject> {
 
   /** The resourceVersion that the cache has reached, or "" before the first list. */
   get resourceVersion(): string {
-    return this.#version;
+    return this.#resourceVersion;
   }
 
   /**
@@ -83,7 +83,7 @@ export class Informer<T extends KubeObject> {
 
   /** Whether the cache has caught up with `object`, which is the result of a write. */
   hasSeen(object: AnyObserved): boolean {
-    const isCaughtUp = BigInt(this.#version || "0") >= BigInt(object.metadata.resourceVersion || "0");
+    const isCaughtUp = BigInt(this.#resourceVersion || "0") >= BigInt(object.metadata.resourceVersion || "0");
     if (isCaughtUp) return true;
     const key = keyOf(object);
     const cached = this.#objects.get(key);
@@ -139,14 +139,14 @@ export class Informer<T extends KubeObject> {
     this.#replace(list.items, list.resourceVersion);
     let emptyWatches = 0;
     while (!signal.aborted) {
-      let events = 0;
+      let eventCount = 0;
       const startedMs = clock.monotonicMs();
       try {
-        const options = { ...select, resourceVersion: this.#version, allowWatchBookmarks: true };
+        const options = { ...select, resourceVersion: this.#resourceVersion, allowWatchBookmarks: true };
         for await (const event of client.watch(this.kind, options, signal)) {
           if (signal.aborted) return;
-          events++;
-          if (event.type === "BOOKMARK") this.#version = event.resourceVersion;
+          eventCount++;
+          if (event.type === "BOOKMARK") this.#resourceVersion = event.resourceVersion;
           else this.#apply(event.type, event.object);
         }
       } catch (error) {
@@ -155,7 +155,7 @@ export class Informer<T extends KubeObject> {
         this.#log.debug("watch interrupted; resuming", { error: describeError(error) });
       }
       // Back off if the server keeps closing watches immediately.
-      const closedImmediately = events === 0 && clock.monotonicMs() - startedMs < 1000;
+      const closedImmediately = eventCount === 0 && clock.monotonicMs() - startedMs < 1000;
       emptyWatches = closedImmediately ? emptyWatches + 1 : 0;
       if (emptyWatches > 0) {
         const delayMs = backoffDelayMs(Math.min(emptyWatches, 20), initialBackoffMs, maxBackoffMs);
@@ -165,13 +165,13 @@ export class Informer<T extends KubeObject> {
   }
 
   #replace(items: readonly Observed<T>[], version: string): void {
-    const before = new Map(this.#objects);
-    this.#version = version;
+    const unlistedObjects = new Map(this.#objects);
+    this.#resourceVersion = version;
     for (const item of items) {
       const { metadata } = anyObserved<T>(item);
       const key = keyOf({ metadata });
-      const old = before.get(key);
-      before.delete(key);
+      const old = unlistedObjects.get(key);
+      unlistedObjects.delete(key);
       const oldMetadata = old && anyObserved<T>(old).metadata;
       if (old === undefined) this.#put(key, item, undefined);
       else if (oldMetadata?.uid !== metadata.uid) {
@@ -179,18 +179,18 @@ export class Informer<T extends KubeObject> {
         this.#put(key, item, undefined);
       } else if (oldMetadata.resourceVersion !== metadata.resourceVersion) this.#put(key, item, old);
     }
-    for (const [key, deletedObject] of before) this.#remove(key, deletedObject);
+    for (const [key, deletedObject] of unlistedObjects) this.#remove(key, deletedObject);
     this.#noteSynced();
   }
 
   #noteSynced(): void {
     this.#isSynced = true;
-    this.#markSynced();
+    this.#resolveSynced();
   }
 
   #apply(type: "ADDED" | "MODIFIED" | "DELETED", object: Observed<T>): void {
     const { metadata } = anyObserved<T>(object);
-    this.#version = metadata.resourceVersion;
+    this.#resourceVersion = metadata.resourceVersion;
     const key = keyOf({ metadata });
     const old = this.#objects.get(key);
     if (type === "DELETED") {
@@ -243,7 +243,7 @@ class Index<T extends KubeObject> {
   readonly #values: (object: Observed<T>) => readonly string[];
   readonly #keysByValue = new Map<string, Set<string>>();
   readonly #valuesByKey = new Map<string, readonly string[]>();
-  readonly #sorted = new Map<string, readonly string[]>();
+  readonly #sortedKeysByValue = new Map<string, readonly string[]>();
 
   constructor(values: (object: Observed<T>) => readonly string[]) {
     this.#values = values;
@@ -257,7 +257,7 @@ class Index<T extends KubeObject> {
     this.remove(key);
     this.#valuesByKey.set(key, values);
     for (const value of values) {
-      this.#sorted.delete(value);
+      this.#sortedKeysByValue.delete(value);
       const keys = this.#keysByValue.get(value);
       if (keys === undefined) this.#keysByValue.set(value, new Set([key]));
       else keys.add(key);
@@ -267,7 +267,7 @@ class Index<T extends KubeObject> {
   remove(key: string): void {
     for (const value of this.#valuesByKey.get(key) ?? []) {
       const keys = this.#keysByValue.get(value);
-      this.#sorted.delete(value);
+      this.#sortedKeysByValue.delete(value);
       keys?.delete(key);
       if (keys?.size === 0) this.#keysByValue.delete(value);
     }
@@ -279,12 +279,12 @@ class Index<T extends KubeObject> {
    * requested often.
    */
   keys(value: string): readonly string[] {
-    const sorted = this.#sorted.get(value);
+    const sorted = this.#sortedKeysByValue.get(value);
     if (sorted !== undefined) return sorted;
     const unsorted = this.#keysByValue.get(value);
     if (unsorted === undefined) return [];
     const keys = [...unsorted].sort();
-    this.#sorted.set(value, keys);
+    this.#sortedKeysByValue.set(value, keys);
     return keys;
   }
 }

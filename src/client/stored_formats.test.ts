@@ -9,9 +9,22 @@ import { checkVersion, pinFormats, requiredRelease, unpinFormats, useFormat } fr
 async function clusterOf(...versions: string[]) {
   const api = new FakeApi(new VirtualClock(), new SeededRandom(1));
   const client = new Client(api);
-  const empty = { machineID: "", systemUUID: "", bootID: "", kernelVersion: "", osImage: "", kubeProxyVersion: "" };
+  const emptyNodeInfo = {
+    machineID: "",
+    systemUUID: "",
+    bootID: "",
+    kernelVersion: "",
+    osImage: "",
+    kubeProxyVersion: "",
+  };
   for (const [index, kubeletVersion] of versions.entries()) {
-    const nodeInfo = { ...empty, containerRuntimeVersion: "", operatingSystem: "", architecture: "", kubeletVersion };
+    const nodeInfo = {
+      ...emptyNodeInfo,
+      containerRuntimeVersion: "",
+      operatingSystem: "",
+      architecture: "",
+      kubeletVersion,
+    };
     const { metadata } = await client.create(nodeKind, { metadata: { name: `n${index}` } });
     const { name, resourceVersion } = metadata;
     await client.updateStatus(nodeKind, { metadata: { name, resourceVersion }, status: { nodeInfo } });

@@ -52,9 +52,11 @@ export async function useFormat(client: Client, format: keyof typeof storedForma
         throw tooOldError(`${problem}: node "${metadata.name}" runs ${version}. Upgrade that node, or remove it`);
     }
     if (stored.data?.[format] !== undefined) return undefined;
-    const pinned = stored.metadata?.annotations?.[pinAnnotation];
-    if (pinned !== undefined && isOlderRelease(pinned, release))
-      throw tooOldError(`${problem}: an upgrade from or to ${pinned} is in progress. Try again when it has finished`);
+    const pinnedVersion = stored.metadata?.annotations?.[pinAnnotation];
+    if (pinnedVersion !== undefined && isOlderRelease(pinnedVersion, release))
+      throw tooOldError(
+        `${problem}: an upgrade from or to ${pinnedVersion} is in progress. Try again when it has finished`,
+      );
     return { ...stored, data: { ...stored.data, [format]: release } };
   });
 }
@@ -87,8 +89,8 @@ export function pinFormats(client: Client, version: string): Promise<void> {
 
 export function unpinFormats(client: Client): Promise<void> {
   return updateRecord(client, async (stored) => {
-    const { [pinAnnotation]: pinned, ...annotations } = stored.metadata?.annotations ?? {};
-    return pinned === undefined ? undefined : { ...stored, metadata: { ...stored.metadata, annotations } };
+    const { [pinAnnotation]: pinnedVersion, ...annotations } = stored.metadata?.annotations ?? {};
+    return pinnedVersion === undefined ? undefined : { ...stored, metadata: { ...stored.metadata, annotations } };
   });
 }
 
@@ -100,11 +102,11 @@ function requirementOf({ data }: ConfigMap): Requirement | undefined {
 }
 
 function rejectIfTooOld(stored: ConfigMap, version: string): void {
-  const required = requirementOf(stored);
-  if (required === undefined || !isOlderRelease(version, required.release)) return;
+  const requirement = requirementOf(stored);
+  if (requirement === undefined || !isOlderRelease(version, requirement.release)) return;
   throw tooOldError(
-    `Wherry ${version} is too old for this cluster: the cluster has used ${required.format}, which requires ` +
-      `${required.release} or later. To run the older version, restore a backup that it wrote`,
+    `Wherry ${version} is too old for this cluster: the cluster has used ${requirement.format}, which requires ` +
+      `${requirement.release} or later. To run the older version, restore a backup that it wrote`,
   );
 }
 

@@ -49,12 +49,12 @@ export function flakyLeader({ api, clock, log, sim }: TestCluster, ...controller
   const term = new AbortController();
   const signal = AbortSignal.any([term.signal, sim.signal]);
   const random = sim.random.fork();
-  const unavailable = () => new StatusError(503, "ServiceUnavailable", "away for a moment");
+  const unavailableError = () => new StatusError(503, "ServiceUnavailable", "away for a moment");
   const client = new Client({
     async send(call) {
-      if (signal.aborted || random.chance(0.1)) throw unavailable();
+      if (signal.aborted || random.chance(0.1)) throw unavailableError();
       const response = await api.send(call);
-      if (random.chance(0.1)) throw unavailable();
+      if (random.chance(0.1)) throw unavailableError();
       return response;
     },
     watch: (call, watchSignal) => api.watch(call, watchSignal),
@@ -69,13 +69,13 @@ export interface FakeNodeOptions {
   /** Virtual milliseconds until a pod is ready, or undefined if it never becomes ready. */
   readyAfterMs(pod: ObservedPod): number | undefined;
   /** Virtual milliseconds until a terminating pod is removed. Default: 500. */
-  endsAfterMs?: number;
+  removeAfterMs?: number;
   /** When and how the container exits after it became ready, or undefined if it keeps running. */
   exit?(pod: ObservedPod): { readonly afterMs: number; readonly code: number } | undefined;
   /** Default: the node that the pod's affinity names, or node-1. */
   readonly nodeName?: string;
   /** Nodes whose kubelet is unresponsive: their pods are neither started nor removed. */
-  readonly silent?: ReadonlySet<string>;
+  readonly unresponsiveNodes?: ReadonlySet<string>;
   /** Whether to bind unscheduled pods. Default: true. */
   readonly binds?: boolean;
 }
@@ -87,21 +87,21 @@ export function runFakeNode(
 ): void {
   const pods = informers.of(podKind);
   const scheduledSteps = new Set<string>();
-  let address = 1;
+  let nextHostNumber = 1;
   const later = (delayMs: number, action: () => Promise<unknown>) =>
     clock.schedule(delayMs, () => {
       action().catch((error) => {
         if (!isNotFound(error) && !isConflict(error)) throw error;
       });
     });
-  const step = (pod: ObservedPod) => {
+  const advancePod = (pod: ObservedPod) => {
     const { uid, name, namespace = "", deletionTimestamp } = pod.metadata;
     const nodeName = options.nodeName ?? targetNode(pod) ?? "node-1";
-    if (options.silent?.has(pod.spec.nodeName ?? "")) return;
+    if (options.unresponsiveNodes?.has(pod.spec.nodeName ?? "")) return;
     if (deletionTimestamp !== undefined) {
       if (scheduledSteps.has(`${uid} ends`)) return;
       scheduledSteps.add(`${uid} ends`);
-      later(options.endsAfterMs ?? 500, () =>
+      later(options.removeAfterMs ?? 500, () =>
         client.delete(podKind, pod.metadata, { gracePeriodSeconds: 0, preconditions: { uid } }),
       );
       return;
@@ -117,7 +117,7 @@ export function runFakeNode(
     const delay = options.readyAfterMs(pod);
     if (scheduledSteps.has(`${uid} starts`) || isPodReady(pod) || delay === undefined) return;
     scheduledSteps.add(`${uid} starts`);
-    const podIP = `10.42.0.${address++}`;
+    const podIP = `10.42.0.${nextHostNumber++}`;
     later(delay, async () => {
       const latest = pods.byKey(keyOf(pod));
       if (latest?.metadata.uid !== uid || latest.metadata.deletionTimestamp !== undefined) return;
@@ -150,7 +150,7 @@ export function runFakeNode(
     };
     await client.updateStatus(podKind, copy);
   };
-  pods.on({ add: step, update: step });
+  pods.on({ add: advancePod, update: advancePod });
 }
 
 export function deploymentOf(
@@ -220,20 +220,20 @@ export function injectFaults(
   { api, clock, sim: { random } }: TestCluster,
   isExempt: (call: ApiCall) => boolean = () => false,
 ): () => void {
-  let faulty = true;
+  let isInjecting = true;
   api.intercept = (call) => {
-    if (faulty && isControllerWrite(call) && !isExempt(call) && random.chance(0.1))
+    if (isInjecting && isControllerWrite(call) && !isExempt(call) && random.chance(0.1))
       throw new StatusError(503, "ServiceUnavailable", "away for a moment");
   };
-  const next = () => {
-    if (!faulty) return;
+  const injectWatchFaults = () => {
+    if (!isInjecting) return;
     if (random.chance(0.5)) api.dropWatches();
     if (random.chance(0.2)) api.compact();
-    clock.schedule(random.between(100, 3000), next);
+    clock.schedule(random.between(100, 3000), injectWatchFaults);
   };
-  next();
+  injectWatchFaults();
   return () => {
-    faulty = false;
+    isInjecting = false;
   };
 }
 

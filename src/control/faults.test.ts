@@ -9,7 +9,7 @@ import { deploymentOf, injectFaults, runFakeNode, testCluster } from "./cluster.
 import { isPodActive, isPodReady } from "./pod_state.ts";
 import { runEndpointSliceController } from "./services/endpoint_slice.ts";
 import { runDeploymentController } from "./workloads/deployment/controller.ts";
-import { fenceposts } from "./workloads/deployment/rollout.ts";
+import { rollingUpdateLimits } from "./workloads/deployment/rollout.ts";
 import { runReplicaSetController } from "./workloads/replica_set/controller.ts";
 
 const web = { namespace: "default", name: "web" };
@@ -27,7 +27,7 @@ test("rollouts stay within their bounds and converge under API faults", async ()
       cluster.run(runDeploymentController, runReplicaSetController, runEndpointSliceController);
       await client.create(serviceKind, { metadata: web, spec: { selector: { app: "web" }, ports: [{ port: 80 }] } });
       const created = await client.create(deploymentKind, deploymentOf("web", { replicas: 6 }));
-      const { maxSurge, maxUnavailable } = fenceposts(created);
+      const { maxSurge, maxUnavailable } = rollingUpdateLimits(created);
 
       // Do not inject faults into deletes. A rollout counts desired replicas rather than existing pods, as in
       // Kubernetes. After a failed delete, the number of pods could therefore exceed the maxSurge limit.
@@ -38,7 +38,7 @@ test("rollouts stay within their bounds and converge under API faults", async ()
         const status = deployments.get("default", "web")?.status;
         const active = pods.list().filter(isPodActive);
         const addresses = active.map(({ status: { podIP } }) => podIP).sort();
-        const listed = slices
+        const endpointAddresses = slices
           .list()
           .flatMap(({ endpoints }) => endpoints.flatMap((each) => (each.conditions?.ready ? each.addresses : [])));
         return (
@@ -46,7 +46,7 @@ test("rollouts stay within their bounds and converge under API faults", async ()
           status.availableReplicas === 6 &&
           active.length === 6 &&
           active.every((pod) => isPodReady(pod) && pod.spec.containers[0]?.image === image) &&
-          JSON.stringify(listed.sort()) === JSON.stringify(addresses)
+          JSON.stringify(endpointAddresses.sort()) === JSON.stringify(addresses)
         );
       };
       await clock.runUntil(() => isSettled("nginx:1"), 600_000, "the first rollout");

@@ -22,7 +22,9 @@ export function controllerUids(object: AnyObserved): string[] {
  * Returns a function that lists the objects an owner may claim: those it controls, and the orphans in its namespace. An
  * index avoids scanning the other objects.
  */
-export function claimable<T extends KubeObject>(informer: Informer<T>): (owner: AnyObserved) => Observed<T>[] {
+export function indexClaimCandidates<T extends KubeObject>(
+  informer: Informer<T>,
+): (owner: AnyObserved) => Observed<T>[] {
   const indexKey = ({ metadata }: AnyObserved, uid = "") => `${metadata.namespace}/${uid}`;
   informer.addIndex("claimant", (each) => {
     const object = anyObserved<T>(each);
@@ -71,11 +73,11 @@ export function claim<T extends AnyObserved>(
     const controller = controllerOf(object);
     if (controller !== undefined && controller.uid !== owner.metadata.uid) continue;
     const matches = requirements !== undefined && matchesLabels(requirements, object.metadata.labels);
-    const deleting = object.metadata.deletionTimestamp !== undefined;
+    const isTerminating = object.metadata.deletionTimestamp !== undefined;
     if (controller !== undefined) {
       if (matches) owned.push(object);
-      else if (!deleting && owner.metadata.deletionTimestamp === undefined) release.push(object);
-    } else if (matches && !deleting && owner.metadata.deletionTimestamp === undefined) adopt.push(object);
+      else if (!isTerminating && owner.metadata.deletionTimestamp === undefined) release.push(object);
+    } else if (matches && !isTerminating && owner.metadata.deletionTimestamp === undefined) adopt.push(object);
   }
   return { owned, adopt, release };
 }

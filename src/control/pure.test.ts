@@ -11,18 +11,18 @@ import { type OwnerState, planCollection } from "./objects/garbage_collector.ts"
 import { namespaceConditions } from "./objects/namespace.ts";
 import { claim } from "./ownership.ts";
 import { planDeployment } from "./workloads/deployment/plan.ts";
-import { fenceposts } from "./workloads/deployment/rollout.ts";
+import { rollingUpdateLimits } from "./workloads/deployment/rollout.ts";
 import { sameTemplate, templateHash } from "./workloads/deployment/template_hash.ts";
 import { planReplicaSet, replicaSetStatus } from "./workloads/replica_set/plan.ts";
 
 const nowMs = Date.UTC(2026, 0, 1, 12);
-const at = (secondsAgo: number) => new Date(nowMs - secondsAgo * 1000).toISOString().replace(".000Z", "Z");
+const timeAgo = (secondsAgo: number) => new Date(nowMs - secondsAgo * 1000).toISOString().replace(".000Z", "Z");
 const identity = (name: string, secondsAgo = 3600) => ({
   namespace: "default",
   name,
   uid: `uid-${name}`,
   resourceVersion: "1",
-  creationTimestamp: at(secondsAgo),
+  creationTimestamp: timeAgo(secondsAgo),
   generation: 1,
 });
 
@@ -84,7 +84,9 @@ function pod(name: string, options: PodOptions = {}): Observed<Pod> {
     owner,
   } = options;
   const ready =
-    readySecondsAgo === undefined ? [] : [{ type: "Ready", status: "True", lastTransitionTime: at(readySecondsAgo) }];
+    readySecondsAgo === undefined
+      ? []
+      : [{ type: "Ready", status: "True", lastTransitionTime: timeAgo(readySecondsAgo) }];
   return {
     apiVersion: "v1",
     kind: "Pod",
@@ -92,7 +94,7 @@ function pod(name: string, options: PodOptions = {}): Observed<Pod> {
       ...identity(name, ageSeconds),
       labels: labels ?? { app: "web" },
       ...(cost === undefined ? {} : { annotations: { "controller.kubernetes.io/pod-deletion-cost": cost } }),
-      ...(deleting ? { deletionTimestamp: at(0) } : {}),
+      ...(deleting ? { deletionTimestamp: timeAgo(0) } : {}),
       ...(owner === undefined
         ? {}
         : {
@@ -110,7 +112,7 @@ function pod(name: string, options: PodOptions = {}): Observed<Pod> {
   };
 }
 
-const bounds: readonly [
+const surgeCases: readonly [
   replicas: number,
   surge: number | string | undefined,
   unavailable: number | string | undefined,
@@ -125,17 +127,17 @@ const bounds: readonly [
   [2, 1, 5, 1, 2],
   [0, "25%", "25%", 0, 0],
 ];
-for (const [replicas, surge, unavailable, maxSurge, maxUnavailable] of bounds) {
+for (const [replicas, surge, unavailable, maxSurge, maxUnavailable] of surgeCases) {
   test(`${replicas} replicas with maxSurge ${surge} and maxUnavailable ${unavailable} resolve to ${maxSurge} and ${maxUnavailable}`, () => {
     const rollingUpdate = { maxSurge: surge, maxUnavailable: unavailable };
-    expect(fenceposts(deployment({ replicas, strategy: { type: "RollingUpdate", rollingUpdate } }))).toEqual({
+    expect(rollingUpdateLimits(deployment({ replicas, strategy: { type: "RollingUpdate", rollingUpdate } }))).toEqual({
       maxSurge,
       maxUnavailable,
     });
   });
 }
 
-const steps: readonly [
+const rolloutCases: readonly [
   name: string,
   old: number,
   oldAvailable: number,
@@ -150,13 +152,13 @@ const steps: readonly [
   ["unavailable old pods are removed first", 10, 6, 3, 3, { old: 5 }],
   ["the remaining old pods are removed at the end", 2, 2, 10, 10, { old: 0 }],
 ];
-for (const [name, old, oldAvailable, newReplicas, newAvailable, expected] of steps) {
+for (const [name, old, oldAvailable, newReplicas, newAvailable, expected] of rolloutCases) {
   test(`rolling: ${name}`, () => {
     const strategy = { type: "RollingUpdate", rollingUpdate: { maxSurge: 3, maxUnavailable: 2 } };
-    const view = deployment({ replicas: 10, strategy, template: { metadata: { labels: { app: "web", v: "2" } } } });
+    const desired = deployment({ replicas: 10, strategy, template: { metadata: { labels: { app: "web", v: "2" } } } });
     const template = { metadata: { labels: { app: "web", v: "2", "pod-template-hash": "x" } } };
     const plan = planDeployment({
-      deployment: view,
+      deployment: desired,
       replicaSets: [
         replicaSet("old", { replicas: old }, { replicas: old, availableReplicas: oldAvailable }),
         replicaSet(
@@ -168,8 +170,8 @@ for (const [name, old, oldAvailable, newReplicas, newAvailable, expected] of ste
       pods: [],
       nowMs,
     });
-    const moved = plan.updates.filter(({ from, to }) => from !== to);
-    expect(Object.fromEntries(moved.map(({ replicaSet: each, to }) => [each.metadata.name, to]))).toEqual(expected);
+    const scaled = plan.updates.filter(({ from, to }) => from !== to);
+    expect(Object.fromEntries(scaled.map(({ replicaSet: each, to }) => [each.metadata.name, to]))).toEqual(expected);
   });
 }
 
@@ -199,12 +201,14 @@ test("a template with explicit zero values equals one that omits them", () => {
     },
   };
   expect(sameTemplate(explicit, template)).toBe(true);
-  const limited = (cpu: string) => ({ spec: { containers: [{ name: "x", resources: { limits: { cpu } } }] } });
-  expect(sameTemplate(limited("+1"), limited("1"))).toBe(true);
+  const templateWithCpuLimit = (cpu: string) => ({
+    spec: { containers: [{ name: "x", resources: { limits: { cpu } } }] },
+  });
+  expect(sameTemplate(templateWithCpuLimit("+1"), templateWithCpuLimit("1"))).toBe(true);
   expect(templateHash(explicit, undefined)).toBe(templateHash(template, undefined));
 });
 
-const victims: readonly [name: string, first: PodOptions, second: PodOptions][] = [
+const scaleDownCases: readonly [name: string, first: PodOptions, second: PodOptions][] = [
   ["an unscheduled pod before a scheduled one", { node: "" }, {}],
   ["a pending pod before a running one", { phase: "Pending" }, {}],
   ["an unready pod before a ready one", {}, { readySecondsAgo: 10 }],
@@ -214,7 +218,7 @@ const victims: readonly [name: string, first: PodOptions, second: PodOptions][] 
   ["the pod with more restarts", { readySecondsAgo: 9, restarts: 3 }, { readySecondsAgo: 9 }],
   ["the newer pod", { readySecondsAgo: 9, ageSeconds: 10 }, { readySecondsAgo: 9, ageSeconds: 20 }],
 ];
-for (const [name, first, second] of victims) {
+for (const [name, first, second] of scaleDownCases) {
   test(`scaling down removes ${name}`, () => {
     const relatedOnNode = new Map([
       ["crowded", 5],
@@ -255,17 +259,23 @@ test("terminated and terminating pods are replaced, and do not count as replicas
     terminatingReplicas: 1,
     observedGeneration: 1,
     conditions: [
-      { type: "ReplicaFailure", status: "True", reason: "FailedCreate", message: "quota", lastTransitionTime: at(0) },
+      {
+        type: "ReplicaFailure",
+        status: "True",
+        reason: "FailedCreate",
+        message: "quota",
+        lastTransitionTime: timeAgo(0),
+      },
     ],
   });
 });
 
 test("a persistent ReplicaFailure condition keeps its first message", () => {
-  const failed = (name: string) => ({ reason: "FailedCreate" as const, message: `pods "${name}" is forbidden` });
-  const first = replicaSetStatus(replicaSet("rs"), [], failed("rs-abcde"), nowMs);
+  const createFailure = (name: string) => ({ reason: "FailedCreate" as const, message: `pods "${name}" is forbidden` });
+  const first = replicaSetStatus(replicaSet("rs"), [], createFailure("rs-abcde"), nowMs);
   const set = replicaSet("rs");
-  const again = replicaSetStatus({ ...set, status: first }, [], failed("rs-fghij"), nowMs + 60_000);
-  expect(again.conditions).toEqual(first.conditions ?? []);
+  const second = replicaSetStatus({ ...set, status: first }, [], createFailure("rs-fghij"), nowMs + 60_000);
+  expect(second.conditions).toEqual(first.conditions ?? []);
 });
 
 test("an owner adopts matching orphans, releases pods that no longer match, and ignores other owners' pods", () => {
@@ -324,7 +334,7 @@ function node(conditions: Record<string, string>, spec: Live<Node>["spec"] = {})
   };
 }
 const customTaint = { key: "mine", effect: "NoSchedule" };
-const taints: readonly [name: string, view: Observed<Node>, want: string[]][] = [
+const taintCases: readonly [name: string, view: Observed<Node>, want: string[]][] = [
   ["ready", node({ Ready: "True" }, { taints: [customTaint] }), ["mine:NoSchedule"]],
   [
     "not ready",
@@ -353,9 +363,9 @@ const taints: readonly [name: string, view: Observed<Node>, want: string[]][] = 
     [],
   ],
 ];
-for (const [name, view, expected] of taints) {
+for (const [name, observedNode, expected] of taintCases) {
   test(`the taints match the node's state: ${name}`, () => {
-    expect(desiredTaints(view, nowMs).map(({ key, effect }) => `${key}:${effect}`)).toEqual(expected);
+    expect(desiredTaints(observedNode, nowMs).map(({ key, effect }) => `${key}:${effect}`)).toEqual(expected);
   });
 }
 
@@ -368,22 +378,22 @@ test("the Unknown conditions of an unreachable node are written only once", () =
     "DiskPressure Unknown NodeStatusNeverUpdated",
     "PIDPressure Unknown NodeStatusNeverUpdated",
   ]);
-  const silent = { ...node({}), status: { conditions: first } };
-  expect(unknownConditions(silent, nowMs + 60_000)).toEqual(first);
+  const unreachableNode = { ...node({}), status: { conditions: first } };
+  expect(unknownConditions(unreachableNode, nowMs + 60_000)).toEqual(first);
 });
 
 test("namespace conditions report that no content remains, or that a deletion failed", () => {
   const texts = (remainders: Parameters<typeof namespaceConditions>[1]) =>
     namespaceConditions(undefined, remainders, nowMs).map(({ status, reason }) => `${status} ${reason}`);
-  const none = new Map<string, number>();
-  expect(texts([{ resource: "pods.", count: 0, finalizers: none }])).toEqual([
+  const noFinalizers = new Map<string, number>();
+  expect(texts([{ resource: "pods.", count: 0, finalizers: noFinalizers }])).toEqual([
     "False ResourcesDiscovered",
     "False ParsedGroupVersions",
     "False ContentDeleted",
     "False ContentRemoved",
     "False ContentHasNoFinalizers",
   ]);
-  expect(texts([{ resource: "pods.", count: 0, finalizers: none, error: "no" }])).toContain(
+  expect(texts([{ resource: "pods.", count: 0, finalizers: noFinalizers, error: "no" }])).toContain(
     "True ContentDeletionFailed",
   );
 });

@@ -112,17 +112,17 @@ export function clusterRecordsOf({
   services,
   slices,
 }: RecordSources): Pick<ClusterRecords, "namespaces" | "services"> {
-  const groups = new Map<string, { readonly slice: string; readonly group: EndpointGroup }[]>();
-  const slicesOf = new Map<string, Observed<EndpointSlice>[]>();
+  const groupsByService = new Map<string, { readonly slice: string; readonly group: EndpointGroup }[]>();
+  const slicesByService = new Map<string, Observed<EndpointSlice>[]>();
   for (const slice of slices) {
     const { namespace = "", name, labels } = slice.metadata;
     const service = labels?.[serviceNameLabel];
     if (service === undefined) continue;
     const key = `${namespace}/${service}`;
-    slicesOf.set(key, [...(slicesOf.get(key) ?? []), slice]);
+    slicesByService.set(key, [...(slicesByService.get(key) ?? []), slice]);
     const group = groupOf(slice);
     if (group === undefined) continue;
-    groups.set(key, [...(groups.get(key) ?? []), { slice: name, group }]);
+    groupsByService.set(key, [...(groupsByService.get(key) ?? []), { slice: name, group }]);
   }
   const namedServices: NamedService[] = [];
   for (const { metadata, spec } of services) {
@@ -137,13 +137,15 @@ export function clusterRecordsOf({
     const addresses = (spec.clusterIPs ?? [spec.clusterIP ?? ""]).filter((address) => address !== "");
     const isHeadless = addresses[0] === "None";
     if (addresses.length === 0) continue;
-    const serviceGroups = groups.get(`${namespace}/${name}`) ?? [];
+    const serviceGroups = groupsByService.get(`${namespace}/${name}`) ?? [];
     const otherNames = dnsAliasesOf({ metadata });
     const networks = metadata.annotations?.[networksAnnotation];
     namedServices.push({
       namespace,
       name,
-      ...(networks ? { networks: networks.split(","), pods: podsIn(slicesOf.get(`${namespace}/${name}`) ?? []) } : {}),
+      ...(networks
+        ? { networks: networks.split(","), pods: podsIn(slicesByService.get(`${namespace}/${name}`) ?? []) }
+        : {}),
       ...(otherNames.length === 0 ? {} : { otherNames }),
       ...(isHeadless ? {} : { addresses }),
       ports: portsOf(spec.ports ?? []),

@@ -41,9 +41,9 @@ export class ClusterZone {
     for (const { otherNames = [], namespace, addresses, endpoints } of records.services)
       for (const other of otherNames) {
         const key = `${other}.${namespace}`;
-        const aliasAddresses = addresses ?? endpoints.flatMap(({ members }) => members.map(({ address }) => address));
+        const serviceAddresses = addresses ?? endpoints.flatMap(({ members }) => members.map(({ address }) => address));
         if (!this.#services.has(key))
-          this.#otherNames.set(key, [...(this.#otherNames.get(key) ?? []), ...aliasAddresses]);
+          this.#otherNames.set(key, [...(this.#otherNames.get(key) ?? []), ...serviceAddresses]);
       }
   }
 
@@ -122,8 +122,8 @@ export class ClusterZone {
    * Such names are used with wildcard certificates.
    */
   #pod(name: string, labels: readonly string[], type: number): Reply {
-    const dashed = labels[0] ?? "";
-    const address = dashed.replaceAll("-", /^\d+-\d+-\d+-\d+$/.test(dashed) ? "." : ":");
+    const dashedAddress = labels[0] ?? "";
+    const address = dashedAddress.replaceAll("-", /^\d+-\d+-\d+-\d+$/.test(dashedAddress) ? "." : ":");
     return labels.length === 2 && ipFamily(address) !== undefined
       ? this.#replyWith(type, [addressRecord(name, address)])
       : this.#nxdomain();
@@ -131,8 +131,8 @@ export class ClusterZone {
 
   #service(name: string, labels: readonly string[], type: number): ZoneAnswer {
     const addressesOf = (all: Iterable<string>) => [...new Set(all)].map((address) => addressRecord(name, address));
-    const aliased = this.#otherNames.get(labels.join("."));
-    if (aliased !== undefined) return this.#replyWith(type, addressesOf(aliased));
+    const otherNameAddresses = this.#otherNames.get(labels.join("."));
+    if (otherNameAddresses !== undefined) return this.#replyWith(type, addressesOf(otherNameAddresses));
     const service = this.#services.get(labels.slice(-2).join("."));
     const prefixLabels = labels.slice(0, -2);
     if (service === undefined || prefixLabels.length > 2) return this.#nxdomain();
@@ -146,19 +146,19 @@ export class ClusterZone {
     const hostname = prefixLabels.length === 1 ? prefixLabels[0] : undefined;
     const isRequested = (one: NamedPort) =>
       protocol === undefined || (port === `_${one.name}` && protocol === `_${one.protocol}`);
-    const found =
+    const matchingTargets =
       service.addresses === undefined || hostname !== undefined
         ? this.#endpointTargets(service, isRequested, hostname)
         : this.#serviceTargets(service, service.addresses, isRequested);
-    if (found.length === 0) return this.#nxdomain();
+    if (matchingTargets.length === 0) return this.#nxdomain();
     if (type !== recordType.SRV) {
-      const addresses = new Set(found.flatMap((each) => each.addresses));
+      const addresses = new Set(matchingTargets.flatMap((each) => each.addresses));
       return this.#replyWith(
         type,
         [...addresses].map((address) => addressRecord(name, address)),
       );
     }
-    const withPorts = found.filter(({ port }) => port > 0);
+    const withPorts = matchingTargets.filter(({ port }) => port > 0);
     const weight = Math.floor(100 / withPorts.length);
     const targets = new Map(withPorts.map(({ target, addresses }) => [target, addresses]));
     return this.#replyWith(
@@ -189,14 +189,14 @@ export class ClusterZone {
     const found = new Map<string, Target>();
     for (const { ports, members } of service.endpoints) {
       // An endpoint without ports still has an address record.
-      const requested =
+      const requestedPorts =
         ports.length === 0 ? [{ name: "", protocol: "", port: 0 }].filter(isRequested) : ports.filter(isRequested);
       for (const member of members) {
         const label = labelOf(member);
         if (hostname !== undefined && hostname !== label) continue;
         const target = `${label}.${this.#nameOf(service)}`;
         // Deduplicate, because an endpoint is briefly in two slices while it moves between them.
-        for (const { port } of requested)
+        for (const { port } of requestedPorts)
           found.set(`${port} ${member.address} ${label}`, { target, port, addresses: [member.address] });
       }
     }
@@ -222,19 +222,19 @@ export class ClusterZone {
    */
   #reverseNames(): ReadonlyMap<string, readonly string[]> {
     const namesByAddress = new Map<string, string[]>();
-    const endpointNames = new Map<string, { readonly name: string; readonly isOwn: boolean }[]>();
+    const endpointNames = new Map<string, { readonly name: string; readonly hasHostname: boolean }[]>();
     for (const service of this.#records.services) {
       for (const address of service.addresses ?? []) namesByAddress.set(address, [this.#nameOf(service)]);
       for (const member of service.endpoints.flatMap(({ members }) => members)) {
         const name = `${labelOf(member)}.${this.#nameOf(service)}`;
         const others = endpointNames.get(member.address) ?? [];
         if (others.some((other) => other.name === name)) continue;
-        endpointNames.set(member.address, [...others, { name, isOwn: member.hostname !== undefined }]);
+        endpointNames.set(member.address, [...others, { name, hasHostname: member.hostname !== undefined }]);
       }
     }
     for (const [address, candidateNames] of endpointNames)
       if (!namesByAddress.has(address)) {
-        const sortedNames = candidateNames.sort((a, b) => Number(b.isOwn) - Number(a.isOwn));
+        const sortedNames = candidateNames.sort((a, b) => Number(b.hasHostname) - Number(a.hasHostname));
         namesByAddress.set(
           address,
           sortedNames.map(({ name }) => name),
@@ -261,8 +261,8 @@ function labelOf({ hostname, address }: { readonly hostname?: string; readonly a
 
 function contains(network: string, address: string): boolean {
   const cidr = parseCidr(network);
-  const one = parseIp(address);
-  if (cidr === undefined || one === undefined || cidr.family !== one.family) return false;
-  const host = BigInt((cidr.family === "IPv4" ? 32 : 128) - cidr.length);
-  return one.value >> host === cidr.value >> host;
+  const ip = parseIp(address);
+  if (cidr === undefined || ip === undefined || cidr.family !== ip.family) return false;
+  const hostBits = BigInt((cidr.family === "IPv4" ? 32 : 128) - cidr.length);
+  return ip.value >> hostBits === cidr.value >> hostBits;
 }

@@ -29,8 +29,8 @@ const builtInDirectives = setOf(
     "bufsize ttl header any",
 );
 /** Options of the `hosts` and `forward` directives that are ignored because they do not affect the returned records. */
-const hostsTuning = setOf("fallthrough reload ttl");
-const forwardTuning = setOf("expire health_check max_concurrent max_fails policy prefer_udp");
+const ignoredHostsOptions = setOf("fallthrough reload ttl");
+const ignoredForwardOptions = setOf("expire health_check max_concurrent max_fails policy prefer_udp");
 
 /** Parses a hosts file, with lines such as "192.0.2.7 nas.example nas". */
 export function hostsFileRecords(text: string): HostEntry[] {
@@ -87,20 +87,20 @@ function serverBlockRecords(server: Directive): Partial<StaticRecords> {
   if (server.words[0] === "import") return importRecords(server);
   if (server.block.length === 0) throw new DirectiveError('expected a server block, such as "example.com { ... }"');
   const zones = server.words.flatMap((word) => word.split(",").filter((zone) => zone !== "")).map(zoneOf);
-  const names = blockRecords(server.block, zones);
+  const records = blockRecords(server.block, zones);
   // A zone that is not forwarded contains only the names that its block defines.
   const localOnlyZones = zones.filter(
-    (zone) => zone !== "." && !names.forwards.some((forward) => forward.zone === zone),
+    (zone) => zone !== "." && !records.forwards.some((forward) => forward.zone === zone),
   );
-  return { ...names, forwards: [...names.forwards, ...localOnlyZones.map((zone) => ({ zone, servers: [] }))] };
+  return { ...records, forwards: [...records.forwards, ...localOnlyZones.map((zone) => ({ zone, servers: [] }))] };
 }
 
 function blockRecords(block: readonly Directive[], zones: readonly string[]): StaticRecords {
   const directives = block.filter(({ words }) => words[0] === "rewrite" || words[0] === "template");
-  const names = block.map((directive) => readOrReport(directive, () => directiveRecords(directive, zones)));
+  const records = block.map((directive) => readOrReport(directive, () => directiveRecords(directive, zones)));
   // Record a block even if it has no rules, so that the rules of a parent zone do not apply to the block's zones.
   const rules = directives.length > 0 || zones.some((zone) => zone !== ".") ? [{ zones, directives }] : [];
-  return { ...mergeRecords(names), rules };
+  return { ...mergeRecords(records), rules };
 }
 
 function directiveRecords(directive: Directive, zones: readonly string[]): Partial<StaticRecords> {
@@ -127,7 +127,7 @@ function hostsRecords(directive: Directive): Partial<StaticRecords> {
   for (const line of directive.block) {
     const entry = hostEntry(line.words);
     if (entry !== undefined) hosts.push(entry);
-    else if (!hostsTuning.has(line.words[0] ?? ""))
+    else if (!ignoredHostsOptions.has(line.words[0] ?? ""))
       ignored.push({ line: lineOf(line), reason: 'a "hosts" entry is an IP address followed by names' });
   }
   return { hosts, ignored };
@@ -139,23 +139,23 @@ function hostEntry([address = "", ...words]: readonly string[]): HostEntry | und
 }
 
 function forwardRecords(directive: Directive, zones: readonly string[]): Partial<StaticRecords> {
-  const [, from = ".", ...to] = directive.words;
-  if (to.length === 0) throw new DirectiveError("a zone and at least one server are required");
+  const [, from = ".", ...upstreams] = directive.words;
+  if (upstreams.length === 0) throw new DirectiveError("a zone and at least one server are required");
   const ignored: IgnoredLine[] = [];
-  const servers = to.flatMap((word) => {
+  const servers = upstreams.flatMap((word) => {
     const server = word.startsWith("/") ? hostServers : parseUpstreamAddress(word);
     if (server === undefined)
       ignored.push({ line: lineOf(directive), reason: `"${word}" is not an IP address of a plain DNS server` });
     return server ?? [];
   });
   for (const option of directive.block)
-    if (!forwardTuning.has(option.words[0] ?? ""))
+    if (!ignoredForwardOptions.has(option.words[0] ?? ""))
       ignored.push({ line: lineOf(option), reason: 'this option of "forward" is not supported' });
-  const covered = from === "." ? zones : [zoneOf(from)];
+  const targetZones = from === "." ? zones : [zoneOf(from)];
   // Omit the root zone if it is forwarded to the host's DNS servers, because that is already the default.
   const isDefault = (zone: string) => zone === "." && servers.every((server) => server === hostServers);
-  const forwarded = servers.length === 0 ? [] : covered.filter((zone) => !isDefault(zone));
-  return { forwards: forwarded.map((zone) => ({ zone, servers })), ignored };
+  const forwardedZones = servers.length === 0 ? [] : targetZones.filter((zone) => !isDefault(zone));
+  return { forwards: forwardedZones.map((zone) => ({ zone, servers })), ignored };
 }
 
 /** Returns the alias for a rewrite of one exact name. Such a rewrite also applies outside its server block. */

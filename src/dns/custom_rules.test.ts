@@ -181,8 +181,8 @@ describe("Wherry", () => {
   // Each name is resolved three times, so that the caches serve the later queries.
   test.each(cases)("%s %s", async (name, type, expected) => {
     expect(
-      [await resolveName(name, type), await resolveName(name, type), await resolveName(name, type)].map(sorted),
-    ).toEqual(new Array(3).fill(sorted(expected)));
+      [await resolveName(name, type), await resolveName(name, type), await resolveName(name, type)].map(sortedRecords),
+    ).toEqual(new Array(3).fill(sortedRecords(expected)));
   });
 
   test("chains `rewrite continue` rules and restores the original name in the response", async () => {
@@ -194,7 +194,7 @@ describe("Wherry", () => {
   });
 });
 
-const sorted = (text: string) => text.split("; ").sort();
+const sortedRecords = (text: string) => text.split("; ").sort();
 
 const coredns = process.env.COREDNS ?? "/opt/k8s/bin/coredns";
 describe.skipIf(!existsSync(coredns))("CoreDNS (needs coredns at the path in COREDNS)", () => {
@@ -326,7 +326,10 @@ test("the server responds even with a corrupted configuration", async () => {
   const edits = fc.array(fc.tuple(fc.nat(valid.length), fc.nat(8), piece), { minLength: 1, maxLength: 20 });
   await fc.assert(
     fc.asyncProperty(edits, async (changes) => {
-      const text = changes.reduce((all, [at, cut, added]) => all.slice(0, at) + added + all.slice(at + cut), valid);
+      const text = changes.reduce(
+        (all, [at, deletedCount, insertion]) => all.slice(0, at) + insertion + all.slice(at + deletedCount),
+        valid,
+      );
       const { ask: resolveName } = resolverOf(serverRecords(text));
       for (const [name, type] of cases) expect(await resolveName(name, type)).toMatch(/^[A-Z]+(;|$)/);
     }),

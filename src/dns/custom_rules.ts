@@ -32,7 +32,7 @@ export class CustomRules {
   constructor(blocks: readonly RuleBlock[], aliases: readonly NameAlias[] = []) {
     const patterns = new PatternCompiler();
     for (const { zones, directives } of blocks) {
-      const targets = [...new Set(zones)].map((zone) => {
+      const zoneRules = [...new Set(zones)].map((zone) => {
         const rules = this.#byZone.get(zone) ?? { rewrites: [], templates: [] };
         this.#byZone.set(zone, rules);
         return rules;
@@ -41,7 +41,7 @@ export class CustomRules {
         this.#addOrReject(directive, () => {
           const rewrite = directive.words[0] === "rewrite" ? [parseRewrite(directive, patterns)] : [];
           const template = rewrite.length === 0 ? [parseTemplate(directive, zones, patterns)] : [];
-          for (const { rewrites, templates } of targets) {
+          for (const { rewrites, templates } of zoneRules) {
             rewrites.push(...rewrite);
             templates.push(...template);
           }
@@ -77,10 +77,10 @@ export class CustomRules {
     const alias = this.#aliases.get(name);
     if (rules === undefined && alias === undefined) return undefined;
     const rewritten = rewrite(rules?.rewrites ?? [], name) ?? (alias && rewrite([alias], name));
-    if (rewritten === "invalid") return { name, reply: { code: responseCode.SERVFAIL }, restore: unchanged };
+    if (rewritten === "invalid") return { name, reply: { code: responseCode.SERVFAIL }, restore: keepReply };
     let reply: Reply | undefined;
     for (const template of rules?.templates ?? []) reply ??= template.respond(rewritten?.name ?? name, type);
-    if (rewritten === undefined) return reply && { name, reply, restore: unchanged };
+    if (rewritten === undefined) return reply && { name, reply, restore: keepReply };
     return { name: rewritten.name, reply, restore: (found) => restoreReply(found, rewritten, name) };
   }
 
@@ -90,15 +90,15 @@ export class CustomRules {
   }
 }
 
-const unchanged = (reply: Reply) => reply;
+const keepReply = (reply: Reply) => reply;
 
-interface Rewritten {
+interface RewriteResult {
   readonly name: string;
   /** The rewrites for the response, in the order in which they are applied. */
   readonly responseRewrites: readonly ResponseRewrite[];
 }
 
-function rewrite(rules: readonly RewriteRule[], name: string): Rewritten | "invalid" | undefined {
+function rewrite(rules: readonly RewriteRule[], name: string): RewriteResult | "invalid" | undefined {
   let current = qualified(name);
   let responseRewrites: ResponseRewrite[] | undefined;
   for (const rule of rules) {
@@ -112,23 +112,24 @@ function rewrite(rules: readonly RewriteRule[], name: string): Rewritten | "inva
   return responseRewrites && { name: unqualified(current), responseRewrites };
 }
 
-function restoreReply(reply: Reply, { name: rewritten, responseRewrites }: Rewritten, original: string): Reply {
-  const mapper = (part: ResponseRewrite["part"]) => {
+function restoreReply(reply: Reply, { name: rewrittenName, responseRewrites }: RewriteResult, original: string): Reply {
+  const createMapper = (part: ResponseRewrite["part"]) => {
     const mappedNames = new Map<string, string>();
-    const maps = responseRewrites.filter((one) => one.part === part);
+    const partRewrites = responseRewrites.filter((one) => one.part === part);
     return (name: string) => {
       const mapped =
-        mappedNames.get(name) ?? unqualified(maps.reduce((text, { map }) => map(text) ?? text, qualified(name)));
+        mappedNames.get(name) ??
+        unqualified(partRewrites.reduce((text, { map }) => map(text) ?? text, qualified(name)));
       mappedNames.set(name, mapped);
       return mapped;
     };
   };
-  const [mapName, mapValue] = [mapper("name"), mapper("value")];
+  const [mapName, mapValue] = [createMapper("name"), createMapper("value")];
   const restore = (record: ResourceRecord, isAnswer: boolean): ResourceRecord => {
     const mapped = mapName(record.name);
     // Always restore the original name in answers, because glibc discards an answer that has the rewritten name.
     // CoreDNS does this only if there is an answer rule.
-    const name = isAnswer && mapped === rewritten ? original : mapped;
+    const name = isAnswer && mapped === rewrittenName ? original : mapped;
     if ("target" in record) return { ...record, name, target: mapValue(record.target) };
     if (record.type === "SOA") return { ...record, name, server: mapValue(record.server) };
     if (record.type !== "other") return { ...record, name };

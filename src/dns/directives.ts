@@ -17,7 +17,7 @@ export class DirectiveError extends Error {
  * server, plugin and option.
  */
 const maxDepth = 8;
-const token = /"((?:[^"\\]|\\[\s\S])*)"|#[^\n]*|\n|[^\s#]+/g;
+const tokenPattern = /"((?:[^"\\]|\\[\s\S])*)"|#[^\n]*|\n|[^\s#]+/g;
 
 /** Parses a Corefile. If braces or quotes are unbalanced, `problem` is set and the directives are a best guess. */
 export function parseDirectives(text: string): { directives: Directive[]; problem: string | undefined } {
@@ -29,7 +29,7 @@ export function parseDirectives(text: string): { directives: Directive[]; proble
     if (words.length > 0) openBlocks.at(-1)?.push({ words, block: [] });
     words = [];
   };
-  for (const [word, quoted] of text.matchAll(token)) {
+  for (const [word, quoted] of text.matchAll(tokenPattern)) {
     if (quoted !== undefined) words.push(quoted.replaceAll('\\"', '"'));
     else if (word === "\n") endLine();
     else if (word === "{" && openBlocks.length < maxDepth) {
@@ -59,14 +59,14 @@ export function parseDirectives(text: string): { directives: Directive[]; proble
  * unchanged. Throws DirectiveError for an invalid zone.
  */
 export function zoneOf(word: string): string {
-  const plain = word.replace(/^dns:\/\//i, "").replace(/:\d+$/, "");
-  if (plain === "." || plain === "") return ".";
-  const network = parseCidr(plain);
+  const bareZone = word.replace(/^dns:\/\//i, "").replace(/:\d+$/, "");
+  if (bareZone === "." || bareZone === "") return ".";
+  const network = parseCidr(bareZone);
   if (network?.family === "IPv4" && network.length % 8 === 0)
-    return [...plain.split(/[./]/, network.length / 8).reverse(), "in-addr.arpa"].join(".");
+    return [...bareZone.split(/[./]/, network.length / 8).reverse(), "in-addr.arpa"].join(".");
   if (network !== undefined)
     throw new DirectiveError(`write the network ${word} as reverse zones, such as 2.0.192.in-addr.arpa`);
-  const zone = unqualified(plain);
+  const zone = unqualified(bareZone);
   if (!isValidName(zone) || /[:(){}$]/.test(zone)) throw new DirectiveError(`"${word}" is not a domain name`);
   return zone;
 }

@@ -14,15 +14,15 @@ describe("Forwarder", () => {
   let clock: VirtualClock;
   let forwarder: Forwarder;
   /** One entry for each upstream query: the time in ms and the server's number, such as "400 2". */
-  let queried: string[];
+  let upstreamQueries: string[];
   let behaviour: Record<string, Behaviour>;
 
   beforeEach(() => {
     clock = new VirtualClock();
-    queried = [];
+    upstreamQueries = [];
     behaviour = { [first]: "answers", [second]: "answers" };
     const exchange = async (server: string, query: Uint8Array, transport: "udp" | "tcp"): Promise<Uint8Array> => {
-      queried.push(`${clock.monotonicMs()} ${server.slice(8, 9)}${transport === "tcp" ? " tcp" : ""}`);
+      upstreamQueries.push(`${clock.monotonicMs()} ${server.slice(8, 9)}${transport === "tcp" ? " tcp" : ""}`);
       const serverBehaviour = behaviour[server];
       if (serverBehaviour === "silent") return new Promise(() => {});
       await new Promise<void>((resolve) => clock.schedule(10, resolve));
@@ -44,17 +44,17 @@ describe("Forwarder", () => {
   async function resolveName(name = "a.example", clients = 1): Promise<string> {
     const query = readQuery(queryOf(name, "A"));
     if (query === undefined || "code" in query) throw new Error("the query cannot be read");
-    const from = clock.monotonicMs();
+    const startMs = clock.monotonicMs();
     const pending = Array.from({ length: clients }, () => forwarder.ask(name, query, servers));
     const [reply] = await clock.complete(Promise.all(pending), 10_000);
     const [answer] = reply === undefined ? [] : (decode(Buffer.from(reply.bytes)).answers ?? []);
     const source = answer !== undefined && "data" in answer ? String(answer.data).slice(8) : `code ${reply?.code}`;
-    return `${source} after ${clock.monotonicMs() - from}`;
+    return `${source} after ${clock.monotonicMs() - startMs}`;
   }
 
   test("tries the servers in order and sends identical queries once", async () => {
     expect(await resolveName("a.example", 3)).toBe("1 after 10");
-    expect(queried).toEqual(["0 1"]);
+    expect(upstreamQueries).toEqual(["0 1"]);
   });
 
   test("sends at most 256 concurrent queries", async () => {
@@ -83,7 +83,7 @@ describe("Forwarder", () => {
       behaviour[first] = "answers";
     });
     expect(await resolveName()).toBe("1 after 1210");
-    expect(queried).toEqual(["0 1", "400 2", "1200 1"]);
+    expect(upstreamQueries).toEqual(["0 1", "400 2", "1200 1"]);
   });
 
   test("moves to the next server immediately on an error, and returns the error if all servers fail", async () => {
@@ -98,7 +98,7 @@ describe("Forwarder", () => {
   test("repeats a query over TCP if the response is truncated", async () => {
     behaviour[first] = "truncates";
     expect(await resolveName()).toBe("1 after 20");
-    expect(queried).toEqual(["0 1", "10 1 tcp"]);
+    expect(upstreamQueries).toEqual(["0 1", "10 1 tcp"]);
   });
 
   test("gives up after 3 s if all servers are unreachable, and after 0.3 s for later queries", async () => {

@@ -156,8 +156,8 @@ export class Forwarder {
         datagram = await exchange(server, message, "udp", signal);
       }
       if (!hasTruncatedBit(datagram)) return readUpstreamReply(datagram);
-      const complete = await exchange(server, message, "tcp", signal).catch(() => datagram);
-      return readUpstreamReply(complete) ?? readUpstreamReply(datagram);
+      const tcpReply = await exchange(server, message, "tcp", signal).catch(() => datagram);
+      return readUpstreamReply(tcpReply) ?? readUpstreamReply(datagram);
     } catch {
       // The connection was refused, or the query was aborted.
       return undefined;

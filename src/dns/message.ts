@@ -38,7 +38,7 @@ export type ResourceRecord = { readonly name: string; readonly ttl: number } & (
   | { readonly type: "TXT"; readonly text: string }
   | { readonly type: "SRV"; readonly weight: number; readonly port: number; readonly target: string }
   | { readonly type: "SOA"; readonly server: string; readonly mailbox: string; readonly serial: number }
-  // Any other type, identified by its code. The record's data is the bytes in `before`, then the domain names in
+  // Any other type, identified by its code. The record's data is the bytes in `recordStart`, then the domain names in
   // `names`, then the bytes in `after`.
   | {
       readonly type: "other";
@@ -149,7 +149,7 @@ export function readName(
 ): { readonly text: string; readonly end: number } | undefined {
   let text = "";
   let endOffset: number | undefined;
-  let before = start;
+  let pointerLimit = start;
   let nameBytes = 1;
   let pointers = 0;
   for (let position = start; position < bytes.length; ) {
@@ -158,8 +158,8 @@ export function readName(
     if (length >= 0xc0 && allowPointers) {
       endOffset ??= position + 1;
       position = ((length & 0x3f) << 8) | byteAt(bytes, position);
-      if (position >= before || endOffset > bytes.length || ++pointers > maxNameBytes / 2) return undefined;
-      before = position;
+      if (position >= pointerLimit || endOffset > bytes.length || ++pointers > maxNameBytes / 2) return undefined;
+      pointerLimit = position;
       continue;
     }
     nameBytes += length + 1;
@@ -221,16 +221,16 @@ function writeSections(query: Query, reply: Reply, maxBytes: number): Uint8Array
   const writer = new Writer(query.bytes.subarray(0, query.questionEnd), query.name);
   const limit = maxBytes - (query.hasEdns ? optBytes : 0);
   const write = (records: readonly ResourceRecord[] = []) => {
-    const unwritten = records.findIndex((record) => !writer.writeIfFits(record, limit));
-    return unwritten < 0 ? records.length : unwritten;
+    const firstUnwrittenIndex = records.findIndex((record) => !writer.writeIfFits(record, limit));
+    return firstUnwrittenIndex < 0 ? records.length : firstUnwrittenIndex;
   };
-  const count = write(reply.answers);
-  const isTruncated = count < (reply.answers?.length ?? 0);
-  const authority = isTruncated ? 0 : write(reply.authority);
-  const additional = isTruncated ? 0 : write(reply.additional);
+  const answerCount = write(reply.answers);
+  const isTruncated = answerCount < (reply.answers?.length ?? 0);
+  const authorityCount = isTruncated ? 0 : write(reply.authority);
+  const additionalCount = isTruncated ? 0 : write(reply.additional);
   if (query.hasEdns) writer.opt(reply.code, query.dnssecOk);
   const aa = reply.isForwarded ? 0 : 0x04;
-  const counts = [1, count, authority, additional + (query.hasEdns ? 1 : 0)];
+  const counts = [1, answerCount, authorityCount, additionalCount + (query.hasEdns ? 1 : 0)];
   return writer.finish(
     0x80 | aa | (isTruncated ? 0x02 : 0) | (byteAt(query.bytes, 2) & 0x01),
     0x80 | (byteAt(query.bytes, 3) & 0x10) | (reply.code & 15),
@@ -284,11 +284,11 @@ class Writer {
 
   /** Writes a record if it fits, and returns whether it did. */
   writeIfFits(record: ResourceRecord, limit: number): boolean {
-    const before = this.#length;
-    this.#record(record);
+    const recordStart = this.#length;
+    this.#writeRecord(record);
     if (this.#length <= limit) return true;
-    this.#length = before;
-    for (const [name, position] of this.#offsets) if (position >= before) this.#offsets.delete(name);
+    this.#length = recordStart;
+    for (const [name, position] of this.#offsets) if (position >= recordStart) this.#offsets.delete(name);
     return false;
   }
 
@@ -307,20 +307,20 @@ class Writer {
     return reply;
   }
 
-  #record(record: ResourceRecord): void {
-    this.#name(record.name);
+  #writeRecord(record: ResourceRecord): void {
+    this.#writeName(record.name);
     this.#uint16(typeCode(record));
     this.#uint16(classIn);
     this.#uint32(record.ttl);
     const lengthAt = this.#length;
     this.#uint16(0);
-    this.#data(record);
+    this.#writeData(record);
     const length = this.#length - lengthAt - 2;
     this.#bytes[lengthAt] = length >> 8;
     this.#bytes[lengthAt + 1] = length & 255;
   }
 
-  #data(record: ResourceRecord): void {
+  #writeData(record: ResourceRecord): void {
     switch (record.type) {
       case "A":
       case "AAAA":
@@ -329,7 +329,7 @@ class Writer {
       case "CNAME":
       case "PTR":
       case "NS":
-        this.#name(record.target);
+        this.#writeName(record.target);
         break;
       case "TXT": {
         const text = new TextEncoder().encode(record.text).subarray(0, 255);
@@ -341,24 +341,24 @@ class Writer {
         this.#uint16(record.weight);
         this.#uint16(record.port);
         // Some clients cannot read a compressed name here (RFC 2782).
-        this.#name(record.target, false);
+        this.#writeName(record.target, false);
         break;
       case "other":
         this.#append(record.before);
         // Only the types of RFC 1035 may have compressed names (RFC 3597, 4).
-        for (const name of record.names) this.#name(name, record.code <= recordType.MX);
+        for (const name of record.names) this.#writeName(name, record.code <= recordType.MX);
         this.#append(record.after);
         break;
       case "SOA":
-        this.#name(record.server);
-        this.#name(record.mailbox);
+        this.#writeName(record.server);
+        this.#writeName(record.mailbox);
         // Serial, refresh, retry, expire and the negative caching TTL. There are no secondary servers, so only the TTL
         // matters.
         for (const value of [record.serial, 7200, 1800, 86_400, record.ttl]) this.#uint32(value);
     }
   }
 
-  #name(name: string, isCompressed = true): void {
+  #writeName(name: string, isCompressed = true): void {
     const pointer = isCompressed ? this.#offsets.get(name) : undefined;
     if (pointer !== undefined) {
       this.#uint16(0xc000 | pointer);

@@ -22,7 +22,7 @@ type Action = (values: TemplateValues) => string;
 /** The TTL of a record that specifies none. Matches CoreDNS's zone file parser. */
 const defaultTtl = 3600;
 const recordTypes = ["A", "AAAA", "CNAME", "MX", "NS", "PTR", "SOA", "SRV", "TXT"];
-const action = /\{\{(.*?)\}\}/s;
+const actionPattern = /\{\{(.*?)\}\}/s;
 const fieldPattern = /"((?:[^"\\]|\\.)*)"|;.*|[^\s"();]+/gs;
 const maxTemplateLength = 4096;
 
@@ -38,15 +38,17 @@ export function parseRecordTemplate(
   sample: TemplateValues,
 ): RecordTemplate {
   if (text.length > maxTemplateLength) throw new DirectiveError(`a record has over ${maxTemplateLength} characters`);
-  const sources = splitFields(text);
-  const fields = sources.map((source) =>
-    source.split(action).map((part, at) => (at % 2 === 0 ? part : parseAction(part.trim(), patterns))),
+  const fieldTexts = splitFields(text);
+  const fields = fieldTexts.map((source) =>
+    source.split(actionPattern).map((part, at) => (at % 2 === 0 ? part : parseAction(part.trim(), patterns))),
   );
   const render: RecordTemplate = (values) =>
     parseRecord(fields.map((parts) => parts.map((part) => (typeof part === "string" ? part : part(values))).join("")));
   if (!/\.(Group|Match)\b/.test(text)) render(sample);
-  else if (!sources.slice(1, 4).some((field) => recordTypes.includes(field.toUpperCase()) || field.includes(".Type")))
-    throw unsupportedType();
+  else if (
+    !fieldTexts.slice(1, 4).some((field) => recordTypes.includes(field.toUpperCase()) || field.includes(".Type"))
+  )
+    throw unsupportedTypeError();
   return render;
 }
 
@@ -70,9 +72,9 @@ function parseAction(text: string, patterns: readonly NamePattern[]): Action {
   if (group !== null) return groupAction(group[1] ?? group[2] ?? group[3] ?? "", patterns);
   const [, inner, base, bits] = /^parseInt\s+(\.Group\.\w+|\([^()]*\))\s+(2|8|10|16)\s+(8|16|32)$/.exec(text) ?? [];
   if (inner === undefined) throw new DirectiveError(`the template action {{ ${text} }} is not supported`);
-  const digits = parseAction(inner.replace(/[()]/g, "").trim(), patterns);
+  const digitsAction = parseAction(inner.replace(/[()]/g, "").trim(), patterns);
   return (values) => {
-    const digitText = digits(values);
+    const digitText = digitsAction(values);
     const value = Number.parseInt(digitText, Number(base));
     if ([...digitText].some((digit) => !(Number.parseInt(digit, 36) < Number(base))) || !(value < 2 ** Number(bits)))
       throw new DirectiveError(`"${digitText}" is not a ${bits}-bit number in base ${base}`);
@@ -88,7 +90,7 @@ function groupAction(key: string, patterns: readonly NamePattern[]): Action {
   return ({ pattern, groups }) => groups[indexIn(pattern)] ?? "";
 }
 
-const unsupportedType = () => new DirectiveError(`a record must have one of the types ${recordTypes.join(", ")}`);
+const unsupportedTypeError = () => new DirectiveError(`a record must have one of the types ${recordTypes.join(", ")}`);
 
 /** Parses the fields "NAME [TTL] [IN] TYPE DATA...". The origin is the root, so every name is absolute. */
 function parseRecord([owner = "", ...rest]: readonly string[]): ResourceRecord {
@@ -138,7 +140,7 @@ function parseRecord([owner = "", ...rest]: readonly string[]): ResourceRecord {
     case "TXT":
       return genericRecord(recordType.TXT, (rest.length > 0 ? rest : [""]).flatMap(characterStrings), []);
     default:
-      throw unsupportedType();
+      throw unsupportedTypeError();
   }
 }
 

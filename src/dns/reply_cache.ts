@@ -9,24 +9,25 @@ const maxBytes = 2 << 20;
 
 interface Entry {
   readonly reply: UpstreamReply;
-  readonly sinceMs: number;
-  readonly untilMs: number;
+  readonly storedAtMs: number;
+  readonly expiresAtMs: number;
 }
 
 /** Caches upstream replies for their TTL. When it is full, the oldest entry is evicted. */
 export class ReplyCache {
-  readonly #limit: number;
+  readonly #maxEntries: number;
   readonly #entries = new Map<string, Entry>();
   #bytes = 0;
 
-  constructor(limit = 4096) {
-    this.#limit = limit;
+  constructor(maxEntries = 4096) {
+    this.#maxEntries = maxEntries;
   }
 
   get(key: string, nowMs: number): { readonly reply: UpstreamReply; readonly ageSeconds: number } | undefined {
     const entry = this.#entries.get(key);
     if (entry === undefined) return undefined;
-    if (entry.untilMs > nowMs) return { reply: entry.reply, ageSeconds: Math.floor((nowMs - entry.sinceMs) / 1000) };
+    if (entry.expiresAtMs > nowMs)
+      return { reply: entry.reply, ageSeconds: Math.floor((nowMs - entry.storedAtMs) / 1000) };
     this.#delete(key);
     return undefined;
   }
@@ -34,11 +35,11 @@ export class ReplyCache {
   put(key: string, reply: UpstreamReply, nowMs: number): void {
     if (reply.ttlSeconds <= 0 || reply.isTruncated) return;
     this.#delete(key);
-    const untilMs = nowMs + 1000 * Math.min(reply.ttlSeconds, maxTtlSeconds);
-    this.#entries.set(key, { reply, sinceMs: nowMs, untilMs });
+    const expiresAtMs = nowMs + 1000 * Math.min(reply.ttlSeconds, maxTtlSeconds);
+    this.#entries.set(key, { reply, storedAtMs: nowMs, expiresAtMs });
     this.#bytes += reply.bytes.length;
     for (const oldest of this.#entries.keys()) {
-      if (this.#entries.size <= this.#limit && this.#bytes <= maxBytes) break;
+      if (this.#entries.size <= this.#maxEntries && this.#bytes <= maxBytes) break;
       this.#delete(oldest);
     }
   }

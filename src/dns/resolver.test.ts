@@ -69,13 +69,13 @@ function upstream(query: Uint8Array): Uint8Array {
 describe("the resolver", () => {
   let clock: VirtualClock;
   let resolver: Resolver;
-  let queried: string[];
+  let upstreamQueries: string[];
 
   beforeEach(() => {
     clock = new VirtualClock();
-    queried = [];
+    upstreamQueries = [];
     const exchange = async (server: string, query: Uint8Array) => {
-      queried.push(`${server} ${decode(Buffer.from(query)).questions?.[0]?.name}`);
+      upstreamQueries.push(`${server} ${decode(Buffer.from(query)).questions?.[0]?.name}`);
       return upstream(query);
     };
     const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
@@ -100,9 +100,9 @@ describe("the resolver", () => {
       composeService("shop", "db", 3, "shop_default"),
       composeService("staging", "db", 4, "shop_default"),
     ];
-    const use = (services: NamedService[]) =>
+    const useServices = (services: NamedService[]) =>
       resolver.use({ ...records, namespaces: ["edge", "shop", "staging"], services }, []);
-    const resolveName = async (name: string, host: number) => {
+    const resolveFromHost = async (name: string, host: number) => {
       const reply = Promise.resolve(resolver.answer(queryOf(name, "A"), "udp", `10.42.0.${host}`));
       return formatReply((await clock.complete(reply, 5000)) ?? new Uint8Array())
         .split(/[ ,]+/)
@@ -110,32 +110,32 @@ describe("the resolver", () => {
     };
 
     test("resolves short names only within the client's networks", async () => {
-      use([proxy, ...otherServices]);
-      expect([await resolveName("db", 2), await resolveName("db", 4), await resolveName("db", 1)]).toEqual([
+      useServices([proxy, ...otherServices]);
+      expect([await resolveFromHost("db", 2), await resolveFromHost("db", 4), await resolveFromHost("db", 1)]).toEqual([
         "10.43.0.3",
         "10.43.0.4",
         "SOA",
       ]);
-      expect([await resolveName("app", 1), await resolveName("app.edge.svc.cluster.local", 1)]).toEqual([
+      expect([await resolveFromHost("app", 1), await resolveFromHost("app.edge.svc.cluster.local", 1)]).toEqual([
         "10.43.0.2",
         "10.43.0.2",
       ]);
-      expect([await resolveName("app", 4), await resolveName("app", 99), await resolveName("db-pod", 2)]).toEqual([
-        "SOA",
-        "SOA",
-        "10.42.0.3",
-      ]);
-      expect([await resolveName("app.example.com", 3), await resolveName("app.example.com", 1)]).toEqual([
+      expect([
+        await resolveFromHost("app", 4),
+        await resolveFromHost("app", 99),
+        await resolveFromHost("db-pod", 2),
+      ]).toEqual(["SOA", "SOA", "10.42.0.3"]);
+      expect([await resolveFromHost("app.example.com", 3), await resolveFromHost("app.example.com", 1)]).toEqual([
         "10.43.0.2",
         "SOA",
       ]);
     });
 
     test("waits briefly for the address of a pod that has just started", async () => {
-      use([{ ...proxy, pods: [] }, ...otherServices]);
-      expect(await resolveName("app.edge.svc.cluster.local", 1)).toBe("SOA");
-      clock.schedule(300, () => use([proxy, ...otherServices]));
-      expect(await resolveName("app.edge.svc.cluster.local", 1)).toBe("10.43.0.2");
+      useServices([{ ...proxy, pods: [] }, ...otherServices]);
+      expect(await resolveFromHost("app.edge.svc.cluster.local", 1)).toBe("SOA");
+      clock.schedule(300, () => useServices([proxy, ...otherServices]));
+      expect(await resolveFromHost("app.edge.svc.cluster.local", 1)).toBe("10.43.0.2");
     });
   });
 
@@ -162,7 +162,7 @@ describe("the resolver", () => {
       const reply = decode(Buffer.from(await resolveName(name, "A", { id })));
       expect([reply.id, reply.questions?.[0]?.name, reply.answers?.length]).toEqual([id, name, id < 4 ? 1 : 2]);
     }
-    expect(queried).toEqual(["192.0.2.53:53 WWW.example.com"]);
+    expect(upstreamQueries).toEqual(["192.0.2.53:53 WWW.example.com"]);
   });
 
   test("truncates a response to the UDP size limit, and sends all records over TCP", async () => {
@@ -188,12 +188,17 @@ describe("the resolver", () => {
   });
 
   test("rotates the endpoints of a headless Service", async () => {
-    const first = async () =>
+    const addressOrder = async () =>
       (await answer("few.default.svc.cluster.local"))
         .match(/10\.42\.0\.\d/g)
         ?.join(" ")
         .replaceAll("10.42.0.", "");
-    expect([await first(), await first(), await first(), await first()]).toEqual(["1 2 3", "2 3 1", "3 1 2", "1 2 3"]);
+    expect([await addressOrder(), await addressOrder(), await addressOrder(), await addressOrder()]).toEqual([
+      "1 2 3",
+      "2 3 1",
+      "3 1 2",
+      "1 2 3",
+    ]);
   });
 
   test("applies record changes immediately", async () => {
@@ -206,28 +211,28 @@ describe("the resolver", () => {
   test("follows an ExternalName inside and outside the cluster, but fails on a loop", async () => {
     expect(await answer("inner.default.svc.cluster.local")).toBe("NOERROR, inner CNAME web, web A 10.43.0.5");
     const outer = "outer CNAME www.example.com";
-    const found = `NOERROR, ${outer}, www.example.com CNAME host.example.com, host.example.com A 192.0.2.80`;
-    expect(await answer("outer.default.svc.cluster.local")).toBe(found);
-    expect(await answer("outer.default.svc.cluster.local")).toBe(found);
+    const expectedReply = `NOERROR, ${outer}, www.example.com CNAME host.example.com, host.example.com A 192.0.2.80`;
+    expect(await answer("outer.default.svc.cluster.local")).toBe(expectedReply);
+    expect(await answer("outer.default.svc.cluster.local")).toBe(expectedReply);
     expect(await answer("outer.default.svc.cluster.local", "CNAME")).toBe(`NOERROR, ${outer}`);
     expect(await answer("one.default.svc.cluster.local")).toBe("SERVFAIL");
-    expect(queried).toHaveLength(1);
+    expect(upstreamQueries).toHaveLength(1);
   });
 
   test("caches positive and negative upstream responses for their TTL, and counts the TTL down", async () => {
-    const ttl = async (name: string) => {
+    const ttlsOf = async (name: string) => {
       const { answers = [], authorities = [] } = decode(Buffer.from(await resolveName(name)));
       return [...answers, ...authorities].map((record) => ("ttl" in record ? record.ttl : undefined));
     };
-    expect([await ttl("www.example.com"), await ttl("no.example.com")]).toEqual([[300, 100], [3600]]);
+    expect([await ttlsOf("www.example.com"), await ttlsOf("no.example.com")]).toEqual([[300, 100], [3600]]);
     await clock.advance(59_000);
-    expect([await ttl("www.example.com"), await ttl("no.example.com")]).toEqual([[241, 41], [3541]]);
-    expect(queried).toHaveLength(2);
+    expect([await ttlsOf("www.example.com"), await ttlsOf("no.example.com")]).toEqual([[241, 41], [3541]]);
+    expect(upstreamQueries).toHaveLength(2);
     await clock.advance(2000);
-    expect([await ttl("www.example.com"), await ttl("no.example.com")]).toEqual([[239, 39], [3600]]);
+    expect([await ttlsOf("www.example.com"), await ttlsOf("no.example.com")]).toEqual([[239, 39], [3600]]);
     await clock.advance(40_000);
-    expect(await ttl("www.example.com")).toEqual([300, 100]);
-    expect(queried).toHaveLength(4);
+    expect(await ttlsOf("www.example.com")).toEqual([300, 100]);
+    expect(upstreamQueries).toHaveLength(4);
   });
 
   test("forwards each zone to its configured servers, and never forwards a zone without servers", async () => {
@@ -241,7 +246,7 @@ describe("the resolver", () => {
     resolver.use({ ...records, forwards, hosts, aliases }, []);
     for (const name of ["a.example.com", "b.deep.example.com", "example.org", "notexample.com"])
       await resolveName(name);
-    expect(queried).toEqual([
+    expect(upstreamQueries).toEqual([
       "192.0.2.1:53 a.example.com",
       "192.0.2.2:5353 b.deep.example.com",
       "192.0.2.53:53 example.org",
@@ -252,7 +257,7 @@ describe("the resolver", () => {
     expect(await answer("9.2.0.192.in-addr.arpa", "PTR")).toEndWith("PTR nas.closed.example");
     expect(await answer("other.closed.example")).toBe("NXDOMAIN");
     expect(await answer("shop.example.com")).toBe("NOERROR, shop.example.com A 10.43.0.5");
-    expect(queried).toHaveLength(4);
+    expect(upstreamQueries).toHaveLength(4);
   });
 
   test("serves a cluster domain under .arpa, and still answers reverse lookups", async () => {
@@ -261,7 +266,7 @@ describe("the resolver", () => {
     expect(await answer("no.default.svc.k8s.home.arpa")).toBe("NXDOMAIN, SOA");
     expect(await answer("5.0.43.10.in-addr.arpa", "PTR")).toEndWith("PTR web.default.svc.k8s.home.arpa");
     await resolveName("nas.home.arpa");
-    expect(queried).toEqual(["192.0.2.53:53 nas.home.arpa"]);
+    expect(upstreamQueries).toEqual(["192.0.2.53:53 nas.home.arpa"]);
   });
 
   test("follows an ExternalName for any record type, and fails if the target is invalid", async () => {
@@ -306,20 +311,20 @@ describe("the resolver", () => {
       if (reply instanceof Promise) throw new Error("somebody else is asked");
       return reply && formatReply(reply);
     };
-    const set = (index: number, value: number) => (bytes: Uint8Array) => void bytes.set([value], index);
-    expect(replyToModified(set(2, 0x81))).toBeUndefined();
-    expect(replyToModified(set(2, 0x20))).toBe("NOTIMP");
-    expect(replyToModified(set(5, 2))).toBe("FORMERR");
-    expect(replyToModified(set(12, 0xff))).toBe("FORMERR");
+    const setByte = (index: number, value: number) => (bytes: Uint8Array) => void bytes.set([value], index);
+    expect(replyToModified(setByte(2, 0x81))).toBeUndefined();
+    expect(replyToModified(setByte(2, 0x20))).toBe("NOTIMP");
+    expect(replyToModified(setByte(5, 2))).toBe("FORMERR");
+    expect(replyToModified(setByte(12, 0xff))).toBe("FORMERR");
     // The CHAOS class, which is used for version queries.
-    expect(replyToModified((bytes) => set(bytes.length - 1, 3)(bytes))).toBe("REFUSED");
+    expect(replyToModified((bytes) => setByte(bytes.length - 1, 3)(bytes))).toBe("REFUSED");
     // An unknown EDNS version gets BADVERS (16), whose upper bits are in the OPT record.
-    expect(replyToModified((bytes) => set(bytes.length - 5, 1)(bytes), 1232)).toBe("NOERROR, +OPT");
+    expect(replyToModified((bytes) => setByte(bytes.length - 5, 1)(bytes), 1232)).toBe("NOERROR, +OPT");
   });
 
   test("survives arbitrary bytes from clients and upstream servers", async () => {
     const query = queryOf("www.example.com", "A", { udpBytes: 1232 });
-    const mangled = (intact: Uint8Array) =>
+    const corruptionsOf = (intact: Uint8Array) =>
       uint8Array({ minLength: 3, maxLength: 3 }).map(([offset = 0, value = 0, length = 0]) => {
         const bytes = intact.slice(0, intact.length - (length > 200 ? length % intact.length : 0));
         if (bytes.length > 0) bytes[offset % bytes.length] = value;
@@ -333,12 +338,12 @@ describe("the resolver", () => {
     });
     const fuzzed = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
     fuzzed.use(records, []);
-    const anyMessage = oneof(uint8Array({ maxLength: 80 }), mangled(query), constant(query));
+    const anyMessage = oneof(uint8Array({ maxLength: 80 }), corruptionsOf(query), constant(query));
     await holds(
-      property(anyMessage, oneof(uint8Array({ maxLength: 80 }), mangled(upstream(query))), (message, reply) => {
+      property(anyMessage, oneof(uint8Array({ maxLength: 80 }), corruptionsOf(upstream(query))), (message, reply) => {
         replies.push(reply);
-        const answered = fuzzed.answer(message, "udp");
-        if (answered instanceof Uint8Array) expect(answered.length).toBeLessThanOrEqual(1232);
+        const response = fuzzed.answer(message, "udp");
+        if (response instanceof Uint8Array) expect(response.length).toBeLessThanOrEqual(1232);
       }),
       { numRuns: 2000 },
     );

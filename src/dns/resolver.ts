@@ -19,7 +19,7 @@ import { PacketCache } from "./packet_cache.ts";
 import { ReplyCache } from "./reply_cache.ts";
 import { ShortNames } from "./short_names.ts";
 import { StaticZone } from "./static_zone.ts";
-import { decodeUpstreamReply, type UpstreamReply, writeForwarded } from "./upstream_reply.ts";
+import { decodeUpstreamReply, encodeForwardedReply, type UpstreamReply } from "./upstream_reply.ts";
 
 export interface ResolverOptions {
   readonly clock: Clock;
@@ -49,9 +49,9 @@ export class Resolver {
   #zone: ClusterZone | undefined;
   #staticZone: StaticZone | undefined;
   #shortNames: ShortNames | undefined;
-  #earlyQueries = 0;
+  #earlyQueryCount = 0;
   /** The JSON of the current forwarded zones, used to detect changes. */
-  #forwards = "";
+  #forwardsJson = "";
   #rules = new CustomRules([]);
   /** The JSON that `#rules` was compiled from. The rules are recompiled only if it changes. */
   #rulesSource = "";
@@ -67,8 +67,8 @@ export class Resolver {
     this.#packetCache.clear();
     const forwards = JSON.stringify(records.forwards ?? []);
     // The upstream servers have changed, and may give different answers.
-    if (forwards !== this.#forwards) this.#cache.clear();
-    this.#forwards = forwards;
+    if (forwards !== this.#forwardsJson) this.#cache.clear();
+    this.#forwardsJson = forwards;
     const rulesSource = JSON.stringify([records.rules, records.aliases]);
     if (rulesSource !== this.#rulesSource) this.#rules = new CustomRules(records.rules ?? [], records.aliases);
     this.#rulesSource = rulesSource;
@@ -84,8 +84,9 @@ export class Resolver {
    */
   answer(message: Uint8Array, transport: "udp" | "tcp", client?: string): Uint8Array | Promise<Uint8Array> | undefined {
     // Replies for Compose short names depend on the client, so they must bypass the cache.
-    const short = client === undefined || this.#shortNames?.isEmpty ? undefined : this.#answerShort(message, client);
-    if (short !== undefined) return short;
+    const shortNameReply =
+      client === undefined || this.#shortNames?.isEmpty ? undefined : this.#answerShort(message, client);
+    if (shortNameReply !== undefined) return shortNameReply;
     const nowMs = this.#options.clock.monotonicMs();
     const cached = transport === "udp" ? this.#packetCache.get(message, nowMs) : undefined;
     if (cached !== undefined) return cached;
@@ -116,27 +117,27 @@ export class Resolver {
     const query = readQuery(new Uint8Array(message));
     if (query === undefined || "code" in query) return undefined;
     const { name, type, udpBytes } = query;
-    const isEarlyQuery = () => this.#shortNames?.isEarly(name, client) === true;
-    const found = (): Reply | undefined => {
+    const isEarlyQuery = () => this.#shortNames?.mayBeFromNewPod(name, client) === true;
+    const findReply = (): Reply | undefined => {
       const addresses = this.#shortNames?.find(name, client) ?? [];
       const answers = addresses.map((address) => ({ name, ttl: shortNameTtl, type: "A" as const, address }));
       if (answers.length === 0) return undefined;
       return { code: responseCode.NOERROR, answers: type === recordType.A ? answers : [] };
     };
-    const reply = found();
-    if (reply === undefined && !(isEarlyQuery() && this.#earlyQueries < maxEarlyQueries)) return undefined;
+    const reply = findReply();
+    if (reply === undefined && !(isEarlyQuery() && this.#earlyQueryCount < maxEarlyQueries)) return undefined;
     const localAnswer = this.#findLocalRecords(name, type);
     if (localAnswer !== undefined && ("alias" in localAnswer || localAnswer.code !== responseCode.NXDOMAIN))
       return undefined;
     if (reply !== undefined) return writeReply(query, reply, udpBytes);
     const waitAndReply = async () => {
-      this.#earlyQueries++;
+      this.#earlyQueryCount++;
       for (let waitedMs = 0; waitedMs < earlyWaitMs && isEarlyQuery(); waitedMs += earlyPollMs)
         await sleep(this.#options.clock, earlyPollMs);
-      this.#earlyQueries--;
+      this.#earlyQueryCount--;
       return writeReply(
         query,
-        found() ?? (await this.#resolve(query, name, this.#rules.apply(name, type), 0)),
+        findReply() ?? (await this.#resolve(query, name, this.#rules.apply(name, type), 0)),
         udpBytes,
       );
     };
@@ -176,7 +177,7 @@ export class Resolver {
     return andThen(this.#queryCacheOrUpstream(query), (found) =>
       found === undefined
         ? writeReply(query, { code: responseCode.SERVFAIL, isForwarded: true }, maxBytes)
-        : writeForwarded(query, found.reply, found.ageSeconds, maxBytes),
+        : encodeForwardedReply(query, found.reply, found.ageSeconds, maxBytes),
     );
   }
 

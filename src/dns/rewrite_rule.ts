@@ -26,16 +26,19 @@ export function parseRewrite({ words, block }: Directive, patterns: PatternCompi
   if (args.shift()?.toLowerCase() !== "name") throw new DirectiveError('only "rewrite name" is supported');
   const [kind = "", from, to, ...rest] = args.length === 2 ? ["exact", ...args] : args;
   if (from === undefined || to === undefined) throw new DirectiveError("a name and its replacement are required");
-  const match = kind.toLowerCase();
-  const map = match === "regex" ? regexMap(from, to, patterns) : literalMap(match, qualified(from), qualified(to));
+  const matchType = kind.toLowerCase();
+  const map =
+    matchType === "regex" ? regexMap(from, to, patterns) : literalMap(matchType, qualified(from), qualified(to));
   const { isAuto, explicit } = parseAnswerRules(rest, patterns);
   return {
     stops: mode === "stop",
     map,
     responseRewrites(original, rewritten) {
-      if (!isAuto && match !== "exact") return explicit;
+      if (!isAuto && matchType !== "exact") return explicit;
       const reverseMap =
-        match === "suffix" ? literalMap(match, qualified(to), qualified(from)) : subtreeMap(rewritten, original);
+        matchType === "suffix"
+          ? literalMap(matchType, qualified(to), qualified(from))
+          : subtreeMap(rewritten, original);
       return [{ part: "name", map: reverseMap }, { part: "value", map: reverseMap }, ...explicit];
     },
   };
@@ -45,8 +48,8 @@ export function parseRewrite({ words, block }: Directive, patterns: PatternCompi
  * Builds a rewrite that matches literal text. As in CoreDNS, `from` has a trailing dot even for prefix and substring
  * matches, so a match always ends at a label boundary.
  */
-function literalMap(match: string, from: string, to: string): NameMap {
-  switch (match) {
+function literalMap(matchType: string, from: string, to: string): NameMap {
+  switch (matchType) {
     case "exact":
       for (const name of [from, to])
         if (!isValidName(unqualified(name))) throw new DirectiveError(`"${name}" is not a domain name`);
@@ -58,7 +61,7 @@ function literalMap(match: string, from: string, to: string): NameMap {
     case "substring":
       return (name) => (name.includes(from) ? name.split(from).join(to) : undefined);
     default:
-      throw new DirectiveError(`"${match}" is not one of exact, prefix, suffix, substring and regex`);
+      throw new DirectiveError(`"${matchType}" is not one of exact, prefix, suffix, substring and regex`);
   }
 }
 

@@ -19,11 +19,13 @@ interface Entry {
 
 function haveCommonNetwork(one: NamedService, other: NamedService): boolean {
   const isSameNamespace = one.namespace === other.namespace;
-  return (one.networks ?? []).some((own) =>
+  return (one.networks ?? []).some((network) =>
     other.networks?.some(
       (otherNetwork) =>
-        withoutSharedPrefix(own) === withoutSharedPrefix(otherNetwork) &&
-        (isSameNamespace || own !== withoutSharedPrefix(own) || otherNetwork !== withoutSharedPrefix(otherNetwork)),
+        withoutSharedPrefix(network) === withoutSharedPrefix(otherNetwork) &&
+        (isSameNamespace ||
+          network !== withoutSharedPrefix(network) ||
+          otherNetwork !== withoutSharedPrefix(otherNetwork)),
     ),
   );
 }
@@ -41,8 +43,9 @@ export class ShortNames {
       if (service.networks === undefined) continue;
       const add = (name: string, addresses: readonly string[]) =>
         this.#entries.set(name, [...(this.#entries.get(name) ?? []), { service, addresses }]);
-      const ready = () => service.endpoints.flatMap(({ members }) => members.map(({ address }) => address));
-      for (const name of [service.name, ...(service.otherNames ?? [])]) add(name, service.addresses ?? ready());
+      const readyAddresses = () => service.endpoints.flatMap(({ members }) => members.map(({ address }) => address));
+      for (const name of [service.name, ...(service.otherNames ?? [])])
+        add(name, service.addresses ?? readyAddresses());
       for (const { name, address } of service.pods ?? []) {
         add(name, [address]);
         this.#clients.set(address, service);
@@ -60,20 +63,22 @@ export class ShortNames {
    * the pod's search list.
    */
   find(name: string, client: string): string[] {
-    const source = this.#clients.get(client);
-    if (source === undefined) return [];
-    const suffix = `.${source.namespace}${this.#suffix}`;
-    const short = name.endsWith(suffix) ? name.slice(0, -suffix.length) : name;
-    const visible = (this.#entries.get(short) ?? []).filter(({ service }) => haveCommonNetwork(source, service));
-    const own = visible.filter(({ service }) => service.namespace === source.namespace);
+    const clientService = this.#clients.get(client);
+    if (clientService === undefined) return [];
+    const suffix = `.${clientService.namespace}${this.#suffix}`;
+    const shortName = name.endsWith(suffix) ? name.slice(0, -suffix.length) : name;
+    const visible = (this.#entries.get(shortName) ?? []).filter(({ service }) =>
+      haveCommonNetwork(clientService, service),
+    );
+    const inClientNamespace = visible.filter(({ service }) => service.namespace === clientService.namespace);
     // Resolve dotted names only within the client's namespace. Any namespace can join a shared network, and could
     // otherwise hijack a name such as example.com.
-    const found = own.length > 0 || short.includes(".") ? own : visible;
+    const found = inClientNamespace.length > 0 || shortName.includes(".") ? inClientNamespace : visible;
     return [...new Set(found.flatMap(({ addresses }) => addresses))];
   }
 
   /** Returns true if the query may come from a new Compose pod whose IP address is not in the records yet. */
-  isEarly(name: string, client: string): boolean {
+  mayBeFromNewPod(name: string, client: string): boolean {
     if (this.#clients.has(client) || !name.endsWith(this.#suffix)) return false;
     const [short = "", namespace = "", ...more] = name.slice(0, -this.#suffix.length).split(".");
     return more.length === 0 && this.#namespaces.has(namespace) && this.#entries.has(short);

@@ -45,9 +45,9 @@ export function parseTemplate(
   const fallthrough = block.flatMap(({ words: [option, ...fallthroughZones] }) =>
     option !== "fallthrough" ? [] : fallthroughZones.length === 0 ? ["."] : fallthroughZones.map(zoneOf),
   );
-  const [codeName = "NOERROR", ...surplus] = valuesOf("rcode");
+  const [codeName = "NOERROR", ...extraCodes] = valuesOf("rcode");
   const code = responseCodes.get(codeName);
-  if (code === undefined || surplus.length > 0)
+  if (code === undefined || extraCodes.length > 0)
     throw new DirectiveError(`"rcode" takes one of ${[...responseCodes.keys()].join(", ")}`);
   const patterns = valuesOf("match").map((source) => compiler.compile(source));
   const sample = { name: "a.example.", zone: "example.", type: typeName, pattern: undefined, groups: [] };

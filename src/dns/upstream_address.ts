@@ -6,9 +6,11 @@ import type { ServerAddress } from "./forwarder.ts";
  * undefined for anything else.
  */
 export function parseUpstreamAddress(text: string): ServerAddress | undefined {
-  const plain = text.replace(/^dns:\/\//, "");
-  if (ipFamily(plain) !== undefined) return `${plain}:53`;
-  const [, address = "", port = ""] = /^\[?([^\]]+?)\]?:(\d{1,5})$/.exec(plain) ?? [];
-  const number = Number(port);
-  return ipFamily(address) !== undefined && number >= 1 && number <= 65_535 ? `${address}:${number}` : undefined;
+  const withoutScheme = text.replace(/^dns:\/\//, "");
+  if (ipFamily(withoutScheme) !== undefined) return `${withoutScheme}:53`;
+  const [, address = "", port = ""] = /^\[?([^\]]+?)\]?:(\d{1,5})$/.exec(withoutScheme) ?? [];
+  const portNumber = Number(port);
+  return ipFamily(address) !== undefined && portNumber >= 1 && portNumber <= 65_535
+    ? `${address}:${portNumber}`
+    : undefined;
 }

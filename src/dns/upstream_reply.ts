@@ -46,13 +46,13 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
   if (questionEnd > bytes.length) return undefined;
   const isTruncated = hasTruncatedBit(bytes);
   const code = byteAt(bytes, 3) & 15;
-  const answers = uint16(bytes, 6);
+  const answerCount = uint16(bytes, 6);
   const answerEnds: number[] = [];
   const ttlOffsets: number[] = [];
   let end = questionEnd;
   let ttlSeconds = Number.POSITIVE_INFINITY;
   let negativeTtlSeconds: number | undefined;
-  for (let index = 0; index < answers + uint16(bytes, 8); index++) {
+  for (let index = 0; index < answerCount + uint16(bytes, 8); index++) {
     const fieldsOffset = skipName(bytes, end);
     if (fieldsOffset === undefined || fieldsOffset + 10 + uint16(bytes, fieldsOffset + 8) > bytes.length) {
       // Some servers truncate at a byte count and leave the record counts as they were.
@@ -62,19 +62,19 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
     end = fieldsOffset + 10 + uint16(bytes, fieldsOffset + 8);
     ttlOffsets.push(fieldsOffset + 4);
     const ttl = ttlAt(bytes, fieldsOffset + 4);
-    if (index < answers) {
+    if (index < answerCount) {
       answerEnds.push(end);
       ttlSeconds = Math.min(ttlSeconds, ttl);
     } else if (uint16(bytes, fieldsOffset) === recordType.SOA)
       negativeTtlSeconds = Math.min(ttl, ttlAt(bytes, end - 4), maxNegativeTtlSeconds);
   }
-  const isAnswer = code === responseCode.NOERROR && answers > 0;
+  const isAnswer = code === responseCode.NOERROR && answerCount > 0;
   const isNegative = !isAnswer && (code === responseCode.NOERROR || code === responseCode.NXDOMAIN);
   // A response with both answers and an SOA record is a CNAME chain that ends without a record of the requested type.
   const limitSeconds = negativeTtlSeconds ?? (isAnswer ? ttlSeconds : defaultNegativeTtlSeconds);
   const trimmed = new Uint8Array(bytes.subarray(0, end));
-  const authority = ttlOffsets.length - answerEnds.length;
-  trimmed.set([answerEnds.length >> 8, answerEnds.length & 255, authority >> 8, authority & 255, 0, 0], 6);
+  const authorityCount = ttlOffsets.length - answerEnds.length;
+  trimmed.set([answerEnds.length >> 8, answerEnds.length & 255, authorityCount >> 8, authorityCount & 255, 0, 0], 6);
   return {
     bytes: trimmed,
     code,
@@ -97,11 +97,16 @@ export function mayLackEdns(reply: Uint8Array): boolean {
 }
 
 /** Encodes an upstream reply for a client's query, reducing the TTLs by `ageSeconds`. */
-export function writeForwarded(query: Query, reply: UpstreamReply, ageSeconds: number, maxBytes: number): Uint8Array {
+export function encodeForwardedReply(
+  query: Query,
+  reply: UpstreamReply,
+  ageSeconds: number,
+  maxBytes: number,
+): Uint8Array {
   const opt = query.hasEdns ? optRecord(0, query.dnssecOk) : new Uint8Array();
   const isTooLong = reply.bytes.length + opt.length > maxBytes;
-  const fitting = isTooLong ? reply.answerEnds.filter((end) => end + opt.length <= maxBytes) : reply.answerEnds;
-  const length = isTooLong ? (fitting.at(-1) ?? reply.questionEnd) : reply.bytes.length;
+  const sentAnswerEnds = isTooLong ? reply.answerEnds.filter((end) => end + opt.length <= maxBytes) : reply.answerEnds;
+  const length = isTooLong ? (sentAnswerEnds.at(-1) ?? reply.questionEnd) : reply.bytes.length;
   const bytes = new Uint8Array(length + opt.length);
   bytes.set(reply.bytes.subarray(0, length));
   bytes.set(opt, length);
@@ -112,8 +117,8 @@ export function writeForwarded(query: Query, reply: UpstreamReply, ageSeconds: n
   bytes[2] = 0x80 | (isTruncated ? 0x02 : 0) | (byteAt(query.bytes, 2) & 0x01);
   // Pass on the AD bit only to clients that set the DO bit.
   bytes[3] = 0x80 | (query.dnssecOk ? byteAt(reply.bytes, 3) & 0x20 : 0) | (byteAt(query.bytes, 3) & 0x10) | reply.code;
-  bytes[6] = fitting.length >> 8;
-  bytes[7] = fitting.length & 255;
+  bytes[6] = sentAnswerEnds.length >> 8;
+  bytes[7] = sentAnswerEnds.length & 255;
   if (isTooLong) bytes[8] = bytes[9] = 0;
   bytes[10] = 0;
   bytes[11] = query.hasEdns ? 1 : 0;
@@ -147,11 +152,11 @@ export function decodeUpstreamReply(reply: UpstreamReply, ageSeconds: number): R
   for (const ttlOffset of ttlOffsets) {
     const owner = readName(bytes, start, true);
     const type = uint16(bytes, ttlOffset - 4);
-    const data = ttlOffset + 6;
-    const end = data + uint16(bytes, ttlOffset + 4);
-    const [offset, count] = nameLayouts.get(type) ?? [end - data, 0];
+    const dataOffset = ttlOffset + 6;
+    const end = dataOffset + uint16(bytes, ttlOffset + 4);
+    const [offset, count] = nameLayouts.get(type) ?? [end - dataOffset, 0];
     const names: string[] = [];
-    let position = data + offset;
+    let position = dataOffset + offset;
     while (names.length < count) {
       const name = readName(bytes, position, true);
       if (name === undefined) return failure;
@@ -160,7 +165,7 @@ export function decodeUpstreamReply(reply: UpstreamReply, ageSeconds: number): R
     }
     if (owner === undefined || position > end) return failure;
     const ttl = Math.max(0, ttlAt(bytes, ttlOffset) - ageSeconds);
-    const [before, after] = [bytes.subarray(data, data + offset), bytes.subarray(position, end)];
+    const [before, after] = [bytes.subarray(dataOffset, dataOffset + offset), bytes.subarray(position, end)];
     records.push({ name: owner.text, ttl, type: "other", code: type, before, names, after });
     start = end;
   }

@@ -13,11 +13,11 @@ import { Resolver } from "./resolver.ts";
 import { frameMessage, MessageReader } from "./tcp_framing.ts";
 import {
   decodeUpstreamReply,
+  encodeForwardedReply,
   isReplyTo,
   readUpstreamReply,
   type UpstreamReply,
   upstreamQuery,
-  writeForwarded,
 } from "./upstream_reply.ts";
 
 const seed = 21;
@@ -25,16 +25,16 @@ const label = fc.oneof(fc.constantFrom("a", "b", "example"), fc.stringMatching(/
 const name = fc.array(label, { minLength: 1, maxLength: 4 }).map((labels) => labels.join("."));
 const [uint16, uint31] = [fc.nat(65_535), fc.nat(2 ** 31 - 1)];
 const bytes = (maxLength: number) => fc.uint8Array({ minLength: 1, maxLength }).map((array) => Buffer.from(array));
-const typed = (type: string, data: fc.Arbitrary<unknown>) =>
+const recordOfType = (type: string, data: fc.Arbitrary<unknown>) =>
   fc.record({ name, ttl: uint31, data }).map((record) => ({ ...record, type }) as Answer);
 const record = fc.oneof(
-  typed("A", fc.ipV4()),
-  ...["CNAME", "NS", "PTR", "DNAME"].map((type) => typed(type, name)),
-  typed("MX", fc.record({ preference: uint16, exchange: name })),
-  typed("SRV", fc.record({ priority: uint16, weight: uint16, port: uint16, target: name })),
-  typed("SOA", fc.record({ mname: name, rname: name, serial: uint31, minimum: uint31 })),
-  typed("TXT", fc.array(bytes(255), { minLength: 1, maxLength: 3 })),
-  typed("UNKNOWN_65280", bytes(40)),
+  recordOfType("A", fc.ipV4()),
+  ...["CNAME", "NS", "PTR", "DNAME"].map((type) => recordOfType(type, name)),
+  recordOfType("MX", fc.record({ preference: uint16, exchange: name })),
+  recordOfType("SRV", fc.record({ priority: uint16, weight: uint16, port: uint16, target: name })),
+  recordOfType("SOA", fc.record({ mname: name, rname: name, serial: uint31, minimum: uint31 })),
+  recordOfType("TXT", fc.array(bytes(255), { minLength: 1, maxLength: 3 })),
+  recordOfType("UNKNOWN_65280", bytes(40)),
 );
 const records = fc.array(record, { maxLength: 30 });
 
@@ -75,7 +75,7 @@ describe("properties", () => {
         const reencoded = writeReply(query, decodeUpstreamReply(parseReply(original), 0), 65_535);
         // Reading our own output covers compression pointers, which dns-packet does not write.
         for (const output of [
-          writeForwarded(query, parseReply(original), 0, maxBytes),
+          encodeForwardedReply(query, parseReply(original), 0, maxBytes),
           writeReply(query, decodeUpstreamReply(parseReply(reencoded), 0), maxBytes),
         ]) {
           expect(output.length).toBeLessThanOrEqual(maxBytes);
@@ -112,7 +112,7 @@ describe("properties", () => {
   test("corrupt queries and upstream responses never produce a malformed or oversized reply", async () => {
     const edit = fc.tuple(fc.nat(400), fc.oneof(fc.constantFrom(0, 1, 12, 0x3f, 0xc0, 0xff), fc.nat(255)));
     const damage = fc.tuple(fc.array(edit, { maxLength: 4 }), fc.option(fc.nat(400), { freq: 2 }));
-    const damaged = (message: Uint8Array, [edits, length]: [[number, number][], number | null]) => {
+    const applyDamage = (message: Uint8Array, [edits, length]: [[number, number][], number | null]) => {
       const copy = new Uint8Array(message);
       for (const [at, value] of edits) copy[at % copy.length] = value;
       return copy.subarray(0, length ?? copy.length);
@@ -125,25 +125,25 @@ describe("properties", () => {
         damage,
         damage,
         transport,
-        async (queryName, answers, queryDamage, replyDamage, over) => {
+        async (queryName, answers, queryDamage, replyDamage, protocol) => {
           const resolver = resolverWith(async (_, query) => {
             const header = Buffer.from(query);
             header.set([0x81, 0x80, 0, 1, 0, answers.length, 0, 0, 0, 0], 2);
             const question = header.subarray(0, parseQuery(query).questionEnd);
-            const reply = damaged(Buffer.concat([question, encode({ answers }).subarray(12)]), replyDamage);
+            const reply = applyDamage(Buffer.concat([question, encode({ answers }).subarray(12)]), replyDamage);
             if (!isReplyTo(query, reply)) throw new Error("no response");
             return reply;
           });
           const valid = queryOf(queryName, "A", { udpBytes: 1232 });
           // The second valid query is served from the cache.
-          for (const query of [damaged(valid, queryDamage), valid, valid]) {
-            const reply = await resolver.answer(query, over);
+          for (const query of [applyDamage(valid, queryDamage), valid, valid]) {
+            const reply = await resolver.answer(query, protocol);
             if (reply === undefined) {
               expect(query.length < 12 || (query[2] ?? 0) >= 0x80).toBe(true);
               continue;
             }
             expect([...reply.subarray(0, 2)]).toEqual([...query.subarray(0, 2)]);
-            expect(reply.length).toBeLessThanOrEqual(over === "udp" ? 1232 : 65_535);
+            expect(reply.length).toBeLessThanOrEqual(protocol === "udp" ? 1232 : 65_535);
             if (reply[5] === 1) expect(parseReply(reply).bytes.length + 11 * (reply[11] ?? 0)).toBe(reply.length);
           }
         },
@@ -156,12 +156,12 @@ describe("properties", () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 700, size: "max" }), { maxLength: 8 });
     const sizes = fc.array(fc.oneof(fc.constant(1), fc.integer({ min: 1, max: 900 })), { minLength: 1 });
     fc.assert(
-      fc.property(messages, sizes, (sent, cuts) => {
+      fc.property(messages, sizes, (sent, chunkSizes) => {
         const stream = Buffer.concat(sent.map(frameMessage));
         const reader = new MessageReader();
         const read: Uint8Array[] = [];
         for (let at = 0, chunkIndex = 0; at < stream.length; chunkIndex++) {
-          const chunk = Buffer.from(stream.subarray(at, at + (cuts[chunkIndex % cuts.length] ?? 1)));
+          const chunk = Buffer.from(stream.subarray(at, at + (chunkSizes[chunkIndex % chunkSizes.length] ?? 1)));
           at += chunk.length;
           reader.push(chunk);
           chunk.fill(0);
@@ -181,9 +181,9 @@ describe("upstream servers", () => {
   );
   const headerOnly = (query: Uint8Array, flags: number) =>
     encode({ type: "response", id: decode(Buffer.from(query)).id, flags });
-  const countAddresses = async (respond: (query: Uint8Array, over: string) => Uint8Array) => {
-    const resolver = resolverWith(async (_, query, over) => {
-      const reply = respond(query, over);
+  const countAddresses = async (respond: (query: Uint8Array, protocol: string) => Uint8Array) => {
+    const resolver = resolverWith(async (_, query, protocol) => {
+      const reply = respond(query, protocol);
       if (!isReplyTo(query, reply)) throw new Error("no response");
       return reply;
     });
@@ -195,7 +195,7 @@ describe("upstream servers", () => {
     ["before the question", (query) => headerOnly(query, TRUNCATED_RESPONSE)],
   ])("a response that is truncated %s is fetched over TCP", async (_, truncated) => {
     expect(
-      await countAddresses((query, over) => (over === "udp" ? truncated(query) : responseTo(query, addresses))),
+      await countAddresses((query, protocol) => (protocol === "udp" ? truncated(query) : responseTo(query, addresses))),
     ).toBe(100);
   });
 

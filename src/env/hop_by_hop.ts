@@ -2,7 +2,7 @@
 import type { RawConnection } from "./http.ts";
 
 /** Headers that apply to a single connection and must not be forwarded (RFC 9110, 7.6.1). */
-const hopByHop = [
+const hopByHopHeaders = [
   "connection",
   "keep-alive",
   "proxy-authenticate",
@@ -18,9 +18,9 @@ export function wantsUpgrade({ headers }: Request): boolean {
   return /\bupgrade\b/i.test(headers.get("connection") ?? "") && headers.has("upgrade");
 }
 
-export function withoutHopByHop(headers: Headers): void {
+export function removeHopByHopHeaders(headers: Headers): void {
   const connectionOptions = (headers.get("connection") ?? "").split(",").map((token) => token.trim());
-  for (const name of [...hopByHop, ...connectionOptions]) if (/^[\w-]+$/.test(name)) headers.delete(name);
+  for (const name of [...hopByHopHeaders, ...connectionOptions]) if (/^[\w-]+$/.test(name)) headers.delete(name);
 }
 
 /** Copies data in both directions until both have ended or one fails. */

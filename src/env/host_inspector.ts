@@ -1,6 +1,6 @@
 /** Collects diagnostic information about the host. */
 export interface HostInspector {
-  inspect(where: {
+  inspect(options: {
     /** The node's data directory. The node does not have to be running. */
     readonly dataDir: string;
     /** The address of the Docker daemon, such as "unix:///var/run/docker.sock". */

@@ -7,9 +7,10 @@ import { OutboundError, outboundClient, retryAfterMs } from "./outbound.ts";
 
 type Step = Response | OutboundError | "hang";
 
-const status = (code: number, headers: Record<string, string> = {}) => new Response("", { status: code, headers });
-const refused = new OutboundError("refused", "ECONNREFUSED", "unsent");
-const reset = new OutboundError("reset", "ECONNRESET", "interrupted");
+const responseWith = (code: number, headers: Record<string, string> = {}) =>
+  new Response("", { status: code, headers });
+const refusedError = new OutboundError("refused", "ECONNREFUSED", "unsent");
+const resetError = new OutboundError("reset", "ECONNRESET", "interrupted");
 
 /** Sends a request to a fake server that responds to each attempt with the next of `steps`, and then with 200. */
 async function call(steps: Step[], init: ClientInit = {}) {
@@ -30,7 +31,7 @@ async function call(steps: Step[], init: ClientInit = {}) {
     random: { fraction: () => 0 },
     async transport(url, init) {
       sent.push({ url, atMs: clock.monotonicMs(), init });
-      const step = steps.shift() ?? status(200);
+      const step = steps.shift() ?? responseWith(200);
       if (step === "hang") return new Promise((_, reject) => init.signal?.addEventListener("abort", reject));
       if (step instanceof OutboundError) throw step;
       return step;
@@ -42,33 +43,38 @@ async function call(steps: Step[], init: ClientInit = {}) {
 }
 
 test("an idempotent request is attempted up to four times, with exponential back-off", async () => {
-  expect(await call([refused, reset, status(500)])).toMatchObject({
+  expect(await call([refusedError, resetError, responseWith(500)])).toMatchObject({
     result: 200,
     times: [0, 500, 1500, 3500],
     logged: [],
   });
-  const failed = await call([status(503), status(503), status(503), status(502), status(200)], { method: "PUT" });
+  const failed = await call(
+    [responseWith(503), responseWith(503), responseWith(503), responseWith(502), responseWith(200)],
+    { method: "PUT" },
+  );
   expect(failed).toMatchObject({
     result: 502,
     logged: [{ method: "PUT", host: "a.example", error: "HTTP status 502" }],
   });
-  expect((await call([status(404)])).times).toEqual([0]);
+  expect((await call([responseWith(404)])).times).toEqual([0]);
   expect((await call([new OutboundError("bad certificate", "CERT_HAS_EXPIRED", "permanent")])).times).toEqual([0]);
 });
 
 test("a POST is resent only if the caller allows it and the server did not process it", async () => {
-  expect((await call([refused], { method: "POST" })).times).toEqual([0]);
+  expect((await call([refusedError], { method: "POST" })).times).toEqual([0]);
   const init: ClientInit = { method: "POST", limits: { retry: "unprocessed" } };
-  expect((await call([refused, status(429), status(503)], init)).result).toBe(200);
-  for (const step of [reset, status(500), status(502), status(504)])
+  expect((await call([refusedError, responseWith(429), responseWith(503)], init)).result).toBe(200);
+  for (const step of [resetError, responseWith(500), responseWith(502), responseWith(504)])
     expect((await call([step], init)).times).toEqual([0]);
 });
 
 test("Retry-After is honoured unless the delay is too long", async () => {
-  expect((await call([status(429, { "retry-after": "7" })])).times).toEqual([0, 7000]);
-  expect((await call([status(503, { "retry-after": "Thu, 01 Jan 2026 00:00:09 GMT" })])).times).toEqual([0, 9000]);
-  expect(await call([status(429, { "retry-after": "3600" })])).toMatchObject({ result: 429, elapsedMs: 0 });
-  expect((await call([status(429, { "retry-after": "7" })], { limits: { totalMs: 5000 } })).result).toBe(429);
+  expect((await call([responseWith(429, { "retry-after": "7" })])).times).toEqual([0, 7000]);
+  expect((await call([responseWith(503, { "retry-after": "Thu, 01 Jan 2026 00:00:09 GMT" })])).times).toEqual([
+    0, 9000,
+  ]);
+  expect(await call([responseWith(429, { "retry-after": "3600" })])).toMatchObject({ result: 429, elapsedMs: 0 });
+  expect((await call([responseWith(429, { "retry-after": "7" })], { limits: { totalMs: 5000 } })).result).toBe(429);
   for (const value of ["-1", "1.5", "soon", ""])
     expect(retryAfterMs(new Headers({ "retry-after": value }), 0)).toBeUndefined();
 });
@@ -87,8 +93,12 @@ test("a response that exceeds the size limit is rejected, unless it is streamed"
 
 test("a redirect never changes the method, drops TLS or passes credentials to another origin", async () => {
   const post = { method: "POST", body: "x", headers: { "x-token": "t", "content-type": "text/plain" } };
-  for (const code of [301, 302, 303]) expect((await call([status(code, { location: "/b" })], post)).result).toBe(code);
-  const { sent } = await call([status(308, { location: "/b" }), status(307, { location: "https://c.example/" })], post);
+  for (const code of [301, 302, 303])
+    expect((await call([responseWith(code, { location: "/b" })], post)).result).toBe(code);
+  const { sent } = await call(
+    [responseWith(308, { location: "/b" }), responseWith(307, { location: "https://c.example/" })],
+    post,
+  );
   expect(
     sent.map(({ url, init }) => [url, init.method, init.body, [...new Headers(init.headers).keys()].join()]),
   ).toEqual([
@@ -96,10 +106,10 @@ test("a redirect never changes the method, drops TLS or passes credentials to an
     ["https://a.example/b", "POST", "x", "content-type,x-token"],
     ["https://c.example/", "POST", "x", "content-type"],
   ]);
-  expect((await call([status(301, { location: "/b" })])).result).toBe(200);
-  expect((await call([status(301, { location: "/b" })], { redirect: "manual" })).result).toBe(301);
-  expect((await call([status(301, { location: "http://a.example/" })])).result).toBe(301);
-  const loop = Array.from({ length: 20 }, () => status(302, { location: "/b" }));
+  expect((await call([responseWith(301, { location: "/b" })])).result).toBe(200);
+  expect((await call([responseWith(301, { location: "/b" })], { redirect: "manual" })).result).toBe(301);
+  expect((await call([responseWith(301, { location: "http://a.example/" })])).result).toBe(301);
+  const loop = Array.from({ length: 20 }, () => responseWith(302, { location: "/b" }));
   expect((await call(loop)).result).toContain("stopped after 10 redirects");
 });
 

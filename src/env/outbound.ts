@@ -56,7 +56,7 @@ const maxRedirects = 10;
 const logIntervalMs = 60_000;
 
 const idempotentMethods = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS"]);
-const unprocessedStatuses = new Set([429, 503]);
+const requestNotProcessedStatuses = new Set([429, 503]);
 const transientStatuses = new Set([408, 429, 500, 502, 503, 504]);
 /**
  * The headers that are kept on a cross-origin redirect. All others are dropped, because they may contain credentials.
@@ -140,16 +140,16 @@ function isRetryable(outcome: Response | OutboundError, retry: OutboundLimits["r
   if (retry === "never") return false;
   if (outcome instanceof OutboundError)
     return outcome.kind === "unsent" || (outcome.kind === "interrupted" && retry === "always");
-  return (retry === "always" ? transientStatuses : unprocessedStatuses).has(outcome.status);
+  return (retry === "always" ? transientStatuses : requestNotProcessedStatuses).has(outcome.status);
 }
 
 async function withRedirects(
   transport: Transport,
-  first: string,
+  initialUrl: string,
   call: Call,
   limits: OutboundLimits,
 ): Promise<Response> {
-  let url = new URL(first);
+  let url = new URL(initialUrl);
   let headers = new Headers(call.headers);
   for (let redirects = 0; ; redirects++) {
     const received = await transport(url.href, { ...call, headers }, limits);

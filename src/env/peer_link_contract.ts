@@ -27,7 +27,7 @@ const numberOf = (frame: Uint8Array | undefined) =>
   frame === undefined ? undefined : new DataView(frame.buffer, frame.byteOffset).getUint32(0);
 
 /** A cluster member that records the events and frames that its handler receives. */
-class Process {
+class TestPeer {
   readonly identity: PeerIdentity;
   readonly admitted = new Set<string>();
   readonly events: string[] = [];
@@ -73,16 +73,16 @@ class Process {
     this.#network = await this.#subject.complete(opening);
   }
 
-  admit(...others: readonly Process[]): this {
+  admit(...others: readonly TestPeer[]): this {
     for (const { key } of others) this.admitted.add(key);
     return this;
   }
 
-  dial(other: Process, ...addresses: readonly string[]): void {
+  dial(other: TestPeer, ...addresses: readonly string[]): void {
     this.network.setPeers([{ publicKey: other.key, addresses }]);
   }
 
-  isConnectedTo(other: Process): boolean {
+  isConnectedTo(other: TestPeer): boolean {
     return this.network.status().some(({ publicKey, connected }) => publicKey === other.key && connected);
   }
 
@@ -95,16 +95,16 @@ class Process {
 export function peerLinkContract(name: string, createSubject: () => Promise<PeerLinkUnderTest>): void {
   describe(`${name} meets the PeerLink contract`, () => {
     let subject: PeerLinkUnderTest;
-    let processes: Process[];
-    let a: Process;
-    let b: Process;
+    let peers: TestPeer[];
+    let a: TestPeer;
+    let b: TestPeer;
 
-    const newProcess = async (name: string) => {
-      const process = new Process(subject, await subject.identity(name));
-      processes.push(process);
-      return process;
+    const newPeer = async (name: string) => {
+      const peer = new TestPeer(subject, await subject.identity(name));
+      peers.push(peer);
+      return peer;
     };
-    const waitUntilConnected = (...all: readonly Process[]) =>
+    const waitUntilConnected = (...all: readonly TestPeer[]) =>
       subject.until(() => all.every(({ events }) => events.at(-1) === "connected"), "the connections");
     /** Connects `a` and `b`. Both listen and admit each other, and `a` dials. */
     const connect = async () => {
@@ -116,11 +116,11 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
 
     beforeEach(async () => {
       subject = await createSubject();
-      processes = [];
-      [a, b] = [await newProcess("a"), await newProcess("b")];
+      peers = [];
+      [a, b] = [await newPeer("a"), await newPeer("b")];
     });
     afterEach(async () => {
-      for (const process of processes) await process.close();
+      for (const peer of peers) await peer.close();
     });
 
     test("frames arrive intact and in order, in both directions over one connection", async () => {
@@ -212,7 +212,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
     });
 
     test("a peer is rejected until it is admitted, and then connects", async () => {
-      const c = await newProcess("c");
+      const c = await newPeer("c");
       await a.admit(b, c).open();
       await b.open();
       await c.admit(a).open();
@@ -248,7 +248,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
     });
 
     test("changing the peer list does not affect an open connection", async () => {
-      const c = await newProcess("c");
+      const c = await newPeer("c");
       await connect();
       await c.admit(a).open();
       a.admit(c).network.setPeers([
@@ -264,7 +264,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
     });
 
     test("a member of another cluster is rejected, and one without a cluster ID is accepted", async () => {
-      const c = await newProcess("c");
+      const c = await newPeer("c");
       await a.admit(b, c).open();
       b.clusterId = 8n;
       await b.admit(a).open();
@@ -279,7 +279,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
     });
 
     test("a peer with a different key is not accepted as the dialled peer", async () => {
-      const c = await newProcess("c");
+      const c = await newPeer("c");
       await a.admit(b, c).open();
       await b.admit(a).open();
       await c.admit(a).open();

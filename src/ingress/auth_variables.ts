@@ -24,21 +24,21 @@ const names = [
 
 export type AuthVariable = (typeof names)[number] | `${"http" | "cookie" | "arg"}_${string}`;
 
-const reference = /\$(?:\{(\w+)\}|(\w*))/g;
+const variablePattern = /\$(?:\{(\w+)\}|(\w*))/g;
 
 const isAuthVariable = (name: string): name is AuthVariable =>
   names.some((known) => known === name) || /^(http|cookie|arg)_\w/.test(name);
 
 /** Returns the first unsupported variable in a template, exactly as it is written there. */
 export function unsupportedVariable(template: string): string | undefined {
-  return [...template.matchAll(reference)].find(
+  return [...template.matchAll(variablePattern)].find(
     ([, bracedName, bareName]) => !isAuthVariable((bracedName ?? bareName ?? "").toLowerCase()),
   )?.[0];
 }
 
 /** Replaces each variable with its value. Values are not expanded again, even if they contain "$". */
 export function expandVariables(template: string, valueOfVariable: (name: AuthVariable) => string): string {
-  return template.replace(reference, (_, bracedName: string | undefined, bareName: string | undefined) => {
+  return template.replace(variablePattern, (_, bracedName: string | undefined, bareName: string | undefined) => {
     const name = (bracedName ?? bareName ?? "").toLowerCase();
     return isAuthVariable(name) ? valueOfVariable(name) : "";
   });

@@ -28,7 +28,7 @@ const forbiddenNetworks = [
 export function forbiddenAddressKind(address: string): string | undefined {
   const parsed = parseIp(address);
   if (parsed === undefined) return undefined;
-  const { family, value } = unmapped(parsed);
+  const { family, value } = unwrapMappedIpv4(parsed);
   return forbiddenNetworks.find(({ network }) => {
     if (network?.family !== family) return false;
     const hostBits = BigInt((family === "IPv4" ? 32 : 128) - network.length);
@@ -36,7 +36,7 @@ export function forbiddenAddressKind(address: string): string | undefined {
   })?.kind;
 }
 
-function unmapped(ip: IpNumber): IpNumber {
+function unwrapMappedIpv4(ip: IpNumber): IpNumber {
   return ip.family === "IPv6" && ip.value >> 32n === 0xffffn ? { family: "IPv4", value: ip.value & 0xffffffffn } : ip;
 }
 
@@ -47,8 +47,8 @@ export function parseBackendHost(host: string, clusterDomain = defaultClusterDom
     .replace(/\.$/, "")
     .replace(/^\[(.*)\]$/, "$1");
   const ip = parseIp(name);
-  if (ip !== undefined) return addressHost(formatIp(unmapped(ip)));
-  if (/(^|\.)localhost$/.test(name)) return forbidden(name, "a loopback name");
+  if (ip !== undefined) return addressHost(formatIp(unwrapMappedIpv4(ip)));
+  if (/(^|\.)localhost$/.test(name)) return rejectedHost(name, "a loopback name");
   // Reject names that end in a number, because resolvers treat "127.1", "0x7f000001" and "0177.0.0.1" as IP addresses.
   if (!/^[a-z0-9_-]+(\.[a-z0-9_-]+)*$/.test(name) || /(^|\.)(\d+|0x[0-9a-f]*)$/.test(name))
     return { type: "rejected", problem: `${JSON.stringify(host)} is neither a DNS name nor an IP address` };
@@ -57,21 +57,21 @@ export function parseBackendHost(host: string, clusterDomain = defaultClusterDom
     name.endsWith(`.${candidate}`),
   );
   const labels = (domain === undefined ? name : name.slice(0, -domain.length - 1)).split(".");
-  const [zone, namespace, first, hostname, ...more] = labels.toReversed();
-  if (namespace === undefined || first === undefined || more.length > 0) return { type: "name", name };
+  const [zone, namespace, serviceOrPod, hostname, ...more] = labels.toReversed();
+  if (namespace === undefined || serviceOrPod === undefined || more.length > 0) return { type: "name", name };
   if (zone === "svc")
-    return { type: "service", namespace, name: first, ...(hostname === undefined ? {} : { hostname }) };
-  const podAddress = first.replaceAll("-", ".");
+    return { type: "service", namespace, name: serviceOrPod, ...(hostname === undefined ? {} : { hostname }) };
+  const podAddress = serviceOrPod.replaceAll("-", ".");
   if (zone === "pod" && hostname === undefined && parseIp(podAddress) !== undefined) return addressHost(podAddress);
   return { type: "name", name };
 }
 
 function addressHost(address: string): BackendHost {
   const kind = forbiddenAddressKind(address);
-  return kind === undefined ? { type: "address", address } : forbidden(address, kind);
+  return kind === undefined ? { type: "address", address } : rejectedHost(address, kind);
 }
 
-function forbidden(host: string, kind: string): BackendHost {
+function rejectedHost(host: string, kind: string): BackendHost {
   const problem = `${host} is ${kind}, which would expose the node's private services. Use a Service or a routable address`;
   return { type: "rejected", problem };
 }

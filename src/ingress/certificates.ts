@@ -20,13 +20,13 @@ export type CertificateOrProblem = ServedCertificate | { readonly problem: strin
  * Caches the parsed certificate for each version of a Secret, because routes are recomputed whenever an endpoint
  * changes.
  */
-const parsed = new WeakMap<Observed<Secret>, CertificateOrProblem>();
+const parsedCertificates = new WeakMap<Observed<Secret>, CertificateOrProblem>();
 
 export function certificateIn(secret: Observed<Secret>): CertificateOrProblem {
-  let found = parsed.get(secret);
+  let found = parsedCertificates.get(secret);
   if (found === undefined) {
     found = parse(secret);
-    parsed.set(secret, found);
+    parsedCertificates.set(secret, found);
   }
   return found;
 }
@@ -59,8 +59,8 @@ const spki = (key: X509Certificate["publicKey"]) => key.export({ type: "spki", f
 function namesOf({ subjectAltName = "", subject }: X509Certificate): string[] {
   const names = subjectAltName.split(/, /).flatMap((name) => (name.startsWith("DNS:") ? [name.slice(4)] : []));
   // Older certificates have no subject alternative names. Fall back to the common name for those.
-  const common = /(?:^|\n)CN=([^\n]+)/.exec(subject)?.[1];
-  return (names.length > 0 || common === undefined ? names : [common]).map((name) => name.toLowerCase());
+  const commonName = /(?:^|\n)CN=([^\n]+)/.exec(subject)?.[1];
+  return (names.length > 0 || commonName === undefined ? names : [commonName]).map((name) => name.toLowerCase());
 }
 
 /**

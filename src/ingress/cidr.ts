@@ -5,16 +5,16 @@ export interface Cidr extends IpNumber {
   readonly prefixLength: number;
 }
 
-const bitsOf = { IPv4: 32, IPv6: 128 } as const;
+const addressBits = { IPv4: 32, IPv6: 128 } as const;
 
 /** Parses "10.0.0.0/8", "2001:db8::/32" or a bare address. Host bits are cleared, and an IPv4-mapped range is IPv4. */
 export function parseCidr(text: string): Cidr | undefined {
   const [address = "", length, ...extra] = text.split("/");
   const ip = parseIp(address);
   if (ip === undefined || extra.length > 0 || (length !== undefined && !/^\d{1,3}$/.test(length))) return undefined;
-  const prefixLength = length === undefined ? bitsOf[ip.family] : Number(length);
-  if (prefixLength > bitsOf[ip.family]) return undefined;
-  const hostBits = BigInt(bitsOf[ip.family] - prefixLength);
+  const prefixLength = length === undefined ? addressBits[ip.family] : Number(length);
+  if (prefixLength > addressBits[ip.family]) return undefined;
+  const hostBits = BigInt(addressBits[ip.family] - prefixLength);
   const value = (ip.value >> hostBits) << hostBits;
   if (ip.family === "IPv6" && value >> 32n === 0xffffn)
     return { family: "IPv4", value: value & 0xffffffffn, prefixLength: prefixLength - 96 };
@@ -40,7 +40,7 @@ export class CidrSet {
 
   constructor(cidrs: readonly string[]) {
     for (const { family, value, prefixLength } of cidrs.flatMap((text) => parseCidr(text) ?? [])) {
-      const hostBits = BigInt(bitsOf[family] - prefixLength);
+      const hostBits = BigInt(addressBits[family] - prefixLength);
       const groups = this.#prefixes[family];
       groups.set(hostBits, (groups.get(hostBits) ?? new Set<bigint>()).add(value >> hostBits));
     }

@@ -45,8 +45,8 @@ export async function findClosedRoutes(
   ]);
   const isProxyEnabled = nodes.some(({ status }) => status.conditions?.some(({ type }) => type === ingressReady));
   if (!isProxyEnabled) return [];
-  const secrets = new NamedObjects(reader, secretKind);
-  const configMaps = new NamedObjects(reader, configMapKind);
+  const secrets = new LazyObjectCache(reader, secretKind);
+  const configMaps = new LazyObjectCache(reader, configMapKind);
   const objects = {
     ingresses,
     classes,
@@ -62,13 +62,13 @@ export async function findClosedRoutes(
     const { findings } = ingressRoutes(objects, nowMs, owners);
     const loaded = await Promise.all([secrets.load(), configMaps.load()]);
     if (loaded.includes(true)) continue;
-    const found = findings
+    const closedRoutes = findings
       .filter(({ reason }) => reason === closedReason)
       .map(({ ingress, message }) => {
         const { namespace = "", name } = ingress.metadata;
         return { namespace, name, services: servicesOf(ingress), message };
       });
-    return [...new Map(found.map((route) => [JSON.stringify(route), route])).values()];
+    return [...new Map(closedRoutes.map((route) => [JSON.stringify(route), route])).values()];
   }
 }
 
@@ -78,7 +78,7 @@ function servicesOf({ spec: { rules = [], defaultBackend } }: Observed<Ingress>)
 }
 
 /** A lazy cache of objects. `get` records a missing object as pending, and `load` fetches the pending objects. */
-class NamedObjects<T extends KubeObject> {
+class LazyObjectCache<T extends KubeObject> {
   readonly #reader: ObjectReader;
   readonly #kind: Kind<T>;
   readonly #cache = new Map<string, Observed<T> | undefined>();

@@ -27,7 +27,7 @@ function consoleIngressIn(namespace: string = consoleIngress.namespace, annotati
 function routesOf(ingresses: readonly Observed<Ingress>[], { servers = ["192.0.2.11"], hasCa = true } = {}) {
   const base = clusterOf(ingresses);
   const metadata = { namespace: "default", name: "kubernetes" };
-  const api = stored<Service>({ metadata, spec: { ports: [{ name: "https", port: 443 }] } });
+  const apiService = stored<Service>({ metadata, spec: { ports: [{ name: "https", port: 443 }] } });
   const slice = stored<EndpointSlice>({
     metadata,
     addressType: "IPv4",
@@ -36,7 +36,7 @@ function routesOf(ingresses: readonly Observed<Ingress>[], { servers = ["192.0.2
   });
   const objects: IngressObjects = {
     ...base,
-    service: (namespace, name) => (name === "kubernetes" ? api : base.service(namespace, name)),
+    service: (namespace, name) => (name === "kubernetes" ? apiService : base.service(namespace, name)),
     slices: (namespace, name) => (name === "kubernetes" ? [slice] : base.slices(namespace, name)),
     configMap: () => (hasCa ? stored<ConfigMap>({ metadata, data: { "ca.crt": "the CA" } }) : undefined),
   };
@@ -62,7 +62,7 @@ test("the console returns 503 if the CA is missing or the Ingress is in another 
 });
 
 test("other Ingresses cannot change the routes or get the certificate of the console's host", () => {
-  const tenants = [
+  const tenantIngresses = [
     ingressOf("root", { paths: [{ host, to: "web" }], annotations: { "wherry.io/tls": "auto" } }),
     ingressOf("path", { paths: [{ host, path: "/console/app.js", type: "Exact", to: "web" }] }),
     ingressOf("wildcard", { paths: [{ host: "*.example.com", path: "/api", to: "web" }] }),
@@ -75,13 +75,18 @@ test("other Ingresses cannot change the routes or get the certificate of the con
       annotations: { [`${nginx}/canary`]: "true", [`${nginx}/canary-weight`]: "100" },
     }),
   ];
-  const all = [...tenants, consoleIngressIn()];
+  const all = [...tenantIngresses, consoleIngressIn()];
   const { secure, findings } = routesOf(all);
   const tableOf = (hosts: typeof secure) => hosts.find(({ name }) => name === host);
   expect(tableOf(secure)).toEqual(tableOf(routesOf([consoleIngressIn()]).secure));
   expect(responseFor(secure, "shop.example.com", "/api")).toBe("web");
-  const reserved = findings.filter(({ reason }) => reason === "HostReserved");
-  expect(reserved.map(({ ingress }) => ingress.metadata.name)).toEqual(["root", "path", "closing", "canary"]);
+  const reservedHostFindings = findings.filter(({ reason }) => reason === "HostReserved");
+  expect(reservedHostFindings.map(({ ingress }) => ingress.metadata.name)).toEqual([
+    "root",
+    "path",
+    "closing",
+    "canary",
+  ]);
   expect([...certificateSpecs(all, new HostOwners([], []))].map(([key, { hosts }]) => [key, hosts])).toEqual([
     ["shop/root-tls", []],
     ["kube-system/wherry-console-tls", [host]],

@@ -11,9 +11,9 @@ import type { HttpBackend, HttpHost, HttpRoute } from "./http_state.ts";
 import type { Report } from "./report.ts";
 import { findServicePort } from "./service_backends.ts";
 
-const key = "default/kubernetes:443";
+const apiServerBackendKey = "default/kubernetes:443";
 /** The name to verify the API servers' certificates against. Every API server's certificate includes it. */
-const name = "kubernetes.default.svc";
+const apiServerName = "kubernetes.default.svc";
 
 /**
  * Returns the backend for the API servers. The proxy verifies them against the cluster CA, and presents no client
@@ -23,13 +23,14 @@ export function apiServerBackend({ objects, report }: Pick<AnnotationContext, "o
   const ca = objects.configMap?.("kube-system", "kube-root-ca.crt")?.data?.["ca.crt"];
   const found = findServicePort(objects, "default", "kubernetes", 443);
   if ("problem" in found) report("BackendMissing", found.problem);
-  if ("problem" in found || ca === undefined) return { key, weight: 1, protocol: "https", endpoints: [] };
+  if ("problem" in found || ca === undefined)
+    return { key: apiServerBackendKey, weight: 1, protocol: "https", endpoints: [] };
   return {
-    key,
+    key: apiServerBackendKey,
     weight: 1,
     protocol: "https",
     endpoints: found.target.endpoints,
-    tls: { serverName: name, verify: { name, ca } },
+    tls: { serverName: apiServerName, verify: { name: apiServerName, ca } },
     // Pin each browser to one server, so that it reads its own writes and loads all files from the same release.
     hashBy: [{ variable: "remote_addr" }],
     filters: [
@@ -44,13 +45,13 @@ export function apiServerBackend({ objects, report }: Pick<AnnotationContext, "o
  */
 export function withConsoleHosts(
   hosts: readonly HttpHost[],
-  reserved: readonly string[],
+  reservedHosts: readonly string[],
   consoleTables: readonly HttpHost[],
 ): readonly HttpHost[] {
-  if (reserved.length === 0) return hosts;
+  if (reservedHosts.length === 0) return hosts;
   return [
-    ...hosts.filter((host) => !reserved.includes(host.name)),
-    ...reserved.map((host) => ({
+    ...hosts.filter((host) => !reservedHosts.includes(host.name)),
+    ...reservedHosts.map((host) => ({
       name: host,
       routes: consoleTables.find((candidate) => candidate.name === host)?.routes ?? [],
     })),
@@ -62,22 +63,26 @@ export function withConsoleHosts(
  * page names that server in a query parameter.
  */
 export function withSignInRoutes(host: HttpHost): HttpHost {
-  const toEachServer = (route: HttpRoute): HttpRoute[] => {
+  const signInRoutesOf = (route: HttpRoute): HttpRoute[] => {
     const [backend] = route.backends;
-    if (backend?.key !== key || backend.endpoints.length < 2) return [];
+    if (backend?.key !== apiServerBackendKey || backend.endpoints.length < 2) return [];
     return backend.endpoints.map((endpoint) => ({
       ...route,
       path: { type: "exact", value: "/console/session" },
       query: [{ name: consoleServerParameter, type: "exact", value: endpoint.address }],
-      backends: [{ ...backend, key: `${key}/${endpoint.address}`, endpoints: [endpoint] }],
+      backends: [{ ...backend, key: `${apiServerBackendKey}/${endpoint.address}`, endpoints: [endpoint] }],
     }));
   };
-  return { ...host, routes: host.routes.flatMap((route) => [...toEachServer(route), route]) };
+  return { ...host, routes: host.routes.flatMap((route) => [...signInRoutesOf(route), route]) };
 }
 
-export function reportReservedHosts(ingress: Observed<Ingress>, reserved: readonly string[], report: Report): void {
+export function reportReservedHosts(
+  ingress: Observed<Ingress>,
+  reservedHosts: readonly string[],
+  report: Report,
+): void {
   for (const { host = "" } of ingress.spec.rules ?? [])
-    if (reserved.includes(host.toLowerCase()))
+    if (reservedHosts.includes(host.toLowerCase()))
       report(
         "HostReserved",
         `${host} is the web console's hostname, so this Ingress does not serve it. Use another host`,

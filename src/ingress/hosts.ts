@@ -57,17 +57,21 @@ export function ingressHosts(
       ...candidates.flatMap((host) => byHost.get(host) ?? []),
       ...candidates.flatMap((host) => fallbacksByHost.get(host)?.map(({ route }) => route) ?? []),
     ];
-    const admitted = routes.filter((route) => {
+    const allowedRoutes = routes.filter((route) => {
       const namespace = namespaceOfRoute(route);
       return namespace === undefined || owners.reaches(namespace, name);
     });
-    if (!byHost.has(name) && admitted.length === routes.length) return [];
-    return { name, ...(name.startsWith("*.") ? { wildcardLabels: "one" } : {}), routes: reachable(admitted) };
+    if (!byHost.has(name) && allowedRoutes.length === routes.length) return [];
+    return {
+      name,
+      ...(name.startsWith("*.") ? { wildcardLabels: "one" } : {}),
+      routes: dropUnreachableRoutes(allowedRoutes),
+    };
   });
 }
 
 /** Drops all routes after the first catch-all route, because they are unreachable. */
-function reachable(routes: readonly HttpRoute[]): readonly HttpRoute[] {
+function dropUnreachableRoutes(routes: readonly HttpRoute[]): readonly HttpRoute[] {
   const last = routes.findIndex(
     ({ path, method, headers, query }) =>
       path.type === "prefix" && path.value === "/" && method === undefined && !headers?.length && !query?.length,

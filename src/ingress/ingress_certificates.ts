@@ -76,10 +76,10 @@ export class HostCertificates {
    * serve the host. Any wildcard certificate also counts if an Ingress lists the host under `tls`.
    */
   has(host: string): boolean {
-    const [exact = [], wildcard = []] = [host, host.replace(/^[^.]+/, "*")].map((name) => [
+    const [exactNamespaces = [], wildcardNamespaces = []] = [host, host.replace(/^[^.]+/, "*")].map((name) => [
       ...(this.#byHost.get(name) ?? []),
     ]);
-    if (wildcard.length > 0 && this.#tlsHosts.has(host)) return true;
-    return [...exact, ...wildcard].some((namespace) => this.#owners.reaches(namespace, host));
+    if (wildcardNamespaces.length > 0 && this.#tlsHosts.has(host)) return true;
+    return [...exactNamespaces, ...wildcardNamespaces].some((namespace) => this.#owners.reaches(namespace, host));
   }
 }

@@ -37,7 +37,7 @@ export type Serving = "own" | "adopted" | undefined;
  * Returns a function that decides whether Wherry serves an Ingress. Ingresses that belong to another installed
  * controller are not served.
  */
-export function servedIngresses(classes: Iterable<Observed<IngressClass>>): (ingress: Observed<Ingress>) => Serving {
+export function createServingCheck(classes: Iterable<Observed<IngressClass>>): (ingress: Observed<Ingress>) => Serving {
   const controllers = new Map<string, string | undefined>();
   let hasOtherDefault = false;
   for (const ingressClass of classes) {
@@ -54,7 +54,7 @@ export function servedIngresses(classes: Iterable<Observed<IngressClass>>): (ing
 }
 
 /** Whether the Ingress was written for ingress-nginx, so that its author expects that controller's defaults. */
-export function isForNginx(ingress: Observed<Ingress>): boolean {
+export function isWrittenForNginx(ingress: Observed<Ingress>): boolean {
   const annotations = Object.keys(ingress.metadata.annotations ?? {});
   return classNameOf(ingress) === "nginx" || annotations.some((name) => name.startsWith(nginxPrefix));
 }
@@ -63,7 +63,7 @@ export const nginxPrefix = "nginx.ingress.kubernetes.io/";
 export const traefikPrefix = "traefik.ingress.kubernetes.io/";
 
 /** Whether the Ingress was written for Traefik, so that its author expects Traefik's defaults. */
-export function isForTraefik(ingress: Observed<Ingress>): boolean {
+export function isWrittenForTraefik(ingress: Observed<Ingress>): boolean {
   const className = classNameOf(ingress);
   const annotations = Object.keys(ingress.metadata.annotations ?? {});
   return (
@@ -72,7 +72,7 @@ export function isForTraefik(ingress: Observed<Ingress>): boolean {
 }
 
 /** Whether the Ingress was written for F5's NGINX Ingress Controller, whose class is also called "nginx". */
-export function isForF5({ metadata }: Observed<Ingress>): boolean {
+export function isWrittenForF5({ metadata }: Observed<Ingress>): boolean {
   return Object.keys(metadata.annotations ?? {}).some((name) =>
     /^(nginx\.(org|com)|appprotect(dos)?\.f5\.com)\//.test(name),
   );

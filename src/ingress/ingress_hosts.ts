@@ -7,7 +7,7 @@ import { isChallengePath, tlsOf } from "./managed_tls.ts";
  * no TLSRoute may capture. Hosts that an Ingress's namespace is not allowed to use are left out.
  */
 export function ingressHostsOf({ served, owners, reservedHosts, certificates }: IngressRoutes) {
-  const certified = new Set(certificates.flatMap(({ hosts }) => hosts));
+  const certificateHosts = new Set(certificates.flatMap(({ hosts }) => hosts));
   const all = new Set(reservedHosts);
   const withTls = new Set(reservedHosts);
   for (const ingress of served) {
@@ -24,7 +24,7 @@ export function ingressHostsOf({ served, owners, reservedHosts, certificates }: 
       // its certificate is renewed.
       const hasPaths = http?.paths.some(({ path = "" }) => !isChallengePath(path)) === true;
       const isServed = hasPaths || ingress.spec.defaultBackend !== undefined;
-      const hasCertificate = certified.has(host) || certified.has(host.replace(/^[^.]+/, "*"));
+      const hasCertificate = certificateHosts.has(host) || certificateHosts.has(host.replace(/^[^.]+/, "*"));
       add(host, isServed && (tls.length > 0 || hasCertificate));
     }
   }

@@ -29,7 +29,7 @@ function expectResponses(ingresses: readonly Observed<Ingress>[], responses: Rea
   expect(Object.fromEntries(found)).toEqual(responses);
 }
 
-const messages = (specs: IngressSpecs, objects?: Parameters<typeof clusterOf>[1], atMs = nowMs) =>
+const findingMessages = (specs: IngressSpecs, objects?: Parameters<typeof clusterOf>[1], atMs = nowMs) =>
   ingressRoutes(clusterOf([ingressOf("web", specs)], objects), atMs).findings.map(
     ({ reason, message }) => `${reason}: ${message}`,
   );
@@ -88,16 +88,16 @@ test("an unmatched request goes to its Ingress's default backend, or else to the
 
 test("the older Ingress wins a path conflict on a shared host, and the newer one gets an event", () => {
   const older = ingressOf("older", { paths: [{ host, path: "/a", to: "older" }] });
-  const younger = ingressOf("younger", {
+  const newer = ingressOf("younger", {
     paths: [
       { host, path: "/a/", to: "younger" },
       { host, path: "/b", to: "younger" },
     ],
   });
-  expectResponses([younger, older], { [`${host} /a`]: "older", [`${host} /b`]: "younger" });
-  const [finding, ...others] = ingressRoutes(clusterOf([younger, older]), nowMs).findings;
+  expectResponses([newer, older], { [`${host} /a`]: "older", [`${host} /b`]: "younger" });
+  const [finding, ...others] = ingressRoutes(clusterOf([newer, older]), nowMs).findings;
   expect(others).toEqual([]);
-  expect(finding).toMatchObject({ ingress: younger, reason: "PathTaken", type: "Warning" });
+  expect(finding).toMatchObject({ ingress: newer, reason: "PathTaken", type: "Warning" });
   expect(finding?.message).toContain("the older Ingress shop/older has it");
 });
 
@@ -111,7 +111,7 @@ test("a backend port is found by number or name, and a missing one gives 503 and
     "x /no-service": "503",
     "x /port": "503",
   });
-  expect(messages(specs)).toEqual([
+  expect(findingMessages(specs)).toEqual([
     'BackendMissing: there is no Service "no-service" in namespace "shop"',
     'BackendMissing: Service "web" has no TCP port 81: it has 80 (http)',
   ]);
@@ -132,18 +132,18 @@ test("the IngressClasses determine which Ingresses Wherry serves", () => {
   expect(servedWith(customClass)).toEqual(["none", "wherry", "mine", "nginx", "traefik"]);
   expect(servedWith(classOf("nginx", "k8s.io/ingress-nginx"))).toEqual(["none", "wherry", "traefik"]);
   expect(servedWith(classOf("other", "example.com/other", true))).toEqual(["wherry", "nginx", "traefik"]);
-  expect(messages({ defaultBackend: "web", className: "nginx" })).toEqual([
+  expect(findingMessages({ defaultBackend: "web", className: "nginx" })).toEqual([
     'ServedByWherry: there is no IngressClass "nginx", so Wherry serves this Ingress',
   ]);
 });
 
 test("certificates are served by host, exact names first, and their problems are reported", () => {
   const [wild, shop] = [certificateSecret("wild", "*.example.com"), certificateSecret("shop", host)];
-  const mixed = stored({
+  const mismatchedSecret = stored({
     metadata: { name: "mixed" },
     data: { ...shop.data, "tls.key": wild.data?.["tls.key"] ?? "" },
   });
-  const secrets = [wild, shop, mixed];
+  const secrets = [wild, shop, mismatchedSecret];
   const withTls = (secretName: string, hosts?: string[]) => ({
     defaultBackend: "web",
     tls: [{ secretName, ...(hosts && { hosts }) }],
@@ -153,11 +153,13 @@ test("certificates are served by host, exact names first, and their problems are
   const { certificates } = mergedState(ingressRoutes(clusterOf(both, { secrets }), nowMs), noGateways, true);
   expect(certificates.map(({ hosts }) => hosts)).toEqual([[host], ["*.example.com"]]);
   expect(certificates[0]?.certificate).toStartWith("-----BEGIN CERTIFICATE-----");
-  const reason = (specs: IngressSpecs, atMs?: number) => messages(specs, { secrets }, atMs).join("; ");
-  expect(reason(withTls("none"))).toStartWith('TLSSecretMissing: Secret "none" does not exist');
-  expect(reason(withTls("mixed"))).toStartWith('TLSSecretUnusable: Secret "mixed" has a tls.key that does not match');
-  expect(reason(withTls("shop"), 4_000_000_000_000)).toContain('the certificate in Secret "shop" expired on 20');
-  expect(reason(withTls("shop", ["other.example.com"]))).toContain(`is for ${host}, not for other.example.com`);
+  const findingsText = (specs: IngressSpecs, atMs?: number) => findingMessages(specs, { secrets }, atMs).join("; ");
+  expect(findingsText(withTls("none"))).toStartWith('TLSSecretMissing: Secret "none" does not exist');
+  expect(findingsText(withTls("mixed"))).toStartWith(
+    'TLSSecretUnusable: Secret "mixed" has a tls.key that does not match',
+  );
+  expect(findingsText(withTls("shop"), 4_000_000_000_000)).toContain('the certificate in Secret "shop" expired on 20');
+  expect(findingsText(withTls("shop", ["other.example.com"]))).toContain(`is for ${host}, not for other.example.com`);
 });
 
 test("plain HTTP is redirected to HTTPS only for Ingresses written for ingress-nginx", () => {

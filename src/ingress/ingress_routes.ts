@@ -10,12 +10,12 @@ import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 import { certificateHosts } from "./annotations/certificate_hosts.ts";
-import { closedHosts } from "./annotations/closed_hosts.ts";
+import { createHostCloser } from "./annotations/closed_hosts.ts";
 import { reportReservedHosts, withConsoleHosts, withSignInRoutes } from "./console_routes.ts";
 import type { HostRoute } from "./hosts.ts";
 import type { HttpFilter, HttpHost } from "./http_state.ts";
 import { HostCertificates } from "./ingress_certificates.ts";
-import { classNameOf, servedIngresses } from "./ingress_classes.ts";
+import { classNameOf, createServingCheck } from "./ingress_classes.ts";
 import { challengePath, challengeSecret, challengesIn, isChallengePath, tlsModeOf, tlsOf } from "./managed_tls.ts";
 import { allowedIngress } from "./owners/allowed_ingress.ts";
 import { ingressClaims } from "./owners/host_claims.ts";
@@ -72,11 +72,11 @@ export function ingressRoutes(
   nowMs: number,
   owners = new HostOwners(ingressClaims(objects), []),
 ): IngressRoutes {
-  const servingOf = servedIngresses(objects.classes);
+  const servingOf = createServingCheck(objects.classes);
   const served = objects.ingresses.filter((ingress) => servingOf(ingress) !== undefined).sort(olderFirst);
   // Findings are deduplicated by key, because each rule is processed once per listener.
   const findings = new Map<string, IngressFinding>();
-  const reporter = (ingress: Observed<Ingress>, type: IngressFinding["type"] = "Warning"): Report => {
+  const reporterFor = (ingress: Observed<Ingress>, type: IngressFinding["type"] = "Warning"): Report => {
     const { namespace, name } = ingress.metadata;
     return (reason, message) =>
       findings.set(`${namespace}/${name} ${reason} ${message}`, { ingress, type, reason, message });
@@ -86,20 +86,20 @@ export function ingressRoutes(
   const reservedHosts = consoleIngresses.flatMap(consoleHosts);
   const oversized = oversizedIngresses(served);
   const rejected = new Set<string>();
-  const others = served.flatMap((ingress) => {
+  const regularIngresses = served.flatMap((ingress) => {
     if (consoleIngresses.includes(ingress)) return [];
-    const report = reporter(ingress);
+    const report = reporterFor(ingress);
     reportReservedHosts(ingress, reservedHosts, report);
     if (oversized.has(ingress)) report(tooManyRoutesReason, `this Ingress is not served: ${limitMessage}`);
     const allowed = oversized.has(ingress) ? undefined : withoutForeignHosts(ingress, owners, reservedHosts, report);
     if (allowed === undefined) rejected.add(ingress.metadata.uid);
     return allowed ?? [];
   });
-  for (const ingress of [...consoleIngresses, ...others]) {
+  for (const ingress of [...consoleIngresses, ...regularIngresses]) {
     const { namespace = "" } = ingress.metadata;
-    certificates.add(ingress, (name) => objects.secret(namespace, name, "certificate"), reporter(ingress));
+    certificates.add(ingress, (name) => objects.secret(namespace, name, "certificate"), reporterFor(ingress));
     if (servingOf(ingress) === "adopted")
-      reporter(ingress, "Normal")(
+      reporterFor(ingress, "Normal")(
         "ServedByWherry",
         `there is no IngressClass "${classNameOf(ingress)}", so Wherry serves this Ingress`,
       );
@@ -109,23 +109,23 @@ export function ingressRoutes(
   const hasCertificate = (host: string) => certificates.has(host);
   const tablesOf = (ingresses: readonly Observed<Ingress>[], overrides: Partial<ParsedIngress> = {}) => {
     const parsed = ingresses.map((ingress) => ({
-      ...parseIngress({ ingress, objects, report: reporter(ingress) }),
+      ...parseIngress({ ingress, objects, report: reporterFor(ingress) }),
       ...overrides,
     }));
-    const mains = parsed.filter(({ settings }) => settings.canary === undefined);
+    const mainIngresses = parsed.filter(({ settings }) => settings.canary === undefined);
     const canaries = new Canaries(parsed, owners);
-    const closeHosts = closedHosts(ingresses, owners, reporter);
-    const withClientCertificates = certificateHosts(ingresses, objects, owners, reporter);
+    const closeHosts = createHostCloser(ingresses, owners, reporterFor);
+    const withClientCertificates = certificateHosts(ingresses, objects, owners, reporterFor);
     const hostsOf = (isSecure: boolean) =>
       withClientCertificates(
-        closeHosts(listenerHosts(mains, challenges, { isSecure, hasCertificate, canaries, owners })),
+        closeHosts(listenerHosts(mainIngresses, challenges, { isSecure, hasCertificate, canaries, owners })),
         isSecure,
       );
     const tables = { plain: hostsOf(false), secure: hostsOf(true) };
     canaries.reportUnused();
     return tables;
   };
-  const shared = tablesOf(others);
+  const regularTables = tablesOf(regularIngresses);
   // Translate the console's Ingress separately, so that no other Ingress can add a path, a canary or a host-wide
   // annotation to its host.
   const consoleTables = tablesOf(consoleIngresses, { schemes: { http: false, https: true } });
@@ -133,8 +133,8 @@ export function ingressRoutes(
     served,
     rejected,
     owners,
-    plain: withConsoleHosts(shared.plain, reservedHosts, consoleTables.plain),
-    secure: withConsoleHosts(shared.secure, reservedHosts, consoleTables.secure.map(withSignInRoutes)),
+    plain: withConsoleHosts(regularTables.plain, reservedHosts, consoleTables.plain),
+    secure: withConsoleHosts(regularTables.secure, reservedHosts, consoleTables.secure.map(withSignInRoutes)),
     certificates: certificates.offers,
     reservedHosts,
     findings: [...findings.values()],
@@ -152,26 +152,28 @@ const solverAdvice =
 function withoutForeignHosts(
   ingress: Observed<Ingress>,
   owners: HostOwners,
-  reserved: readonly string[],
+  reservedHosts: readonly string[],
   report: Report,
 ) {
   const { namespace = "" } = ingress.metadata;
   const { allowed, rejectedRules, rejectedCertificates } = allowedIngress(ingress, owners);
-  const reported = (hosts: readonly string[]) =>
-    hosts.filter((host) => !reserved.includes(host)).slice(0, maxReportedHosts);
-  const isSolver = ingress.spec.rules?.every(({ http }) => http?.paths.every(({ path = "" }) => isChallengePath(path)));
-  for (const host of reported(rejectedRules))
-    report(hostTakenReason, owners.rejectionMessage(namespace, host) + (isSolver ? solverAdvice : ""));
-  const issued = tlsModeOf(ingress) === "internal" ? tlsOf(ingress).flatMap(({ hosts = [] }) => hosts) : [];
-  for (const wildcard of reported(issued.filter((host) => host.startsWith("*.")))) {
-    const foreign = owners.foreignHostUnder(namespace, wildcard.toLowerCase());
-    if (foreign !== undefined)
+  const hostsToReport = (hosts: readonly string[]) =>
+    hosts.filter((host) => !reservedHosts.includes(host)).slice(0, maxReportedHosts);
+  const isAcmeSolver = ingress.spec.rules?.every(({ http }) =>
+    http?.paths.every(({ path = "" }) => isChallengePath(path)),
+  );
+  for (const host of hostsToReport(rejectedRules))
+    report(hostTakenReason, owners.rejectionMessage(namespace, host) + (isAcmeSolver ? solverAdvice : ""));
+  const internalTlsHosts = tlsModeOf(ingress) === "internal" ? tlsOf(ingress).flatMap(({ hosts = [] }) => hosts) : [];
+  for (const wildcard of hostsToReport(internalTlsHosts.filter((host) => host.startsWith("*.")))) {
+    const foreignHost = owners.foreignHostUnder(namespace, wildcard.toLowerCase());
+    if (foreignHost !== undefined)
       report(
         "TLSHostTaken",
-        `${wildcard} would cover a host of namespace "${owners.ownerOf(foreign)}", so new certificates list this namespace's hosts instead. For a wildcard, ask that namespace to add "${namespace}" to its annotation ${shareHostsAnnotation}`,
+        `${wildcard} would cover a host of namespace "${owners.ownerOf(foreignHost)}", so new certificates list this namespace's hosts instead. For a wildcard, ask that namespace to add "${namespace}" to its annotation ${shareHostsAnnotation}`,
       );
   }
-  for (const host of reported(rejectedCertificates))
+  for (const host of hostsToReport(rejectedCertificates))
     report("TLSHostTaken", `a certificate is neither served nor issued: ${owners.rejectionMessage(namespace, host)}`);
   return allowed;
 }

@@ -22,7 +22,7 @@ export function mergedState(
   }
   for (const listener of gateways.listeners) {
     const existing = listeners.get(listener.port);
-    const hosts = existing ? merged(existing.hosts, listener.hosts) : listener.hosts;
+    const hosts = existing ? mergeHosts(existing.hosts, listener.hosts) : listener.hosts;
     // Reserve the console's host on every port, because a browser sends the console's cookie to all ports of that host.
     listeners.set(listener.port, {
       ...(existing ?? listener),
@@ -40,12 +40,12 @@ export function mergedState(
   };
 }
 
-function merged(fromIngresses: readonly HttpHost[], fromGateways: readonly HttpHost[]): HttpHost[] {
+function mergeHosts(fromIngresses: readonly HttpHost[], fromGateways: readonly HttpHost[]): HttpHost[] {
   const hosts = new Map(fromIngresses.map((host) => [host.name, host]));
   for (const host of fromGateways) {
     const existing = hosts.get(host.name);
     if (existing === undefined) hosts.set(host.name, host);
-    else hosts.set(host.name, { ...host, routes: interleaved(existing.routes, host.routes) });
+    else hosts.set(host.name, { ...host, routes: interleaveRoutes(existing.routes, host.routes) });
   }
   return [...hosts.values()];
 }
@@ -54,12 +54,15 @@ function merged(fromIngresses: readonly HttpHost[], fromGateways: readonly HttpH
  * Merges two route lists while preserving the order of each. Sorting them together could move a rule without a host
  * ahead of the host's own rules, and so bypass their access control.
  */
-function interleaved(fromIngresses: readonly HttpRoute[], fromGateways: readonly HttpRoute[]): HttpRoute[] {
+function interleaveRoutes(fromIngresses: readonly HttpRoute[], fromGateways: readonly HttpRoute[]): HttpRoute[] {
   const routes: HttpRoute[] = [];
   const remainingGatewayRoutes = [...fromGateways];
   for (const route of fromIngresses) {
-    const stop = remainingGatewayRoutes.findIndex((other) => compareRoutes(other, route) >= 0);
-    routes.push(...remainingGatewayRoutes.splice(0, stop < 0 ? remainingGatewayRoutes.length : stop), route);
+    const firstLaterIndex = remainingGatewayRoutes.findIndex((other) => compareRoutes(other, route) >= 0);
+    routes.push(
+      ...remainingGatewayRoutes.splice(0, firstLaterIndex < 0 ? remainingGatewayRoutes.length : firstLaterIndex),
+      route,
+    );
   }
   return [...routes, ...remainingGatewayRoutes];
 }

@@ -15,7 +15,7 @@ export interface WatchOptions {
   readonly log: Log;
 }
 
-interface Watched<T extends KubeObject> {
+interface ObjectWatch<T extends KubeObject> {
   readonly informer: Informer<T>;
   readonly abort: AbortController;
   isWanted: boolean;
@@ -25,14 +25,14 @@ interface Watched<T extends KubeObject> {
 export class NamedObjects<T extends KubeObject> {
   readonly #kind: Kind<T>;
   readonly #options: WatchOptions;
-  readonly #changed: () => void;
+  readonly #onChange: () => void;
   readonly #signal: AbortSignal;
-  readonly #watched = new Map<string, Watched<T>>();
+  readonly #watched = new Map<string, ObjectWatch<T>>();
 
-  constructor(kind: Kind<T>, options: WatchOptions, changed: () => void, signal: AbortSignal) {
+  constructor(kind: Kind<T>, options: WatchOptions, onChange: () => void, signal: AbortSignal) {
     this.#kind = kind;
     this.#options = options;
-    this.#changed = changed;
+    this.#onChange = onChange;
     this.#signal = signal;
   }
 
@@ -69,11 +69,11 @@ export class NamedObjects<T extends KubeObject> {
     await Promise.all([...this.#watched.values()].map(({ informer }) => informer.synced));
   }
 
-  #watch(key: string, namespace: string, name: string): Watched<T> {
+  #watch(key: string, namespace: string, name: string): ObjectWatch<T> {
     const select = { namespace, fieldSelector: `metadata.name=${name}` };
     const informer = new Informer(this.#kind, { ...this.#options, select });
-    const changed = () => this.#changed();
-    informer.on({ add: changed, update: changed, delete: changed });
+    const onChange = () => this.#onChange();
+    informer.on({ add: onChange, update: onChange, delete: onChange });
     const watched = { informer, abort: abortedWith(this.#signal), isWanted: true };
     this.#watched.set(key, watched);
     informer.run(watched.abort.signal).catch(() => undefined);
@@ -82,7 +82,7 @@ export class NamedObjects<T extends KubeObject> {
 }
 
 export class NamedSecrets extends NamedObjects<Secret> {
-  constructor(options: WatchOptions, changed: () => void, signal: AbortSignal) {
-    super(secretKind, options, changed, signal);
+  constructor(options: WatchOptions, onChange: () => void, signal: AbortSignal) {
+    super(secretKind, options, onChange, signal);
   }
 }

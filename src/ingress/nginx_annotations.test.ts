@@ -62,14 +62,14 @@ test("the annotations limit retries", () => {
 });
 
 test("proxy-ssl-verify verifies the backend with the Secret's CA, and returns 503 if the Secret is unusable", () => {
-  const verified = { "backend-protocol": "HTTPS", "proxy-ssl-verify": "on", "proxy-ssl-secret": "shop/ca" };
-  expect(routeWith(verified)?.backends[0]?.tls).toEqual({ verify: { name: "web.shop.svc", ca: caPem } });
+  const verifyAnnotations = { "backend-protocol": "HTTPS", "proxy-ssl-verify": "on", "proxy-ssl-secret": "shop/ca" };
+  expect(routeWith(verifyAnnotations)?.backends[0]?.tls).toEqual({ verify: { name: "web.shop.svc", ca: caPem } });
   expect(
-    routeWith({ ...verified, "proxy-ssl-name": "db.test", "proxy-ssl-server-name": "on" })?.backends[0]?.tls,
+    routeWith({ ...verifyAnnotations, "proxy-ssl-name": "db.test", "proxy-ssl-server-name": "on" })?.backends[0]?.tls,
   ).toEqual({ serverName: "db.test", verify: { name: "db.test", ca: caPem } });
-  expect(routeWith({ ...verified, "proxy-ssl-verify": "off" })?.backends[0]?.tls).toBeUndefined();
+  expect(routeWith({ ...verifyAnnotations, "proxy-ssl-verify": "off" })?.backends[0]?.tls).toBeUndefined();
   for (const secret of ["shop/missing", "other/ca"])
-    expect(routeWith({ ...verified, "proxy-ssl-secret": secret })).toMatchObject({
+    expect(routeWith({ ...verifyAnnotations, "proxy-ssl-secret": secret })).toMatchObject({
       filters: [{ status: 503 }],
       backends: [],
     });
@@ -118,14 +118,14 @@ test("a line break in a value never reaches a header", () => {
 });
 
 test("an unused annotation is reported unless it matches Wherry's own behaviour", () => {
-  const { ignored, unenforceable: missingGuards } = settingsOf({
+  const { ignored, unenforceable } = settingsOf({
     "proxy-buffering": "off",
     "websocket-services": "web",
     "enable-global-auth": "false",
     "configuration-snippet": "more_set_headers x",
   });
   expect(ignored).toEqual(["nginx.ingress.kubernetes.io/configuration-snippet"]);
-  expect(missingGuards).toEqual([]);
+  expect(unenforceable).toEqual([]);
 });
 
 test("app-root redirects requests for / on every host", () => {

@@ -14,22 +14,22 @@ import { ownGatewayClass } from "./gateway/gateway_objects.ts";
 import type { HttpHost, HttpRoute } from "./http_state.ts";
 import type { IngressObjects } from "./ingress_routes.ts";
 
-let created = 0;
+let objectCount = 0;
 
 /** The object as the API server would return it. Each call gives a later creation time. */
 export function stored<T extends KubeObject>(object: T): Observed<T> {
-  created++;
+  objectCount++;
   const { metadata } = object;
-  const creationTimestamp = new Date(1_700_000_000_000 + created * 1000).toISOString();
-  const full = {
-    uid: `uid-${created}`,
-    resourceVersion: `${created}`,
+  const creationTimestamp = new Date(1_700_000_000_000 + objectCount * 1000).toISOString();
+  const fullMetadata = {
+    uid: `uid-${objectCount}`,
+    resourceVersion: `${objectCount}`,
     namespace: "shop",
     creationTimestamp,
     ...metadata,
   };
   // Safe cast: tests supply every field that the code under test reads.
-  return { status: {}, ...object, metadata: full } as unknown as Observed<T>;
+  return { status: {}, ...object, metadata: fullMetadata } as unknown as Observed<T>;
 }
 
 export interface PathSpec {
@@ -105,11 +105,11 @@ export function clusterOf(
 
 /** Finds the route for a request, using the same rules as the ingress proxy. */
 export function routeFor(hosts: readonly HttpHost[], host: string, path: string): HttpRoute | undefined {
-  const wildcard = (name: string, labels: HttpHost["wildcardLabels"]) =>
+  const matchesWildcard = (name: string, labels: HttpHost["wildcardLabels"]) =>
     name.startsWith("*.") && (labels === "many" ? host.endsWith(name.slice(1)) : matchesHost([name], host));
   const table =
     hosts.find(({ name }) => name === host) ??
-    hosts.find(({ name, wildcardLabels }) => wildcard(name, wildcardLabels)) ??
+    hosts.find(({ name, wildcardLabels }) => matchesWildcard(name, wildcardLabels)) ??
     hosts.find(({ name }) => name === "");
   return table?.routes.find(({ path: { type, value, ...extra } }) => {
     if (type === "exact") return path === value;

@@ -21,7 +21,7 @@ import { dataFor, type SecretUse } from "./secret_uses.ts";
 
 /** The label that names an EndpointSlice's Service. */
 const serviceNameLabel = "kubernetes.io/service-name";
-const byService = "route-backend";
+const sliceIndexName = "route-backend";
 
 /** The sources of the objects that routes are computed from. The caller must start the informers. */
 export interface RouteSources extends WatchOptions {
@@ -57,13 +57,13 @@ export class ObservedRoutes {
   #hasServed = false;
   #lastHeldPorts: ReadonlySet<string> | undefined;
 
-  constructor(options: RoutesOptions, changed: () => void, signal: AbortSignal) {
+  constructor(options: RoutesOptions, onChange: () => void, signal: AbortSignal) {
     this.#options = options;
     const { informers, services, slices } = options;
-    this.hosts = new ObservedHosts(informers, changed);
-    this.#secrets = new NamedSecrets(options, changed, signal);
-    this.#configMaps = new NamedObjects(configMapKind, options, changed, signal);
-    slices?.addIndex(byService, ({ metadata }) => [
+    this.hosts = new ObservedHosts(informers, onChange);
+    this.#secrets = new NamedSecrets(options, onChange, signal);
+    this.#configMaps = new NamedObjects(configMapKind, options, onChange, signal);
+    slices?.addIndex(sliceIndexName, ({ metadata }) => [
       `${metadata.namespace}/${metadata.labels?.[serviceNameLabel] ?? ""}`,
     ]);
     const caches = [this.hosts, services, ...(slices ? [slices] : [])];
@@ -93,7 +93,7 @@ export class ObservedRoutes {
       clusterDomain,
       serviceByClusterIp: (address: string) => services.list().find(({ spec }) => spec.clusterIP === address),
       service: (namespace: string, name: string) => services.get(namespace, name),
-      slices: (namespace: string, name: string) => slices?.byIndex(byService, `${namespace}/${name}`) ?? [],
+      slices: (namespace: string, name: string) => slices?.byIndex(sliceIndexName, `${namespace}/${name}`) ?? [],
       secret: (namespace: string, name: string, use: SecretUse) => {
         const key = `${namespace}/${name}`;
         this.#secretUses.set(key, (this.#secretUses.get(key) ?? new Set<SecretUse>()).add(use));

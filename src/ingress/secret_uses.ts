@@ -8,8 +8,8 @@ export type SecretUse = "certificate" | "ca" | "auth-file" | "auth-map" | "chall
 
 type Data = Readonly<Record<string, string>>;
 
-const decoded = (base64: string) => Buffer.from(base64, "base64").toString();
-const firstHash = (text: string) => /^\s*([^:\r\n]*)/.exec(text)?.[1]?.trim() ?? "";
+const decodeBase64 = (base64: string) => Buffer.from(base64, "base64").toString();
+const firstField = (text: string) => /^\s*([^:\r\n]*)/.exec(text)?.[1]?.trim() ?? "";
 const isHash = (hash: string) => typeof hashScheme(hash) === "string";
 
 /**
@@ -27,11 +27,11 @@ export function dataFor(use: SecretUse, secret: Observed<Secret>): Data {
       return filterData((key) => key === "ca.crt" || key === "ca.crl");
     case "auth-file": {
       if (data.auth === undefined) return {};
-      const users = [...hashesByUser(htpasswdLines(decoded(data.auth)))].filter(([, hash]) => isHash(hash));
+      const users = [...hashesByUser(htpasswdLines(decodeBase64(data.auth)))].filter(([, hash]) => isHash(hash));
       return { auth: Buffer.from(users.map(([user, hash]) => `${user}:${hash}\n`).join("")).toString("base64") };
     }
     case "auth-map":
-      return filterData((_, value) => isHash(firstHash(decoded(value))));
+      return filterData((_, value) => isHash(firstField(decodeBase64(value))));
     case "challenges":
       return data;
   }

@@ -6,7 +6,7 @@ import { findBackendForHost, findServicePort, type ServiceObjects } from "./serv
 
 type Spec = NonNullable<Service["spec"]>;
 
-const alias = (externalName: string, ports?: Spec["ports"]): Spec => ({
+const externalNameSpec = (externalName: string, ports?: Spec["ports"]): Spec => ({
   type: "ExternalName",
   externalName,
   ...(ports === undefined ? {} : { ports }),
@@ -66,15 +66,15 @@ describe("an ExternalName backend", () => {
     ["web.blog.", "dns web.blog:80"],
     ["web.blog.svc.example.com", "dns web.blog.svc.example.com:80"],
   ])("resolves %s to %s", (name, expected) => {
-    expect(resolve(alias(name))).toBe(expected);
+    expect(resolve(externalNameSpec(name))).toBe(expected);
   });
 
   test("supports a custom cluster domain", () => {
-    expect(resolve(alias("web.blog.svc.k8s.example"), 80, {}, "k8s.example")).toBe(webPods);
+    expect(resolve(externalNameSpec("web.blog.svc.k8s.example"), 80, {}, "k8s.example")).toBe(webPods);
   });
 
   test("uses its own ports as ingress-nginx does", () => {
-    const spec = alias("example.com", [{ name: "https", port: 443, targetPort: 8443 }]);
+    const spec = externalNameSpec("example.com", [{ name: "https", port: 443, targetPort: 8443 }]);
     expect(resolve(spec, "https")).toBe("dns example.com:8443");
     expect(resolve(spec, 443)).toBe("dns example.com:8443");
     expect(resolve(spec, 81)).toBe("dns example.com:81");
@@ -82,14 +82,18 @@ describe("an ExternalName backend", () => {
   });
 
   test("follows a chain and reports a loop", () => {
-    const first = alias("next.shop.svc.cluster.local");
-    expect(resolve(first, 80, { "shop/next": alias("web.blog.svc") })).toBe(webPods);
-    expect(resolve(first, 80, { "shop/next": alias("far.shop.svc") })).toContain("shop/far -> shop/next -> shop/far");
+    const first = externalNameSpec("next.shop.svc.cluster.local");
+    expect(resolve(first, 80, { "shop/next": externalNameSpec("web.blog.svc") })).toBe(webPods);
+    expect(resolve(first, 80, { "shop/next": externalNameSpec("far.shop.svc") })).toContain(
+      "shop/far -> shop/next -> shop/far",
+    );
   });
 
   test("reports a missing Service or port", () => {
-    expect(resolve(alias("gone.blog.svc.cluster.local"))).toContain('there is no Service "gone" in namespace "blog"');
-    expect(resolve(alias("web.blog.svc"), 81)).toContain('Service "web" has no TCP port 81');
+    expect(resolve(externalNameSpec("gone.blog.svc.cluster.local"))).toContain(
+      'there is no Service "gone" in namespace "blog"',
+    );
+    expect(resolve(externalNameSpec("web.blog.svc"), 81)).toContain('Service "web" has no TCP port 81');
   });
 });
 

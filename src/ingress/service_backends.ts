@@ -41,20 +41,22 @@ export function findServicePort(
   objects: ServiceObjects,
   namespace: string,
   name: string,
-  wanted: string | number,
+  portNameOrNumber: string | number,
   protocol = "TCP",
 ): FoundPort {
   const service = objects.service(namespace, name);
   if (service === undefined) return { problem: noSuchService(namespace, name) };
-  const listed = listedPort(service, wanted, protocol);
+  const declaredPort = listedPort(service, portNameOrNumber, protocol);
   if (service.spec.type !== "ExternalName") {
-    if (listed === undefined) return { problem: noSuchPort(service, wanted, protocol) };
-    return { service, port: listed, target: { endpoints: endpointsOfPort(objects, service, listed) } };
+    if (declaredPort === undefined) return { problem: noSuchPort(service, portNameOrNumber, protocol) };
+    return { service, port: declaredPort, target: { endpoints: endpointsOfPort(objects, service, declaredPort) } };
   }
   // As in ingress-nginx, an ExternalName Service does not have to list a port that is requested by number. If it does
   // list the port, its targetPort applies.
-  const port = listed ?? (typeof wanted === "number" && wanted > 0 ? { port: wanted } : undefined);
-  if (port === undefined) return { problem: noSuchPort(service, wanted) };
+  const port =
+    declaredPort ??
+    (typeof portNameOrNumber === "number" && portNameOrNumber > 0 ? { port: portNameOrNumber } : undefined);
+  if (port === undefined) return { problem: noSuchPort(service, portNameOrNumber) };
   const host = service.spec.externalName ?? "";
   const targetPort = (typeof port.targetPort === "number" && port.targetPort) || port.port;
   const found = resolveHost(objects, host, targetPort, [service]);
@@ -89,7 +91,7 @@ function resolveHost(
       const service = objects.service(parsed.namespace, parsed.name);
       if (service === undefined) return { problem: noSuchService(parsed.namespace, parsed.name) };
       if (parsed.hostname === undefined) return resolveService(objects, service, port, aliases);
-      return { target: { endpoints: podsAt(objects, service, port, parsed.hostname) } };
+      return { target: { endpoints: podEndpointsAtPort(objects, service, port, parsed.hostname) } };
     }
     case "name": {
       // Treat "service.namespace" as a Service if that Service exists, as a pod's DNS search path would.
@@ -116,26 +118,26 @@ function resolveService(
     return resolveHost(objects, externalName, port, [...aliases, service]);
   }
   // The name of a headless Service resolves to its pods, so no port is translated.
-  if (clusterIP === "None") return { target: { endpoints: podsAt(objects, service, port) } };
-  const listed = listedPort(service, port);
-  if (listed === undefined) return { problem: noSuchPort(service, port) };
-  return { target: { endpoints: endpointsOfPort(objects, service, listed) } };
+  if (clusterIP === "None") return { target: { endpoints: podEndpointsAtPort(objects, service, port) } };
+  const declaredPort = listedPort(service, port);
+  if (declaredPort === undefined) return { problem: noSuchPort(service, port) };
+  return { target: { endpoints: endpointsOfPort(objects, service, declaredPort) } };
 }
 
-const portsOf = ({ spec }: Observed<Service>, wanted: string) =>
-  (spec.ports ?? []).filter(({ protocol = "TCP" }) => protocol === wanted);
+const portsOf = ({ spec }: Observed<Service>, wantedProtocol: string) =>
+  (spec.ports ?? []).filter(({ protocol = "TCP" }) => protocol === wantedProtocol);
 
-function listedPort(service: Observed<Service>, wanted: string | number, protocol = "TCP"): Port | undefined {
+function listedPort(service: Observed<Service>, portNameOrNumber: string | number, protocol = "TCP"): Port | undefined {
   return portsOf(service, protocol).find(({ port, name }) =>
-    typeof wanted === "number" ? port === wanted : name === wanted,
+    typeof portNameOrNumber === "number" ? port === portNameOrNumber : name === portNameOrNumber,
   );
 }
 
 const noSuchService = (namespace: string, name: string) => `there is no Service "${name}" in namespace "${namespace}"`;
 
-function noSuchPort(service: Observed<Service>, wanted: string | number, protocol = "TCP"): string {
+function noSuchPort(service: Observed<Service>, portNameOrNumber: string | number, protocol = "TCP"): string {
   const ports = portsOf(service, protocol).map(({ port, name }) => (name ? `${port} (${name})` : `${port}`));
-  return `Service "${service.metadata.name}" has no ${protocol} port ${wanted}: it has ${ports.join(", ") || "none"}`;
+  return `Service "${service.metadata.name}" has no ${protocol} port ${portNameOrNumber}: it has ${ports.join(", ") || "none"}`;
 }
 
 function endpointsOfPort(
@@ -150,7 +152,12 @@ function endpointsOfPort(
 }
 
 /** The pods of a Service at `port`, or only the pod that has `hostname`. */
-function podsAt(objects: ServiceObjects, { metadata }: Observed<Service>, port: number, hostname?: string): Endpoint[] {
+function podEndpointsAtPort(
+  objects: ServiceObjects,
+  { metadata }: Observed<Service>,
+  port: number,
+  hostname?: string,
+): Endpoint[] {
   const slices = objects.slices(metadata.namespace ?? "", metadata.name).map((slice) => ({
     ...slice,
     endpoints: slice.endpoints.filter(
@@ -183,6 +190,6 @@ function usableEndpoints(
         terminating.set(`${address}:${port}`, found);
     }
   }
-  const used = ready.size > 0 ? ready : terminating;
-  return [...used].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, endpoint]) => endpoint);
+  const usable = ready.size > 0 ? ready : terminating;
+  return [...usable].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, endpoint]) => endpoint);
 }

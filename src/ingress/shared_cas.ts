@@ -13,23 +13,23 @@ export const isSharedPem = (pem: string): boolean => pem.length > maxInlineBytes
 
 export function withSharedCas(state: HttpState): HttpState {
   const digests = new Map<string, string>();
-  const share = (pem: string): string => {
+  const pemOrDigest = (pem: string): string => {
     if (!isSharedPem(pem)) return pem;
     const digest = digests.get(pem) ?? `sha256:${createHash("sha256").update(pem).digest("hex")}`;
     digests.set(pem, digest);
     return digest;
   };
-  const shareFilter = (filter: HttpFilter): HttpFilter =>
+  const filterWithDigests = (filter: HttpFilter): HttpFilter =>
     filter.type === "clientCertificate"
-      ? { ...filter, ca: share(filter.ca), ...(filter.crl === undefined ? {} : { crl: share(filter.crl) }) }
+      ? { ...filter, ca: pemOrDigest(filter.ca), ...(filter.crl === undefined ? {} : { crl: pemOrDigest(filter.crl) }) }
       : filter;
-  const shareRoute = (route: HttpRoute): HttpRoute =>
+  const routeWithDigests = (route: HttpRoute): HttpRoute =>
     route.filters?.some(({ type }) => type === "clientCertificate")
-      ? { ...route, filters: route.filters.map(shareFilter) }
+      ? { ...route, filters: route.filters.map(filterWithDigests) }
       : route;
   const listeners = state.listeners.map((listener) => ({
     ...listener,
-    hosts: listener.hosts.map((host) => ({ ...host, routes: host.routes.map(shareRoute) })),
+    hosts: listener.hosts.map((host) => ({ ...host, routes: host.routes.map(routeWithDigests) })),
   }));
   if (digests.size === 0) return state;
   return { ...state, listeners, sharedPems: Object.fromEntries([...digests].map(([pem, digest]) => [digest, pem])) };

@@ -6,13 +6,13 @@ import type { KubeObject } from "../kinds/kind.ts";
  * Calls `onChange` when an object is added or deleted, or its spec or annotations change. Status updates are ignored,
  * because they do not affect routing.
  */
-export function onSpecChange<T extends KubeObject>(informer: Informer<T>, changed: () => void): void {
+export function onSpecChange<T extends KubeObject>(informer: Informer<T>, onChange: () => void): void {
   informer.on({
-    add: changed,
+    add: onChange,
     update(object, old) {
       const [{ metadata: a }, { metadata: b }] = [anyObserved<T>(object), anyObserved<T>(old)];
-      if (a.generation !== b.generation || JSON.stringify(a.annotations) !== JSON.stringify(b.annotations)) changed();
+      if (a.generation !== b.generation || JSON.stringify(a.annotations) !== JSON.stringify(b.annotations)) onChange();
     },
-    delete: changed,
+    delete: onChange,
   });
 }

@@ -45,9 +45,9 @@ export class KindRegistry {
    * Sets the API versions that extension API servers serve. The fallback kinds of those versions are then hidden from
    * every lookup except `ownResource`.
    */
-  setReplaced(apiVersions: ReadonlySet<string>): void {
-    const present = this.#extensionApiVersions;
-    if (apiVersions.size === present.size && apiVersions.isSubsetOf(present)) return;
+  setExtensionApiVersions(apiVersions: ReadonlySet<string>): void {
+    const current = this.#extensionApiVersions;
+    if (apiVersions.size === current.size && apiVersions.isSubsetOf(current)) return;
     this.#extensionApiVersions = apiVersions;
     this.#rebuild();
   }
@@ -59,17 +59,17 @@ export class KindRegistry {
     this.#byName = new Map();
     const builtInResources = new Set(this.#builtIn.map(qualifiedResource));
     const nonConflicting = this.#custom.filter((kind) => !builtInResources.has(qualifiedResource(kind)));
-    const present = this.#builtIn.filter(
+    const visibleBuiltIns = this.#builtIn.filter(
       ({ isFallback, apiVersion }) => !(isFallback && this.#extensionApiVersions.has(apiVersion)),
     );
-    this.#kinds = [...present, ...nonConflicting].filter((kind) => this.#add(kind));
+    this.#kinds = [...visibleBuiltIns, ...nonConflicting].filter((kind) => this.#add(kind));
     for (const listener of this.#listeners) listener();
   }
 
-  /** Calls `changed` after each change, until the returned function is called. */
-  onChange(changed: () => void): () => void {
-    this.#listeners.add(changed);
-    return () => this.#listeners.delete(changed);
+  /** Calls `listener` after each change, until the returned function is called. */
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
   #add(kind: AnyKind): boolean {
@@ -104,9 +104,9 @@ export class KindRegistry {
    * this, because their requests are not proxied to extension API servers.
    */
   ownResource(group: string, version: string, plural: string): AnyKind | undefined {
-    const isFallback = (kind: AnyKind) =>
+    const isMatchingFallback = (kind: AnyKind) =>
       kind.isFallback === true && kind.group === group && kind.version === version && kind.plural === plural;
-    return this.byResource(group, version, plural) ?? this.#builtIn.find(isFallback);
+    return this.byResource(group, version, plural) ?? this.#builtIn.find(isMatchingFallback);
   }
 
   /** Looks up a kind by an object's apiVersion and kind: ("apps/v1", "Deployment"). */

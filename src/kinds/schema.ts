@@ -105,7 +105,7 @@ export function message<Fields extends FieldMap>(
   return { type: "message", name, fields, ...options };
 }
 
-const none: FieldOptions = {};
+const noOptions: FieldOptions = {};
 
 /**
  * Declares a required field with its protobuf field number. If the field is absent, it gets its zero value, as in Go.
@@ -113,7 +113,7 @@ const none: FieldOptions = {};
 export function required<T extends Type>(
   number: number | readonly number[],
   of: T | (() => T),
-  options: FieldOptions = none,
+  options: FieldOptions = noOptions,
 ): Field<T, true> {
   return { of, required: true, number: typeof number === "number" ? [number] : number, options };
 }
@@ -121,7 +121,7 @@ export function required<T extends Type>(
 export function optional<T extends Type>(
   number: number | readonly number[],
   of: T | (() => T),
-  options: FieldOptions = none,
+  options: FieldOptions = noOptions,
 ): Field<T, false> {
   return { of, required: false, number: typeof number === "number" ? [number] : number, options };
 }

@@ -21,10 +21,11 @@ export interface DerElement {
 export function readDer(bytes: Uint8Array): DerElement[] | undefined {
   const elements: DerElement[] = [];
   for (let at = 0; at < bytes.length; ) {
-    const [tag, first] = [bytes[at], bytes[at + 1]];
-    if (tag === undefined || first === undefined || first === 0x80 || first > 0x84) return undefined;
-    const start = at + 2 + (first < 0x80 ? 0 : first - 0x80);
-    const length = first < 0x80 ? first : bytes.subarray(at + 2, start).reduce((sum, byte) => sum * 256 + byte, 0);
+    const [tag, lengthByte] = [bytes[at], bytes[at + 1]];
+    if (tag === undefined || lengthByte === undefined || lengthByte === 0x80 || lengthByte > 0x84) return undefined;
+    const start = at + 2 + (lengthByte < 0x80 ? 0 : lengthByte - 0x80);
+    const length =
+      lengthByte < 0x80 ? lengthByte : bytes.subarray(at + 2, start).reduce((sum, byte) => sum * 256 + byte, 0);
     const end = start + length;
     if (end > bytes.length) return undefined;
     elements.push({ tag, content: bytes.subarray(start, end), encoded: bytes.subarray(at, end) });
@@ -35,8 +36,8 @@ export function readDer(bytes: Uint8Array): DerElement[] | undefined {
 
 /** Parses `bytes` as exactly one SEQUENCE and returns its members. Returns undefined for any other input. */
 export function readDerSequence(bytes: Uint8Array): DerElement[] | undefined {
-  const [only, ...more] = readDer(bytes) ?? [];
-  return only?.tag === derTags.sequence && more.length === 0 ? readDer(only.content) : undefined;
+  const [element, ...more] = readDer(bytes) ?? [];
+  return element?.tag === derTags.sequence && more.length === 0 ? readDer(element.content) : undefined;
 }
 
 export function writeDer(tag: number, ...parts: readonly Iterable<number>[]): Uint8Array {

@@ -13,12 +13,12 @@ function isIpv6(text: string): boolean {
   const halves = text.split("::");
   if (halves.length > 2 || !text.includes(":")) return false;
   let groups = 0;
-  for (const [half, side] of halves.entries()) {
-    if (side === "") continue;
-    const parts = side.split(":");
+  for (const [halfIndex, halfText] of halves.entries()) {
+    if (halfText === "") continue;
+    const parts = halfText.split(":");
     for (const [at, part] of parts.entries()) {
-      const last = half === halves.length - 1 && at === parts.length - 1;
-      if (last && part.includes(".")) {
+      const isLast = halfIndex === halves.length - 1 && at === parts.length - 1;
+      if (isLast && part.includes(".")) {
         if (ipFamily(part) !== "IPv4") return false;
         groups += 2;
       } else if (/^[0-9a-fA-F]{1,4}$/.test(part)) groups++;
@@ -41,7 +41,7 @@ export interface IpNumber {
 export function parseIp(text: string): IpNumber | undefined {
   const family = ipFamily(text);
   if (family === undefined) return undefined;
-  if (family === "IPv4") return { family, value: joined(text.split(".").map(Number), 8n) };
+  if (family === "IPv4") return { family, value: packBits(text.split(".").map(Number), 8n) };
   // The last 32 bits may be written as an IPv4 address.
   const hex = text.replace(/[\d.]+$/, (tail) => {
     const low = tail.includes(".") ? parseIp(tail)?.value : undefined;
@@ -53,10 +53,10 @@ export function parseIp(text: string): IpNumber | undefined {
   const before = groups(head);
   const after = groups(tail ?? "");
   const zeros = new Array<number>(8 - before.length - after.length).fill(0);
-  return { family, value: joined([...before, ...zeros, ...after], 16n) };
+  return { family, value: packBits([...before, ...zeros, ...after], 16n) };
 }
 
-function joined(parts: readonly number[], bits: bigint): bigint {
+function packBits(parts: readonly number[], bits: bigint): bigint {
   return parts.reduce((value, part) => (value << bits) | BigInt(part), 0n);
 }
 
@@ -86,8 +86,8 @@ export function parseCidr(text: string): Network | undefined {
   const [address = "", length = ""] = text.split("/");
   const parsed = parseIp(address);
   if (parsed === undefined) return undefined;
-  const host = BigInt((parsed.family === "IPv4" ? 32 : 128) - Number(length));
-  return { ...parsed, value: (parsed.value >> host) << host, length: Number(length), address: parsed };
+  const hostBits = BigInt((parsed.family === "IPv4" ? 32 : 128) - Number(length));
+  return { ...parsed, value: (parsed.value >> hostBits) << hostBits, length: Number(length), address: parsed };
 }
 
 export function formatCidr(network: Network): string {
@@ -96,24 +96,26 @@ export function formatCidr(network: Network): string {
 
 /** Whether `inner` is contained in `outer` and smaller than it. */
 export function isStrictSubnet(inner: Network, outer: Network): boolean {
-  const host = BigInt((outer.family === "IPv4" ? 32 : 128) - outer.length);
-  return inner.family === outer.family && inner.length > outer.length && inner.value >> host === outer.value >> host;
+  const hostBits = BigInt((outer.family === "IPv4" ? 32 : 128) - outer.length);
+  return (
+    inner.family === outer.family && inner.length > outer.length && inner.value >> hostBits === outer.value >> hostBits
+  );
 }
 
-function isMapped({ family, value }: IpNumber): boolean {
+function isIpv4Mapped({ family, value }: IpNumber): boolean {
   return family === "IPv6" && value >> 32n === 0xffffn;
 }
 
 /** Returns validation errors for an address that parses but is ambiguous, because programs interpret it differently. */
 export function ambiguousIpProblems(text: string): string[] {
   const ip = text.includes(":") ? parseIp(text) : undefined;
-  return ip !== undefined && isMapped(ip) ? ["must not be an IPv4-mapped IPv6 address"] : [];
+  return ip !== undefined && isIpv4Mapped(ip) ? ["must not be an IPv4-mapped IPv6 address"] : [];
 }
 
 export function ambiguousCidrProblems(text: string): string[] {
   const network = parseCidr(text);
   if (network === undefined) return [];
-  if (isMapped(network.address)) return ["must not have an IPv4-mapped IPv6 address"];
+  if (isIpv4Mapped(network.address)) return ["must not have an IPv4-mapped IPv6 address"];
   return network.value === network.address.value ? [] : ["must not have bits set beyond the prefix length"];
 }
 
@@ -121,7 +123,7 @@ export function ambiguousCidrProblems(text: string): string[] {
 export function strictIpProblems(text: string): string[] {
   const ip = parseIp(text);
   if (ip === undefined) return ipProblems(text);
-  if (isMapped(ip)) return ambiguousIpProblems(text);
+  if (isIpv4Mapped(ip)) return ambiguousIpProblems(text);
   return formatIp(ip) === text ? [] : [`must be in canonical form (${JSON.stringify(formatIp(ip))})`];
 }
 
@@ -151,7 +153,7 @@ export function cidrWarnings(text: string, path: string): string[] {
     const single = `${formatIp(network.address)}/${network.family === "IPv4" ? 32 : 128}`;
     return [`${prefix}CIDR value "${text}" is ambiguous in this context (should be "${canonical}" or "${single}"?)`];
   }
-  if (isMapped(network.address))
+  if (isIpv4Mapped(network.address))
     return [
       `${prefix}non-standard CIDR value "${text}" will be considered invalid in a future Kubernetes release: use "${canonical}"`,
     ];

@@ -54,8 +54,8 @@ export function jsonPath(
  */
 export function jsonPathList(template: string): (value: unknown) => unknown[] {
   const nodes = new Parser(normalizeTemplate(template)).template(false);
-  const list = (inside: readonly Node[], value: unknown, root: unknown): unknown[] =>
-    inside.flatMap((node) => {
+  const list = (templateNodes: readonly Node[], value: unknown, root: unknown): unknown[] =>
+    templateNodes.flatMap((node) => {
       if (node.type === "text") return [];
       const found = walk(node.steps, [value], root, true);
       return node.type === "path" ? found : rangeItems(found).flatMap((item) => list(node.body, item, root));
@@ -66,8 +66,8 @@ export function jsonPathList(template: string): (value: unknown) => unknown[] {
 /** Compiles one path ("{.status.phase}", ".status.phase" or "status.phase") into a function that lists matches. */
 export function jsonPathFinder(path: string): (value: unknown) => unknown[] {
   const nodes = new Parser(normalizeTemplate(path)).template(false);
-  const found = nodes.find((node) => node.type === "path");
-  return found?.type === "path" ? (value) => walk(found.steps, [value], value, true) : () => [];
+  const pathNode = nodes.find((node) => node.type === "path");
+  return pathNode?.type === "path" ? (value) => walk(pathNode.steps, [value], value, true) : () => [];
 }
 
 export function jsonPathValues(path: string, value: unknown): unknown[] {
@@ -231,12 +231,12 @@ class Parser {
     }
     const close = this.#text.indexOf("]", this.#at);
     if (close < 0) this.#fail("has an unclosed [");
-    const inside = this.#text.slice(this.#at, close).trim();
-    const slice = /^(-?\d*)\s*:\s*(-?\d*)(?:\s*:\s*(-?\d*))?$/.exec(inside);
-    const list = /^-?\d+(\s*,\s*-?\d+)*$/.exec(inside);
-    if (slice === null && list === null) this.#fail(`has [${inside}], which is neither an index nor a slice,`);
+    const bracketText = this.#text.slice(this.#at, close).trim();
+    const slice = /^(-?\d*)\s*:\s*(-?\d*)(?:\s*:\s*(-?\d*))?$/.exec(bracketText);
+    const list = /^-?\d+(\s*,\s*-?\d+)*$/.exec(bracketText);
+    if (slice === null && list === null) this.#fail(`has [${bracketText}], which is neither an index nor a slice,`);
     this.#at = close + 1;
-    if (list !== null) return { type: "index", indices: inside.split(",").map(Number) };
+    if (list !== null) return { type: "index", indices: bracketText.split(",").map(Number) };
     const bound = (text: string | undefined) => (text === undefined || text === "" ? undefined : Number(text));
     return { type: "slice", from: bound(slice?.[1]), to: bound(slice?.[2]), step: bound(slice?.[3]) ?? 1 };
   }
@@ -353,8 +353,8 @@ function applyStep(step: Step, value: unknown, root: unknown, allowMissing: bool
     }
     case "slice": {
       if (!Array.isArray(value)) return [];
-      const bound = (index: number | undefined, otherwise: number) =>
-        index === undefined ? otherwise : Math.min(Math.max(0, index < 0 ? value.length + index : index), value.length);
+      const bound = (index: number | undefined, fallback: number) =>
+        index === undefined ? fallback : Math.min(Math.max(0, index < 0 ? value.length + index : index), value.length);
       if (step.step <= 0) throw new JsonPathError("a slice's step must be greater than 0");
       const items: unknown[] = [];
       for (let at = bound(step.from, 0); at < bound(step.to, value.length); at += step.step) items.push(value[at]);

@@ -10,16 +10,16 @@ export interface PemBlock {
 
 export function readPem(text: string): PemBlock[] {
   const blocks: PemBlock[] = [];
-  let open: { readonly type: string; hasHeaders: boolean; base64: string } | undefined;
+  let currentBlock: { readonly type: string; hasHeaders: boolean; base64: string } | undefined;
   for (const line of text.split("\n").map((each) => each.trimEnd())) {
     const type = /^-----BEGIN (.*)-----$/.exec(line)?.[1];
-    if (type !== undefined) open = { type, hasHeaders: false, base64: "" };
-    else if (open === undefined) continue;
+    if (type !== undefined) currentBlock = { type, hasHeaders: false, base64: "" };
+    else if (currentBlock === undefined) continue;
     else if (line.startsWith("-----END ")) {
-      if (line === `-----END ${open.type}-----` && isBase64(open.base64)) blocks.push(open);
-      open = undefined;
-    } else if (open.base64 === "" && line.includes(":")) open.hasHeaders = true;
-    else open.base64 += line.replace(/[ \t]/g, "");
+      if (line === `-----END ${currentBlock.type}-----` && isBase64(currentBlock.base64)) blocks.push(currentBlock);
+      currentBlock = undefined;
+    } else if (currentBlock.base64 === "" && line.includes(":")) currentBlock.hasHeaders = true;
+    else currentBlock.base64 += line.replace(/[ \t]/g, "");
   }
   return blocks;
 }

@@ -31,9 +31,11 @@ export function exposition(families: Iterable<Family>): string {
 
 function labelsText(labels: Labels | undefined): string {
   const pairs = Object.entries(labels ?? {});
-  return pairs.length === 0 ? "" : `{${pairs.map(([name, value]) => `${name}="${escaped(value)}"`).join(",")}}`;
+  return pairs.length === 0
+    ? ""
+    : `{${pairs.map(([name, value]) => `${name}="${escapeLabelValue(value)}"`).join(",")}}`;
 }
 
-function escaped(value: string): string {
+function escapeLabelValue(value: string): string {
   return /[\\"\n]/.test(value) ? value.replace(/[\\"]/g, "\\$&").replaceAll("\n", "\\n") : value;
 }

@@ -16,14 +16,14 @@ const file = (path: string, text: string): readonly [TarHeader, string] => [
   { path, type: "file", mode: 0o640, size: text.length, modifiedAt: 1_700_000_000 },
   text,
 ];
-const long = "n".repeat(180);
+const longName = "n".repeat(180);
 const entries = [
   [{ path: "ship", type: "directory", mode: 0o755, size: 0 }, ""] as const,
   file("ship/log", "ahoy"),
   file("ship/empty", ""),
   file(`ship/${"deck/".repeat(25)}rope`, "x".repeat(512)),
-  file(`ship/${long}`, "long"),
-  [{ path: "ship/link", type: "symlink", mode: 0o777, size: 0, target: `../${long}` }, ""] as const,
+  file(`ship/${longName}`, "long"),
+  [{ path: "ship/link", type: "symlink", mode: 0o777, size: 0, target: `../${longName}` }, ""] as const,
 ];
 
 test.each([1, 700, 1 << 20])("an archive round-trips when read in chunks of %d bytes", async (size) => {

@@ -67,13 +67,13 @@ export function tarHeader(entry: TarHeader): Uint8Array {
     );
     return "";
   };
-  const length = (text: string) => encoder.encode(text).length;
-  const splitAt = length(path) <= 100 ? -1 : path.lastIndexOf("/", 155);
+  const byteLength = (text: string) => encoder.encode(text).length;
+  const splitAt = byteLength(path) <= 100 ? -1 : path.lastIndexOf("/", 155);
   const parts = [path.slice(0, Math.max(splitAt, 0)), path.slice(splitAt + 1)] as const;
-  const fits = length(parts[0]) <= 155 && length(parts[1]) <= 100 && parts[1] !== "";
+  const fits = byteLength(parts[0]) <= 155 && byteLength(parts[1]) <= 100 && parts[1] !== "";
   const name = fits ? parts : (["", addLongName("L", path)] as const);
   const { target = "" } = entry;
-  const headerTarget = length(target) <= 100 ? target : addLongName("K", target);
+  const headerTarget = byteLength(target) <= 100 ? target : addLongName("K", target);
   return concatenate([...longNameBlocks, headerBlock(type, name, { ...entry, mode, target: headerTarget })]);
 }
 
@@ -152,20 +152,20 @@ export async function* readTar(
       for (let next = await chunks.next(); next.done !== true; ) next = await chunks.next();
       return;
     }
-    const text = (offset: number, length: number) => {
+    const readTextField = (offset: number, length: number) => {
       const bytes = block.subarray(offset, offset + length);
       const end = bytes.indexOf(0);
       return decoder.decode(end < 0 ? bytes : bytes.subarray(0, end));
     };
-    const number = (offset: number, length: number) => {
+    const readNumberField = (offset: number, length: number) => {
       // GNU's base-256 encoding, for values too large for octal.
       if (((block[offset] ?? 0) & 0x80) !== 0)
         return block.subarray(offset + 1, offset + length).reduce((sum, byte) => sum * 256 + byte, 0);
-      return Number.parseInt(text(offset, length).trim() || "0", 8);
+      return Number.parseInt(readTextField(offset, length).trim() || "0", 8);
     };
-    const size = number(124, 12);
+    const size = readNumberField(124, 12);
     if (!Number.isSafeInteger(size)) throw new Error("not a tar archive: an entry's size is not a number");
-    const flag = text(156, 1);
+    const flag = readTextField(156, 1);
     const padding = tarPadding(size).length;
     if (flag === "L" || flag === "K" || flag === "x") {
       if (size > 1 << 20) throw new Error("a name in the archive is longer than 1 MiB");
@@ -179,19 +179,20 @@ export async function* readTar(
       }
       continue;
     }
-    const prefix = text(257, 5) === "ustar" && text(257, 8) !== "ustar  " ? text(345, 155) : "";
-    const path = longPath || (prefix === "" ? text(0, 100) : `${prefix}/${text(0, 100)}`);
+    const prefix =
+      readTextField(257, 5) === "ustar" && readTextField(257, 8) !== "ustar  " ? readTextField(345, 155) : "";
+    const path = longPath || (prefix === "" ? readTextField(0, 100) : `${prefix}/${readTextField(0, 100)}`);
     const isHardLink = hardLinks && flag === "1";
     const type = isHardLink ? "file" : ({ "": "file", "0": "file", "2": "symlink", "5": "directory" } as const)[flag];
     const body = { left: size };
     if (type !== undefined) {
-      const target = longTarget || text(157, 100);
+      const target = longTarget || readTextField(157, 100);
       yield {
         path,
         type,
         size,
-        mode: number(100, 8),
-        modifiedAt: number(136, 12),
+        mode: readNumberField(100, 8),
+        modifiedAt: readNumberField(136, 12),
         target,
         content: take(body),
         ...(isHardLink && { isHardLink }),

@@ -4,14 +4,14 @@ export class TokenBucket {
   readonly #perSecond: number;
   readonly #monotonicMs: () => number;
   #tokens: number;
-  #filledAt: number;
+  #lastRefillMs: number;
 
   constructor(burst: number, perSecond: number, monotonicMs: () => number) {
     this.#burst = burst;
     this.#perSecond = perSecond;
     this.#monotonicMs = monotonicMs;
     this.#tokens = burst;
-    this.#filledAt = monotonicMs();
+    this.#lastRefillMs = monotonicMs();
   }
 
   take(): boolean {
@@ -21,9 +21,9 @@ export class TokenBucket {
     }
     // Read the clock only when the bucket is empty, which keeps the common case cheap.
     const now = this.#monotonicMs();
-    const filled = ((now - this.#filledAt) / 1000) * this.#perSecond;
-    this.#filledAt = now;
-    this.#tokens = Math.min(this.#burst, this.#tokens + filled);
+    const newTokens = ((now - this.#lastRefillMs) / 1000) * this.#perSecond;
+    this.#lastRefillMs = now;
+    this.#tokens = Math.min(this.#burst, this.#tokens + newTokens);
     if (this.#tokens < 1) return false;
     this.#tokens--;
     return true;

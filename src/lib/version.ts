@@ -7,8 +7,8 @@
 export const releaseOf = (version: string): string | undefined => /^\d+\.\d+\.\d+/.exec(version)?.[0];
 
 /** Whether `version` has a lower release number than `other`. Returns false if either is not a valid version. */
-export function isOlderRelease(version: string, than: string): boolean {
-  const [left, right] = [version, than].map((text) => releaseOf(text)?.split(".").map(Number));
+export function isOlderRelease(version: string, other: string): boolean {
+  const [left, right] = [version, other].map((text) => releaseOf(text)?.split(".").map(Number));
   if (left === undefined || right === undefined) return false;
   const difference = left.map((part, at) => part - (right[at] ?? 0)).find((part) => part !== 0);
   return difference !== undefined && difference < 0;

@@ -29,7 +29,7 @@ function mapOf(entries: readonly (readonly [string, string | false | undefined])
   return present.length === 0 ? undefined : Object.fromEntries(present);
 }
 
-function reservedText({ cpuMillis, memoryBytes, storageBytes }: Reserved) {
+function reservedResources({ cpuMillis, memoryBytes, storageBytes }: Reserved) {
   return mapOf([
     ["cpu", cpuMillis > 0 && `${cpuMillis}m`],
     ["memory", memoryBytes > 0 && bytesText(memoryBytes)],
@@ -53,8 +53,8 @@ export function configz(sources: ConfigzSources, runtime: RuntimeVersion | undef
     clusterDNS: clusterDns === undefined ? undefined : [clusterDns],
     podCIDR: sources.podCidr,
     maxPods: settings.maxPods,
-    systemReserved: settings.reservedBy && reservedText(settings.reservedBy.system),
-    kubeReserved: settings.reservedBy && reservedText(settings.reservedBy.kube),
+    systemReserved: settings.reservedBy && reservedResources(settings.reservedBy.system),
+    kubeReserved: settings.reservedBy && reservedResources(settings.reservedBy.kube),
     registerNode: true,
     registerWithTaints: settings.taints.length === 0 ? undefined : settings.taints,
     nodeStatusUpdateFrequency: "10s",

@@ -34,7 +34,7 @@ export interface ShutdownOptions {
 
 /** The minimum priority of a critical pod (system-cluster-critical and system-node-critical). */
 const criticalPriority = 2_000_000_000;
-const message = "Pod was terminated in response to imminent node shutdown.";
+const shutdownMessage = "Pod was terminated in response to imminent node shutdown.";
 const pollMs = 200;
 /** If the host is still running this long after the pods have terminated, the shutdown is assumed to be cancelled. */
 const powerOffTimeoutMs = 60_000;
@@ -98,7 +98,7 @@ export class GracefulShutdown {
       for (const { metadata, spec } of remaining())
         this.#options.finish(metadata.uid, {
           reason: "Terminated",
-          message,
+          message: shutdownMessage,
           isDisruption: true,
           graceSeconds: Math.min(Number(spec.terminationGracePeriodSeconds ?? 30), seconds),
         });

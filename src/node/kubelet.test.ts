@@ -35,7 +35,7 @@ describe("a pod that is bound to the node", () => {
       restartCount: 0,
       image: "nginx",
     });
-    expect(status?.conditions?.map(({ type, status: holds }) => `${type}=${holds}`)).toEqual([
+    expect(status?.conditions?.map(({ type, status: value }) => `${type}=${value}`)).toEqual([
       "PodReadyToStartContainers=True",
       "Initialized=True",
       "Ready=True",
@@ -64,9 +64,9 @@ describe("a pod that is bound to the node", () => {
       "search example.com\nnameserver 192.0.2.53\n",
     );
     node.resolvConf = "nameserver 192.0.2.54\n";
-    const later = await node.createPod("later", { containers: [web] });
+    const laterUid = await node.createPod("later", { containers: [web] });
     await node.until(() => node.isReady("later"), "a ready pod");
-    expect(node.files.text(`/data/kubelet/pods/${later}/resolv.conf`)).toBe("nameserver 192.0.2.54\n");
+    expect(node.files.text(`/data/kubelet/pods/${laterUid}/resolv.conf`)).toBe("nameserver 192.0.2.54\n");
   });
 
   test("is not affected by a kubelet restart", async () => {
@@ -80,8 +80,8 @@ describe("a pod that is bound to the node", () => {
     node.start();
     await node.clock.advance(60_000);
     expect(node.containers()).toEqual(["web/0 running"]);
-    const after = node.pod("web")?.status.conditions?.find(({ type }) => type === "Ready");
-    expect(after).toMatchObject({ status: "True", lastTransitionTime: transition });
+    const readyCondition = node.pod("web")?.status.conditions?.find(({ type }) => type === "Ready");
+    expect(readyCondition).toMatchObject({ status: "True", lastTransitionTime: transition });
   });
 
   test("gets its network attached after a kubelet crash, before its containers restart", async () => {
@@ -273,22 +273,22 @@ describe("a pod that is bound to the node", () => {
 
   test("is resized in place, and reports infeasible or failed resizes", async () => {
     await startNode();
-    const sized = (cpu: string, memory: string) => ({ requests: { cpu, memory }, limits: { memory } });
+    const resourcesOf = (cpu: string, memory: string) => ({ requests: { cpu, memory }, limits: { memory } });
     await node.createPod("web", {
-      containers: [{ name: "main", image: "busybox", resources: sized("100m", "64Mi") }],
+      containers: [{ name: "main", image: "busybox", resources: resourcesOf("100m", "64Mi") }],
     });
     await node.until(() => node.isReady("web"), "the pod to be ready");
-    const applied = () => [...node.docker.containers.values()].at(-1)?.resources;
-    const reported = () => node.pod("web")?.status.containerStatuses?.[0]?.resources;
+    const dockerResources = () => [...node.docker.containers.values()].at(-1)?.resources;
+    const reportedResources = () => node.pod("web")?.status.containerStatuses?.[0]?.resources;
     const condition = (type: string) => node.pod("web")?.status.conditions?.find((each) => each.type === type);
-    expect(applied()).toMatchObject({ cpuShares: 102, memoryLimitBytes: 64 * 2 ** 20 });
+    expect(dockerResources()).toMatchObject({ cpuShares: 102, memoryLimitBytes: 64 * 2 ** 20 });
 
-    await node.resize("web", sized("500m", "32Mi"));
-    await node.until(() => reported()?.requests?.cpu === "500m", "the resize to be reported");
-    expect(applied()).toMatchObject({ cpuShares: 512, memoryLimitBytes: 32 * 2 ** 20 });
+    await node.resize("web", resourcesOf("500m", "32Mi"));
+    await node.until(() => reportedResources()?.requests?.cpu === "500m", "the resize to be reported");
+    expect(dockerResources()).toMatchObject({ cpuShares: 512, memoryLimitBytes: 32 * 2 ** 20 });
     expect(node.containers()).toEqual(["main/0 running"]);
 
-    await node.resize("web", sized("1k", "32Mi"));
+    await node.resize("web", resourcesOf("1k", "32Mi"));
     await node.until(() => condition("PodResizePending") !== undefined, "the pending resize");
     expect(condition("PodResizePending")).toMatchObject({ status: "True", reason: "Infeasible" });
     expect(condition("PodResizePending")?.message).toContain("cpu, requested: 1000000, capacity: ");
@@ -297,16 +297,16 @@ describe("a pod that is bound to the node", () => {
     node.start();
     node.docker.kill(node.containerOf("main"));
     await node.until(() => node.containers().includes("main/1 running") && node.isReady("web"), "the next instance");
-    expect(applied()).toMatchObject({ cpuShares: 512 });
-    expect(reported()).toEqual(sized("500m", "32Mi"));
+    expect(dockerResources()).toMatchObject({ cpuShares: 512 });
+    expect(reportedResources()).toEqual(resourcesOf("500m", "32Mi"));
 
-    await node.resize("web", sized("500m", "1"));
+    await node.resize("web", resourcesOf("500m", "1"));
     await node.until(() => condition("PodResizeInProgress")?.reason === "Error", "Docker's error");
     expect(condition("PodResizeInProgress")?.message).toContain("it uses more memory than that");
     expect(condition("PodResizePending")).toBeUndefined();
-    await node.resize("web", sized("500m", "64Mi"));
+    await node.resize("web", resourcesOf("500m", "64Mi"));
     await node.until(() => condition("PodResizeInProgress") === undefined, "the completed resize");
-    expect(applied()).toMatchObject({ memoryLimitBytes: 64 * 2 ** 20 });
+    expect(dockerResources()).toMatchObject({ memoryLimitBytes: 64 * 2 ** 20 });
   });
 
   test("defers a resize until other pods release resources", async () => {
@@ -319,44 +319,47 @@ describe("a pod that is bound to the node", () => {
     await create("a", 1);
     await create("b", 1, 1000);
     await node.until(() => ["big", "a", "b"].every((name) => node.isReady(name)), "three pods");
-    const pending = (name: string) =>
+    const pendingCondition = (name: string) =>
       node.pod(name)?.status.conditions?.find(({ type }) => type === "PodResizePending");
-    const reported = (name: string) => node.pod(name)?.status.containerStatuses?.[0]?.resources?.requests?.cpu;
+    const reportedCpu = (name: string) => node.pod(name)?.status.containerStatuses?.[0]?.resources?.requests?.cpu;
     await node.resize("a", cpuRequest(2));
     await node.resize("b", cpuRequest(2));
-    await node.until(() => pending("a") !== undefined && pending("b") !== undefined, "both to wait");
+    await node.until(() => pendingCondition("a") !== undefined && pendingCondition("b") !== undefined, "both to wait");
     const amounts = `cpu, requested: 2000, used: ${(cpus - 1) * 1000}, capacity: ${cpus * 1000}`;
-    expect(pending("a")).toMatchObject({ reason: "Deferred", message: `Node didn't have enough resource: ${amounts}` });
+    expect(pendingCondition("a")).toMatchObject({
+      reason: "Deferred",
+      message: `Node didn't have enough resource: ${amounts}`,
+    });
     // A restarted kubelet also defers both resizes.
     await node.stop();
     node.start();
     await node.clock.advance(5000);
-    expect([reported("a"), reported("b"), pending("a")?.reason]).toEqual(["1", "1", "Deferred"]);
+    expect([reportedCpu("a"), reportedCpu("b"), pendingCondition("a")?.reason]).toEqual(["1", "1", "Deferred"]);
 
     await node.resize("big", cpuRequest(cpus - 3));
     await node.until(
-      () => reported("b") === "2" && pending("b") === undefined,
+      () => reportedCpu("b") === "2" && pendingCondition("b") === undefined,
       "the resize of the higher-priority pod",
     );
-    expect(pending("a")?.reason).toBe("Deferred");
+    expect(pendingCondition("a")?.reason).toBe("Deferred");
     await node.clock.complete(node.client.delete(podKind, { namespace: "default", name: "big" }), 1000);
-    await node.until(() => reported("a") === "2" && pending("a") === undefined, "the other pod's resize");
+    await node.until(() => reportedCpu("a") === "2" && pendingCondition("a") === undefined, "the other pod's resize");
     expect(node.containers()).toContain("a/0 running");
   });
 
   test("restarts a container for a resize, even if it exits with 0 under OnFailure", async () => {
     await startNode();
-    const sized = (memory: string) => ({ requests: { memory } });
+    const resourcesOf = (memory: string) => ({ requests: { memory } });
     const resizePolicy = [{ resourceName: "memory", restartPolicy: "RestartContainer" }];
-    const main = { ...scripted("exit-on-sigterm"), resources: sized("64Mi"), resizePolicy };
+    const main = { ...scripted("exit-on-sigterm"), resources: resourcesOf("64Mi"), resizePolicy };
     await node.createPod("web", { restartPolicy: "OnFailure", containers: [main] });
     await node.until(() => node.isReady("web"), "the pod to be ready");
-    await node.resize("web", sized("32Mi"));
+    await node.resize("web", resourcesOf("32Mi"));
     await node.until(() => node.containers().includes("main/1 running") && node.isReady("web"), "the next instance");
     expect(node.containers()).toContain("main/0 exited");
 
     // If the kubelet restarts after reporting the container's exit, it still starts the container's next instance.
-    await node.resize("web", sized("48Mi"));
+    await node.resize("web", resourcesOf("48Mi"));
     const isWaiting = () => node.pod("web")?.status.containerStatuses?.[0]?.state?.waiting !== undefined;
     await node.until(() => node.containers().includes("main/1 exited") && isWaiting(), "the exit to be reported");
     await node.stop();
@@ -440,10 +443,10 @@ describe("a pod that is bound to the node", () => {
   test("waits while its image cannot be pulled, and starts once the image is available", async () => {
     await startNode();
     await node.createPod("far", { containers: [{ name: "main", image: "registry.invalid/far:1" }] });
-    const waiting = () => node.pod("far")?.status.containerStatuses?.[0]?.state?.waiting;
-    await node.until(() => waiting()?.reason === "ErrImagePull", "an error");
-    await node.until(() => waiting()?.reason === "ImagePullBackOff", "a back-off");
-    expect(waiting()?.message).toStartWith('Back-off pulling image "registry.invalid/far:1"');
+    const waitingState = () => node.pod("far")?.status.containerStatuses?.[0]?.state?.waiting;
+    await node.until(() => waitingState()?.reason === "ErrImagePull", "an error");
+    await node.until(() => waitingState()?.reason === "ImagePullBackOff", "a back-off");
+    expect(waitingState()?.message).toStartWith('Back-off pulling image "registry.invalid/far:1"');
     expect(node.pod("far")?.status.phase).toBe("Pending");
     const pod = { namespace: "default", name: "far", uid: node.pod("far")?.metadata.uid ?? "" };
     const request = { pod, container: "main", follow: false, previous: false, timestamps: false };
@@ -466,9 +469,9 @@ describe("a pod that is bound to the node", () => {
   test("is not started while a ConfigMap that it needs is missing", async () => {
     await startNode();
     await node.createPod("needs", { containers: [{ ...web, envFrom: [{ configMapRef: { name: "settings" } }] }] });
-    const waiting = () => node.pod("needs")?.status.containerStatuses?.[0]?.state?.waiting;
-    await node.until(() => waiting()?.reason === "CreateContainerConfigError", "the reason");
-    expect(waiting()?.message).toBe('configmap "settings" not found');
+    const waitingState = () => node.pod("needs")?.status.containerStatuses?.[0]?.state?.waiting;
+    await node.until(() => waitingState()?.reason === "CreateContainerConfigError", "the reason");
+    expect(waitingState()?.message).toBe('configmap "settings" not found');
     const settings = { metadata: { name: "settings", namespace: "default" }, data: { COLOUR: "blue" } };
     await node.clock.complete(node.client.create(configMapKind, settings), 1000);
     await node.until(() => node.isReady("needs"), "a ready pod");
@@ -513,26 +516,26 @@ describe("a pod that is bound to the node", () => {
     const file = (path: string) => node.files.text(`/data/kubelet/memory/${uid}/${path}`);
     expect([file("needed/colour"), file("later/key"), file("about/labels")]).toEqual(["blue", undefined, ""]);
 
-    const change = async <T>(request: Promise<T>) => node.clock.complete(request, 1000);
-    await change(
+    const awaitChange = async <T>(request: Promise<T>) => node.clock.complete(request, 1000);
+    await awaitChange(
       node.client.patch(podKind, { namespace: "default", name: "web" }, "application/merge-patch+json", {
         metadata: { labels: { a: "b" } },
       }),
     );
     await node.until(() => file("about/labels") === 'a="b"', "the label", 1000);
-    await change(
+    await awaitChange(
       node.client.patch(configMapKind, settings, "application/merge-patch+json", {
         data: { colour: null, shape: "round" },
       }),
     );
     const secret = { metadata: { namespace: "default", name: "later" }, data: { key: "dmFsdWU=" } };
-    await change(node.client.create(secretKind, secret));
+    await awaitChange(node.client.create(secretKind, secret));
     await node.until(() => file("needed/shape") === "round", "the other settings", 61_000);
     expect([file("needed/colour"), file("later/key")]).toEqual([undefined, "value"]);
 
     // If the source is deleted, a required volume keeps its files and an optional volume is emptied.
-    await change(node.client.delete(configMapKind, settings));
-    await change(node.client.delete(secretKind, { namespace: "default", name: "later" }));
+    await awaitChange(node.client.delete(configMapKind, settings));
+    await awaitChange(node.client.delete(secretKind, { namespace: "default", name: "later" }));
     await node.until(() => file("later/key") === undefined, "the removal of the Secret's file", 61_000);
     expect(file("needed/shape")).toBe("round");
     expect(node.events("web").at(-1)).toContain('MountVolume.SetUp failed for volume "needed"');

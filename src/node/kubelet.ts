@@ -67,19 +67,19 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   let runSignal = AbortSignal.abort();
   let runtimeProblem: string | undefined = "container runtime is down: it has not responded yet";
 
-  const changed = (): void => registration.trigger();
+  const triggerNodeStatusUpdate = (): void => registration.trigger();
   const pressures = (): readonly PressureCondition[] => eviction.conditions;
   const pods = (): Observed<Pod>[] => workers.pods();
   const assignedPods = (): Observed<Pod>[] => workers.assignedPods();
-  const finish = (uid: string, failure: PodFailure): void => workers.finish(uid, failure);
+  const finishPod = (uid: string, failure: PodFailure): void => workers.finish(uid, failure);
 
   // Containers and images
-  const observed: RuntimeCache = new RuntimeCache({
+  const runtimeCache: RuntimeCache = new RuntimeCache({
     runtime,
     clock,
     log,
     changed: (uid) => {
-      logLinks.update(uid, observed.of(uid).containers);
+      logLinks.update(uid, runtimeCache.of(uid).containers);
       workers.runtimeChanged(uid);
     },
     availability: setRuntimeAvailability,
@@ -91,7 +91,13 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   const images = new ImageExchange({ runtime, clock, architecture: hostInfo.architecture, origins, peers });
 
   // Devices, storage and the network
-  const devices = new NodeDevices({ ...options, events, directory, pods: assignedPods, changed });
+  const devices = new NodeDevices({
+    ...options,
+    events,
+    directory,
+    pods: assignedPods,
+    changed: triggerNodeStatusUpdate,
+  });
   const csi = createCsi({ ...options, events, devices, directory });
   const storage = new MeteredStorage(clock, client, nodeName, [
     localStorage(files),
@@ -100,13 +106,20 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     ...(options.storagePlugins ?? []),
     csi.storage,
   ]);
-  const network = new NetworkSetup({ ...options, log, changed });
-  const repair = new NetworkRepair({ ...options, policies, log, changed });
+  const network = new NetworkSetup({ ...options, log, changed: triggerNodeStatusUpdate });
+  const networkRepair = new NetworkRepair({ ...options, policies, log, changed: triggerNodeStatusUpdate });
 
   // Pods
-  const shutdown = new GracefulShutdown({ ...options, settings: settings.shutdown, log, pods, finish, changed });
+  const shutdown = new GracefulShutdown({
+    ...options,
+    settings: settings.shutdown,
+    log,
+    pods,
+    finish: finishPod,
+    changed: triggerNodeStatusUpdate,
+  });
   const context = createWorkerContext(options, {
-    ...{ runtime, observed, images, origins, storage, devices, policies },
+    ...{ runtime, observed: runtimeCache, images, origins, storage, devices, policies },
     ...{ meters, events, log, directory, pressures, assignedPods },
     isShuttingDown: () => shutdown.problem !== undefined,
     networkReady: () => network.ready,
@@ -118,7 +131,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   const stats: KubeletStats = new KubeletStats({
     ...options,
     runtime,
-    observed,
+    observed: runtimeCache,
     storage,
     meters,
     podsDir: directory.pods,
@@ -126,7 +139,16 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   });
   const eviction = new Eviction({
     ...options,
-    ...{ log, events, observed, runtime, meters, pods, finish, changed },
+    ...{
+      log,
+      events,
+      observed: runtimeCache,
+      runtime,
+      meters,
+      pods,
+      finish: finishPod,
+      changed: triggerNodeStatusUpdate,
+    },
     settings: settings.eviction,
     reservedBytes: settings.reserved.memoryBytes,
     files: options.kernelFiles,
@@ -139,12 +161,12 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     ...{ events, runtime, log, pressures },
     serverClient: options.serverClient,
     problems: () => [runtimeProblem, network.problem, shutdown.problem].filter((problem) => problem !== undefined),
-    networkProblems: () => repair.problems,
+    networkProblems: () => networkRepair.problems,
     devices: (capacity) => devices.counts(capacity),
     ready: () => ready.resolve(),
   });
   const link = new PodLink({
-    ...{ stats, runtime, origins, observed, clock, pods },
+    ...{ stats, runtime, origins, observed: runtimeCache, clock, pods },
     config: options,
     dialer: options.dialer,
     attachGate: context.attachGate,
@@ -161,11 +183,11 @@ export function createKubelet(options: KubeletOptions): Kubelet {
       stats.forgetDockerRoot();
       workers.retryAll();
     } else log.warn("the container runtime is unreachable; assuming that its containers are still running", { why });
-    changed();
+    triggerNodeStatusUpdate();
   }
 
   /** Creates the kubelet root directory. Logs a failure instead of throwing. */
-  async function createDirectory(): Promise<void> {
+  async function createRootDirectory(): Promise<void> {
     try {
       await directory.create(files);
     } catch (error) {
@@ -177,20 +199,20 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     runSignal = signal;
     workers.watch(signal);
     network.start(signal);
-    const directoryCreated = createDirectory();
+    const directoryCreated = createRootDirectory();
     await removeBrokenLogLinks(files).catch((error: unknown) => {
       log.warn("cannot remove broken log symlinks", { error: describeError(error) });
     });
     const { nodeIp, podCidr, podNetworkMode: mode, mayRoam } = options;
     const ownNode = { nodeIp, podCidr, ...(mayRoam ? { mayRoam } : {}) };
     await Promise.all([
-      observed.run(signal),
+      runtimeCache.run(signal),
       directoryCreated.then(() => csi.run(signal)),
       directoryCreated.then(() => devices.run(aborted(signal))),
       stats.usage.run(signal),
       eviction.run(signal),
       shutdown.run(signal),
-      repair.run(signal),
+      networkRepair.run(signal),
       registration.run(signal),
       workers.start(directoryCreated),
       runNodeRoutes({ ...options, log, own: ownNode, mode, prepared: () => network.ready }, signal),

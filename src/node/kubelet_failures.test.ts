@@ -36,11 +36,14 @@ describe("after a failure on the host, the kubelet", () => {
     node.docker.removeByHand(idOf("web"));
     await node.until(() => node.containers().includes("web/1 running"), "a second instance");
     await node.createPod("loop", { containers: [scripted("exit", "3")] });
-    const loop = () => node.pod("loop")?.status.containerStatuses?.[0];
-    await node.until(() => loop()?.restartCount === 1 && loop()?.state?.waiting !== undefined, "a back-off");
+    const loopStatus = () => node.pod("loop")?.status.containerStatuses?.[0];
+    await node.until(
+      () => loopStatus()?.restartCount === 1 && loopStatus()?.state?.waiting !== undefined,
+      "a back-off",
+    );
     for (const [id, { config }] of node.docker.containers) if (config.name === "main") node.docker.removeByHand(id);
     await node.clock.advance(1000);
-    expect(loop()).toMatchObject({ restartCount: 1, lastState: { terminated: { exitCode: 3 } } });
+    expect(loopStatus()).toMatchObject({ restartCount: 1, lastState: { terminated: { exitCode: 3 } } });
     await node.until(() => node.containers().some((line) => line.startsWith("main/2")), "the third instance", 30_000);
   });
 
@@ -195,19 +198,19 @@ describe("after a failure on the host, the kubelet", () => {
       await node.clock.advance(5000);
     }
     expect(warnings()).toEqual(["restored parts of the pod network that another process removed"]);
-    const problem = () => node.node()?.status.conditions?.find(({ type }) => type === "NetworkProblem");
-    expect(problem()).toBeUndefined();
+    const problemCondition = () => node.node()?.status.conditions?.find(({ type }) => type === "NetworkProblem");
+    expect(problemCondition()).toBeUndefined();
     node.network.restoreError = "Cannot set the routes";
-    await node.until(() => problem()?.status === "True", "a condition", 10_000);
-    expect(problem()?.message).toBe("Cannot set the routes");
+    await node.until(() => problemCondition()?.status === "True", "a condition", 10_000);
+    expect(problemCondition()?.message).toBe("Cannot set the routes");
     expect(node.nodeReady()).toBe(true);
     await node.until(() => node.events("boat").includes("Warning NetworkProblem: Cannot set the routes"), "an event");
     await node.clock.advance(60_000);
     expect(warnings()).toHaveLength(2);
     node.network.restoreError = undefined;
-    await node.until(() => problem() === undefined, "no condition", 10_000);
+    await node.until(() => problemCondition() === undefined, "no condition", 10_000);
     node.gate = { ...node.gate, problem: () => "Services do not follow" };
-    await node.until(() => problem()?.message === "Services do not follow", "the proxy's problem", 10_000);
+    await node.until(() => problemCondition()?.message === "Services do not follow", "the proxy's problem", 10_000);
   });
 
   test("records Node events when readiness changes and when the node is cordoned", async () => {
@@ -215,19 +218,20 @@ describe("after a failure on the host, the kubelet", () => {
     const expected = ["NodeReady", "NodeNotReady", "NodeNotSchedulable", "NodeSchedulable"].map(
       (reason) => `Normal ${reason}: Node boat status is now: ${reason}`,
     );
-    const until = (count: number) => node.until(() => node.events("boat").length === count, `${count} events`);
-    await until(1);
+    const untilEventCount = (count: number) =>
+      node.until(() => node.events("boat").length === count, `${count} events`);
+    await untilEventCount(1);
     node.docker.becomeUnavailable();
-    await until(2);
+    await untilEventCount(2);
     node.docker.comeBack();
     // The second NodeReady only increments the count of the first event.
     await node.until(() => node.nodeReady(), "a ready node");
     const cordon = (unschedulable: boolean) =>
       node.client.patch(nodeKind, { name: "boat" }, "application/merge-patch+json", { spec: { unschedulable } });
     await node.clock.complete(cordon(true), 1000);
-    await until(3);
+    await untilEventCount(3);
     await node.clock.complete(cordon(false), 1000);
-    await until(4);
+    await untilEventCount(4);
     expect(node.events("boat")).toEqual(expected);
   });
 

@@ -106,8 +106,8 @@ export class PodLink {
     const { container, previous } = request;
     const pod = this.#withLocalUid(request.pod);
     const instances = this.#instances(pod, container).filter(({ state }) => state !== "created");
-    const chosen = previous ? this.#previousInstance(pod, container, instances) : instances[0];
-    if (chosen === undefined) {
+    const instance = previous ? this.#previousInstance(pod, container, instances) : instances[0];
+    if (instance === undefined) {
       if (previous) throw badRequest(`previous terminated container "${container}" in pod "${pod.name}" not found`);
       throw this.#waitingError(pod, container);
     }
@@ -120,9 +120,9 @@ export class PodLink {
     const stream = request.stream ?? "All";
     try {
       const chunks = await this.#options.runtime.logs(
-        chosen.id,
+        instance.id,
         {
-          follow: request.follow && chosen.state === "running",
+          follow: request.follow && instance.state === "running",
           timestamps: request.timestamps,
           stdout: stream !== "Stderr",
           stderr: stream !== "Stdout",
@@ -165,8 +165,8 @@ export class PodLink {
     return handleKubeletRequest(method, pathAndQuery, this.#options);
   }
 
-  async portForward(requested: PodIdentity, port: number): Promise<Connection> {
-    const pod = this.#withLocalUid(requested);
+  async portForward(apiPod: PodIdentity, port: number): Promise<Connection> {
+    const pod = this.#withLocalUid(apiPod);
     const podObject = this.#options.pod(pod.uid);
     if (podObject === undefined) throw notFound({ group: "", plural: "pods" }, pod.name);
     const { podIP } = podObject.status;

@@ -49,9 +49,9 @@ describe("the node", () => {
       },
     });
     await node.clock.advance(5000);
-    const from = node.api.calls.length;
+    const callCountBefore = node.api.calls.length;
     await node.clock.advance(600_000);
-    const writes = node.api.calls.slice(from).filter((call) => !/^(get|list) /.test(call));
+    const writes = node.api.calls.slice(callCountBefore).filter((call) => !/^(get|list) /.test(call));
     const leases = writes.filter((call) => call.includes("leases"));
     expect(leases.length).toBeGreaterThanOrEqual(59);
     expect(leases.length).toBeLessThanOrEqual(61);
@@ -59,39 +59,39 @@ describe("the node", () => {
   });
 
   test("is Ready in its first status, and stays Ready across a kubelet restart", async () => {
-    const transition = () =>
+    const readySince = () =>
       node.node()?.status.conditions?.find(({ type, status }) => type === "Ready" && status === "True")
         ?.lastTransitionTime;
     await startNode();
-    const first = transition();
+    const first = readySince();
     expect(first).toBeDefined();
     expect(node.api.calls.filter((call) => !/^(get|list|watch) /.test(call) && call.includes("nodes"))).toHaveLength(1);
     await node.stop();
     node.start();
     await node.clock.complete(ready(), 5000);
     await node.clock.advance(20_000);
-    expect(transition()).toBe(first);
+    expect(readySince()).toBe(first);
   });
 
   test("resolves `ready` when its not-ready taint is removed, or after a short timeout", async () => {
     await startNode();
     const taints = [{ key: "node.kubernetes.io/not-ready", effect: "NoSchedule" }];
-    for (const removed of [true, false]) {
+    for (const isTaintRemoved of [true, false]) {
       await node.stop();
       const patch = (spec: unknown) =>
         node.client.patch(nodeKind, { name: "boat" }, "application/merge-patch+json", { spec });
       await node.clock.complete(patch({ taints }), 1000);
       node.start();
-      const from = node.clock.monotonicMs();
+      const startMs = node.clock.monotonicMs();
       let isReady = false;
       ready().then(() => {
         isReady = true;
       });
       await node.clock.advance(1500);
       expect(isReady).toBe(false);
-      if (removed) await node.clock.complete(patch({ taints: null }), 1000);
+      if (isTaintRemoved) await node.clock.complete(patch({ taints: null }), 1000);
       await node.until(() => isReady, "a node that is ready for pods", 5000);
-      expect(node.clock.monotonicMs() - from).toBeLessThan(removed ? 1700 : 3500);
+      expect(node.clock.monotonicMs() - startMs).toBeLessThan(isTaintRemoved ? 1700 : 3500);
     }
   });
 
@@ -135,8 +135,8 @@ describe("the node", () => {
     });
     const read = async (overrides: object) => {
       let text = "";
-      const open = link.logs(request(overrides), new AbortController().signal);
-      for await (const bytes of await node.clock.complete(open, 1000)) text += new TextDecoder().decode(bytes);
+      const logStream = link.logs(request(overrides), new AbortController().signal);
+      for await (const bytes of await node.clock.complete(logStream, 1000)) text += new TextDecoder().decode(bytes);
       return text;
     };
     await node.until(() => node.isReady("web"), "a ready pod");

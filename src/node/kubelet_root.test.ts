@@ -4,13 +4,13 @@ import { KubeletRoot } from "./kubelet_root.ts";
 
 test("paths are translated between /var/lib/kubelet and the node's kubelet root directory", () => {
   const directory = new KubeletRoot("/data");
-  expect(directory.onHost("/var/lib/kubelet")).toBe("/data/kubelet");
-  expect(directory.onHost("/var/lib/kubelet/plugins/x.example/")).toBe("/data/kubelet/plugins/x.example/");
-  expect(directory.onHost("//var/lib//kubelet/pods")).toBe("/data/kubelet/pods");
+  expect(directory.toHostPath("/var/lib/kubelet")).toBe("/data/kubelet");
+  expect(directory.toHostPath("/var/lib/kubelet/plugins/x.example/")).toBe("/data/kubelet/plugins/x.example/");
+  expect(directory.toHostPath("//var/lib//kubelet/pods")).toBe("/data/kubelet/pods");
   for (const other of ["/var/lib/kubelets", "/var/lib", "/srv/var/lib/kubelet"])
-    expect(directory.onHost(other)).toBe(other);
-  expect(directory.inContainers("/data/kubelet/pods/1")).toBe("/var/lib/kubelet/pods/1");
-  expect(() => directory.inContainers("/data/store")).toThrow("is not inside");
+    expect(directory.toHostPath(other)).toBe(other);
+  expect(directory.toContainerPath("/data/kubelet/pods/1")).toBe("/var/lib/kubelet/pods/1");
+  expect(() => directory.toContainerPath("/data/store")).toThrow("is not inside");
 });
 
 test("the pod directories of an earlier version are migrated", async () => {

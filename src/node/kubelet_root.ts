@@ -20,7 +20,7 @@ export class KubeletRoot {
   /** The contents of image volumes. */
   readonly images: string;
   /** A shared tmpfs for all volumes whose content comes from the API, such as Secrets and ConfigMaps. */
-  readonly #memory: string;
+  readonly #tmpfs: string;
   readonly #dataDir: string;
 
   constructor(dataDir: string) {
@@ -32,7 +32,7 @@ export class KubeletRoot {
     this.devicePlugins = `${this.path}/device-plugins`;
     this.podResources = `${this.path}/pod-resources`;
     this.images = `${this.path}/images`;
-    this.#memory = `${this.path}/memory`;
+    this.#tmpfs = `${this.path}/memory`;
   }
 
   /**
@@ -47,39 +47,39 @@ export class KubeletRoot {
     await files.makeDirectory(this.pods, 0o700);
     for (const directory of [this.plugins, this.registry, this.devicePlugins, this.podResources])
       await files.makeDirectory(directory, 0o750);
-    const shared = files.shareMounts(this.path);
+    const sharingMounts = files.shareMounts(this.path);
     // If sharing fails, drivers cannot mount volumes. Still mount the tmpfs, so that Secrets are not written to disk.
-    await shared.catch(() => undefined);
-    await files.makeDirectory(this.#memory, 0o700);
-    await files.mountMemory(this.#memory, undefined);
-    await shared;
+    await sharingMounts.catch(() => undefined);
+    await files.makeDirectory(this.#tmpfs, 0o700);
+    await files.mountMemory(this.#tmpfs, undefined);
+    await sharingMounts;
   }
 
-  memoryOf(podUid: string): string {
-    return `${this.#memory}/${podUid}`;
+  tmpfsDirectoryOf(podUid: string): string {
+    return `${this.#tmpfs}/${podUid}`;
   }
 
   /** The UIDs of the pods that have a directory. */
   async podsWithFiles(files: PodFiles): Promise<Set<string>> {
-    return new Set([...(await files.list(this.pods)), ...(await files.list(this.#memory))]);
+    return new Set([...(await files.list(this.pods)), ...(await files.list(this.#tmpfs))]);
   }
 
   /** Removes a pod's directories. Its containers must have stopped, and its volumes must be released. */
   async removePod(files: PodFiles, podUid: string): Promise<void> {
-    await files.removeTree(this.memoryOf(podUid));
+    await files.removeTree(this.tmpfsDirectoryOf(podUid));
     await files.removeTree(`${this.pods}/${podUid}`);
   }
 
   /** Translates a path below /var/lib/kubelet to its location on this host. Other paths are returned unchanged. */
-  onHost(path: string): string {
-    const clean = path.replace(/\/+/g, "/");
-    return clean === standardPath || clean.startsWith(`${standardPath}/`)
-      ? this.path + clean.slice(standardPath.length)
+  toHostPath(path: string): string {
+    const normalizedPath = path.replace(/\/+/g, "/");
+    return normalizedPath === standardPath || normalizedPath.startsWith(`${standardPath}/`)
+      ? this.path + normalizedPath.slice(standardPath.length)
       : path;
   }
 
   /** Translates a host path inside the root to the path that a driver's container sees. */
-  inContainers(path: string): string {
+  toContainerPath(path: string): string {
     if (!path.startsWith(`${this.path}/`)) throw new Error(`${path} is not inside ${this.path}`);
     return standardPath + path.slice(this.path.length);
   }

@@ -13,52 +13,54 @@ const pods: PolicyPod[] = ["web", "till"].map((app, at) => ({
 const podSelector = { matchLabels: { app: "web" } };
 
 /** Returns the client CIDRs that may reach the web pod, or undefined if all clients may. */
-function admitted(...specs: NetworkPolicySpec[]): readonly string[] | undefined {
+function admittedCidrs(...specs: NetworkPolicySpec[]): readonly string[] | undefined {
   const policies = specs.map((spec, at) => ({ metadata: { name: `p${at}`, namespace: "shop" }, spec }));
   return admittedClients({ policies, pods, namespaces: new Map([["shop", {}]]) })("10.42.0.2", 8080);
 }
-const from = (...peers: NetworkPolicyPeer[]): NetworkPolicySpec => ({ podSelector, ingress: [{ from: peers }] });
+const allowFrom = (...peers: NetworkPolicyPeer[]): NetworkPolicySpec => ({ podSelector, ingress: [{ from: peers }] });
 
 test("all clients are admitted if no policy restricts ingress, and none if a policy allows nothing", () => {
-  expect(admitted({ podSelector: { matchLabels: { app: "till" } } })).toBeUndefined();
-  expect(admitted({ podSelector, policyTypes: ["Egress"] })).toBeUndefined();
-  expect(admitted({ podSelector })).toEqual([]);
-  expect(admitted({ podSelector }, { podSelector, ingress: [{}] })).toBeUndefined();
+  expect(admittedCidrs({ podSelector: { matchLabels: { app: "till" } } })).toBeUndefined();
+  expect(admittedCidrs({ podSelector, policyTypes: ["Egress"] })).toBeUndefined();
+  expect(admittedCidrs({ podSelector })).toEqual([]);
+  expect(admittedCidrs({ podSelector }, { podSelector, ingress: [{}] })).toBeUndefined();
 });
 
 test("the admitted addresses are the union of all policies' pods and IP blocks, minus exceptions", () => {
   const block = { ipBlock: { cidr: "192.0.2.0/24", except: ["192.0.2.64/26"] } };
-  expect(admitted(from(block), from({ podSelector: { matchLabels: { app: "till" } } }))).toEqual([
+  expect(admittedCidrs(allowFrom(block), allowFrom({ podSelector: { matchLabels: { app: "till" } } }))).toEqual([
     "10.42.0.3/32",
     "192.0.2.0/26",
     "192.0.2.128/25",
   ]);
-  expect(admitted(from({ ipBlock: { cidr: "0.0.0.0/0" } }))).toBeUndefined();
-  expect(admitted(from({ ipBlock: { cidr: "0.0.0.0/0", except: ["128.0.0.0/1"] } }))).toEqual(["0.0.0.0/1"]);
+  expect(admittedCidrs(allowFrom({ ipBlock: { cidr: "0.0.0.0/0" } }))).toBeUndefined();
+  expect(admittedCidrs(allowFrom({ ipBlock: { cidr: "0.0.0.0/0", except: ["128.0.0.0/1"] } }))).toEqual(["0.0.0.0/1"]);
 });
 
 test("0.0.0.0/0 also admits IPv6 clients, unless the policy has IPv6 blocks", () => {
   const allIpv4 = { ipBlock: { cidr: "0.0.0.0/0" } };
   const office = { ipBlock: { cidr: "2001:db8::/32", except: ["2001:db8::/33"] } };
-  expect(admitted(from({ ipBlock: { cidr: "::/0" } }))).toEqual(["::/0"]);
-  expect(admitted(from(allIpv4, { ipBlock: { cidr: "::/0" } }))).toBeUndefined();
-  expect(admitted(from(allIpv4, office))).toEqual(["0.0.0.0/0", "2001:db8:8000::/33"]);
+  expect(admittedCidrs(allowFrom({ ipBlock: { cidr: "::/0" } }))).toEqual(["::/0"]);
+  expect(admittedCidrs(allowFrom(allIpv4, { ipBlock: { cidr: "::/0" } }))).toBeUndefined();
+  expect(admittedCidrs(allowFrom(allIpv4, office))).toEqual(["0.0.0.0/0", "2001:db8:8000::/33"]);
   const controller = { namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } };
-  expect(admitted(from(controller, office))).toBeUndefined();
+  expect(admittedCidrs(allowFrom(controller, office))).toBeUndefined();
 });
 
 test("the pod's port is matched by number, range or name", () => {
   for (const port of [{ port: 8080 }, { port: 8000, endPort: 8080 }, { port: "http" }, { protocol: "TCP" as const }])
-    expect(admitted({ podSelector, ingress: [{ ports: [port] }] })).toBeUndefined();
+    expect(admittedCidrs({ podSelector, ingress: [{ ports: [port] }] })).toBeUndefined();
   for (const port of [{ port: 80 }, { port: "metrics" }, { port: 8080, protocol: "UDP" as const }])
-    expect(admitted({ podSelector, ingress: [{ ports: [port] }] })).toEqual([]);
+    expect(admittedCidrs({ podSelector, ingress: [{ ports: [port] }] })).toEqual([]);
 });
 
 test("allowing ingress-nginx or Traefik pods admits all clients of the ingress proxy", () => {
   const namespaceNamed = (name: string) => ({ matchLabels: { "kubernetes.io/metadata.name": name } });
-  expect(admitted(from({ namespaceSelector: namespaceNamed("ingress-nginx") }))).toBeUndefined();
+  expect(admittedCidrs(allowFrom({ namespaceSelector: namespaceNamed("ingress-nginx") }))).toBeUndefined();
   const traefik = { matchLabels: { "app.kubernetes.io/name": "traefik" } };
-  expect(admitted(from({ namespaceSelector: namespaceNamed("kube-system"), podSelector: traefik }))).toBeUndefined();
-  expect(admitted(from({ podSelector: traefik }))).toEqual([]);
-  expect(admitted(from({ namespaceSelector: namespaceNamed("monitoring") }))).toEqual([]);
+  expect(
+    admittedCidrs(allowFrom({ namespaceSelector: namespaceNamed("kube-system"), podSelector: traefik })),
+  ).toBeUndefined();
+  expect(admittedCidrs(allowFrom({ podSelector: traefik }))).toEqual([]);
+  expect(admittedCidrs(allowFrom({ namespaceSelector: namespaceNamed("monitoring") }))).toEqual([]);
 });

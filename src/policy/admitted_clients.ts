@@ -36,16 +36,16 @@ export function admittedClients(inputs: Inputs): AdmittedClients {
     if (matchingPolicies.length === 0) return undefined;
     const rules = enforcedPolicies(matchingPolicies)
       .flatMap(({ spec }) => rulesOf(spec, "ingress"))
-      .filter(({ ports }) => ports.length === 0 || ports.some((one) => isPort(one, pod, port)));
+      .filter(({ ports }) => ports.length === 0 || ports.some((one) => matchesPort(one, pod, port)));
     const peers = rules.flatMap((rule) => rule.peers);
     // A policy that admits the ingress controller admits all of its clients.
-    const isController = (peer: Peer) => selectedControllers(peer, pod.namespace, inputs.namespaces).length > 0;
-    if (rules.some((rule) => rule.peers.length === 0) || peers.some(isController)) return undefined;
-    const networks = (family: IpFamily) =>
+    const selectsController = (peer: Peer) => selectedControllers(peer, pod.namespace, inputs.namespaces).length > 0;
+    if (rules.some((rule) => rule.peers.length === 0) || peers.some(selectsController)) return undefined;
+    const cidrsFor = (family: IpFamily) =>
       mergeRanges(peers.flatMap((peer) => rangesOf(peer, family, pod.namespace, inputs))).flatMap((range) =>
-        networksOf(range, family),
+        rangeToCidrs(range, family),
       );
-    const [ipv4, ipv6] = [networks("IPv4"), networks("IPv6")];
+    const [ipv4, ipv6] = [cidrsFor("IPv4"), cidrsFor("IPv6")];
     // Treat "0.0.0.0/0" as all clients, including IPv6 clients, because pods have only IPv4 addresses. This does not
     // apply if the policies list specific IPv6 blocks.
     if (ipv4[0] === "0.0.0.0/0" && (ipv6.length === 0 || ipv6[0] === "::/0")) return undefined;
@@ -53,7 +53,11 @@ export function admittedClients(inputs: Inputs): AdmittedClients {
   };
 }
 
-function isPort({ protocol = "TCP", port, endPort }: DeepReadonly<NetworkPolicyPort>, pod: PolicyPod, target: number) {
+function matchesPort(
+  { protocol = "TCP", port, endPort }: DeepReadonly<NetworkPolicyPort>,
+  pod: PolicyPod,
+  target: number,
+) {
   if (protocol !== "TCP") return false;
   if (typeof port === "string")
     return pod.ports.some((one) => one.protocol === "tcp" && one.name === port && one.port === target);
@@ -69,15 +73,15 @@ function rangesOf(peer: Peer, family: IpFamily, ownNamespace: string, { pods, na
 }
 
 /** The fewest CIDRs that cover exactly the range. */
-function networksOf({ from, to }: Range, family: IpFamily): string[] {
-  const networks: string[] = [];
+function rangeToCidrs({ from, to }: Range, family: IpFamily): string[] {
+  const cidrs: string[] = [];
   for (let value = from; value <= to; ) {
     let length: number = addressBits[family];
     let size = 1n;
     while (length > 0 && value % (2n * size) === 0n && value + 2n * size - 1n <= to)
       [length, size] = [length - 1, 2n * size];
-    networks.push(`${formatIp({ family, value })}/${length}`);
+    cidrs.push(`${formatIp({ family, value })}/${length}`);
     value += size;
   }
-  return networks;
+  return cidrs;
 }

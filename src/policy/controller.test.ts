@@ -57,7 +57,7 @@ class PolicyFixture {
     });
   }
 
-  get restricted(): string[] {
+  get restrictedPodIps(): string[] {
     return [...(this.kernel.view?.sets.get("ingress")?.elements.keys() ?? [])];
   }
 }
@@ -67,19 +67,19 @@ describe("NetworkPolicies on a node", () => {
     await using fixture = new PolicyFixture();
     await fixture.start();
     const pod = await fixture.pod("web");
-    await fixture.policies.guarded(pod, "10.42.0.2");
-    const requests = () => fixture.api.calls.filter((call) => /^(list|watch) (pods|namespaces)/.test(call)).length;
-    expect([requests(), fixture.kernel.view]).toEqual([0, undefined]);
+    await fixture.policies.waitUntilEnforced(pod, "10.42.0.2");
+    const requestCount = () => fixture.api.calls.filter((call) => /^(list|watch) (pods|namespaces)/.test(call)).length;
+    expect([requestCount(), fixture.kernel.view]).toEqual([0, undefined]);
     await fixture.deny();
     await fixture.clock.advance(1000);
-    expect(fixture.restricted).toEqual(["10.42.0.2"]);
+    expect(fixture.restrictedPodIps).toEqual(["10.42.0.2"]);
     await fixture.client.delete(networkPolicyKind, { namespace: "shop", name: "deny" });
     await fixture.clock.advance(1000);
     expect(fixture.kernel.view).toBeUndefined();
-    const before = requests();
+    const before = requestCount();
     await fixture.pod("other");
     await fixture.clock.advance(600_000);
-    expect(requests()).toBe(before);
+    expect(requestCount()).toBe(before);
   });
 
   test("are enforced before a pod is connected, even if the API does not have its IP yet", async () => {
@@ -90,7 +90,7 @@ describe("NetworkPolicies on a node", () => {
     fixture.kernel.applyError = "nft says no";
     const pod = await fixture.pod("web");
     let isGuarded = false;
-    const guarded = fixture.policies.guarded(pod, "10.42.0.2").then(() => {
+    const guarded = fixture.policies.waitUntilEnforced(pod, "10.42.0.2").then(() => {
       isGuarded = true;
     });
     await fixture.clock.advance(20_000);
@@ -99,11 +99,11 @@ describe("NetworkPolicies on a node", () => {
     fixture.kernel.applyError = undefined;
     await fixture.clock.advance(6000);
     await guarded;
-    expect(fixture.restricted).toEqual(["10.42.0.2"]);
+    expect(fixture.restrictedPodIps).toEqual(["10.42.0.2"]);
     expect((await fixture.policies.restore(false)).problems).toEqual([]);
     fixture.policies.released(pod.metadata.uid);
     await fixture.clock.advance(1000);
-    expect(fixture.restricted).toEqual([]);
+    expect(fixture.restrictedPodIps).toEqual([]);
   });
 
   test("treat an egress rule for ingress-nginx as allowing the nodes that serve Ingresses", async () => {
@@ -115,7 +115,7 @@ describe("NetworkPolicies on a node", () => {
       spec: { podSelector: {}, egress: [{ to }] },
     });
     const node = await fixture.client.create(nodeKind, { metadata: { name: "n2" } });
-    await fixture.clock.complete(fixture.policies.guarded(await fixture.pod("web"), "10.42.0.2"), 5000);
+    await fixture.clock.complete(fixture.policies.waitUntilEnforced(await fixture.pod("web"), "10.42.0.2"), 5000);
     const rules = () => [...(fixture.kernel.view?.chains.values() ?? [])].join();
     expect(rules()).not.toContain("192.0.2.2");
     const status = {
@@ -138,7 +138,7 @@ describe("NetworkPolicies on a node", () => {
     const kind = { apiVersion: "v1", kind: "Pod" };
     const pod: Observed<Pod> = { ...kind, metadata: { ...metadata, creationTimestamp: "" }, spec, status: {} };
     const running = fixture.policies.run(fixture.signal);
-    await fixture.clock.complete(fixture.policies.guarded(pod, "10.42.0.2"), 11_000);
+    await fixture.clock.complete(fixture.policies.waitUntilEnforced(pod, "10.42.0.2"), 11_000);
     expect(fixture.kernel.applied).toBe(0);
     void running;
   });
@@ -148,7 +148,7 @@ describe("NetworkPolicies on a node", () => {
     await fixture.start();
     await fixture.deny();
     const pod = await fixture.pod("web");
-    await fixture.clock.complete(fixture.policies.guarded(pod, "10.42.0.2"), 5000);
+    await fixture.clock.complete(fixture.policies.waitUntilEnforced(pod, "10.42.0.2"), 5000);
     await fixture.clock.advance(1000);
     const { applied } = fixture.kernel;
     const status = { phase: "Running", podIP: "10.42.0.2" };

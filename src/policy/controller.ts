@@ -25,7 +25,7 @@ export interface PolicyControllerOptions extends ReferencedObjectsOptions {
    * Called once the policies have been listed, and after every change. `addresses` are the IPs of all pods with ingress
    * restrictions, and `admitted` returns the clients that a pod admits.
    */
-  readonly restricted?: ((addresses: ReadonlySet<string>, admitted: AdmittedClients) => void) | undefined;
+  readonly onRestrictedPods?: ((addresses: ReadonlySet<string>, admitted: AdmittedClients) => void) | undefined;
   /** Changes within this many milliseconds are applied together. */
   readonly coalesceMs?: number;
 }
@@ -52,8 +52,8 @@ export class PolicyController {
   readonly #policies: Informer<NetworkPolicy>;
   readonly #limitEvents: LimitEvents;
   readonly #localPods = new Map<string, LocalPod>();
-  readonly #waiting = new Set<{ readonly since: number; readonly resolve: () => void }>();
-  #referenced: ReferencedObjects | undefined;
+  readonly #waiters = new Set<{ readonly since: number; readonly resolve: () => void }>();
+  #referencedObjects: ReferencedObjects | undefined;
   /** Generation counters of the observed state, and of the state that was last applied to the kernel. */
   #observedGeneration = 1;
   #appliedGeneration = 0;
@@ -66,22 +66,22 @@ export class PolicyController {
     this.#options = options;
     this.#policies = new Informer(networkPolicyKind, options);
     this.#limitEvents = new LimitEvents({ ...options, host: options.nodeName });
-    const changed = () => this.#changed();
+    const markChanged = () => this.#markChanged();
     this.#policies.on({
-      add: changed,
+      add: markChanged,
       update: ({ metadata }, old) => {
-        if (metadata.generation !== old.metadata.generation) changed();
+        if (metadata.generation !== old.metadata.generation) markChanged();
       },
-      delete: changed,
+      delete: markChanged,
     });
   }
 
   /** Runs until `signal` is aborted. The rules stay in the kernel afterwards. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log, coalesceMs = 3 } = this.#options;
-    const watching = this.#policies.run(signal);
+    const informerRun = this.#policies.run(signal);
     signal.addEventListener("abort", () => this.#wake(), { once: true });
-    await Promise.race([this.#policies.synced, watching]);
+    await Promise.race([this.#policies.synced, informerRun]);
     let failures = 0;
     while (!signal.aborted) {
       if (this.#appliedGeneration === this.#observedGeneration) {
@@ -105,22 +105,22 @@ export class PolicyController {
         await sleep(clock, backoffDelayMs(failures++, initialBackoffMs, maxBackoffMs), signal);
       }
     }
-    this.#referenced?.stop();
-    await watching;
+    this.#referencedObjects?.stop();
+    await informerRun;
   }
 
   /**
    * Waits until the pod's policies are enforced for `address`. Returns immediately if there are no policies. A static
    * pod waits at most 10 s if the API is unavailable. Never throws.
    */
-  async guarded(pod: Observed<Pod>, address: string): Promise<void> {
-    const known = this.#localPods.get(pod.metadata.uid);
+  async waitUntilEnforced(pod: Observed<Pod>, address: string): Promise<void> {
+    const previous = this.#localPods.get(pod.metadata.uid);
     this.#localPods.set(pod.metadata.uid, { pod, address });
     if (this.#policies.hasSynced && this.#policies.list().length === 0) return;
-    if (known?.address === address && this.#appliedGeneration === this.#observedGeneration) return;
+    if (previous?.address === address && this.#appliedGeneration === this.#observedGeneration) return;
     const enforced = new Promise<void>((resolve) => {
-      this.#changed();
-      this.#waiting.add({ since: this.#observedGeneration, resolve });
+      this.#markChanged();
+      this.#waiters.add({ since: this.#observedGeneration, resolve });
     });
     const isStatic = pod.metadata.annotations?.["kubernetes.io/config.source"] === "file";
     if (!isStatic || this.#policies.hasSynced) return enforced;
@@ -134,7 +134,7 @@ export class PolicyController {
 
   /** Forgets a local pod that no longer has its address. */
   released(podUid: string): void {
-    if (this.#localPods.delete(podUid) && this.#referenced !== undefined) this.#changed();
+    if (this.#localPods.delete(podUid) && this.#referencedObjects !== undefined) this.#markChanged();
   }
 
   /**
@@ -153,56 +153,56 @@ export class PolicyController {
     return done;
   }
 
-  #changed(): void {
+  #markChanged(): void {
     this.#observedGeneration++;
     this.#wake();
   }
 
   async #apply(signal: AbortSignal): Promise<void> {
-    if (this.#policies.list().length > 0 && this.#referenced === undefined)
-      this.#referenced = new ReferencedObjects(this.#options, () => this.#changed());
+    if (this.#policies.list().length > 0 && this.#referencedObjects === undefined)
+      this.#referencedObjects = new ReferencedObjects(this.#options, () => this.#markChanged());
     const aborted = new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
-    await Promise.race([this.#referenced?.synced, aborted]);
+    await Promise.race([this.#referencedObjects?.synced, aborted]);
     if (signal.aborted) return;
-    const observed = this.#observedGeneration;
+    const generation = this.#observedGeneration;
     const inputs = this.#inputs();
     const view = inputs && policyView(inputs);
     const admitted = inputs === undefined ? () => undefined : admittedClients(inputs);
-    this.#options.restricted?.(new Set(view?.sets.get("ingress")?.elements.keys()), admitted);
+    this.#options.onRestrictedPods?.(new Set(view?.sets.get("ingress")?.elements.keys()), admitted);
     await this.#serialize(() => this.#options.link.apply(view));
-    this.#appliedGeneration = observed;
+    this.#appliedGeneration = generation;
     this.#limitEvents.update(
       inputs?.policies ?? [],
       [...this.#localPods.values()].map(({ pod }) => pod),
     );
-    for (const waiting of this.#waiting) {
-      if (waiting.since > observed) continue;
-      this.#waiting.delete(waiting);
-      waiting.resolve();
+    for (const waiter of this.#waiters) {
+      if (waiter.since > generation) continue;
+      this.#waiters.delete(waiter);
+      waiter.resolve();
     }
   }
 
   #inputs(): PolicyInputs | undefined {
     const policies = this.#policies.list();
-    if (policies.length === 0 || this.#referenced === undefined) {
-      this.#referenced?.stop();
-      this.#referenced = undefined;
+    if (policies.length === 0 || this.#referencedObjects === undefined) {
+      this.#referencedObjects?.stop();
+      this.#referencedObjects = undefined;
       return undefined;
     }
     const { node, clusterDns } = this.#options;
-    const { namespaces, frontends } = this.#referenced;
-    return { node, clusterDns, frontends, policies, pods: this.#pods(this.#referenced), namespaces };
+    const { namespaces, frontends } = this.#referencedObjects;
+    return { node, clusterDns, frontends, policies, pods: this.#pods(this.#referencedObjects), namespaces };
   }
 
   /** Returns all pods that policies may apply to, including local pods whose IPs have not reached the API yet. */
   #pods({ pods }: ReferencedObjects): PolicyPod[] {
     const { nodeName } = this.#options;
-    const listed = pods.list();
-    const known = new Set(listed.map(({ metadata }) => metadata.uid));
-    const unlistedLocalPods = [...this.#localPods.values()].filter(({ pod }) => !known.has(pod.metadata.uid));
+    const listedPods = pods.list();
+    const listedUids = new Set(listedPods.map(({ metadata }) => metadata.uid));
+    const unlistedLocalPods = [...this.#localPods.values()].filter(({ pod }) => !listedUids.has(pod.metadata.uid));
     return [
       ...unlistedLocalPods.map(({ pod, address }) => policyPod(pod, nodeName, address)),
-      ...listed.map((pod) => policyPod(pod, nodeName, this.#localPods.get(pod.metadata.uid)?.address)),
+      ...listedPods.map((pod) => policyPod(pod, nodeName, this.#localPods.get(pod.metadata.uid)?.address)),
     ].filter((pod) => pod !== undefined);
   }
 }

@@ -11,7 +11,7 @@ import { blockRanges } from "./rule_text.ts";
 
 const serverLabels = { "k8s-app": "kube-dns" };
 const serverNamespace = "kube-system";
-const ports = { udp: "dns", tcp: "dns-tcp" } as const;
+const portNames = { udp: "dns", tcp: "dns-tcp" } as const;
 
 type Namespaces = ReadonlyMap<string, Readonly<Record<string, string>>>;
 
@@ -21,7 +21,7 @@ export function blockedDnsProtocols(
   clusterDns: string,
   namespaces: Namespaces,
 ): ("udp" | "tcp")[] {
-  const isServer = ({ metadata }: DeepReadonly<NetworkPolicy>, peer: DeepReadonly<NetworkPolicyPeer>) => {
+  const selectsDnsServer = ({ metadata }: DeepReadonly<NetworkPolicy>, peer: DeepReadonly<NetworkPolicyPeer>) => {
     const { ipBlock, namespaceSelector, podSelector } = peer;
     const address = parseIp(clusterDns)?.value ?? 0n;
     if (ipBlock !== undefined) return blockRanges(ipBlock).some(({ from, to }) => from <= address && address <= to);
@@ -36,7 +36,7 @@ export function blockedDnsProtocols(
       !policies.some((policy) =>
         (policy.spec?.egress ?? []).some(
           ({ to = [], ports: allowed = [] }) =>
-            (to.length === 0 || to.some((peer) => isServer(policy, peer))) &&
+            (to.length === 0 || to.some((peer) => selectsDnsServer(policy, peer))) &&
             (allowed.length === 0 || allowed.some((port) => isDnsPort(port, protocol))),
         ),
       ),
@@ -48,6 +48,6 @@ function isDnsPort(
   wanted: "udp" | "tcp",
 ): boolean {
   if (protocol.toLowerCase() !== wanted) return false;
-  if (port === undefined || port === ports[wanted]) return true;
+  if (port === undefined || port === portNames[wanted]) return true;
   return typeof port === "number" && port <= 53 && 53 <= (endPort ?? port);
 }

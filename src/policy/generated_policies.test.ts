@@ -3,9 +3,9 @@ import type { NetworkPolicy } from "../kinds/networking/network_policy.ts";
 import { admittedClients } from "./admitted_clients.ts";
 import { policyView } from "./policy_plan.ts";
 
-const network = { "network.compose.wherry.io/back": "true", "compose.wherry.io/networks": "true" };
-const service = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
-const oneOff = { "compose.wherry.io/run": "db-run-1" };
+const networkLabels = { "network.compose.wherry.io/back": "true", "compose.wherry.io/networks": "true" };
+const serviceLabels = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
+const oneOffLabels = { "compose.wherry.io/run": "db-run-1" };
 const networkMembers = {
   namespaceSelector: {},
   podSelector: { matchLabels: { "network.compose.wherry.io/back": "true" } },
@@ -26,8 +26,8 @@ const pod = (host: number, namespace: string, labels: Record<string, string>) =>
 });
 
 test.each([
-  ["db-networks", service],
-  ["db-run-1", oneOff],
+  ["db-networks", serviceLabels],
+  ["db-run-1", oneOffLabels],
 ])("a user's policy limits the generated policy %s to same-namespace Compose networks", (name, matchLabels) => {
   const generated = policy(name, {
     podSelector: { matchLabels },
@@ -36,8 +36,8 @@ test.each([
     egress: [{ to: [networkMembers] }, { to: [dns] }],
   });
   const pods = [
-    pod(1, "shop", { ...matchLabels, ...network }),
-    ...[pod(3, "shop", network), pod(5, "shop", {}), pod(7, "other", network), pod(9, "other", {})],
+    pod(1, "shop", { ...matchLabels, ...networkLabels }),
+    ...[pod(3, "shop", networkLabels), pod(5, "shop", {}), pod(7, "other", networkLabels), pod(9, "other", {})],
   ];
   const outcome = (...userPolicies: NetworkPolicy["spec"][]) => {
     const policies = [generated, ...userPolicies.map((spec) => policy("own", spec))];
@@ -57,10 +57,10 @@ test.each([
       hasDns: !sets.get("nameless")?.elements.has("10.42.0.1 . udp"),
     };
   };
-  const open = { kernel: "1,3,5,7,9,tcp dport { 80 } return", proxy: undefined, hasDns: true };
-  expect(outcome()).toEqual(open);
-  expect(outcome({ podSelector: { matchLabels: { app: "unrelated" } } })).toEqual(open);
+  const unrestrictedOutcome = { kernel: "1,3,5,7,9,tcp dport { 80 } return", proxy: undefined, hasDns: true };
+  expect(outcome()).toEqual(unrestrictedOutcome);
+  expect(outcome({ podSelector: { matchLabels: { app: "unrelated" } } })).toEqual(unrestrictedOutcome);
   expect(outcome({ podSelector: {} })).toEqual({ kernel: "1,3", proxy: "1,3", hasDns: true });
-  expect(outcome({ podSelector: {}, policyTypes: ["Egress"] })).toEqual({ ...open, hasDns: false });
+  expect(outcome({ podSelector: {}, policyTypes: ["Egress"] })).toEqual({ ...unrestrictedOutcome, hasDns: false });
   expect(outcome({ podSelector: {} }, { podSelector: {}, ingress: [{ ports: [{ port: 80 }] }] }).proxy).toBeUndefined();
 });

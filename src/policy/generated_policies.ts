@@ -21,14 +21,14 @@ export function isGenerated({ metadata, spec }: Policy): boolean {
 }
 
 /** Returns true if the policies for one pod and direction include both generated and user policies. */
-export const isLimited = (selecting: readonly Policy[]): boolean =>
-  selecting.some(isGenerated) && !selecting.every(isGenerated);
+export const isLimited = (podPolicies: readonly Policy[]): boolean =>
+  podPolicies.some(isGenerated) && !podPolicies.every(isGenerated);
 
 /** Returns the policies to enforce for one pod and direction, with the generated policies limited if necessary. */
-export function enforcedPolicies(selecting: readonly Policy[]): readonly Policy[] {
-  return isLimited(selecting)
-    ? selecting.map((policy) => (isGenerated(policy) ? limitToComposeNetworks(policy) : policy))
-    : selecting;
+export function enforcedPolicies(podPolicies: readonly Policy[]): readonly Policy[] {
+  return isLimited(podPolicies)
+    ? podPolicies.map((policy) => (isGenerated(policy) ? limitToComposeNetworks(policy) : policy))
+    : podPolicies;
 }
 
 function limitToComposeNetworks(policy: Policy): Policy {

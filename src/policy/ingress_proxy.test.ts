@@ -5,21 +5,23 @@ import { proxyRuleText } from "./ingress_proxy.ts";
 const frontends = [80, 443].map((port) => ({ address: "192.0.2.1", port }));
 const inputs = { clusterCidr: "10.42.0.0/16", frontends, namespaces: new Map() };
 
-const namespace = (name: string) => ({ namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": name } } });
-const labelled = (name: string) => ({ podSelector: { matchLabels: { "app.kubernetes.io/name": name } } });
+const namespacePeer = (name: string) => ({
+  namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": name } },
+});
+const podPeer = (name: string) => ({ podSelector: { matchLabels: { "app.kubernetes.io/name": name } } });
 
 test.each<[string, NetworkPolicyPeer[], NetworkPolicyPort[], number[]]>([
   ["the node", [{ ipBlock: { cidr: "192.0.2.0/24" } }], [], [80, 443]],
   ["one port of the node", [{ ipBlock: { cidr: "192.0.2.1/32" } }], [{ port: 400, endPort: 500 }], [443]],
   ["a block without the node", [{ ipBlock: { cidr: "0.0.0.0/0", except: ["192.0.2.0/24"] } }], [], []],
-  ["ingress-nginx", [namespace("ingress-nginx")], [], [80, 443]],
-  ["a named port of ingress-nginx", [namespace("ingress-nginx")], [{ port: "https" }], [443]],
-  ["Traefik's container port", [{ ...namespace("kube-system"), ...labelled("traefik") }], [{ port: 8000 }], [80]],
-  ["Traefik in any namespace", [{ namespaceSelector: {}, ...labelled("traefik") }], [{ port: 443 }], [443]],
-  ["Traefik in the policy's own namespace", [labelled("traefik")], [], []],
-  ["DNS in kube-system", [namespace("kube-system")], [{ port: 53 }, { port: 53, protocol: "UDP" }], []],
-  ["UDP to ingress-nginx", [namespace("ingress-nginx")], [{ protocol: "UDP" }], []],
-  ["another namespace", [namespace("monitoring")], [], []],
+  ["ingress-nginx", [namespacePeer("ingress-nginx")], [], [80, 443]],
+  ["a named port of ingress-nginx", [namespacePeer("ingress-nginx")], [{ port: "https" }], [443]],
+  ["Traefik's container port", [{ ...namespacePeer("kube-system"), ...podPeer("traefik") }], [{ port: 8000 }], [80]],
+  ["Traefik in any namespace", [{ namespaceSelector: {}, ...podPeer("traefik") }], [{ port: 443 }], [443]],
+  ["Traefik in the policy's own namespace", [podPeer("traefik")], [], []],
+  ["DNS in kube-system", [namespacePeer("kube-system")], [{ port: 53 }, { port: 53, protocol: "UDP" }], []],
+  ["UDP to ingress-nginx", [namespacePeer("ingress-nginx")], [{ protocol: "UDP" }], []],
+  ["another namespace", [namespacePeer("monitoring")], [], []],
   ["port 8443 anywhere", [], [{ port: 8443 }], []],
 ])("an egress rule for %s opens the right ingress ports", (_, peers, ports, expected) => {
   const text = proxyRuleText({ peers, ports }, "shop", inputs).join("\n");

@@ -68,11 +68,11 @@ export function selectsPod(
   namespaces: ProxyInputs["namespaces"],
   { namespace, labels }: { readonly namespace: string; readonly labels: Labels },
 ): boolean {
-  const assumed = { "kubernetes.io/metadata.name": namespace, [nameLabel]: namespace, name: namespace };
+  const assumedLabels = { "kubernetes.io/metadata.name": namespace, [nameLabel]: namespace, name: namespace };
   const isInNamespace =
     namespaceSelector === undefined
       ? namespace === ownNamespace
-      : matchesSelector(namespaceSelector, namespaces.get(namespace) ?? assumed);
+      : matchesSelector(namespaceSelector, namespaces.get(namespace) ?? assumedLabels);
   return isInNamespace && matchesSelector(podSelector, labels);
 }
 
@@ -87,7 +87,7 @@ export function selectedControllers(peer: Peer, ownNamespace: string, namespaces
  * the rules from `ruleText`.
  */
 export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, inputs: ProxyInputs): string[] {
-  const allows = (wanted: number | string) =>
+  const allowsPort = (wanted: number | string) =>
     ports.length === 0 ||
     ports.some(({ protocol = "TCP", port, endPort }) => {
       if (protocol !== "TCP") return false;
@@ -95,10 +95,10 @@ export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, i
       return port <= wanted && wanted <= (endPort ?? port);
     });
   const controllers = peers.flatMap((peer) => selectedControllers(peer, namespace, inputs.namespaces));
-  const isOpenEverywhere = (port: number) =>
+  const isAllowedAtAnyAddress = (port: number) =>
     peers.length === 0
-      ? [port, ...(nginxPorts[port] ?? [])].some(allows)
-      : controllers.some((controller) => [port, ...(controller.ports[port] ?? [])].some(allows));
+      ? [port, ...(nginxPorts[port] ?? [])].some(allowsPort)
+      : controllers.some((controller) => [port, ...(controller.ports[port] ?? [])].some(allowsPort));
   const blocks = mergeRanges(peers.flatMap(({ ipBlock }) => (ipBlock === undefined ? [] : blockRanges(ipBlock))));
   const isInBlock = (address: string) => {
     const value = parseIp(address)?.value ?? -1n;
@@ -107,17 +107,17 @@ export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, i
 
   const proxyPorts = [...new Set([80, 443, ...inputs.frontends.map(({ port }) => port)])].sort((a, b) => a - b);
   const frontends = inputs.frontends
-    .filter(({ address, port }) => isOpenEverywhere(port) || (allows(port) && isInBlock(address)))
+    .filter(({ address, port }) => isAllowedAtAnyAddress(port) || (allowsPort(port) && isInBlock(address)))
     .map(({ address, port }) => `${address} . ${port}`);
   const rule = (match: string, elements: readonly (number | string)[]) =>
     elements.length === 0 ? [] : [`${match} { ${[...new Set(elements)].join(", ")} } return`];
   const toThisNode = `ip daddr ${proxyAddress}`;
   return [
     // Match connections to this node's proxy, at any of the node's addresses.
-    ...rule(`${toThisNode} tcp dport`, proxyPorts.filter(isOpenEverywhere)),
+    ...rule(`${toThisNode} tcp dport`, proxyPorts.filter(isAllowedAtAnyAddress)),
     ...rule(
       `${toThisNode} ct original ip daddr { ${blocks.map(addressText).join(", ")} } tcp dport`,
-      blocks.length === 0 ? [] : proxyPorts.filter(allows),
+      blocks.length === 0 ? [] : proxyPorts.filter(allowsPort),
     ),
     // Match connections to other nodes and to Gateway addresses, unless a Service or a host port has DNATed them to a
     // pod.

@@ -12,7 +12,7 @@ const table = `ip ${policyTable}`;
  * A script that removes the table. It creates the table first, because deleting a missing table would fail the
  * transaction.
  */
-export const removeTable = `table ${table}\ndelete table ${table}\n`;
+export const removeTableScript = `table ${table}\ndelete table ${table}\n`;
 
 /** The connection mark bit that the Service rules set on connections that must be masqueraded. */
 const masqueradeMark = "0x4000";
@@ -25,10 +25,13 @@ function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string
   const [pods, cluster] = [parseCidr(podCidr), parseCidr(clusterCidr)];
   if (pods === undefined || cluster === undefined)
     throw new Error(`Invalid pod CIDR "${podCidr}" or cluster CIDR "${clusterCidr}"`);
-  const text = (value: bigint) => formatIp({ family: "IPv4", value });
-  const host = 2n ** BigInt(32 - pods.length) - 1n;
-  const mask = (2n ** 32n - 2n ** BigInt(32 - cluster.length)) | host;
-  return { own: text(pods.value + 1n), any: `ip saddr & ${text(mask)} == ${text(cluster.value + 1n)}` };
+  const formatIpv4 = (value: bigint) => formatIp({ family: "IPv4", value });
+  const hostMask = 2n ** BigInt(32 - pods.length) - 1n;
+  const mask = (2n ** 32n - 2n ** BigInt(32 - cluster.length)) | hostMask;
+  return {
+    own: formatIpv4(pods.value + 1n),
+    any: `ip saddr & ${formatIpv4(mask)} == ${formatIpv4(cluster.value + 1n)}`,
+  };
 }
 
 /**
@@ -73,24 +76,24 @@ function baseChains({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
 
 /** A script that replaces the whole table in one transaction. */
 export function fullTableScript({ node, sets, chains }: PolicyView): string {
-  return `${removeTable}table ${table} {\n${declarations(sets, chains)}${baseChains(node)}}\n`;
+  return `${removeTableScript}table ${table} {\n${declarations(sets, chains)}${baseChains(node)}}\n`;
 }
 
 function declarations(sets: Iterable<readonly [string, PolicySet]>, chains: PolicyView["chains"]): string {
   const parts: string[] = [];
-  const [simple, verdicts] = [
-    [...sets].filter(([, set]) => !isVerdict(set)),
-    [...sets].filter(([, set]) => isVerdict(set)),
+  const [plainSets, verdictMaps] = [
+    [...sets].filter(([, set]) => !isVerdictMap(set)),
+    [...sets].filter(([, set]) => isVerdictMap(set)),
   ];
   // Declare each object before it is referenced: sets, then chains, then verdict maps.
-  for (const [name, set] of simple) parts.push(setText(name, set));
+  for (const [name, set] of plainSets) parts.push(setText(name, set));
   for (const [name, rules] of chains)
     parts.push(`  chain ${name} {\n${rules.map((rule) => `    ${rule}\n`).join("")}  }\n`);
-  for (const [name, set] of verdicts) parts.push(setText(name, set));
+  for (const [name, set] of verdictMaps) parts.push(setText(name, set));
   return parts.join("");
 }
 
-const isVerdict = ({ type }: PolicySet) => type.endsWith(" : verdict");
+const isVerdictMap = ({ type }: PolicySet) => type.endsWith(" : verdict");
 
 function setText(name: string, { type, elements }: PolicySet): string {
   const list = elements.size === 0 ? "" : `    elements = { ${[...elements].map(elementText).join(", ")} }\n`;
@@ -105,26 +108,26 @@ export function tableDiffScript(from: PolicyView, to: PolicyView): string {
   const newChains = new Map([...to.chains].filter(([name]) => !from.chains.has(name)));
   const lines: string[] = [];
   if (newSets.size + newChains.size > 0) lines.push(`table ${table} {\n${declarations(newSets, newChains)}}`);
-  const change = (verb: string, name: string, elements: readonly string[]) => {
+  const addElementCommand = (verb: string, name: string, elements: readonly string[]) => {
     if (elements.length > 0) lines.push(`${verb} element ${table} ${name} { ${elements.join(", ")} }`);
   };
   for (const [name, { elements }] of to.sets) {
     const old = from.sets.get(name)?.elements;
     if (old === undefined) continue;
-    const gone = [...old].filter(([key, value]) => elements.get(key) !== value);
+    const removed = [...old].filter(([key, value]) => elements.get(key) !== value);
     const added = [...elements].filter(([key, value]) => old.get(key) !== value);
-    change(
+    addElementCommand(
       "delete",
       name,
-      gone.map(([key]) => key),
+      removed.map(([key]) => key),
     );
-    change("add", name, added.map(elementText));
+    addElementCommand("add", name, added.map(elementText));
   }
-  const gone = (names: Iterable<string>, remaining: ReadonlyMap<string, unknown>) =>
+  const namesMissingFrom = (names: Iterable<string>, remaining: ReadonlyMap<string, unknown>) =>
     [...names].filter((name) => !remaining.has(name));
-  const chains = gone(from.chains.keys(), to.chains);
-  for (const name of chains) lines.push(`flush chain ${table} ${name}`);
-  for (const name of chains) lines.push(`delete chain ${table} ${name}`);
-  for (const name of gone(from.sets.keys(), to.sets)) lines.push(`delete set ${table} ${name}`);
+  const removedChains = namesMissingFrom(from.chains.keys(), to.chains);
+  for (const name of removedChains) lines.push(`flush chain ${table} ${name}`);
+  for (const name of removedChains) lines.push(`delete chain ${table} ${name}`);
+  for (const name of namesMissingFrom(from.sets.keys(), to.sets)) lines.push(`delete set ${table} ${name}`);
   return lines.length === 0 ? "" : `${lines.join("\n")}\n`;
 }

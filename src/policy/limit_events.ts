@@ -25,23 +25,25 @@ export class LimitEvents {
 
   /** Reports each pod once, and again only if the policies that select it change. */
   update(policies: PolicyInputs["policies"], pods: readonly Observed<Pod>[]): void {
-    const before = this.#reported;
+    const previouslyReported = this.#reported;
     this.#reported = new Set();
     const byNamespace = Map.groupBy(policies, ({ metadata }) => metadata?.namespace);
     for (const pod of pods) {
       const namespacePolicies = byNamespace.get(pod.metadata.namespace) ?? [];
       if (!isLimited(namespacePolicies)) continue;
       for (const direction of ["ingress", "egress"] as const) {
-        const selecting = namespacePolicies.filter(
+        const selectingPolicies = namespacePolicies.filter(
           ({ spec }) => restricts(spec, direction) && matchesSelector(spec?.podSelector ?? {}, pod.metadata.labels),
         );
-        if (!isLimited(selecting)) continue;
-        const names = (generated: boolean) =>
-          selecting.flatMap((policy) => (isGenerated(policy) === generated ? [policy.metadata?.name] : [])).join(", ");
-        const message = `the NetworkPolicy ${names(false)} restricts this pod's ${direction}, so ${names(true)} allows only the services of its Compose networks in this namespace. ${advice[direction]}`;
+        if (!isLimited(selectingPolicies)) continue;
+        const policyNames = (generated: boolean) =>
+          selectingPolicies
+            .flatMap((policy) => (isGenerated(policy) === generated ? [policy.metadata?.name] : []))
+            .join(", ");
+        const message = `the NetworkPolicy ${policyNames(false)} restricts this pod's ${direction}, so ${policyNames(true)} allows only the services of its Compose networks in this namespace. ${advice[direction]}`;
         const key = `${pod.metadata.uid} ${message}`;
         this.#reported.add(key);
-        if (!before.has(key)) this.#events.report(pod, "Warning", "ComposePolicyLimited", message);
+        if (!previouslyReported.has(key)) this.#events.report(pod, "Warning", "ComposePolicyLimited", message);
       }
     }
   }

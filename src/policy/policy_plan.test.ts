@@ -2,13 +2,13 @@ import { describe, expect, test } from "bun:test";
 import type { NetworkPolicySpec } from "../kinds/networking/network_policy.ts";
 import { type PolicyPod, policyView } from "./policy_plan.ts";
 
-const pod = (name: string, labels: Record<string, string>, more: Partial<PolicyPod> = {}): PolicyPod => ({
+const pod = (name: string, labels: Record<string, string>, overrides: Partial<PolicyPod> = {}): PolicyPod => ({
   namespace: "shop",
   labels,
   address: name,
   ports: [],
   isLocal: true,
-  ...more,
+  ...overrides,
 });
 
 const node = { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", bridge: "wherry0" };
@@ -34,36 +34,36 @@ function rules(direction: "ingress" | "egress", address: string, ...specs: Netwo
   const { sets, chains } = view(...specs);
   const verdict = sets.get(direction)?.elements.get(address);
   if (verdict === undefined) return undefined;
-  const members = (_: string, name: string) => `[${[...(sets.get(name)?.elements.keys() ?? [])].join(" ")}]`;
-  return chains.get(verdict.replace("jump ", ""))?.map((rule) => rule.replace(/@(\S+)/g, members));
+  const expandSet = (_: string, name: string) => `[${[...(sets.get(name)?.elements.keys() ?? [])].join(" ")}]`;
+  return chains.get(verdict.replace("jump ", ""))?.map((rule) => rule.replace(/@(\S+)/g, expandSet));
 }
 
 describe("a pod's traffic", () => {
-  const onWeb = { podSelector: { matchLabels: { app: "web" } } };
+  const webPolicy = { podSelector: { matchLabels: { app: "web" } } };
 
   test("is unrestricted if no policy selects the pod, and dropped if a policy allows nothing", () => {
-    expect(rules("ingress", till.address, onWeb)).toBeUndefined();
-    expect(rules("ingress", web.address, onWeb)).toEqual(["drop"]);
-    expect(rules("egress", web.address, onWeb)).toBeUndefined();
+    expect(rules("ingress", till.address, webPolicy)).toBeUndefined();
+    expect(rules("ingress", web.address, webPolicy)).toEqual(["drop"]);
+    expect(rules("egress", web.address, webPolicy)).toBeUndefined();
     expect(rules("ingress", guest.address, { podSelector: {} })).toBeUndefined();
   });
 
   test("is checked on this node for ingress, but not egress, if the pod runs on another node", () => {
-    const both = { podSelector: {}, policyTypes: ["Ingress", "Egress"] };
-    expect(rules("ingress", remotePod.address, both)).toEqual(["drop"]);
-    expect(rules("egress", remotePod.address, both)).toBeUndefined();
+    const bothDirections = { podSelector: {}, policyTypes: ["Ingress", "Egress"] };
+    expect(rules("ingress", remotePod.address, bothDirections)).toEqual(["drop"]);
+    expect(rules("egress", remotePod.address, bothDirections)).toBeUndefined();
   });
 
   test("is restricted in the directions that policyTypes lists or that the rules imply", () => {
-    expect(rules("egress", web.address, { ...onWeb, policyTypes: ["Egress"] })).toEqual(["drop"]);
-    expect(rules("ingress", web.address, { ...onWeb, policyTypes: ["Egress"] })).toBeUndefined();
-    expect(rules("egress", web.address, { ...onWeb, egress: [{}] })).toEqual(["return", "drop"]);
-    expect(rules("ingress", web.address, { ...onWeb, egress: [{}] })).toEqual(["drop"]);
+    expect(rules("egress", web.address, { ...webPolicy, policyTypes: ["Egress"] })).toEqual(["drop"]);
+    expect(rules("ingress", web.address, { ...webPolicy, policyTypes: ["Egress"] })).toBeUndefined();
+    expect(rules("egress", web.address, { ...webPolicy, egress: [{}] })).toEqual(["return", "drop"]);
+    expect(rules("ingress", web.address, { ...webPolicy, egress: [{}] })).toEqual(["drop"]);
   });
 
   test("is allowed if any of the pod's policies allows it", () => {
-    const fromTill = { ...onWeb, ingress: [{ from: [{ podSelector: { matchLabels: { app: "till" } } }] }] };
-    const onPort = { ...onWeb, ingress: [{ ports: [{ port: 80 }] }] };
+    const fromTill = { ...webPolicy, ingress: [{ from: [{ podSelector: { matchLabels: { app: "till" } } }] }] };
+    const onPort = { ...webPolicy, ingress: [{ ports: [{ port: 80 }] }] };
     expect(rules("ingress", web.address, fromTill, onPort)).toEqual([
       "ip saddr [10.42.0.3 10.42.1.2] return",
       "tcp dport { 80 } return",
@@ -72,7 +72,7 @@ describe("a pod's traffic", () => {
   });
 
   test("can be selected by namespace, by pod, or by both", () => {
-    const from = (peer: object) => rules("ingress", web.address, { ...onWeb, ingress: [{ from: [peer] }] })?.[0];
+    const from = (peer: object) => rules("ingress", web.address, { ...webPolicy, ingress: [{ from: [peer] }] })?.[0];
     const teamB = { namespaceSelector: { matchLabels: { team: "b" } } };
     expect(from(teamB)).toBe("ip saddr [10.42.0.4] return");
     expect(from({ ...teamB, podSelector: { matchLabels: { app: "web" } } })).toBe("ip saddr [] return");
@@ -85,7 +85,7 @@ describe("a pod's traffic", () => {
   test("can be selected by IP blocks minus their exceptions", () => {
     const to = (...blocks: { cidr: string; except?: string[] }[]) =>
       rules("egress", web.address, {
-        ...onWeb,
+        ...webPolicy,
         policyTypes: ["Egress"],
         egress: [{ to: blocks.map((ipBlock) => ({ ipBlock })) }],
       });
@@ -109,7 +109,7 @@ describe("a pod's traffic", () => {
       { port: 53, protocol: "UDP" },
       { protocol: "SCTP" },
     ];
-    expect(rules("ingress", web.address, { ...onWeb, ingress: [{ ports }] })).toEqual([
+    expect(rules("ingress", web.address, { ...webPolicy, ingress: [{ ports }] })).toEqual([
       "ip daddr . tcp dport [10.42.0.2 . 8080] return",
       "meta l4proto sctp return",
       "tcp dport { 79-91 } return",
@@ -123,12 +123,12 @@ test("pods with the same policies share a chain, and a new pod changes only set 
   const allowNamespace = { podSelector: {}, ingress: [{ from: [{ podSelector: {} }] }] };
   const { sets, chains } = view(allowNamespace);
   expect([...new Set(sets.get("ingress")?.elements.values())]).toHaveLength(1);
-  const more = policyView({
+  const viewWithNewPod = policyView({
     node,
     policies: [{ metadata: { name: "p0", namespace: "shop" }, spec: allowNamespace }],
     pods: [web, till, remotePod, guest, pod("10.42.0.9", {})],
     namespaces,
   });
-  expect([...more.chains]).toEqual([...chains]);
-  expect([...more.sets.keys()]).toEqual([...sets.keys()]);
+  expect([...viewWithNewPod.chains]).toEqual([...chains]);
+  expect([...viewWithNewPod.sets.keys()]).toEqual([...sets.keys()]);
 });

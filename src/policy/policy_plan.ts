@@ -49,27 +49,27 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
   const verdicts = { ingress: new Map<string, string>(), egress: new Map<string, string>() };
   const selfPairs = new Map<string, string>();
   const blockedDns = new Map<string, string>();
-  const byNamespace = Map.groupBy(policies.map(readPolicy), ({ namespace }) => namespace);
+  const byNamespace = Map.groupBy(policies.map(parsePolicy), ({ namespace }) => namespace);
   /** Chain names by direction and policy list, so that pods with the same policies share a chain. */
   const chainByPolicies = new Map<string, string>();
-  const chainOf = (direction: Direction, selecting: readonly DeepReadonly<NetworkPolicy>[]): string => {
-    const rules = new Set(selecting.flatMap((policy) => policyText(direction, policy, ruleSets, proxy)));
+  const chainOf = (direction: Direction, selectingPolicies: readonly DeepReadonly<NetworkPolicy>[]): string => {
+    const rules = new Set(selectingPolicies.flatMap((policy) => nftRulesOfPolicy(direction, policy, ruleSets, proxy)));
     const name = `${direction}_${shortHash([...rules].sort().join("\n"))}`;
     chains.set(name, [...[...rules].sort(), "drop"]);
     return name;
   };
   for (const pod of pods) {
-    const selecting = (byNamespace.get(pod.namespace) ?? []).filter(({ matches }) => matches(pod.labels));
+    const selectingPolicies = (byNamespace.get(pod.namespace) ?? []).filter(({ matches }) => matches(pod.labels));
     for (const direction of pod.isLocal ? directions : (["ingress"] as const)) {
-      const applicable = selecting.filter((one) => one[direction]);
+      const applicable = selectingPolicies.filter((one) => one[direction]);
       if (applicable.length === 0) continue;
-      const restricting = enforcedPolicies(applicable.map(({ policy }) => policy));
+      const policiesToEnforce = enforcedPolicies(applicable.map(({ policy }) => policy));
       const key = `${direction} ${applicable.map(({ index }) => index).join()}`;
-      const chain = chainByPolicies.get(key) ?? chainOf(direction, restricting);
+      const chain = chainByPolicies.get(key) ?? chainOf(direction, policiesToEnforce);
       chainByPolicies.set(key, chain);
       verdicts[direction].set(pod.address, `jump ${chain}`);
       if (direction === "egress" && clusterDns !== undefined)
-        for (const protocol of blockedDnsProtocols(restricting, clusterDns, namespaces))
+        for (const protocol of blockedDnsProtocols(policiesToEnforce, clusterDns, namespaces))
           blockedDns.set(`${pod.address} . ${protocol}`, "");
       selfPairs.set(`${pod.address} . ${pod.address}`, "");
     }
@@ -83,7 +83,7 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
   return { node, sets, chains };
 }
 
-function readPolicy(policy: DeepReadonly<NetworkPolicy>, index: number) {
+function parsePolicy(policy: DeepReadonly<NetworkPolicy>, index: number) {
   const { metadata, spec } = policy;
   return {
     policy,
@@ -108,7 +108,7 @@ export function rulesOf(spec: DeepReadonly<NetworkPolicySpec> = {}, direction: D
     : (spec.egress ?? []).map(({ to: peers = [], ports = [] }) => ({ peers, ports }));
 }
 
-function policyText(
+function nftRulesOfPolicy(
   direction: Direction,
   { metadata, spec }: DeepReadonly<NetworkPolicy>,
   sets: RuleSets,

@@ -18,13 +18,13 @@ export function mergeRanges(ranges: readonly Range[]): Range[] {
 }
 
 /** Returns the parts of `range` that are outside all of the excluded ranges. */
-export function subtractRanges(range: Range, holes: readonly Range[]): Range[] {
+export function subtractRanges(range: Range, excludedRanges: readonly Range[]): Range[] {
   const result: Range[] = [];
   let { from } = range;
-  for (const hole of mergeRanges(holes)) {
-    if (hole.to < from || hole.from > range.to) continue;
-    if (hole.from > from) result.push({ from, to: hole.from - 1n });
-    from = hole.to + 1n;
+  for (const excluded of mergeRanges(excludedRanges)) {
+    if (excluded.to < from || excluded.from > range.to) continue;
+    if (excluded.from > from) result.push({ from, to: excluded.from - 1n });
+    from = excluded.to + 1n;
   }
   if (from <= range.to) result.push({ from, to: range.to });
   return result;

@@ -34,11 +34,11 @@ export class ReferencedObjects {
 
   /** `changed` is called when a field that policies depend on changes. */
   constructor(options: ReferencedObjectsOptions, changed: () => void) {
-    const watch = <T extends KubeObject>(informer: Informer<T>, relevant: (object: Observed<T>) => unknown) => {
+    const watch = <T extends KubeObject>(informer: Informer<T>, relevantFieldsOf: (object: Observed<T>) => unknown) => {
       informer.on({
         add: changed,
         update: (object, old) => {
-          if (JSON.stringify(relevant(object)) !== JSON.stringify(relevant(old))) changed();
+          if (JSON.stringify(relevantFieldsOf(object)) !== JSON.stringify(relevantFieldsOf(old))) changed();
         },
         delete: changed,
       });

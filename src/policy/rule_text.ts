@@ -51,12 +51,12 @@ function peerMatches(
   namespace: string,
   sets: RuleSets,
 ): string[] {
-  const selected = peers.filter(({ ipBlock }) => ipBlock === undefined);
+  const selectorPeers = peers.filter(({ ipBlock }) => ipBlock === undefined);
   const blocks = mergeRanges(peers.flatMap(({ ipBlock }) => (ipBlock === undefined ? [] : blockRanges(ipBlock))));
-  const matches = new Set(selected.map((peer) => `${addressField} @${sets.pods(peer, namespace)} `));
+  const matches = new Set(selectorPeers.map((peer) => `${addressField} @${sets.pods(peer, namespace)} `));
   if (blocks.length > 0) {
-    const all = blocks.length === 1 && blocks[0]?.from === 0n && blocks[0].to === lastAddress;
-    matches.add(all ? "" : `${addressField} { ${blocks.map(addressText).join(", ")} } `);
+    const coversAllAddresses = blocks.length === 1 && blocks[0]?.from === 0n && blocks[0].to === lastAddress;
+    matches.add(coversAllAddresses ? "" : `${addressField} { ${blocks.map(addressText).join(", ")} } `);
   }
   return [...matches];
 }
@@ -83,17 +83,17 @@ export function addressText({ from, to }: Range): string {
 
 function portMatches(ports: readonly DeepReadonly<NetworkPolicyPort>[], sets: RuleSets): string[] {
   const matches = new Set<string>();
-  const numbers = new Map<string, Range[]>();
+  const portRangesByProtocol = new Map<string, Range[]>();
   for (const { protocol = "TCP", port, endPort } of ports) {
     const l4 = protocol.toLowerCase();
     if (port === undefined) matches.add(`meta l4proto ${l4} `);
     else if (typeof port === "string") matches.add(`ip daddr . ${l4} dport @${sets.namedPort(l4, port)} `);
     else {
       const range = { from: BigInt(port), to: BigInt(endPort ?? port) };
-      numbers.set(l4, [...(numbers.get(l4) ?? []), range]);
+      portRangesByProtocol.set(l4, [...(portRangesByProtocol.get(l4) ?? []), range]);
     }
   }
-  for (const [l4, ranges] of numbers) {
+  for (const [l4, ranges] of portRangesByProtocol) {
     const texts = mergeRanges(ranges).map(({ from, to }) => (from === to ? `${from}` : `${from}-${to}`));
     matches.add(`${l4} dport { ${texts.join(", ")} } `);
   }

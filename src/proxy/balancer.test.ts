@@ -5,7 +5,7 @@ import type { EndpointAddress } from "./state.ts";
 
 const endpoint = (n: number): EndpointAddress => ({ address: `10.42.0.${n}`, port: 80 });
 
-function balancer(count: number, affinitySeconds = 0) {
+function createBalancer(count: number, affinitySeconds = 0) {
   const time = { ms: 0 };
   const loadBalancer = new Balancer({ nowMs: () => time.ms, failureCooldownMs: 2000, affinityLimit: 3 });
   loadBalancer.replace(
@@ -20,13 +20,13 @@ const picks = (loadBalancer: Balancer, times: number, client = "c") =>
 
 describe("Balancer", () => {
   test("picks endpoints in round-robin order", () => {
-    expect(picks(balancer(3).subject, 7)).toBe("0120120");
-    expect(picks(balancer(1).subject, 3)).toBe("000");
-    expect(balancer(0).subject.pick("c")).toBeUndefined();
+    expect(picks(createBalancer(3).subject, 7)).toBe("0120120");
+    expect(picks(createBalancer(1).subject, 3)).toBe("000");
+    expect(createBalancer(0).subject.pick("c")).toBeUndefined();
   });
 
   test("skips a failed endpoint during its cooldown, then tries it again", () => {
-    const { subject: loadBalancer, time } = balancer(3);
+    const { subject: loadBalancer, time } = createBalancer(3);
     loadBalancer.failed(endpoint(1));
     expect(picks(loadBalancer, 4)).toBe("0202");
     time.ms = 2000;
@@ -34,21 +34,21 @@ describe("Balancer", () => {
   });
 
   test("a success ends an endpoint's cooldown immediately", () => {
-    const { subject: loadBalancer } = balancer(2);
+    const { subject: loadBalancer } = createBalancer(2);
     loadBalancer.failed(endpoint(1));
     loadBalancer.succeeded(endpoint(1));
     expect(picks(loadBalancer, 2)).toBe("01");
   });
 
   test("still picks an endpoint if all have failed", () => {
-    const { subject: loadBalancer } = balancer(2);
+    const { subject: loadBalancer } = createBalancer(2);
     loadBalancer.failed(endpoint(0));
     loadBalancer.failed(endpoint(1));
     expect(loadBalancer.pick("c")).toBeDefined();
   });
 
   test("tries each endpoint once per connection", () => {
-    const { subject: loadBalancer } = balancer(3);
+    const { subject: loadBalancer } = createBalancer(3);
     const tried = new Set<EndpointAddress>();
     for (let next = loadBalancer.pick("c", tried); next !== undefined; next = loadBalancer.pick("c", tried)) {
       expect(tried.has(next)).toBe(false);
@@ -59,7 +59,7 @@ describe("Balancer", () => {
   });
 
   test("session affinity ends on idle timeout, endpoint removal or endpoint failure", () => {
-    const { subject: loadBalancer, time } = balancer(3, 60);
+    const { subject: loadBalancer, time } = createBalancer(3, 60);
     expect(picks(loadBalancer, 3, "a")).toBe("000");
     expect(picks(loadBalancer, 2, "b")).toBe("11");
     time.ms = 59_000;
@@ -74,7 +74,7 @@ describe("Balancer", () => {
   });
 
   test("the affinity table is bounded", () => {
-    const { subject: loadBalancer } = balancer(2, 60);
+    const { subject: loadBalancer } = createBalancer(2, 60);
     const first = loadBalancer.pick("a");
     for (const client of ["b", "c", "d"]) loadBalancer.pick(client);
     loadBalancer.pick("e");
@@ -83,7 +83,7 @@ describe("Balancer", () => {
   });
 
   test("replace returns the time of the last pick if an endpoint was removed", () => {
-    const { subject: loadBalancer, time } = balancer(2);
+    const { subject: loadBalancer, time } = createBalancer(2);
     time.ms = 500;
     loadBalancer.pick("c");
     time.ms = 900;
@@ -102,7 +102,7 @@ describe("Balancer", () => {
     );
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
-        const { subject: loadBalancer, time } = balancer(2);
+        const { subject: loadBalancer, time } = createBalancer(2);
         let present = new Set([0, 1]);
         for (const s of steps) {
           if (s.do === "replace") {

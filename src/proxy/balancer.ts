@@ -24,10 +24,10 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
    * `connectionClosed`.
    */
   usesLeastConnections = false;
-  readonly #open = new Map<string, number>();
+  readonly #openConnections = new Map<string, number>();
   #endpoints: readonly E[] = [];
   #affinityMs = 0;
-  #next = 0;
+  #nextIndex = 0;
   #lastPickMs = Number.NEGATIVE_INFINITY;
   readonly #failedUntilMs = new Map<string, number>();
   readonly #affinity = new Map<string, { key: string; untilMs: number }>();
@@ -54,13 +54,13 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
    * endpoint after that time. Otherwise returns -Infinity.
    */
   replace(endpoints: readonly E[], affinitySeconds = 0): number {
-    const before = this.#endpoints;
+    const previousEndpoints = this.#endpoints;
     this.#endpoints = endpoints;
     this.#affinityMs = affinitySeconds * 1000;
     if (this.#affinityMs === 0) this.#affinity.clear();
-    const present = new Set(endpoints.map(endpointKey));
-    for (const key of this.#failedUntilMs.keys()) if (!present.has(key)) this.#failedUntilMs.delete(key);
-    const anyRemoved = before.some((endpoint) => !present.has(endpointKey(endpoint)));
+    const currentKeys = new Set(endpoints.map(endpointKey));
+    for (const key of this.#failedUntilMs.keys()) if (!currentKeys.has(key)) this.#failedUntilMs.delete(key);
+    const anyRemoved = previousEndpoints.some((endpoint) => !currentKeys.has(endpointKey(endpoint)));
     return anyRemoved ? this.#lastPickMs : Number.NEGATIVE_INFINITY;
   }
 
@@ -86,15 +86,15 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
 
   connectionOpened(endpoint: E): void {
     const key = endpointKey(endpoint);
-    this.#open.set(key, (this.#open.get(key) ?? 0) + 1);
+    this.#openConnections.set(key, (this.#openConnections.get(key) ?? 0) + 1);
   }
 
   /** Records that a connection has closed or that a connection attempt has failed. */
   connectionClosed(endpoint: E): void {
     const key = endpointKey(endpoint);
-    const count = (this.#open.get(key) ?? 1) - 1;
-    if (count > 0) this.#open.set(key, count);
-    else this.#open.delete(key);
+    const count = (this.#openConnections.get(key) ?? 1) - 1;
+    if (count > 0) this.#openConnections.set(key, count);
+    else this.#openConnections.delete(key);
   }
 
   #pickNext(tried: ReadonlySet<E> | undefined): E | undefined {
@@ -102,7 +102,7 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
     let lastResort: E | undefined;
     let leastLoaded: { readonly endpoint: E; readonly index: number; readonly connections: number } | undefined;
     for (let step = 0; step < count; step++) {
-      const index = (this.#next + step) % count;
+      const index = (this.#nextIndex + step) % count;
       const endpoint = this.#endpoints[index];
       if (endpoint === undefined || tried?.has(endpoint)) continue;
       if (this.#failedRecently(endpoint)) {
@@ -110,16 +110,16 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
         continue;
       }
       if (this.usesLeastConnections) {
-        const connections = this.#open.get(endpointKey(endpoint)) ?? 0;
+        const connections = this.#openConnections.get(endpointKey(endpoint)) ?? 0;
         if (leastLoaded === undefined || connections < leastLoaded.connections)
           leastLoaded = { endpoint, index, connections };
         continue;
       }
-      this.#next = (index + 1) % count;
+      this.#nextIndex = (index + 1) % count;
       return endpoint;
     }
     if (leastLoaded === undefined) return lastResort;
-    this.#next = (leastLoaded.index + 1) % count;
+    this.#nextIndex = (leastLoaded.index + 1) % count;
     return leastLoaded.endpoint;
   }
 

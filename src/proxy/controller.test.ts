@@ -19,7 +19,7 @@ import { SeededRandom } from "../sim/random.ts";
 import { type ProxyController, type ProxyControllerOptions, startProxyController } from "./controller.ts";
 import type { HostListeningPort, ProxyLink, ProxyState } from "./state.ts";
 
-const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
+const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 
 /** A fake link to the proxy process. A test can make it delay or reject the acknowledgement of a state. */
 class FakeLink implements ProxyLink {
@@ -55,14 +55,14 @@ class TestCluster {
 
   start(overrides: Partial<ProxyControllerOptions> = {}): ProxyController {
     const { clock, link, client } = this;
-    const informers = new Informers({ client, clock, random: new SeededRandom(2), log: silent });
+    const informers = new Informers({ client, clock, random: new SeededRandom(2), log: silentLog });
     const options = {
       serviceCidr: "10.43.0.0/16",
       clusterCidr: "10.42.0.0/16",
       nodePortRange: { from: 30000, to: 32767 },
       ...overrides,
     };
-    this.proxy = startProxyController({ informers, link, clock, log: silent, ...options }, this.#stop.signal);
+    this.proxy = startProxyController({ informers, link, clock, log: silentLog, ...options }, this.#stop.signal);
     informers.start(this.#stop.signal);
     return this.proxy;
   }
@@ -102,7 +102,7 @@ class TestCluster {
   /** Starts an informer for this node's pods. */
   pods(): Informer<Pod> {
     const { clock, client } = this;
-    const pods = new Informer(podKind, { client, clock, random: new SeededRandom(3), log: silent });
+    const pods = new Informer(podKind, { client, clock, random: new SeededRandom(3), log: silentLog });
     pods.run(this.#stop.signal);
     return pods;
   }
@@ -187,7 +187,7 @@ describe("the proxy controller", () => {
     const cluster = new TestCluster();
     const logged: string[] = [];
     cluster.link.mode = "reject";
-    const proxy = cluster.start({ log: { ...silent, error: (message) => void logged.push(message) } });
+    const proxy = cluster.start({ log: { ...silentLog, error: (message) => void logged.push(message) } });
     await cluster.until(() => cluster.link.states.length === 2, "a second attempt");
     expect(proxy.problem()).toBeUndefined();
     await cluster.clock.advance(60_000);
@@ -291,7 +291,7 @@ describe("the proxy controller", () => {
       status: { phase: "Running", podIP: "10.42.0.5" },
     });
     let listeningPorts: HostListeningPort[] = [];
-    const events = new EventRecorder({ client, clock, log: silent, component: "kube-proxy" });
+    const events = new EventRecorder({ client, clock, log: silentLog, component: "kube-proxy" });
     cluster.start({ pods: cluster.pods(), events, listeningPorts: async () => listeningPorts });
     await cluster.until(() => cluster.link.endpoints.length === 1, "the pod's port");
     // Simulate an SSH server that starts after Wherry.
@@ -316,7 +316,7 @@ describe("the proxy controller", () => {
   test("adds HTTP listeners once an Ingress exists, and routes them to ready pods", async () => {
     const cluster = new TestCluster();
     const { client, clock, link } = cluster;
-    const options = { client, clock, random: new SeededRandom(4), log: silent };
+    const options = { client, clock, random: new SeededRandom(4), log: silentLog };
     const informers = new Informers(options);
     informers.start(cluster.signal);
     await cluster.service("web", "10.43.0.7");
@@ -344,7 +344,7 @@ describe("the proxy controller", () => {
   test("waits for NetworkPolicies and applies their source restrictions to Ingress routes", async () => {
     const cluster = new TestCluster();
     const { client, clock, link } = cluster;
-    const options = { client, clock, random: new SeededRandom(4), log: silent };
+    const options = { client, clock, random: new SeededRandom(4), log: silentLog };
     const informers = new Informers(options);
     informers.start(cluster.signal);
     await cluster.service("web", "10.43.0.7");
@@ -369,7 +369,7 @@ describe("the proxy controller", () => {
   test("a pod of a headless Service is withdrawn when its DNS record is removed", async () => {
     const cluster = new TestCluster();
     const { client, clock } = cluster;
-    const options = { client, clock, random: new SeededRandom(4), log: silent };
+    const options = { client, clock, random: new SeededRandom(4), log: silentLog };
     const informers = new Informers(options);
     const dns = {
       domain: "cluster.local",
@@ -378,7 +378,7 @@ describe("the proxy controller", () => {
       namespaces: informers.of(namespaceKind),
       nodes: informers.of(nodeKind),
       configMaps: [informers.of(configMapKind)],
-      log: silent,
+      log: silentLog,
     };
     informers.start(cluster.signal);
     await client.create(serviceKind, {
@@ -404,11 +404,11 @@ describe("the proxy controller", () => {
     const cluster = new TestCluster();
     const { client, clock } = cluster;
     const informer = <T extends KubeObject>(kind: Kind<T>) => {
-      const created = new Informer(kind, { client, clock, random: new SeededRandom(4), log: silent });
+      const created = new Informer(kind, { client, clock, random: new SeededRandom(4), log: silentLog });
       created.run(cluster.signal);
       return created;
     };
-    const events = new EventRecorder({ client, clock, log: silent, component: "kube-proxy" });
+    const events = new EventRecorder({ client, clock, log: silentLog, component: "kube-proxy" });
     await client.create(namespaceKind, { metadata: { name: "default" } });
     await cluster.service("web", "10.43.0.9");
     const dns = {
@@ -418,7 +418,7 @@ describe("the proxy controller", () => {
       namespaces: informer(namespaceKind),
       nodes: informer(nodeKind),
       configMaps: [informer(configMapKind)],
-      log: silent,
+      log: silentLog,
       events,
     };
     await clock.complete(cluster.start({ dns }).ready, 5000);

@@ -22,7 +22,7 @@ import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
 import { ObservedServices, type ServiceProblem, type ServicesView } from "./observed_services.ts";
 import { Frontends } from "./restricted_frontends.ts";
 import { type AdmittedClients, applyRoutePolicies } from "./route_policies.ts";
-import { dnsAddressesOf, offersAsReady, type RuleOptions } from "./rules.ts";
+import { dnsAddressesOf, listsAsReady, type RuleOptions } from "./rules.ts";
 import type { HostListeningPort, Listener, ProxyLink, ProxyState } from "./state.ts";
 
 export interface ProxyControllerOptions extends RuleOptions {
@@ -137,8 +137,8 @@ class Controller implements ProxyController {
   #observedChanges = 1;
   #acknowledgedChanges = 0;
   #generation = 0;
-  #applied: ProxyState | undefined;
-  #acceptedServices: ServicesView | undefined;
+  #appliedState: ProxyState | undefined;
+  #appliedServices: ServicesView | undefined;
   /** The host ports, HTTP routes and extra ClusterIPs of the applied state, as JSON for detecting changes. */
   #appliedExtrasJson = "";
   /** The rejected host ports that have already been reported. */
@@ -165,7 +165,7 @@ class Controller implements ProxyController {
     });
     this.#services = options.informers.of(serviceKind);
     this.#slices = options.informers.of(endpointSliceKind);
-    const changed = () => this.#changed();
+    const changed = () => this.#onChange();
     const keyOf = ({ metadata }: Observed<Service>) => `${metadata.namespace}/${metadata.name}`;
     const noteClusterIp = (service: Observed<Service>) => {
       const { clusterIP = "" } = service.spec;
@@ -221,7 +221,7 @@ class Controller implements ProxyController {
     });
     // Ignore pods without host ports, because pods change often and few of them have any.
     const podChanged = (pod: Observed<Pod>) => {
-      if (hasHostPorts(pod)) this.#changed();
+      if (hasHostPorts(pod)) this.#onChange();
     };
     options.pods?.on({ add: podChanged, update: podChanged, delete: podChanged });
     this.#dns = options.dns && new ObservedDns(options.dns, changed);
@@ -260,11 +260,11 @@ class Controller implements ProxyController {
         this.#markReady();
       } catch (error) {
         if (this.#signal.aborted) return;
-        const [cause, before] = [describeError(error), this.#failures?.count ?? 0];
+        const [cause, previousFailureCount] = [describeError(error), this.#failures?.count ?? 0];
         if (cause !== this.#failures?.cause)
           log.error("the proxy could not apply its state; retrying", { error: cause });
-        this.#failures = { count: before + 1, cause };
-        await sleep(clock, backoffDelayMs(before, initialBackoffMs, maxBackoffMs), this.#signal);
+        this.#failures = { count: previousFailureCount + 1, cause };
+        await sleep(clock, backoffDelayMs(previousFailureCount, initialBackoffMs, maxBackoffMs), this.#signal);
       }
     }
   }
@@ -290,7 +290,7 @@ class Controller implements ProxyController {
           {
             address,
             waitedMs: withdrawTimeoutMs,
-            offered: offersAsReady(this.#slices.list(), address, podUid),
+            offered: listsAsReady(this.#slices.list(), address, podUid),
           },
         );
         finish();
@@ -308,10 +308,10 @@ class Controller implements ProxyController {
     this.#admittedClients = admitted;
     this.#policiesKnown.resolve();
     if (hasChanged) this.#observedServices.recomputeRelayed();
-    if (hasChanged || addresses.size > 0) this.#changed();
+    if (hasChanged || addresses.size > 0) this.#onChange();
   }
 
-  #changed(): void {
+  #onChange(): void {
     this.#observedChanges++;
     for (const waiter of this.#waiters) this.#resolveIfWithdrawn(waiter);
     this.#wake();
@@ -319,34 +319,36 @@ class Controller implements ProxyController {
 
   #resolveIfWithdrawn(waiter: Waiter): void {
     if (!this.#slices.hasSynced) return;
-    if (offersAsReady(this.#slices.list(), waiter.address, waiter.podUid)) {
+    if (listsAsReady(this.#slices.list(), waiter.address, waiter.podUid)) {
       waiter.notReadySince = undefined;
       return;
     }
     waiter.notReadySince ??= this.#observedChanges;
-    const isAcknowledged = this.#applied !== undefined && this.#acknowledgedChanges >= waiter.notReadySince;
-    const isUnused = this.#applied !== undefined && !routesTo(this.#applied, waiter.address);
+    const isAcknowledged = this.#appliedState !== undefined && this.#acknowledgedChanges >= waiter.notReadySince;
+    const isUnused = this.#appliedState !== undefined && !routesTo(this.#appliedState, waiter.address);
     if (isAcknowledged || (isUnused && !routesTo(this.#lastSentState, waiter.address))) waiter.resolve();
   }
 
   async #applyState(): Promise<void> {
     const { link, log, serviceCidr, clusterCidr, nodePortRange } = this.#options;
-    const observed = this.#observedChanges;
+    const observedChanges = this.#observedChanges;
     const routes = this.#routes?.current();
-    this.#setRouted(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
+    this.#setRoutedEndpoints(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
     const podPorts = await this.#hostPorts(services.onAllAddresses);
     const keptPorts = podPorts.kept;
     this.#reportServiceProblems(services.problems);
-    const names = this.#dns?.current(services.named, this.#ownDnsAddresses());
+    const dnsState = this.#dns?.current(services.named, this.#ownDnsAddresses());
     const http = routes && withSharedCas(this.#httpState(routes, services.listeners, podPorts.listeners));
     const otherClusterIps = [...this.#otherClusterIps.values()].sort();
     const extrasJson = JSON.stringify([podPorts.listeners, keptPorts, http, otherClusterIps]);
     const { listeners, ownEndpoints, healthChecks } = services;
-    const before = this.#acceptedServices;
-    const isSame =
-      before?.listeners === listeners && before.ownEndpoints === ownEndpoints && before.healthChecks === healthChecks;
-    if (!isSame || names !== this.#applied?.names || extrasJson !== this.#appliedExtrasJson) {
+    const appliedServices = this.#appliedServices;
+    const areServicesUnchanged =
+      appliedServices?.listeners === listeners &&
+      appliedServices.ownEndpoints === ownEndpoints &&
+      appliedServices.healthChecks === healthChecks;
+    if (!areServicesUnchanged || dnsState !== this.#appliedState?.names || extrasJson !== this.#appliedExtrasJson) {
       const state: ProxyState = {
         version: 1,
         generation: ++this.#generation,
@@ -358,22 +360,22 @@ class Controller implements ProxyController {
         ownEndpoints,
         keptPorts,
         healthChecks,
-        ...(names === undefined ? {} : { names }),
+        ...(dnsState === undefined ? {} : { names: dnsState }),
         ...(http === undefined ? {} : { http: { ...http, settings: this.#options.httpSettings ?? {} } }),
       };
       this.#lastSentState = state;
       await link.apply(state);
       log.debug("sent a new state to the proxy", { generation: state.generation, listeners: state.listeners.length });
-      this.#applied = state;
-      this.#acceptedServices = services;
+      this.#appliedState = state;
+      this.#appliedServices = services;
       this.#appliedExtrasJson = extrasJson;
     }
-    this.#acknowledgedChanges = observed;
+    this.#acknowledgedChanges = observedChanges;
     for (const waiter of this.#waiters) this.#resolveIfWithdrawn(waiter);
   }
 
   /** Stores the endpoints of the Service ports that Gateway routes forward to, and recomputes the affected Services. */
-  #setRouted(routed: RoutedEndpoints): void {
+  #setRoutedEndpoints(routed: RoutedEndpoints): void {
     for (const key of [...this.#routedEndpoints.keys(), ...routed.keys()]) this.#observedServices.recompute(key);
     this.#routedEndpoints = routed;
   }
@@ -413,8 +415,8 @@ class Controller implements ProxyController {
     const { clock, pods, listeningPorts, serviceCidr, serverPorts } = this.#options;
     this.#pollTimer?.cancel();
     const hostPortPods = pods?.list().filter(hasHostPorts) ?? [];
-    const isNeeded = hostPortPods.length > 0 || onAllAddresses.length > 0;
-    const hostProcessPorts = isNeeded ? await listeningPorts?.() : [];
+    const needsListeningPorts = hostPortPods.length > 0 || onAllAddresses.length > 0;
+    const hostProcessPorts = needsListeningPorts ? await listeningPorts?.() : [];
     const { rejected, ...result } = hostPorts(hostPortPods, {
       serviceCidr,
       serverPorts,
@@ -423,8 +425,8 @@ class Controller implements ProxyController {
       onAllAddresses,
     });
     this.#reportRejectedHostPorts(rejected);
-    if (isNeeded && !this.#signal.aborted)
-      this.#pollTimer = clock.schedule(listeningPortsPollMs, () => this.#changed());
+    if (needsListeningPorts && !this.#signal.aborted)
+      this.#pollTimer = clock.schedule(listeningPortsPollMs, () => this.#onChange());
     return result;
   }
 

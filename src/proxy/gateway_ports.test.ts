@@ -10,7 +10,7 @@ const backend = (weight: number, ...addresses: string[]) => ({
   weight,
   endpoints: addresses.map((address) => ({ address, port: 1 })),
 });
-const counts = (...backends: ReturnType<typeof backend>[]) =>
+const countsByAddress = (...backends: ReturnType<typeof backend>[]) =>
   Object.fromEntries(
     [...Map.groupBy(weightedEndpoints(backends, rejectEndpoint), ({ address }) => address)].map(([address, all]) => [
       address,
@@ -19,11 +19,11 @@ const counts = (...backends: ReturnType<typeof backend>[]) =>
   );
 
 test("repeats endpoints in proportion to their backend's weight", () => {
-  expect(counts(backend(70, "a"), backend(30, "b"))).toEqual({ a: 7, b: 3 });
-  expect(counts(backend(1, "a", "b"), backend(1, "c"))).toEqual({ a: 1, b: 1, c: 2 });
-  expect(counts(backend(4, "a"), backend(1))).toEqual({ a: 4, rejected: 1 });
-  expect(counts(backend(1_000_000, "a"), backend(1, "b"))).toEqual({ a: 100, b: 1 });
-  expect([counts(), counts(backend(1), backend(2))]).toEqual([{}, {}]);
+  expect(countsByAddress(backend(70, "a"), backend(30, "b"))).toEqual({ a: 7, b: 3 });
+  expect(countsByAddress(backend(1, "a", "b"), backend(1, "c"))).toEqual({ a: 1, b: 1, c: 2 });
+  expect(countsByAddress(backend(4, "a"), backend(1))).toEqual({ a: 4, rejected: 1 });
+  expect(countsByAddress(backend(1_000_000, "a"), backend(1, "b"))).toEqual({ a: 100, b: 1 });
+  expect([countsByAddress(), countsByAddress(backend(1), backend(2))]).toEqual([{}, {}]);
 });
 
 test("marks the ports of Wherry servers and host processes as unavailable", () => {
@@ -34,8 +34,8 @@ test("marks the ports of Wherry servers and host processes as unavailable", () =
   });
   const listeners = [22, 80, 6443, 7443, 8080, 9000].map((port) => ({ port, tls: false, hosts: [] }));
   const servers = { serverPorts: [6443], recordedServerPorts: new Set(["7443/TCP"]) };
-  const marked = withUnavailablePorts({ listeners, certificates: [] }, node, servers).listeners;
-  expect(marked.flatMap(({ unavailable }) => unavailable ?? [])).toEqual([
+  const markedListeners = withUnavailablePorts({ listeners, certificates: [] }, node, servers).listeners;
+  expect(markedListeners.flatMap(({ unavailable }) => unavailable ?? [])).toEqual([
     "port 22 is in use by x (process 1)",
     "port 6443 is in use by the Wherry server",
     "port 7443 is in use by the Wherry server",

@@ -27,7 +27,7 @@ export function routedEndpoints(ports: readonly ForwardedPort[], serviceCidr: st
 }
 
 /** The minimum number of slots to divide among the backends. With 100, weights are accurate to about 1%. */
-const resolution = 100;
+const minSlots = 100;
 
 const gcd = (a: number, b: number): number => (b === 0 ? a : gcd(b, a % b));
 
@@ -42,17 +42,17 @@ export function weightedEndpoints(
 ): readonly EndpointAddress[] {
   if (backends.length === 1 || backends.every(({ endpoints }) => endpoints.length === 0))
     return backends[0]?.endpoints ?? [];
-  const total = backends.reduce((sum, { weight }) => sum + weight, 0);
-  const size = Math.max(resolution, 2 * backends.reduce((sum, { endpoints }) => sum + endpoints.length, 0));
+  const totalWeight = backends.reduce((sum, { weight }) => sum + weight, 0);
+  const totalSlots = Math.max(minSlots, 2 * backends.reduce((sum, { endpoints }) => sum + endpoints.length, 0));
   const shares = backends.flatMap(({ weight, endpoints }) => {
-    const slots = Math.max(1, Math.round((size * weight) / total));
+    const slots = Math.max(1, Math.round((totalSlots * weight) / totalWeight));
     const targets = endpoints.length === 0 ? [rejectEndpoint] : endpoints;
     return targets.map((endpoint, at) => ({ endpoint, count: Math.ceil((slots - at) / targets.length) }));
   });
-  const used = shares.filter(({ count }) => count > 0);
-  const divisor = used.reduce((common, { count }) => gcd(common, count), 0);
+  const nonZeroShares = shares.filter(({ count }) => count > 0);
+  const divisor = nonZeroShares.reduce((common, { count }) => gcd(common, count), 0);
   // Interleave the endpoints, because the userspace proxy uses round robin.
-  return used
+  return nonZeroShares
     .flatMap(({ endpoint, count }) =>
       Array.from({ length: count / divisor }, (_, at) => ({ endpoint, position: (at + 0.5) / count })),
     )
@@ -67,9 +67,9 @@ export function weightedEndpoints(
  */
 export function portsOfHostProcesses(node: Observed<Node> | undefined): Map<number, string> {
   if (node === undefined) return new Map();
-  const reported = hostReportOf(node)?.ports ?? [];
+  const reportedPorts = hostReportOf(node)?.ports ?? [];
   return new Map(
-    [...unavailablePorts(node)].filter(([port]) => !isIngressPort(port) && reported.includes(portName({ port }))),
+    [...unavailablePorts(node)].filter(([port]) => !isIngressPort(port) && reportedPorts.includes(portName({ port }))),
   );
 }
 

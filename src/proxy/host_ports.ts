@@ -57,10 +57,10 @@ export function hostPorts(
   pods: Iterable<Observed<Pod>>,
   { serviceCidr, serverPorts = [], httpRecord, listeningPorts = [], onAllAddresses = [] }: HostPortOptions,
 ): HostPorts {
-  const services = parseCidr(serviceCidr);
+  const serviceNetwork = parseCidr(serviceCidr);
   const isServiceAddress = (address: string): boolean => {
     const host = parseCidr(`${address}/32`);
-    return host !== undefined && services !== undefined && isStrictSubnet(host, services);
+    return host !== undefined && serviceNetwork !== undefined && isStrictSubnet(host, serviceNetwork);
   };
   const listeners: Listener[] = [];
   const rejected: RejectedHostPort[] = [];

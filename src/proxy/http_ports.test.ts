@@ -17,22 +17,22 @@ test("a node condition reports HTTP ports while another process holds them", () 
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, log, informers } = cluster;
-    const taken = new Map([[80, "port 80 is in use by nginx (process 812)"]]);
-    let requested: readonly number[] = [];
+    const problemsByPort = new Map([[80, "port 80 is in use by nginx (process 812)"]]);
+    let requestedPorts: readonly number[] = [];
     const link: ProxyLink = {
       async apply({ http }) {
-        requested = http?.listeners.map(({ port }) => port) ?? [];
+        requestedPorts = http?.listeners.map(({ port }) => port) ?? [];
       },
       async status() {
-        const listeners = requested.map((port) => ({
+        const listeners = requestedPorts.map((port) => ({
           port,
-          ...(taken.has(port) && { problem: taken.get(port) ?? "" }),
+          ...(problemsByPort.has(port) && { problem: problemsByPort.get(port) ?? "" }),
         }));
         return { http: { listeners } };
       },
     };
     const events = new EventRecorder({ client, clock, log, component: "kube-proxy" });
-    const recorded = informers.of(eventKind);
+    const recordedEvents = informers.of(eventKind);
     const nodes = informers.of(nodeKind);
     cluster.run();
     await client.create(nodeKind, { metadata: { name: "a" } });
@@ -47,11 +47,13 @@ test("a node condition reports HTTP ports while another process holds them", () 
     expect(condition()).toBeUndefined();
     await reportingLink.apply(stateWith(80));
     await clock.runUntil(() => condition() === "False PortTaken", 1000, "no port is served");
-    await clock.runUntil(() => recorded.list().length === 1, 1000, "the event");
-    expect(recorded.list()[0]?.message).toStartWith("port 80 is in use by nginx (process 812): stop that process, or");
+    await clock.runUntil(() => recordedEvents.list().length === 1, 1000, "the event");
+    expect(recordedEvents.list()[0]?.message).toStartWith(
+      "port 80 is in use by nginx (process 812): stop that process, or",
+    );
     await reportingLink.apply(stateWith(80, 443));
     await clock.runUntil(() => condition() === "True PortTaken", 1000, "one port is served");
-    taken.clear();
+    problemsByPort.clear();
     await clock.runUntil(() => condition() === "True PortsOpen", 60_000, "both are served");
   }));
 

@@ -29,18 +29,18 @@ const pollIntervalMs = 30_000;
  */
 export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, signal: AbortSignal): ProxyLink {
   const { log, clock } = options;
-  let ports = "";
-  let reported = "";
+  let portsKey = "";
+  let lastReportedKey = "";
   let inFlight: Promise<void> | undefined;
   const check = async () => {
-    if (ports === "") return;
+    if (portsKey === "") return;
     const { http } = (await link.status?.()) ?? {};
     const listeners = http?.listeners ?? [];
     const problems = listeners.flatMap(({ problem }) => problem ?? []);
-    const text = [ports, ...problems].join("\n");
-    if (text === reported) return;
+    const statusKey = [portsKey, ...problems].join("\n");
+    if (statusKey === lastReportedKey) return;
     await updateCondition(options, problems, problems.length < listeners.length || listeners.length === 0);
-    reported = text;
+    lastReportedKey = statusKey;
   };
   const tryCheck = () => {
     inFlight ??= check()
@@ -63,9 +63,9 @@ export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, s
     async apply(state: ProxyState) {
       await link.apply(state);
       const { listeners = [], hasForwardedPorts } = state.http ?? {};
-      const now = [...listeners.map(({ port }) => port), ...(hasForwardedPorts ? ["forwarded"] : [])].join();
-      if (now === ports) return;
-      ports = now;
+      const newPortsKey = [...listeners.map(({ port }) => port), ...(hasForwardedPorts ? ["forwarded"] : [])].join();
+      if (newPortsKey === portsKey) return;
+      portsKey = newPortsKey;
       // A check that is already in flight may have read the status before this state was applied, so check again after
       // it.
       void (inFlight?.then(tryCheck) ?? tryCheck());
@@ -99,11 +99,11 @@ async function updateCondition(
   const reason = problems.length === 0 ? "PortsOpen" : "PortTaken";
   for (;;) {
     const node = await client.get(nodeKind, { name: nodeName });
-    const before = node.status.conditions?.find(({ type }) => type === ingressReady);
+    const oldCondition = node.status.conditions?.find(({ type }) => type === ingressReady);
     const status = isServing ? "True" : "False";
-    if (before?.status === status && before.message === message) return;
+    if (oldCondition?.status === status && oldCondition.message === message) return;
     const now = rfc3339(clock.now());
-    const lastTransitionTime = before?.status === status ? (before.lastTransitionTime ?? now) : now;
+    const lastTransitionTime = oldCondition?.status === status ? (oldCondition.lastTransitionTime ?? now) : now;
     const copy = editable(node);
     const otherConditions = (copy.status.conditions ?? []).filter(({ type }) => type !== ingressReady);
     copy.status.conditions = [

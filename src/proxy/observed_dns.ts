@@ -46,26 +46,27 @@ export class ObservedDns {
   #isStale = true;
 
   constructor(options: DnsOptions, notify: () => void) {
-    const changed = () => {
+    const markStale = () => {
       this.#isStale = true;
       notify();
     };
     const { namespaces, nodes, configMaps } = options;
     this.#options = options;
     this.synced = Promise.all([namespaces.synced, nodes.synced, ...configMaps.map(({ synced }) => synced)]);
-    namespaces.on({ add: changed, delete: changed });
+    namespaces.on({ add: markStale, delete: markStale });
     nodes.on({
-      add: changed,
+      add: markStale,
       // A node's status changes often, but its address rarely does.
-      update: (node, old) => nodeHost(node)?.address !== nodeHost(old)?.address && changed(),
-      delete: changed,
+      update: (node, old) => nodeHost(node)?.address !== nodeHost(old)?.address && markStale(),
+      delete: markStale,
     });
-    const read = (configMap: Observed<ConfigMap>) => {
+    const onConfigMapChange = (configMap: Observed<ConfigMap>) => {
       if (!dnsConfigMapNames.includes(configMap.metadata.name)) return;
       this.#readConfigMaps();
-      changed();
+      markStale();
     };
-    for (const informer of configMaps) informer.on({ add: read, update: read, delete: read });
+    for (const informer of configMaps)
+      informer.on({ add: onConfigMapChange, update: onConfigMapChange, delete: onConfigMapChange });
   }
 
   /**
@@ -82,7 +83,7 @@ export class ObservedDns {
     }
     this.#isStale = false;
     const { hosts, aliases, rules } = this.#staticRecords;
-    const names: ClusterRecords = {
+    const records: ClusterRecords = {
       domain,
       addresses,
       namespaces: namespaces.list().map(({ metadata }) => metadata.name),
@@ -92,19 +93,19 @@ export class ObservedDns {
       rules,
       forwards: [...forwards, ...this.#staticRecords.forwards],
     };
-    const nonServiceRecordsJson = JSON.stringify({ ...names, services: [] });
+    const nonServiceRecordsJson = JSON.stringify({ ...records, services: [] });
     if (this.#lastRecords?.services !== services || nonServiceRecordsJson !== this.#nonServiceRecordsJson)
-      this.#lastRecords = names;
+      this.#lastRecords = records;
     this.#nonServiceRecordsJson = nonServiceRecordsJson;
     return this.#lastRecords;
   }
 
   #readConfigMaps(): void {
     const { configMaps, log, events } = this.#options;
-    const read = dnsConfigMapNames.flatMap((name) =>
+    const dnsConfigMaps = dnsConfigMapNames.flatMap((name) =>
       configMaps.flatMap((informer) => informer.get("kube-system", name) ?? []),
     );
-    const parts = read.map((configMap) => ({ configMap, names: recordsIn(configMap) }));
+    const parts = dnsConfigMaps.map((configMap) => ({ configMap, names: recordsIn(configMap) }));
     this.#staticRecords = mergeRecords(parts.map(({ names }) => names));
     // Compile all rules together, as the proxy does, because their regular expressions share one size limit.
     const { rejected } = new CustomRules(this.#staticRecords.rules);

@@ -6,9 +6,9 @@ import type { Observed } from "../kinds/kind.ts";
 import {
   allAddressListeners,
   healthCheckOf,
-  ownEndpointsOf,
+  localEndpointAddresses,
   type RuleOptions,
-  restrictedProblems,
+  restrictedPodProblems,
   serviceListeners,
   serviceNameLabel,
 } from "./rules.ts";
@@ -65,23 +65,29 @@ export class ObservedServices {
   readonly #slices: Informer<EndpointSlice>;
   readonly #options: RuleOptions;
   readonly #results = new Map<string, ServiceResult>();
-  readonly #changed = new Set<string>();
+  readonly #changedKeys = new Set<string>();
   /** The sorted keys of the Services. */
-  #order: readonly string[] = [];
+  #sortedKeys: readonly string[] = [];
   #view: ServicesView = emptyResult;
 
-  constructor(services: Informer<Service>, slices: Informer<EndpointSlice>, options: RuleOptions, changed: () => void) {
+  constructor(
+    services: Informer<Service>,
+    slices: Informer<EndpointSlice>,
+    options: RuleOptions,
+    onChange: () => void,
+  ) {
     this.#services = services;
     this.#slices = slices;
     this.#options = options;
     slices.addIndex(byService, (slice) => serviceKeyOf(slice) ?? []);
     const serviceChanged = ({ metadata }: Observed<Service>) => {
-      this.#changed.add(`${metadata.namespace}/${metadata.name}`);
-      changed();
+      this.#changedKeys.add(`${metadata.namespace}/${metadata.name}`);
+      onChange();
     };
     const sliceChanged = (slice: Observed<EndpointSlice>, old?: Observed<EndpointSlice>) => {
-      for (const key of [...(serviceKeyOf(slice) ?? []), ...((old && serviceKeyOf(old)) ?? [])]) this.#changed.add(key);
-      changed();
+      for (const key of [...(serviceKeyOf(slice) ?? []), ...((old && serviceKeyOf(old)) ?? [])])
+        this.#changedKeys.add(key);
+      onChange();
     };
     services.on({ add: serviceChanged, update: serviceChanged, delete: serviceChanged });
     slices.on({ add: (slice) => sliceChanged(slice), update: sliceChanged, delete: (slice) => sliceChanged(slice) });
@@ -100,12 +106,12 @@ export class ObservedServices {
    * node's zone.
    */
   recomputeAll(): void {
-    for (const { metadata } of this.#services.list()) this.#changed.add(`${metadata.namespace}/${metadata.name}`);
+    for (const { metadata } of this.#services.list()) this.#changedKeys.add(`${metadata.namespace}/${metadata.name}`);
   }
 
   /** Marks one Service for recomputation. Call this when the routes behind a Gateway's Service have changed. */
   recompute(key: string): void {
-    this.#changed.add(key);
+    this.#changedKeys.add(key);
   }
 
   /**
@@ -115,38 +121,40 @@ export class ObservedServices {
   recomputeRelayed(): void {
     for (const service of this.#services.list())
       if (parseProxyAnnotations(service).relay !== undefined)
-        this.#changed.add(`${service.metadata.namespace}/${service.metadata.name}`);
+        this.#changedKeys.add(`${service.metadata.namespace}/${service.metadata.name}`);
   }
 
   current(): ServicesView {
-    const stale = new Set<keyof ServicesView>();
-    for (const key of this.#changed) {
+    const staleFields = new Set<keyof ServicesView>();
+    for (const key of this.#changedKeys) {
       const old = this.#results.get(key) ?? emptyResult;
       const service = this.#services.byKey(key);
-      const now = service === undefined ? emptyResult : this.#compute(service, this.slicesOf(key));
-      const result = { ...now, listeners: reuseUnchanged(old.listeners, now.listeners) };
-      for (const field of viewFields) if (differs(old[field], result[field])) stale.add(field);
+      const computed = service === undefined ? emptyResult : this.#compute(service, this.slicesOf(key));
+      const result = { ...computed, listeners: reuseUnchanged(old.listeners, computed.listeners) };
+      for (const field of viewFields) if (differs(old[field], result[field])) staleFields.add(field);
       if (service === undefined) this.#results.delete(key);
       else this.#results.set(key, result);
     }
-    this.#changed.clear();
-    if (stale.size === 0) return this.#view;
-    if (this.#order.length !== this.#results.size || this.#order.some((key) => !this.#results.has(key)))
+    this.#changedKeys.clear();
+    if (staleFields.size === 0) return this.#view;
+    if (this.#sortedKeys.length !== this.#results.size || this.#sortedKeys.some((key) => !this.#results.has(key)))
       // Append a colon, as listener keys do, so that the listeners end up sorted by key too.
-      this.#order = [...this.#results.keys()].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1));
-    const before = this.#view;
+      this.#sortedKeys = [...this.#results.keys()].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1));
+    const oldView = this.#view;
     const concatField = <P extends keyof ServicesView>(field: P): ServicesView[P][number][] => {
       const list: ServicesView[P][number][] = [];
-      for (const key of this.#order) list.push(...(this.#results.get(key)?.[field] ?? []));
+      for (const key of this.#sortedKeys) list.push(...(this.#results.get(key)?.[field] ?? []));
       return list;
     };
     this.#view = {
-      listeners: stale.has("listeners") ? concatField("listeners") : before.listeners,
-      onAllAddresses: stale.has("onAllAddresses") ? concatField("onAllAddresses") : before.onAllAddresses,
-      ownEndpoints: stale.has("ownEndpoints") ? [...new Set(concatField("ownEndpoints"))].sort() : before.ownEndpoints,
-      healthChecks: stale.has("healthChecks") ? concatField("healthChecks") : before.healthChecks,
-      named: stale.has("named") ? concatField("named") : before.named,
-      problems: stale.has("problems") ? concatField("problems") : before.problems,
+      listeners: staleFields.has("listeners") ? concatField("listeners") : oldView.listeners,
+      onAllAddresses: staleFields.has("onAllAddresses") ? concatField("onAllAddresses") : oldView.onAllAddresses,
+      ownEndpoints: staleFields.has("ownEndpoints")
+        ? [...new Set(concatField("ownEndpoints"))].sort()
+        : oldView.ownEndpoints,
+      healthChecks: staleFields.has("healthChecks") ? concatField("healthChecks") : oldView.healthChecks,
+      named: staleFields.has("named") ? concatField("named") : oldView.named,
+      problems: staleFields.has("problems") ? concatField("problems") : oldView.problems,
     };
     return this.#view;
   }
@@ -157,7 +165,7 @@ export class ObservedServices {
     return {
       listeners,
       onAllAddresses: allAddressListeners(service, listeners, this.#options),
-      ownEndpoints: ownEndpointsOf(slices, this.#options.nodeName),
+      ownEndpoints: localEndpointAddresses(slices, this.#options.nodeName),
       healthChecks: check === undefined ? [] : [check],
       named: clusterRecordsOf({ namespaces: [], services: [service], slices }).services,
       problems: [
@@ -166,7 +174,7 @@ export class ObservedServices {
           reason: "InvalidAnnotation",
           message,
         })),
-        ...restrictedProblems(service, slices, this.#options).map((message) => ({
+        ...restrictedPodProblems(service, slices, this.#options).map((message) => ({
           service,
           reason: "RestrictedEndpoints",
           message,
@@ -184,13 +192,15 @@ function serviceKeyOf({ metadata }: Observed<EndpointSlice>): [string] | undefin
 }
 
 /** Reuses the old object for each unchanged listener. */
-function reuseUnchanged(old: readonly Listener[], now: readonly Listener[]): Listener[] {
-  return now.map((listener) => {
-    const before = old.find(({ key }) => key === listener.key);
-    return before !== undefined && JSON.stringify(before) === JSON.stringify(listener) ? before : listener;
+function reuseUnchanged(old: readonly Listener[], current: readonly Listener[]): Listener[] {
+  return current.map((listener) => {
+    const oldListener = old.find(({ key }) => key === listener.key);
+    return oldListener !== undefined && JSON.stringify(oldListener) === JSON.stringify(listener)
+      ? oldListener
+      : listener;
   });
 }
 
-function differs(old: readonly unknown[], now: readonly unknown[]): boolean {
-  return old.length !== now.length || JSON.stringify(old) !== JSON.stringify(now);
+function differs(old: readonly unknown[], current: readonly unknown[]): boolean {
+  return old.length !== current.length || JSON.stringify(old) !== JSON.stringify(current);
 }

@@ -14,11 +14,11 @@ export class Frontends {
   /** The list of these frontends that is sent to the ingress proxy. */
   readonly forProxy: RestrictedFrontends;
 
-  constructor(listeners: readonly Listener[], nodeAddresses: readonly string[], restricted: ReadonlySet<string>) {
+  constructor(listeners: readonly Listener[], nodeAddresses: readonly string[], restrictedPodIps: ReadonlySet<string>) {
     this.#nodeAddresses = new Set(nodeAddresses);
     const [addressed, nodePorts]: [string[], number[]] = [[], []];
     for (const { key, protocol, frontend, endpoints, inside = endpoints, otherPorts } of listeners) {
-      if (protocol !== "TCP" || otherPorts || !inside.some(({ address }) => restricted.has(address))) continue;
+      if (protocol !== "TCP" || otherPorts || !inside.some(({ address }) => restrictedPodIps.has(address))) continue;
       if (frontend.type === "clusterIP") {
         addressed.push(`${frontend.address}:${frontend.port}`);
         this.#pods.set(`${frontend.address}:${frontend.port}`, inside);

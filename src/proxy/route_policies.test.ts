@@ -5,7 +5,7 @@ import { applyRoutePolicies } from "./route_policies.ts";
 import type { Listener } from "./state.ts";
 
 /** The clients that each pod admits. Names stand in for pod IPs, and a pod that is not listed is unrestricted. */
-const admitted: Record<string, string[]> = { closed: [], office: ["192.0.2.0/24"], desk: ["192.0.2.7/32"] };
+const admittedClientsByPod: Record<string, string[]> = { closed: [], office: ["192.0.2.0/24"], desk: ["192.0.2.7/32"] };
 
 const backend = (...pods: string[]): HttpBackend => ({
   key: "shop/web:80",
@@ -18,7 +18,7 @@ const sourcesFilter = (...allowed: string[]) => ({ type: "sources", allowed }) a
 function withPolicies(overrides: Pick<HttpRoute, "backends" | "filters">): HttpRoute | undefined {
   const routes = [{ key: "web", path: { type: "prefix", value: "/" } as const, ...overrides }];
   const state = { certificates: [], listeners: [{ port: 80, tls: false, hosts: [{ name: "", routes }] }] };
-  return applyRoutePolicies(state, (address) => admitted[address]).listeners[0]?.hosts[0]?.routes[0];
+  return applyRoutePolicies(state, (address) => admittedClientsByPod[address]).listeners[0]?.hosts[0]?.routes[0];
 }
 
 test("a backend serves only the clients that all of its pods admit", () => {
@@ -71,7 +71,8 @@ test("applies the pods' policies to a backend at a node port, load balancer or e
     const backends = [{ ...backend(), endpoints: [{ address, port }] }];
     const routes = [{ key: "web", path: { type: "prefix", value: "/" } as const, backends }];
     const state = { certificates: [], listeners: [{ port: 80, tls: false, hosts: [{ name: "", routes }] }] };
-    return applyRoutePolicies(state, (pod) => admitted[pod], frontends).listeners[0]?.hosts[0]?.routes[0]?.backends[0];
+    return applyRoutePolicies(state, (pod) => admittedClientsByPod[pod], frontends).listeners[0]?.hosts[0]?.routes[0]
+      ?.backends[0];
   };
   expect(backendAt("192.0.2.1", 30080)).toMatchObject({ endpoints, filters: [sourcesFilter("192.0.2.0/24")] });
   expect(backendAt("192.0.2.9", 81)).toMatchObject({ endpoints, filters: [sourcesFilter("192.0.2.0/24")] });

@@ -6,7 +6,11 @@ import type { Frontends } from "./restricted_frontends.ts";
 /** The IPv4 and IPv6 CIDRs of the clients that may reach a pod's port, or undefined if all may. */
 export type AdmittedClients = (address: string, port: number) => readonly string[] | undefined;
 
-export function applyRoutePolicies(state: HttpState, admitted: AdmittedClients, frontends?: Frontends): HttpState {
+export function applyRoutePolicies(
+  state: HttpState,
+  admittedClients: AdmittedClients,
+  frontends?: Frontends,
+): HttpState {
   const podsOf = ({ endpoints }: HttpBackend) =>
     endpoints.flatMap((endpoint) => frontends?.podsBehind(endpoint) ?? endpoint);
   const restrictFilter = (filter: HttpFilter): HttpFilter => {
@@ -15,7 +19,9 @@ export function applyRoutePolicies(state: HttpState, admitted: AdmittedClients, 
     // pod's policy.
     if (filter.type !== "mirror") return { ...filter, backend: restrictBackend(filter.backend) };
     // The client is not checked for a mirrored request, so mirror only to pods without a policy.
-    const endpoints = podsOf(filter.backend).filter(({ address, port }) => admitted(address, port) === undefined);
+    const endpoints = podsOf(filter.backend).filter(
+      ({ address, port }) => admittedClients(address, port) === undefined,
+    );
     return { ...filter, backend: { ...filter.backend, endpoints } };
   };
   /**
@@ -23,16 +29,19 @@ export function applyRoutePolicies(state: HttpState, admitted: AdmittedClients, 
    * that admit no client at all are removed from the backend, unless that would remove every pod.
    */
   const restrictBackend = (backend: HttpBackend): HttpBackend => {
-    const all = podsOf(backend).map((endpoint) => ({ endpoint, allowed: admitted(endpoint.address, endpoint.port) }));
-    const reachable = all.filter(({ allowed }) => allowed?.length !== 0);
-    const selected = reachable.length > 0 ? reachable : all;
-    const guards = new Map<string, HttpFilter>();
-    for (const { allowed } of selected)
-      if (allowed !== undefined) guards.set(allowed.join(), { type: "sources", allowed });
-    const filters = [...guards.values(), ...(backend.filters ?? []).map(restrictFilter)];
+    const pods = podsOf(backend).map((endpoint) => ({
+      endpoint,
+      allowed: admittedClients(endpoint.address, endpoint.port),
+    }));
+    const reachablePods = pods.filter(({ allowed }) => allowed?.length !== 0);
+    const selectedPods = reachablePods.length > 0 ? reachablePods : pods;
+    const sourceFilters = new Map<string, HttpFilter>();
+    for (const { allowed } of selectedPods)
+      if (allowed !== undefined) sourceFilters.set(allowed.join(), { type: "sources", allowed });
+    const filters = [...sourceFilters.values(), ...(backend.filters ?? []).map(restrictFilter)];
     return {
       ...backend,
-      endpoints: selected.map(({ endpoint }) => endpoint),
+      endpoints: selectedPods.map(({ endpoint }) => endpoint),
       ...(filters.length > 0 ? { filters } : {}),
     };
   };

@@ -10,9 +10,9 @@ import {
   allAddressListeners,
   dnsAddressesOf,
   healthCheckOf,
-  offersAsReady,
+  listsAsReady,
   proxyListeners,
-  restrictedProblems,
+  restrictedPodProblems,
 } from "./rules.ts";
 import { parseProxyAnnotations } from "./service_annotations.ts";
 
@@ -53,9 +53,9 @@ describe("proxyListeners", () => {
   test("the DNS Service has no listener unless it selects pods", () => {
     const options = { dnsAddress: "10.43.0.9", nodeName: "a" };
     const builtinDns = service("kube-dns", {}, "kube-system");
-    const selecting = service("kube-dns", { selector: { app: "coredns" } }, "kube-system");
+    const dnsWithSelector = service("kube-dns", { selector: { app: "coredns" } }, "kube-system");
     expect(proxyListeners([builtinDns], [], options)).toEqual([]);
-    expect(proxyListeners([selecting], [], options)).toHaveLength(1);
+    expect(proxyListeners([dnsWithSelector], [], options)).toHaveLength(1);
     const nodes = ["a", "b"].map((nodeName, n) => ({ ...endpoint(`10.42.${n}.1`), nodeName }));
     const dnsSlice = slice("kube-dns", nodes);
     expect(
@@ -204,17 +204,17 @@ describe("proxyListeners", () => {
   });
 
   test("loadBalancerSourceRanges applies to load balancer IPs but not to external IPs", () => {
-    const balanced = service("web", {
+    const loadBalancer = service("web", {
       type: "LoadBalancer",
       externalIPs: ["198.51.100.7", "2001:db8::7"],
       loadBalancerSourceRanges: [" 192.0.2.0/24", "2001:db8::/64"],
     });
-    balanced.status = {
+    loadBalancer.status = {
       loadBalancer: {
         ingress: [{ ip: "198.51.100.8", ipMode: "VIP" }, { ip: "198.51.100.9", ipMode: "Proxy" }, { hostname: "x" }],
       },
     };
-    const found = proxyListeners([balanced], [slice("web", [endpoint("10.42.0.5")])]);
+    const found = proxyListeners([loadBalancer], [slice("web", [endpoint("10.42.0.5")])]);
     expect(found.map(({ key, sources }) => [key, sources])).toEqual([
       ["default/web:/TCP", undefined],
       ["default/web:/TCP/at/198.51.100.7", undefined],
@@ -225,11 +225,11 @@ describe("proxyListeners", () => {
 
   test("an external IP cannot intercept the servers' ports", () => {
     const options = { apiServer: { address: "192.0.2.7", port: 6443 }, serverPorts: [6443] };
-    const greedy = service("web", {
+    const interceptingService = service("web", {
       externalIPs: ["192.0.2.7", "192.0.2.8"],
       ports: [{ port: 6443 }, { name: "b", port: 80 }],
     });
-    const keys = proxyListeners([greedy], [], options).map(({ key }) => key.slice("default/web:".length));
+    const keys = proxyListeners([interceptingService], [], options).map(({ key }) => key.slice("default/web:".length));
     expect(keys).toEqual(["/TCP", "b/TCP", "b/TCP/at/192.0.2.7", "b/TCP/at/192.0.2.8"]);
   });
 
@@ -247,7 +247,7 @@ describe("proxyListeners", () => {
       externalIPs: ["192.0.2.8"],
       ports: [{ port: 6443 }, { name: "b", port: 80 }],
     });
-    const forwarded = (message?: string) => {
+    const forwardedFrontends = (message?: string) => {
       const conditions =
         message === undefined
           ? []
@@ -257,9 +257,9 @@ describe("proxyListeners", () => {
         key.includes("/at/") && frontend.type === "clusterIP" ? `${frontend.address}:${frontend.port}` : [],
       );
     };
-    expect(forwarded()).toEqual(["192.0.2.9:6443", "192.0.2.9:80"]);
-    expect(forwarded("80/TCP")).toEqual(["192.0.2.9:80"]);
-    expect(forwarded("192.0.2.8:6443/TCP, 192.0.2.8:80/TCP")).toEqual(["192.0.2.8:80"]);
+    expect(forwardedFrontends()).toEqual(["192.0.2.9:6443", "192.0.2.9:80"]);
+    expect(forwardedFrontends("80/TCP")).toEqual(["192.0.2.9:80"]);
+    expect(forwardedFrontends("192.0.2.8:6443/TCP, 192.0.2.8:80/TCP")).toEqual(["192.0.2.8:80"]);
   });
 
   test("prefers node hints to zone hints, and ignores incomplete hints", () => {
@@ -267,7 +267,7 @@ describe("proxyListeners", () => {
       ...endpoint(address),
       hints: { ...(zone && { forZones: [{ name: zone }] }), ...(node && { forNodes: [{ name: node }] }) },
     });
-    const used = (endpoints: Endpoint[], topology = { nodeName: "a", zone: "north" }) =>
+    const usedLastOctets = (endpoints: Endpoint[], topology = { nodeName: "a", zone: "north" }) =>
       proxyListeners([service("web", {})], [slice("web", endpoints)], topology)[0]?.endpoints.map(({ address }) =>
         Number(address.split(".")[3]),
       );
@@ -276,10 +276,10 @@ describe("proxyListeners", () => {
       hinted("10.42.0.2", "north", "b"),
       hinted("10.42.0.3", "south", "c"),
     ];
-    expect(used(all)).toEqual([1]);
-    expect(used(all, { nodeName: "d", zone: "north" })).toEqual([1, 2]);
-    expect(used(all, { nodeName: "d", zone: "west" })).toEqual([1, 2, 3]);
-    expect(used([...all.slice(1), endpoint("10.42.0.4")])).toEqual([2, 3, 4]);
+    expect(usedLastOctets(all)).toEqual([1]);
+    expect(usedLastOctets(all, { nodeName: "d", zone: "north" })).toEqual([1, 2]);
+    expect(usedLastOctets(all, { nodeName: "d", zone: "west" })).toEqual([1, 2, 3]);
+    expect(usedLastOctets([...all.slice(1), endpoint("10.42.0.4")])).toEqual([2, 3, 4]);
   });
 
   test("proxy annotations apply to a Service's TCP ports, and an invalid value is reported", () => {
@@ -314,12 +314,13 @@ describe("proxyListeners", () => {
     const annotated = service("web", {});
     const slices = [slice("web", [endpoint("10.42.0.2"), endpoint("10.42.0.3")])];
     const options = { restricts: (address: string) => address === "10.42.0.2" };
-    const used = () => proxyListeners([annotated], slices, options)[0]?.endpoints.map(({ address }) => address);
-    expect(used()).toEqual(["10.42.0.2", "10.42.0.3"]);
-    expect(restrictedProblems(annotated, slices, options)).toEqual([]);
+    const usedAddresses = () =>
+      proxyListeners([annotated], slices, options)[0]?.endpoints.map(({ address }) => address);
+    expect(usedAddresses()).toEqual(["10.42.0.2", "10.42.0.3"]);
+    expect(restrictedPodProblems(annotated, slices, options)).toEqual([]);
     annotated.metadata.annotations = { "wherry.io/balance": "least-connections" };
-    expect(used()).toEqual(["10.42.0.3"]);
-    expect(restrictedProblems(annotated, slices, options)).toEqual([
+    expect(usedAddresses()).toEqual(["10.42.0.3"]);
+    expect(restrictedPodProblems(annotated, slices, options)).toEqual([
       expect.stringContaining("pod 10.42.0.2 gets no traffic"),
     ]);
   });
@@ -359,15 +360,15 @@ describe("proxyListeners", () => {
     fc.assert(
       fc.property(fc.uniqueArray(names), fc.array(someSlice, { maxLength: 6 }), (services, slices) => {
         const all = services.map((name) => service(name, { type: "NodePort", ports: [{ port: 80, nodePort: 30000 }] }));
-        const built = slices.map(({ of, endpoints, port }) =>
+        const endpointSlices = slices.map(({ of, endpoints, port }) =>
           slice(
             of,
             endpoints.map(({ n, conditions: c }) => endpoint(`10.42.0.${n}`, c)),
             [{ port }],
           ),
         );
-        const found = proxyListeners(all, built);
-        expect(proxyListeners([...all].reverse(), [...built].reverse())).toEqual(found);
+        const found = proxyListeners(all, endpointSlices);
+        expect(proxyListeners([...all].reverse(), [...endpointSlices].reverse())).toEqual(found);
         expect(new Set(found.map(({ key }) => key)).size).toBe(found.length);
         expect(found).toHaveLength(services.length * 2);
         for (const { key, endpoints } of found) {
@@ -375,7 +376,7 @@ describe("proxyListeners", () => {
           const name = key.slice("default/".length, key.indexOf(":"));
           for (const { address } of endpoints)
             expect(
-              built.some(
+              endpointSlices.some(
                 (s) =>
                   s.metadata.labels?.["kubernetes.io/service-name"] === name &&
                   s.endpoints.some((e) => e.addresses.includes(address)),
@@ -407,10 +408,10 @@ test("forwards a running pod's host ports unless they conflict with a server por
     pod("thief", { ports: [{ ...web, hostIP: "10.43.0.9" }] }),
     pod("usurper", { ports: [{ ...web, hostPort: 6443 }] }),
   ];
-  const forwarded = (...record: string[]) =>
+  const listenersFor = (...record: string[]) =>
     hostPorts([pod("web", { ports: [web] })], { serviceCidr: "10.43.0.0/16", httpRecord: new Set(record) }).listeners;
-  expect(forwarded("http:80/TCP")).toHaveLength(0);
-  expect(forwarded("http:80/TCP", "http:80/TCP@default")).toHaveLength(1);
+  expect(listenersFor("http:80/TCP")).toHaveLength(0);
+  expect(listenersFor("http:80/TCP", "http:80/TCP@default")).toHaveLength(1);
   const { listeners, rejected } = hostPorts(pods, { serviceCidr: "10.43.0.0/16", serverPorts: [6443] });
   expect({
     listeners,
@@ -466,17 +467,17 @@ test("a host port is rejected if a host process listens on it, unless that proce
 });
 
 test("offersAsReady requires an endpoint that is ready and not terminating", () => {
-  expect(offersAsReady([slice("web", [endpoint("10.42.0.5")])], "10.42.0.5")).toBe(true);
-  expect(offersAsReady([slice("web", [endpoint("10.42.0.5")])], "10.42.0.6")).toBe(false);
-  expect(offersAsReady([slice("web", [endpoint("10.42.0.5", { ready: false })])], "10.42.0.5")).toBe(false);
+  expect(listsAsReady([slice("web", [endpoint("10.42.0.5")])], "10.42.0.5")).toBe(true);
+  expect(listsAsReady([slice("web", [endpoint("10.42.0.5")])], "10.42.0.6")).toBe(false);
+  expect(listsAsReady([slice("web", [endpoint("10.42.0.5", { ready: false })])], "10.42.0.5")).toBe(false);
   // With publishNotReadyAddresses, an endpoint stays ready, so only `terminating` shows that it is going away.
-  expect(offersAsReady([slice("web", [endpoint("10.42.0.5", { ready: true, terminating: true })])], "10.42.0.5")).toBe(
+  expect(listsAsReady([slice("web", [endpoint("10.42.0.5", { ready: true, terminating: true })])], "10.42.0.5")).toBe(
     false,
   );
   const ownEndpoint = { ...endpoint("192.0.2.7"), targetRef: { kind: "Pod", uid: "mine" } };
   const otherPodEndpoint = { ...endpoint("192.0.2.7"), targetRef: { kind: "Pod", uid: "theirs" } };
-  expect(offersAsReady([slice("web", [otherPodEndpoint])], "192.0.2.7", "mine")).toBe(false);
-  expect(offersAsReady([slice("web", [otherPodEndpoint, ownEndpoint])], "192.0.2.7", "mine")).toBe(true);
+  expect(listsAsReady([slice("web", [otherPodEndpoint])], "192.0.2.7", "mine")).toBe(false);
+  expect(listsAsReady([slice("web", [otherPodEndpoint, ownEndpoint])], "192.0.2.7", "mine")).toBe(true);
 });
 
 describe("a load balancer on all addresses", () => {
@@ -484,9 +485,13 @@ describe("a load balancer on all addresses", () => {
   const listenersOf = (ip: string, nodeNames: readonly string[], specOverrides: NonNullable<Service["spec"]> = {}) => {
     const plain = service("web", { type: "LoadBalancer", ...specOverrides });
     const metadata = { ...plain.metadata, annotations: { "wherry.io/all-addresses": "true" } };
-    const balanced = { ...plain, metadata, status: { loadBalancer: { ingress: [{ ip }] } } };
+    const loadBalancer = { ...plain, metadata, status: { loadBalancer: { ingress: [{ ip }] } } };
     const endpoints = nodeNames.map((nodeName, at) => ({ ...endpoint(`10.42.${at}.5`), nodeName }));
-    return allAddressListeners(balanced, proxyListeners([balanced], [slice("web", endpoints)], options), options);
+    return allAddressListeners(
+      loadBalancer,
+      proxyListeners([loadBalancer], [slice("web", endpoints)], options),
+      options,
+    );
   };
 
   test("preserves the client's address if all pods are on this node", () => {

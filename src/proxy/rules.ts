@@ -64,7 +64,7 @@ export function serviceListeners(
   if (address === undefined) return [];
   if (address === options.dnsAddress && service.spec.selector === undefined) return [];
   const { relay } = parseProxyAnnotations(service);
-  const isGranted = grantedFrontends(service, options);
+  const isGranted = grantChecker(service, options);
   const listeners = (service.spec.ports ?? [])
     .flatMap((port) => portListeners(service, port, address, slices, isGranted, options))
     .map((listener) =>
@@ -82,11 +82,11 @@ export function serviceListeners(
  */
 export function allAddressListeners(
   service: Observed<Service>,
-  own: readonly Listener[],
+  regularListeners: readonly Listener[],
   { nodeIp }: RuleOptions,
 ): Listener[] {
   if (!hasAllAddresses(service) || nodeIp === undefined || !loadBalancerAddresses(service).includes(nodeIp)) return [];
-  return own
+  return regularListeners
     .filter(({ key, sources, endpoints }) => key.endsWith(`/at/${nodeIp}`) && !sources && endpoints.length > 0)
     .map((listener) => ({
       ...listener,
@@ -99,7 +99,7 @@ export function allAddressListeners(
  * The placeholder port of an `otherPorts` listener, which forwards all ports that the Service does not list. It is a
  * valid port number (9, the discard port), so that the proxy of an earlier release can still read the saved state.
  */
-const placeholder = { port: 9 };
+const placeholderPort = { port: 9 };
 
 function otherPortsListener(
   service: Observed<Service>,
@@ -107,12 +107,12 @@ function otherPortsListener(
   slices: readonly Observed<EndpointSlice>[],
   options: RuleOptions,
 ): Listener {
-  const withPort = slices.map((slice) => ({ ...slice, ports: [placeholder] }));
-  const { cluster, local } = usableEndpoints(candidatesFor(withPort, placeholder, options), options);
+  const withPort = slices.map((slice) => ({ ...slice, ports: [placeholderPort] }));
+  const { cluster, local } = usableEndpoints(candidatesFor(withPort, placeholderPort, options), options);
   return {
     key: `${keyOf(service)}:*`,
     protocol: "TCP",
-    frontend: { type: "clusterIP", address, ...placeholder },
+    frontend: { type: "clusterIP", address, ...placeholderPort },
     endpoints: service.spec.internalTrafficPolicy === "Local" ? local : cluster,
     otherPorts: true,
   };
@@ -121,16 +121,16 @@ function otherPortsListener(
 /** Removes the pods that NetworkPolicies restrict, because the userspace proxy hides the source IP. */
 function withoutRestrictedPods(listener: Listener, { restricts = () => false }: RuleOptions): Listener {
   const { endpoints, inside } = listener;
-  const isOpen = ({ address }: EndpointAddress) => !restricts(address);
+  const isUnrestricted = ({ address }: EndpointAddress) => !restricts(address);
   return {
     ...listener,
-    endpoints: endpoints.filter(isOpen),
-    ...(inside === undefined ? {} : { inside: inside.filter(isOpen) }),
+    endpoints: endpoints.filter(isUnrestricted),
+    ...(inside === undefined ? {} : { inside: inside.filter(isUnrestricted) }),
   };
 }
 
 /** Returns a user-facing message if a Service that uses the userspace proxy has to skip restricted pods. */
-export function restrictedProblems(
+export function restrictedPodProblems(
   service: Observed<Service>,
   slices: readonly Observed<EndpointSlice>[],
   { restricts = () => false }: RuleOptions,
@@ -158,11 +158,11 @@ function portListeners(
   let { cluster, local } = usableEndpoints(candidatesFor(slices, port, options), options);
   if (cluster.length === 0 && id === "default/kubernetes" && options.apiServer !== undefined && port.port === 443)
     cluster = local = [options.apiServer];
-  const routed = options.routedEndpoints?.(id, portName(port));
-  if (routed !== undefined) [cluster, local] = [[...routed], []];
+  const routeEndpoints = options.routedEndpoints?.(id, portName(port));
+  if (routeEndpoints !== undefined) [cluster, local] = [[...routeEndpoints], []];
   const affinitySeconds = affinityOf(service);
   const key = `${id}:${port.name ?? ""}/${protocol}`;
-  const shared = { protocol, ...(affinitySeconds === undefined ? {} : { affinitySeconds }) } as const;
+  const commonFields = { protocol, ...(affinitySeconds === undefined ? {} : { affinitySeconds }) } as const;
   /**
    * The endpoints for traffic policy Local. If only other nodes have endpoints, packets are dropped instead of
    * rejected, because the client's retry may reach another node.
@@ -172,12 +172,12 @@ function portListeners(
   // If all endpoints are local, replies pass through this node anyway, so the source IP can be preserved as in Docker.
   const isAllLocal = cluster.every(({ address }) => local.some((own) => own.address === address));
   const externalTraffic =
-    spec.externalTrafficPolicy === "Local" && routed === undefined
+    spec.externalTrafficPolicy === "Local" && routeEndpoints === undefined
       ? ({ exposure: "local", ...localOnly, inside: cluster } as const)
       : ({ exposure: hasAllAddresses(service) && isAllLocal ? "host" : "outside", endpoints: cluster } as const);
   const listeners: Listener[] = [
     {
-      ...shared,
+      ...commonFields,
       key,
       frontend: { type: "clusterIP", address: clusterIp, port: port.port },
       ...(spec.internalTrafficPolicy === "Local" ? localOnly : { endpoints: cluster }),
@@ -189,7 +189,7 @@ function portListeners(
     isFreeNodePort(service, portName({ port: port.nodePort, protocol }), options)
   )
     listeners.push({
-      ...shared,
+      ...commonFields,
       key: `${key}/node`,
       frontend: { type: "nodePort", port: port.nodePort },
       ...externalTraffic,
@@ -202,7 +202,7 @@ function portListeners(
       .map((range) => range.trim())
       .filter((range) => isIpv4(range.split("/")[0] ?? ""));
     listeners.push({
-      ...shared,
+      ...commonFields,
       key: `${key}/at/${address}`,
       frontend: { type: "clusterIP", address, port: port.port },
       ...externalTraffic,
@@ -224,17 +224,17 @@ type IsGranted = (address: string, port: DeepReadonly<ServicePort>) => boolean;
  * Returns a function that checks whether the leader has granted the Service a port on one of its external IPs or load
  * balancer IPs (see control/services/port_owners.ts).
  */
-function grantedFrontends(service: Observed<Service>, options: RuleOptions): IsGranted {
+function grantChecker(service: Observed<Service>, options: RuleOptions): IsGranted {
   const { apiServer, recordedServerPorts } = options;
-  const held = heldPortsOf(service);
+  const grantedPorts = heldPortsOf(service);
   const loadBalancerIps = loadBalancerAddresses(service);
   return (address, port) => {
     const [name, isLoadBalancerIp] = [portName(port), loadBalancerIps.includes(address)];
     if (isServerPort(name, options) && (!isLoadBalancerIp || address === apiServer?.address)) return false;
     // The Service's status does not list any granted ports, for example because the leader runs an earlier release that
     // does not record them.
-    if (held === undefined) return isLoadBalancerIp || recordedServerPorts === undefined;
-    return held.has(frontendName(address, name)) || (isLoadBalancerIp && held.has(name));
+    if (grantedPorts === undefined) return isLoadBalancerIp || recordedServerPorts === undefined;
+    return grantedPorts.has(frontendName(address, name)) || (isLoadBalancerIp && grantedPorts.has(name));
   };
 }
 
@@ -273,7 +273,7 @@ function sortByKey(listeners: Listener[]): Listener[] {
 }
 
 /** Whether a slice lists `address` (or the pod `podUid` at that address) as ready and not terminating. */
-export function offersAsReady(
+export function listsAsReady(
   slices: Iterable<Observed<EndpointSlice>>,
   address: string,
   podUid?: string | undefined,
@@ -301,7 +301,10 @@ export function dnsAddressesOf(slices: Iterable<Observed<EndpointSlice>>, nodeNa
 }
 
 /** The addresses of the endpoints on this node, including endpoints that specify no node. */
-export function ownEndpointsOf(slices: Iterable<Observed<EndpointSlice>>, nodeName: string | undefined): string[] {
+export function localEndpointAddresses(
+  slices: Iterable<Observed<EndpointSlice>>,
+  nodeName: string | undefined,
+): string[] {
   const own = new Set<string>();
   for (const { addressType, endpoints } of slices)
     if (addressType === "IPv4")

@@ -10,7 +10,7 @@ interface ProxyAnnotations {
   readonly problems: readonly string[];
 }
 
-const none: ProxyAnnotations = { problems: [] };
+const noAnnotations: ProxyAnnotations = { problems: [] };
 
 const oneOf = (choices: Readonly<Record<string, RelayOptions>>) => (value: string) =>
   Object.hasOwn(choices, value) ? choices[value] : undefined;
@@ -30,7 +30,7 @@ const parsers: Readonly<Record<string, readonly [(value: string) => RelayOptions
 };
 
 export function parseProxyAnnotations({ metadata }: Observed<Service>): ProxyAnnotations {
-  if (metadata.annotations === undefined) return none;
+  if (metadata.annotations === undefined) return noAnnotations;
   const problems: string[] = [];
   let relay: RelayOptions | undefined;
   for (const [name, [parse, expected]] of Object.entries(parsers)) {

@@ -24,7 +24,7 @@ export function candidatesFor(
   port: DeepReadonly<ServicePort>,
   { nodeName }: NodeTopology,
 ): Candidate[] {
-  const found = new Map<string, Candidate>();
+  const byAddress = new Map<string, Candidate>();
   for (const slice of slices) {
     if (slice.addressType !== "IPv4") continue;
     for (const slicePort of slice.ports ?? []) {
@@ -39,9 +39,9 @@ export function candidatesFor(
         if (state === undefined) continue;
         const key = `${address}:${slicePort.port}`;
         // An endpoint that moves between slices is briefly in both. The ready entry wins.
-        if (found.get(key)?.state === "ready") continue;
+        if (byAddress.get(key)?.state === "ready") continue;
         const { forNodes = [], forZones = [] } = endpoint.hints ?? {};
-        found.set(key, {
+        byAddress.set(key, {
           address,
           port: slicePort.port,
           state,
@@ -52,7 +52,7 @@ export function candidatesFor(
       }
     }
   }
-  return [...found].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, candidate]) => candidate);
+  return [...byAddress].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, candidate]) => candidate);
 }
 
 export interface UsableEndpoints {
@@ -69,8 +69,8 @@ export interface UsableEndpoints {
  */
 export function usableEndpoints(candidates: readonly Candidate[], topology: NodeTopology): UsableEndpoints {
   const ready = candidates.filter(({ state }) => state === "ready");
-  const forNode = matchingHints(ready, ({ nodeHints }) => nodeHints, topology.nodeName);
-  const cluster = forNode ?? matchingHints(ready, ({ zoneHints }) => zoneHints, topology.zone) ?? ready;
+  const nodeHintMatches = matchingHints(ready, ({ nodeHints }) => nodeHints, topology.nodeName);
+  const cluster = nodeHintMatches ?? matchingHints(ready, ({ zoneHints }) => zoneHints, topology.zone) ?? ready;
   const localReady = ready.filter(({ isLocal }) => isLocal);
   return {
     cluster: addresses(cluster.length > 0 ? cluster : candidates),

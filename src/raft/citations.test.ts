@@ -5,13 +5,13 @@ import { join } from "node:path";
 /** Functions with a body this short need no citation. */
 const trivialLines = 2;
 /** Matches the first line of a function, method or accessor as Biome formats it. */
-const head = /^(?:export )?(?:async )?function (\w+)|^ {2}(?:async )?(?:get )?(#?\w+)\((?:.*\{)?$/;
+const functionHeadPattern = /^(?:export )?(?:async )?function (\w+)|^ {2}(?:async )?(?:get )?(#?\w+)\((?:.*\{)?$/;
 
 /** Returns the functions that cite no section of the Raft thesis in their comment or body. */
-function withoutSection(source: string): string[] {
+function uncitedFunctions(source: string): string[] {
   const lines = source.split("\n");
   return lines.flatMap((line, start) => {
-    const name = head.exec(line)?.slice(1).find(Boolean);
+    const name = functionHeadPattern.exec(line)?.slice(1).find(Boolean);
     if (name === undefined) return [];
     const indent = /^ */.exec(line)?.[0] ?? "";
     const end = lines.indexOf(`${indent}}`, start);
@@ -26,11 +26,11 @@ test("every non-trivial Raft function cites a section of the thesis", () => {
   const files = readdirSync(import.meta.dirname).filter((name) => /^\w+\.ts$/.test(name));
   expect(files).toContain("raft.ts");
   const missing = files.flatMap((name) =>
-    withoutSection(readFileSync(join(import.meta.dirname, name), "utf8")).map(
+    uncitedFunctions(readFileSync(join(import.meta.dirname, name), "utf8")).map(
       (functionName) => `${name}: ${functionName}`,
     ),
   );
   expect(missing).toEqual([]);
   const uncited = "/** Votes. */\nfunction vote() {\n  a();\n  b();\n}\n  count(\n    a: number,\n  ) {\n  }";
-  expect(withoutSection(uncited)).toEqual(["vote", "count"]);
+  expect(uncitedFunctions(uncited)).toEqual(["vote", "count"]);
 });

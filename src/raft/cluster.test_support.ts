@@ -205,7 +205,7 @@ export class Cluster {
       ...(this.#mutations.leaseForEver ? { leaseMarginTicks: -1000 } : {}),
     });
     if (snapshot.index > 0) member.raft.snapshotMade(snapshot);
-    this.#pump(member);
+    this.#processReady(member);
   }
 
   /** Crashes a member. Its write in flight may or may not reach the disk. */
@@ -247,7 +247,7 @@ export class Cluster {
     const member = this.members.get(id);
     if (member?.raft === undefined) return;
     action(member.raft);
-    this.#pump(member);
+    this.#processReady(member);
   }
 
   read(id: MemberId): void {
@@ -272,7 +272,7 @@ export class Cluster {
     this.act(message.to, (raft) => raft.step(message));
   }
 
-  #post(sender: Member, messages: readonly Message[]): void {
+  #sendMessages(sender: Member, messages: readonly Message[]): void {
     const { votesTwice, votersIgnoreLease, commitsWithoutQuorum, skipsRecovery } = this.#mutations;
     for (const message of messages) {
       if (skipsRecovery && message.type === "recovery") {
@@ -321,9 +321,9 @@ export class Cluster {
     member.writing = undefined;
     if (!this.#mutations.skipsWrites) this.#persist(member, ready);
     else if (ready.hardState !== undefined) member.durable.hardState = ready.hardState;
-    this.#post(member, ready.messagesAfterAppend);
+    this.#sendMessages(member, ready.messagesAfterAppend);
     member.raft.advance();
-    this.#pump(member);
+    this.#processReady(member);
   }
 
   #witnessStep(id: MemberId, witness: Witness): void {
@@ -361,13 +361,13 @@ export class Cluster {
     if (ready.hardState !== undefined) durable.hardState = ready.hardState;
   }
 
-  #pump(member: Member): void {
+  #processReady(member: Member): void {
     const { raft } = member;
     if (raft === undefined) return;
     if (this.#mutations.commitsEarlierTerms && raft.role === "leader") commitByCounting(raft);
     while (raft.hasReady()) {
       const ready = raft.ready();
-      this.#post(member, ready.messages);
+      this.#sendMessages(member, ready.messages);
       if (ready.snapshot !== undefined) member.appliedIndex = ready.snapshot.index;
       const entries = this.#mutations.appliesOutOfOrder ? ready.committedEntries.toReversed() : ready.committedEntries;
       for (const entry of entries) this.#apply(member, raft, entry);
@@ -390,10 +390,10 @@ export class Cluster {
       throw new Error(`Member ${member.id} applies ${entry.index} after ${member.appliedIndex}`);
     member.appliedIndex = entry.index;
     const description = `${entry.term} ${entry.type} ${text(entry.data)}`;
-    const before = this.committed[entry.index];
-    if (before !== undefined && before !== description)
+    const firstApplied = this.committed[entry.index];
+    if (firstApplied !== undefined && firstApplied !== description)
       throw new Error(
-        `Index ${entry.index}: member ${member.id} applies "${description}", "${before}" was applied before`,
+        `Index ${entry.index}: member ${member.id} applies "${description}", "${firstApplied}" was applied before`,
       );
     this.committed[entry.index] = description;
     if (entry.type === "confChange") raft.applyConf(applyConfEntry(raft.conf, entry.data));
@@ -424,7 +424,7 @@ export class Cluster {
     durable.entries = durable.entries.filter((entry) => entry.index > index);
     raft.snapshotMade(durable.snapshot);
     raft.log.compactTo(index);
-    this.#pump(member);
+    this.#processReady(member);
   }
 
   /** Delivers messages and completes writes until the cluster is idle. `shouldDrop` selects messages to drop. */

@@ -50,7 +50,7 @@ function applyStep(draft: Draft, { type, id }: ConfStep): void {
 }
 
 /** Requires a voter with data in every quorum, so that committed entries survive a crash (§3.7). */
-function check({ voters, witnesses }: Draft): void {
+function checkQuorumHasData({ voters, witnesses }: Draft): void {
   if (voters.size === witnesses.size)
     throw new ConfChangeError("Cannot change membership: at least one voting member with data must remain");
   if (witnesses.size > 1)
@@ -75,7 +75,7 @@ export function changeConf(conf: ConfState, change: ConfChange): ConfState {
     witnesses: new Set(conf.witnesses),
   };
   for (const step of change.type === "simple" ? [change.step] : change.steps) applyStep(draft, step);
-  check(draft);
+  checkQuorumHasData(draft);
   if (change.type === "simple")
     return {
       voters: [...draft.voters],

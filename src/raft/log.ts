@@ -12,7 +12,7 @@ const compactedEntry: Entry = { index: 0, term: 0, type: "normal", data: new Uin
 export class RaftLog {
   /** The entries from `#compactedIndex + 1` on, preceded by placeholders for compacted entries. */
   #entries: Entry[] = [];
-  #dropped = 0;
+  #placeholderCount = 0;
   #compactedIndex: number;
   #compactedTerm: number;
   /** The total size of the entries' data. */
@@ -41,7 +41,7 @@ export class RaftLog {
   }
 
   get lastIndex(): number {
-    return this.#compactedIndex + this.#entries.length - this.#dropped;
+    return this.#compactedIndex + this.#entries.length - this.#placeholderCount;
   }
 
   get lastTerm(): number {
@@ -51,7 +51,7 @@ export class RaftLog {
   /** Returns undefined if the entry is compacted (§5) or does not exist yet. */
   entry(index: number): Entry | undefined {
     if (index <= this.#compactedIndex) return undefined;
-    return this.#entries[index - this.#compactedIndex - 1 + this.#dropped];
+    return this.#entries[index - this.#compactedIndex - 1 + this.#placeholderCount];
   }
 
   /** Returns undefined if the entry is compacted or does not exist yet. */
@@ -69,7 +69,7 @@ export class RaftLog {
     if (low > high) return [];
     if (low < this.firstIndex || high > this.lastIndex)
       throw new Error(`Raft log does not have all entries from ${low} to ${high}: it holds ${this.#range()}`);
-    const offset = this.#dropped - this.#compactedIndex - 1;
+    const offset = this.#placeholderCount - this.#compactedIndex - 1;
     return this.#entries.slice(low + offset, high + offset + 1);
   }
 
@@ -114,7 +114,7 @@ export class RaftLog {
   truncateAfter(index: number): void {
     if (index < this.commit) throw new Error(`Entries after ${index} are committed up to ${this.commit}`);
     this.#bytes -= this.bytesBetween(index, this.lastIndex);
-    this.#entries.length = index - this.#compactedIndex + this.#dropped;
+    this.#entries.length = index - this.#compactedIndex + this.#placeholderCount;
     this.stable = Math.min(this.stable, index);
   }
 
@@ -124,13 +124,13 @@ export class RaftLog {
     const term = this.term(index);
     if (term === undefined) return;
     this.#bytes -= this.bytesBetween(this.#compactedIndex, index);
-    this.#entries.fill(compactedEntry, this.#dropped, index - this.#compactedIndex + this.#dropped);
-    this.#dropped += index - this.#compactedIndex;
+    this.#entries.fill(compactedEntry, this.#placeholderCount, index - this.#compactedIndex + this.#placeholderCount);
+    this.#placeholderCount += index - this.#compactedIndex;
     this.#compactedIndex = index;
     this.#compactedTerm = term;
-    if (this.#dropped > 1024 && this.#dropped * 2 > this.#entries.length) {
-      this.#entries = this.#entries.slice(this.#dropped);
-      this.#dropped = 0;
+    if (this.#placeholderCount > 1024 && this.#placeholderCount * 2 > this.#entries.length) {
+      this.#entries = this.#entries.slice(this.#placeholderCount);
+      this.#placeholderCount = 0;
     }
   }
 
@@ -147,7 +147,7 @@ export class RaftLog {
   /** Restarts the log after a snapshot from the leader (§5.1). */
   restore(snapshot: SnapshotMeta): void {
     this.#entries = [];
-    this.#dropped = 0;
+    this.#placeholderCount = 0;
     this.#bytes = 0;
     this.#compactedIndex = snapshot.index;
     this.#compactedTerm = snapshot.term;

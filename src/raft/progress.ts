@@ -37,8 +37,8 @@ export class Progress {
   #silentTicks = 0;
   #matchAtTick = 0;
   /** The target of the current catch-up round (§4.2.1): the leader's last index when the round began. */
-  #roundGoal = 0;
-  #roundTicks = 0;
+  #catchUpGoal = 0;
+  #catchUpTicks = 0;
 
   /** `next` is the first entry that the follower may lack (§3.5). `limits` bounds the data in flight (§10.2.2). */
   constructor(next: number, limits: { readonly messages: number; readonly bytes: number }) {
@@ -164,8 +164,8 @@ export class Progress {
   /** Marks the follower as out of sync until it has caught up, like a new server (§4.2.1). */
   markOutOfSync(lastIndex: number): void {
     this.inSync = false;
-    this.#roundGoal = lastIndex;
-    this.#roundTicks = 0;
+    this.#catchUpGoal = lastIndex;
+    this.#catchUpTicks = 0;
   }
 
   /**
@@ -181,9 +181,9 @@ export class Progress {
       if (this.#silentTicks >= limit || this.stuckTicks >= limit) this.markOutOfSync(lastIndex);
       return;
     }
-    this.#roundTicks++;
-    if (this.#silentTicks >= limit || this.match < this.#roundGoal) return;
-    if (this.#roundTicks > limit) {
+    this.#catchUpTicks++;
+    if (this.#silentTicks >= limit || this.match < this.#catchUpGoal) return;
+    if (this.#catchUpTicks > limit) {
       this.markOutOfSync(lastIndex);
       return;
     }

@@ -17,7 +17,7 @@ import {
   type Role,
   type SnapshotMeta,
 } from "./types.ts";
-import { markable, needsWitness } from "./witness_commit.ts";
+import { highestMarkableIndex, needsWitness } from "./witness_commit.ts";
 
 type MessageOf<T extends Message["type"]> = Message extends infer M
   ? M extends { readonly type: infer U }
@@ -35,7 +35,7 @@ export { type ConfChange, ConfChangeError, type ConfStep, changeConf, leaveJoint
 export {
   emptyWitnessRecord,
   stepWitness,
-  stepWitnessOn,
+  stepWitnessOnRegister as stepWitnessOn,
   type WitnessRecord,
   type WitnessRegister,
 } from "./witness.ts";
@@ -65,7 +65,7 @@ export class Raft {
   readonly id: MemberId;
   readonly log: RaftLog;
   readonly #config: RaftConfig;
-  readonly #leases: boolean;
+  readonly #usesLeaseReads: boolean;
   readonly #leaseTicks: number;
   #conf: ConfState;
   #term: number;
@@ -75,12 +75,12 @@ export class Raft {
   /** Ticks since the start. */
   #now = 0;
   /** Whether the leader has announced that it uses lease reads. */
-  #leaderLeases = false;
+  #leaderUsesLeases = false;
   /**
    * Ticks since a leader of any term was last heard from. A voter rejects candidates until this reaches `electionTicks`
    * (§4.2.3, §6.4.1).
    */
-  #sinceLeader: number;
+  #ticksSinceLeader: number;
   #electionElapsed = 0;
   #heartbeatElapsed = 0;
   #electionTimeout = 0;
@@ -94,7 +94,7 @@ export class Raft {
    * predate a restart.
    */
   #reportedMatch = 0;
-  #hasForgotten = false;
+  #hasLostData = false;
   readonly #recovery: Recovery;
   /** A term in which this member must not vote, because it may have voted before startup and lost the record. */
   #noVoteTerm = 0;
@@ -140,9 +140,9 @@ export class Raft {
   #snapshotToInstall: SnapshotMeta | undefined;
   #messages: Message[] = [];
   #messagesAfterAppend: Message[] = [];
-  #forwards: Proposal[] = [];
+  #proposalsToForward: Proposal[] = [];
   #readStates: ReadState[] = [];
-  #appending:
+  #pendingWrite:
     | {
         readonly term: number;
         readonly lastIndex: number;
@@ -158,7 +158,7 @@ export class Raft {
     this.id = config.id;
     this.#config = config;
     const margin = config.leaseMarginTicks ?? Math.max(1, Math.ceil(config.electionTicks / 3));
-    this.#leases = config.reads === "lease";
+    this.#usesLeaseReads = config.reads === "lease";
     this.#leaseTicks = config.electionTicks - margin;
     this.#conf = config.conf;
     this.#term = config.hardState.term;
@@ -168,7 +168,7 @@ export class Raft {
     this.log.commit = Math.max(this.log.commit, Math.min(config.hardState.commit, this.log.lastIndex));
     // Assume recent contact with a leader, because this member may have confirmed a lease just before it restarted. A
     // member in term 0 has never had a leader.
-    this.#sinceLeader = this.#term === 0 ? config.electionTicks : 0;
+    this.#ticksSinceLeader = this.#term === 0 ? config.electionTicks : 0;
     this.#forwardedReads = new ForwardedReads(config.random);
     this.#recovery = new Recovery(config.random, config.electionTicks, this.#term > 0);
     this.#resetTimeout();
@@ -199,7 +199,7 @@ export class Raft {
    * lost its vote too, so it no longer sends or processes messages. It must rejoin with a new ID (§3.8).
    */
   get hasForgotten(): boolean {
-    return this.#hasForgotten;
+    return this.#hasLostData;
   }
 
   /** Whether this member is still waiting for the others' recovery responses before it participates (§3.8). */
@@ -236,9 +236,9 @@ export class Raft {
 
   /** Advances the logical clock by one tick, the unit of `electionTicks` and `heartbeatTicks`. */
   tick(): void {
-    if (this.#hasForgotten) return;
+    if (this.#hasLostData) return;
     this.#now++;
-    this.#sinceLeader++;
+    this.#ticksSinceLeader++;
     this.#electionElapsed++;
     if (this.#role === "leader") {
       this.#tickLeader();
@@ -308,7 +308,7 @@ export class Raft {
   campaign(): boolean {
     if (this.#role === "leader" || !this.#mayCampaign()) return false;
     const isOnlyVoter = votersOf(this.#conf).length === 1;
-    if (!isOnlyVoter && this.#sinceLeader < this.#config.electionTicks) return false;
+    if (!isOnlyVoter && this.#ticksSinceLeader < this.#config.electionTicks) return false;
     this.#campaign(isOnlyVoter ? "election" : "preElection");
     return true;
   }
@@ -333,10 +333,10 @@ export class Raft {
    * configuration (§4.3).
    */
   propose(data: Uint8Array, type: EntryType = "normal"): "appended" | "forwarded" | "refused" {
-    if (this.#role === "leader") return this.#accept(type, data) ? "appended" : "refused";
+    if (this.#role === "leader") return this.#tryAppendProposal(type, data) ? "appended" : "refused";
     // A follower's membership may be outdated, so a change based on it could be more than a single step (§4.1).
     if (this.#leader === noMember || type === "confChange") return "refused";
-    this.#forwards.push({ type, data });
+    this.#proposalsToForward.push({ type, data });
     return "forwarded";
   }
 
@@ -441,10 +441,10 @@ export class Raft {
    * lease must expire first.
    */
   leaderGone(id: MemberId): void {
-    if (this.#role !== "follower" || this.#leader !== id || this.#leaderLeases) return;
+    if (this.#role !== "follower" || this.#leader !== id || this.#leaderUsesLeases) return;
     this.#silentLeader = id;
     this.#leader = noMember;
-    this.#sinceLeader = Math.max(this.#sinceLeader, this.#config.electionTicks);
+    this.#ticksSinceLeader = Math.max(this.#ticksSinceLeader, this.#config.electionTicks);
     const ticksUntilCampaign = 1 + Math.floor(this.#config.random() * 3);
     this.#electionElapsed = Math.max(this.#electionElapsed, this.#electionTimeout - ticksUntilCampaign);
   }
@@ -487,12 +487,12 @@ export class Raft {
   /**
    * Whether there is something to write, send or apply (§3.5, §3.8). Entries to apply count only if `mayApply` is true.
    */
-  hasReady(applies = true): boolean {
+  hasReady(mayApply = true): boolean {
     if (this.#readStates.length > 0 || this.#messages.length > 0) return true;
-    if (applies && this.canApply) return true;
-    if (this.#appending === undefined && (this.#mustWrite() || this.#messagesAfterAppend.length > 0)) return true;
-    if (this.#role === "leader") return this.#replicateWanted || this.#roundWanted || this.#leaveIsDue();
-    return this.#leader !== noMember && (this.#readForwardWanted || this.#forwards.length > 0);
+    if (mayApply && this.canApply) return true;
+    if (this.#pendingWrite === undefined && (this.#mustWrite() || this.#messagesAfterAppend.length > 0)) return true;
+    if (this.#role === "leader") return this.#replicateWanted || this.#roundWanted || this.#shouldLeaveJoint();
+    return this.#leader !== noMember && (this.#readForwardWanted || this.#proposalsToForward.length > 0);
   }
 
   /** Whether committed entries remain to be applied. The driver may yield to other work first. */
@@ -513,14 +513,14 @@ export class Raft {
    * Returns what to write (§3.8), send and apply (§3.5). If it has a `hardState`, the driver must write it and call
    * `advance` once it is durable.
    */
-  ready(applies = true): Ready {
+  ready(mayApply = true): Ready {
     this.#batchMessages();
     const { maxAppliedEntries, maxAppliedBytes } = this.#config;
-    const until = applies ? Math.min(this.#applicableIndex, this.log.applied + maxAppliedEntries) : this.log.applied;
+    const until = mayApply ? Math.min(this.#applicableIndex, this.log.applied + maxAppliedEntries) : this.log.applied;
     const { entries: committedEntries } = this.log.batch(this.log.applied + 1, maxAppliedBytes, until);
     this.log.applied += committedEntries.length;
-    const writes = this.#appending === undefined && this.#mustWrite() ? this.#startAppend() : undefined;
-    if (writes === undefined && this.#appending === undefined) this.#flushAfterAppend();
+    const writes = this.#pendingWrite === undefined && this.#mustWrite() ? this.#startAppend() : undefined;
+    if (writes === undefined && this.#pendingWrite === undefined) this.#flushAfterAppend();
     const ready: Ready = {
       hardState: writes?.hardState,
       entries: writes?.entries ?? [],
@@ -541,7 +541,7 @@ export class Raft {
       this.#forwardRequests();
       return;
     }
-    if (this.#leaveIsDue()) this.#push("confChange", noData);
+    if (this.#shouldLeaveJoint()) this.#appendEntry("confChange", noData);
     if (this.#roundWanted) this.#broadcastHeartbeat();
     if (!this.#replicateWanted) return;
     this.#replicateWanted = false;
@@ -557,10 +557,10 @@ export class Raft {
       for (const context of this.#forwardedReads.due(this.#now))
         this.#send(this.#leader, { type: "readIndex", context });
     }
-    if (this.#forwards.length === 0) return;
+    if (this.#proposalsToForward.length === 0) return;
     let entries: Proposal[] = [];
     let bytes = 0;
-    for (const entry of this.#forwards.splice(0)) {
+    for (const entry of this.#proposalsToForward.splice(0)) {
       bytes += entry.data.length;
       if (entries.length > 0 && bytes > this.#config.maxMessageBytes) {
         this.#send(this.#leader, { type: "propose", entries });
@@ -581,7 +581,7 @@ export class Raft {
     const lastIndex = this.log.stable + entries.length;
     // If some entries did not fit, hold back the acknowledgements too, because they may cover those entries.
     const { toSelf, toOthers } = lastIndex === this.log.lastIndex ? this.#takeAfterAppend() : emptyOutbox;
-    this.#appending = { term: this.#term, lastIndex, lastTerm: this.log.term(lastIndex) ?? 0, toSelf, snapshot };
+    this.#pendingWrite = { term: this.#term, lastIndex, lastTerm: this.log.term(lastIndex) ?? 0, toSelf, snapshot };
     this.#hardStateDirty = false;
     this.#snapshotToInstall = undefined;
     const commit = Math.min(this.log.commit, lastIndex);
@@ -611,15 +611,15 @@ export class Raft {
 
   /** Reports that the write of the last Ready with a hard state is durable. */
   advance(): void {
-    const done = this.#appending;
-    if (done === undefined) throw new Error("No write was in progress");
-    this.#appending = undefined;
-    this.#durableTerm = done.term;
+    const write = this.#pendingWrite;
+    if (write === undefined) throw new Error("No write was in progress");
+    this.#pendingWrite = undefined;
+    this.#durableTerm = write.term;
     // An installed snapshot can be sent to other members.
-    if (done.snapshot !== undefined) this.#latestSnapshot = done.snapshot;
+    if (write.snapshot !== undefined) this.#latestSnapshot = write.snapshot;
     // If a new leader has replaced the entry meanwhile, it must be written again.
-    if (this.log.term(done.lastIndex) === done.lastTerm) this.log.stable = Math.max(this.log.stable, done.lastIndex);
-    for (const message of done.toSelf) this.step(message);
+    if (this.log.term(write.lastIndex) === write.lastTerm) this.log.stable = Math.max(this.log.stable, write.lastIndex);
+    for (const message of write.toSelf) this.step(message);
     if (this.#role !== "leader") return;
     // The leader counts its own copy only once it is durable (§10.2.1).
     if (this.#progress.get(this.id)?.acknowledge(this.log.stable) !== true) return;
@@ -631,7 +631,7 @@ export class Raft {
 
   /** Processes a message (§3.3). Stale, duplicated and reordered messages are harmless (§3.7). */
   step(message: Message): void {
-    if (this.#hasForgotten) return;
+    if (this.#hasLostData) return;
     if (message.from === this.#silentLeader) this.#silentLeader = noMember;
     if (message.type === "recovery") {
       this.#onRecoveryQuery(message);
@@ -649,14 +649,14 @@ export class Raft {
     }
     if (message.term > this.#term) {
       if (!this.#onNewerTerm(message)) return;
-    } else if (message.term < this.#term && !isRequest(message)) {
+    } else if (message.term < this.#term && !isClientRequest(message)) {
       this.#onOlderTerm(message);
       return;
     }
     switch (message.type) {
       case "requestVote":
       case "requestPreVote":
-        if (!this.#supportsLeader(message)) this.#onVoteRequest(message);
+        if (!this.#shouldIgnoreVoteRequest(message)) this.#onVoteRequest(message);
         return;
       case "requestVoteResponse":
       case "requestPreVoteResponse":
@@ -685,7 +685,7 @@ export class Raft {
         return;
       case "propose":
         if (this.#role !== "leader") return;
-        for (const { type, data } of message.entries) if (type === "normal") this.#accept(type, data);
+        for (const { type, data } of message.entries) if (type === "normal") this.#tryAppendProposal(type, data);
         return;
       case "readIndex":
         if (this.#role === "leader") this.#leaderRead(message.from, message.context);
@@ -706,20 +706,20 @@ export class Raft {
    * has heard from it within the minimum election timeout, ignore vote requests of any term. A leadership transfer is
    * exempt.
    */
-  #supportsLeader(message: MessageOf<"requestVote"> | MessageOf<"requestPreVote">): boolean {
+  #shouldIgnoreVoteRequest(message: MessageOf<"requestVote"> | MessageOf<"requestPreVote">): boolean {
     if (message.transfer) return false;
-    return this.#role === "leader" || this.#sinceLeader < this.#config.electionTicks;
+    return this.#role === "leader" || this.#ticksSinceLeader < this.#config.electionTicks;
   }
 
   /**
    * Handles a message from a newer term, usually by becoming a follower (§3.3). Returns false to ignore the message.
    */
   #onNewerTerm(message: Message): boolean {
-    if (message.type === "requestVote" && this.#supportsLeader(message)) return false;
+    if (message.type === "requestVote" && this.#shouldIgnoreVoteRequest(message)) return false;
     // A pre-vote carries a term that no member has entered yet (§9.6).
     if (message.type === "requestPreVote") return true;
     if (message.type === "requestPreVoteResponse" && !message.reject) return true;
-    if (isRequest(message)) return true;
+    if (isClientRequest(message)) return true;
     const fromLeader =
       message.type === "appendEntries" || message.type === "heartbeat" || message.type === "installSnapshot";
     this.#becomeFollower(message.term, fromLeader ? message.from : noMember);
@@ -747,10 +747,10 @@ export class Raft {
     if (this.#role === "leader") throw new Error(`Two leaders of term ${this.#term}: ${this.id} and ${leader}`);
     if (this.#role !== "follower") this.#becomeFollower(this.#term, leader);
     this.#electionElapsed = 0;
-    this.#sinceLeader = 0;
+    this.#ticksSinceLeader = 0;
     if (this.#leader === leader) return;
     this.#leader = leader;
-    this.#leaderLeases = false;
+    this.#leaderUsesLeases = false;
     this.#retryReads(0);
   }
 
@@ -874,7 +874,7 @@ export class Raft {
     this.#roundWanted = false;
     this.#leaseForfeited = false;
     this.#leaseFloor = this.#round;
-    this.#forwards = [];
+    this.#proposalsToForward = [];
     // This member's own reads are sent to the next leader.
     for (const { from, context } of this.#reads.splice(0)) if (from === this.id) this.#forwardedReads.add(context);
     for (const { from, context } of this.#earlyReads.splice(0)) if (from === this.id) this.#forwardedReads.add(context);
@@ -958,10 +958,11 @@ export class Raft {
    */
   #learnCommit({ commit, commitTerm }: { readonly commit: number; readonly commitTerm: number }): void {
     if (this.#role === "leader" || commit <= this.log.commit || this.log.term(commit) !== commitTerm) return;
-    const before = this.log.commit;
+    const previousCommit = this.log.commit;
     this.log.commit = commit;
     // The membership may have changed, so campaign again after applying it.
-    if (this.#role !== "follower" && this.log.hasConfChange(before, commit)) this.#becomeFollower(this.#term, noMember);
+    if (this.#role !== "follower" && this.log.hasConfChange(previousCommit, commit))
+      this.#becomeFollower(this.#term, noMember);
   }
 
   /** Counts a vote or pre-vote, and acts on the result once it is decided (§3.4, §9.6). */
@@ -992,7 +993,7 @@ export class Raft {
     this.#updateWitnessNeeded();
     this.#pingWitness();
     this.#uncommittedBytes = this.log.bytesBetween(this.log.commit, this.log.lastIndex);
-    this.#push("normal", noData);
+    this.#appendEntry("normal", noData);
     // Block membership changes until this term's first entry is applied, because earlier entries may include one.
     this.#pendingConfIndex = this.log.lastIndex;
     for (const context of this.#forwardedReads.takeAll()) this.#leaderRead(this.id, context);
@@ -1006,15 +1007,18 @@ export class Raft {
 
   /** Steps down if the leader has not heard from a quorum within an election timeout (§6.2). */
   #checkQuorum(): void {
-    const alive = voteResult(this.#conf, (id) => id === this.id || this.#progress.get(id)?.recentActive === true);
+    const quorumResult = voteResult(
+      this.#conf,
+      (id) => id === this.id || this.#progress.get(id)?.recentActive === true,
+    );
     for (const [id, progress] of this.#progress) if (id !== this.id) progress.recentActive = false;
-    if (alive !== "won") this.#becomeFollower(this.#term, noMember);
+    if (quorumResult !== "won") this.#becomeFollower(this.#term, noMember);
   }
 
   // Replication
 
   /** Appends a proposal if it is allowed, and returns whether it did. */
-  #accept(type: EntryType, data: Uint8Array): boolean {
+  #tryAppendProposal(type: EntryType, data: Uint8Array): boolean {
     if (this.#transferee !== noMember) return false;
     const bytes = data.length;
     // If nothing is uncommitted, a proposal of any size is accepted.
@@ -1025,12 +1029,12 @@ export class Raft {
       // (§4.3).
       if (this.#pendingConfIndex > this.log.applied || isJoint(this.#conf) !== (bytes === 0)) return false;
     }
-    this.#push(type, data);
+    this.#appendEntry(type, data);
     return true;
   }
 
   /** Appends an entry (§3.5). The messages are built by the next `ready()`. */
-  #push(type: EntryType, data: Uint8Array): void {
+  #appendEntry(type: EntryType, data: Uint8Array): void {
     const index = this.log.lastIndex + 1;
     this.log.push({ index, term: this.#term, type, data });
     if (type === "confChange") this.#pendingConfIndex = index;
@@ -1039,7 +1043,7 @@ export class Raft {
   }
 
   /** Whether the leader should now propose leaving the joint configuration, because it has been applied (§4.3). */
-  #leaveIsDue(): boolean {
+  #shouldLeaveJoint(): boolean {
     if (!this.#conf.autoLeave || !isJoint(this.#conf)) return false;
     return this.#transferee === noMember && this.#pendingConfIndex <= this.log.applied;
   }
@@ -1054,7 +1058,7 @@ export class Raft {
     const commit = Math.min(progress.match, this.log.commit);
     if (commit <= progress.sentCommit || progress.state === "snapshot") return;
     progress.sentCommit = commit;
-    this.#send(id, { type: "heartbeat", commit, context: 0, lease: this.#leases });
+    this.#send(id, { type: "heartbeat", commit, context: 0, lease: this.#usesLeaseReads });
   }
 
   /** Sends one append message (§3.5). Returns whether another may follow immediately (§10.2.2). */
@@ -1150,9 +1154,14 @@ export class Raft {
   /** Acknowledges entries once they are durable (§3.5). Acknowledgements that wait for the same write are merged. */
   #acknowledge(to: MemberId, index: number): void {
     this.#verifiedIndex = Math.max(this.#verifiedIndex, index);
-    const before = this.#messagesAfterAppend[this.#messagesAfterAppend.length - 1];
-    if (before?.type === "appendEntriesResponse" && !before.reject && before.to === to && before.term === this.#term) {
-      if (before.index >= index) return;
+    const lastQueued = this.#messagesAfterAppend[this.#messagesAfterAppend.length - 1];
+    if (
+      lastQueued?.type === "appendEntriesResponse" &&
+      !lastQueued.reject &&
+      lastQueued.to === to &&
+      lastQueued.term === this.#term
+    ) {
+      if (lastQueued.index >= index) return;
       this.#messagesAfterAppend.pop();
     }
     this.#sendAfterAppend(to, { type: "appendEntriesResponse", reject: false, index, hintIndex: 0, hintTerm: 0 });
@@ -1160,9 +1169,9 @@ export class Raft {
 
   /** Handles a heartbeat from the leader, and acknowledges it if it belongs to a round (§3.4, §6.4). */
   #onHeartbeat(message: MessageOf<"heartbeat">): void {
-    if (message.lease) this.#leaderLeases = true;
+    if (message.lease) this.#leaderUsesLeases = true;
     this.#onHeartbeatCommit(message);
-    if (message.context === 0 || this.#hasForgotten) return;
+    if (message.context === 0 || this.#hasLostData) return;
     const response: Body = { type: "heartbeatResponse", context: message.context };
     // The response confirms only the term. If the term is already durable, the response need not wait for a slow disk.
     if (this.#durableTerm === this.#term) this.#send(message.from, response);
@@ -1185,7 +1194,7 @@ export class Raft {
 
   /** Silences a member that has lost persistent state (§3.8), and drops its queued messages. */
   #stopAfterDataLoss(): void {
-    this.#hasForgotten = true;
+    this.#hasLostData = true;
     this.#messages = [];
     this.#messagesAfterAppend = [];
   }
@@ -1283,7 +1292,7 @@ export class Raft {
    */
   #sendMark(id: MemberId, progress: Progress): void {
     if (!this.#witnessNeeded || progress.probeSent) return;
-    const index = markable({
+    const index = highestMarkableIndex({
       conf: this.#conf,
       log: this.log,
       pendingConfIndex: this.#pendingConfIndex,
@@ -1312,7 +1321,7 @@ export class Raft {
   #sendHeartbeat(to: MemberId, progress: Progress): void {
     const commit = Math.min(progress.match, this.log.commit);
     progress.sentCommit = Math.max(progress.sentCommit, commit);
-    this.#send(to, { type: "heartbeat", commit, context: this.#round, lease: this.#leases });
+    this.#send(to, { type: "heartbeat", commit, context: this.#round, lease: this.#usesLeaseReads });
   }
 
   /** Records a heartbeat response, and completes the reads that it confirms (§6.4). */
@@ -1364,7 +1373,7 @@ export class Raft {
    * members vote in a transfer election immediately.
    */
   #holdsLease(): boolean {
-    if (!this.#leases || this.#leaseForfeited || this.#transferee !== noMember) return false;
+    if (!this.#usesLeaseReads || this.#leaseForfeited || this.#transferee !== noMember) return false;
     const round = quorumValue(this.#conf, (id) => {
       if (id === this.id) return this.#round;
       return this.#isWitness(id) ? 0 : (this.#progress.get(id)?.ackedRound ?? 0);
@@ -1409,7 +1418,7 @@ export class Raft {
 }
 
 /** Whether the message is a forwarded client request. The term of such a message is ignored. */
-function isRequest(message: Message): boolean {
+function isClientRequest(message: Message): boolean {
   return message.type === "propose" || message.type === "readIndex";
 }
 

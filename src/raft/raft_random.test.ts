@@ -26,9 +26,9 @@ function meanOverSeeds(runSeed: (seed: number) => number): number {
   return sum / (to - from + 1);
 }
 
-const steps = ({ lease }: { readonly lease?: boolean }) => (lease ? 6000 : 3000);
-const committed = (trial: Omit<Trial, "seed" | "steps">) =>
-  meanOverSeeds((seed) => runTrial({ ...trial, seed, steps: steps(trial) }).committed.length);
+const stepCountOf = ({ lease }: { readonly lease?: boolean }) => (lease ? 6000 : 3000);
+const meanCommittedEntries = (trial: Omit<Trial, "seed" | "steps">) =>
+  meanOverSeeds((seed) => runTrial({ ...trial, seed, steps: stepCountOf(trial) }).committed.length);
 
 /**
  * A fault mix in which messages and writes take as long as elections, so leaders are usually replaced in mid-operation.
@@ -44,7 +44,7 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
   for (const members of [1, 2, 3, 5])
     test(
       `agree and make progress in a cluster of ${members}`,
-      () => expect(committed({ members })).toBeGreaterThan(10),
+      () => expect(meanCommittedEntries({ members })).toBeGreaterThan(10),
       timeoutMs,
     );
 
@@ -52,15 +52,15 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
     for (const members of [2, 4])
       test(
         `agree and make progress in a cluster of ${members} plus a ${witness} witness`,
-        () => expect(committed({ members, witness })).toBeGreaterThan(10),
+        () => expect(meanCommittedEntries({ members, witness })).toBeGreaterThan(10),
         timeoutMs,
       );
 
   test(
     "agree and make progress despite constant leader changes",
     () => {
-      expect(committed({ members: 3, ...leaderChurn })).toBeGreaterThan(10);
-      expect(committed({ members: 2, witness: "register", ...leaderChurn })).toBeGreaterThan(5);
+      expect(meanCommittedEntries({ members: 3, ...leaderChurn })).toBeGreaterThan(10);
+      expect(meanCommittedEntries({ members: 2, witness: "register", ...leaderChurn })).toBeGreaterThan(5);
     },
     timeoutMs,
   );
@@ -68,7 +68,7 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
   test(
     "agree and make progress during single-step membership changes",
     () => {
-      expect(committed({ members: 5, changes: "simple" })).toBeGreaterThan(10);
+      expect(meanCommittedEntries({ members: 5, changes: "simple" })).toBeGreaterThan(10);
     },
     timeoutMs,
   );
@@ -76,7 +76,7 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
   test(
     "agree and make progress during joint membership changes with a witness",
     () => {
-      expect(committed({ members: 5, witness: "process", changes: "joint" })).toBeGreaterThan(10);
+      expect(meanCommittedEntries({ members: 5, witness: "process", changes: "joint" })).toBeGreaterThan(10);
     },
     timeoutMs,
   );
@@ -84,7 +84,7 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
   test(
     "serve no stale lease reads despite clock drift",
     () => {
-      expect(committed({ members: 3, lease: true })).toBeGreaterThan(10);
+      expect(meanCommittedEntries({ members: 3, lease: true })).toBeGreaterThan(10);
     },
     timeoutMs,
   );
@@ -92,8 +92,10 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
   test(
     "serve no stale lease reads with a witness, even during membership changes",
     () => {
-      expect(committed({ members: 2, witness: "register", lease: true })).toBeGreaterThan(10);
-      expect(committed({ members: 5, witness: "process", changes: "joint", lease: true })).toBeGreaterThan(10);
+      expect(meanCommittedEntries({ members: 2, witness: "register", lease: true })).toBeGreaterThan(10);
+      expect(meanCommittedEntries({ members: 5, witness: "process", changes: "joint", lease: true })).toBeGreaterThan(
+        10,
+      );
     },
     timeoutMs,
   );
@@ -167,7 +169,7 @@ describe("The invariant checks", () => {
   const firstFailure = (mutations: Mutations, trial: Omit<Trial, "seed" | "steps"> = { members: 3 }): string => {
     for (let seed = 1; seed <= 500; seed++) {
       try {
-        runTrial({ ...trial, seed, steps: steps(trial), mutations });
+        runTrial({ ...trial, seed, steps: stepCountOf(trial), mutations });
       } catch (error) {
         return String(error);
       }

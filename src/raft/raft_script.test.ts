@@ -96,7 +96,7 @@ class Script {
   #cluster = new Cluster({ ids: [], conf: noConf, random: () => 0.5 });
   readonly #mutations: Mutations;
   /** The partitioned members ("1") and links ("1-2"). */
-  readonly #cut = new Set<string>();
+  readonly #partitions = new Set<string>();
 
   constructor(mutations: Mutations) {
     this.#mutations = mutations;
@@ -104,21 +104,21 @@ class Script {
 
   #isCut({ from, to }: Message): boolean {
     const names = [`${from}`, `${to}`, `${from}-${to}`, `${to}-${from}`];
-    return names.some((name) => this.#cut.has(name));
+    return names.some((name) => this.#partitions.has(name));
   }
 
   /** Completes startup recovery before any other message is delivered, as if members connected instantly. */
   #recover(): void {
     const cluster = this.#cluster;
     const isRecovery = ({ type }: Message) => type === "recovery" || type === "recoveryResponse";
-    const before = cluster.network;
+    const pendingMessages = cluster.network;
     cluster.network = [];
     for (const { id, raft } of cluster.alive)
       if (raft?.isRecovering)
         for (const to of [...cluster.members.keys(), ...cluster.witnesses.keys()])
           if (to !== id && cluster.isUp(to)) cluster.act(id, (member) => member.reportReachable(to));
     cluster.settle((message) => this.#isCut(message) || !isRecovery(message) || !cluster.isUp(message.to));
-    cluster.network = before;
+    cluster.network = pendingMessages;
   }
 
   run(line: string): string[] {
@@ -139,7 +139,7 @@ class Script {
         const reads = args.includes("reads=lease") ? "lease" : "readIndex";
         const witnesses = listOf(args, "later-witness");
         this.#cluster = new Cluster({ ids, conf, reads, witnesses, random: () => 0.5, mutations: this.#mutations });
-        this.#cut.clear();
+        this.#partitions.clear();
         return [];
       }
       case "campaign": {
@@ -215,10 +215,10 @@ class Script {
         cluster.hang(id, command === "hang");
         return [];
       case "cut":
-        this.#cut.add(args.join("-"));
+        this.#partitions.add(args.join("-"));
         return [];
       case "heal":
-        this.#cut.clear();
+        this.#partitions.clear();
         return [];
       case "deliver":
       case "drop":
@@ -274,13 +274,13 @@ const listOf = (args: readonly string[], name: string): MemberId[] =>
 function runScript(source: string, mutations: Mutations = {}): string {
   const script = new Script(mutations);
   const blocks = source.trimEnd().split(/\n\n+/);
-  const printed = blocks.map((block) => {
+  const blocksWithOutput = blocks.map((block) => {
     const [commands = ""] = block.split("\n----");
     const lines = commands.split("\n");
     const output = lines.flatMap((line) => (line.startsWith("#") || line === "" ? [] : script.run(line)));
     return lines.every((line) => line.startsWith("#")) ? commands : [commands, "----", ...output].join("\n");
   });
-  return `${printed.join("\n\n")}\n`;
+  return `${blocksWithOutput.join("\n\n")}\n`;
 }
 
 describe("The script", () => {
@@ -288,9 +288,9 @@ describe("The script", () => {
     test(`${name} produces its expected output`, () => {
       const path = join(directory, name);
       const source = readFileSync(path, "utf8");
-      const printed = runScript(source);
-      if (rewrite) writeFileSync(path, printed);
-      else expect(printed).toBe(source);
+      const actual = runScript(source);
+      if (rewrite) writeFileSync(path, actual);
+      else expect(actual).toBe(source);
     });
 
   test("figure_8.txt detects a bug that commits an entry of an earlier term by counting its replicas", () => {

@@ -51,8 +51,8 @@ export class RandomChoices {
 export class DriftingClocks {
   readonly #clocks: { readonly id: MemberId; readonly speed: number; time: number }[];
 
-  constructor(ids: readonly MemberId[], dice: RandomChoices) {
-    this.#clocks = ids.map((id) => ({ id, speed: 0.85 + 0.3 * dice.fraction(), time: dice.fraction() }));
+  constructor(ids: readonly MemberId[], random: RandomChoices) {
+    this.#clocks = ids.map((id) => ({ id, speed: 0.85 + 0.3 * random.fraction(), time: random.fraction() }));
   }
 
   advance(cluster: Cluster): void {
@@ -63,17 +63,19 @@ export class DriftingClocks {
   }
 }
 
-function start({ members, witness, changes, lease, slow, mutations }: Trial, dice: RandomChoices): Cluster {
-  const data = Array.from({ length: members }, (_, at) => BigInt(at + 1));
+function createCluster({ members, witness, changes, lease, slow, mutations }: Trial, random: RandomChoices): Cluster {
+  const dataMemberIds = Array.from({ length: members }, (_, at) => BigInt(at + 1));
   const witnesses = witness === undefined ? [] : [BigInt(members + 1)];
-  const first = changes === undefined ? data : data.slice(0, 3);
+  const initialVoters = changes === undefined ? dataMemberIds : dataMemberIds.slice(0, 3);
   // With membership changes, the witness is added later.
   const conf =
-    changes === undefined ? { ...noConf, voters: [...first, ...witnesses], witnesses } : { ...noConf, voters: first };
+    changes === undefined
+      ? { ...noConf, voters: [...initialVoters, ...witnesses], witnesses }
+      : { ...noConf, voters: initialVoters };
   return new Cluster({
-    ids: [...data, ...witnesses],
+    ids: [...dataMemberIds, ...witnesses],
     conf,
-    random: dice.fraction,
+    random: random.fraction,
     witnesses,
     ...(lease ? { reads: "lease" as const } : {}),
     ...(slow ? { slow } : {}),
@@ -83,8 +85,8 @@ function start({ members, witness, changes, lease, slow, mutations }: Trial, dic
 }
 
 /** The weight of each action. Fault rates vary by seed, because unusual mixes find rare bugs. */
-function actionWeights(trial: Trial, dice: RandomChoices) {
-  const randomized = (weight: number) => weight * (dice.pick([0, 0.3, 1, 2]) ?? 1);
+function actionWeights(trial: Trial, random: RandomChoices) {
+  const randomized = (weight: number) => weight * (random.pick([0, 0.3, 1, 2]) ?? 1);
   return {
     // Lease runs need many events per tick, or the leases would expire before they are used.
     deliver: trial.lease ? 200 : 60,
@@ -112,22 +114,22 @@ type Action = keyof ReturnType<typeof actionWeights>;
  * Injects random faults while checking the invariants. Once the faults stop, all members must agree and make progress.
  */
 export function runTrial(trial: Trial): Cluster {
-  const dice = new RandomChoices(trial.seed);
-  const cluster = start(trial, dice);
+  const random = new RandomChoices(trial.seed);
+  const cluster = createCluster(trial, random);
   const ids = [...cluster.members.keys(), ...cluster.witnesses.keys()];
-  const clocks = new DriftingClocks([...cluster.members.keys()], dice);
-  const weights = Object.entries({ ...actionWeights(trial, dice), ...trial.often });
+  const clocks = new DriftingClocks([...cluster.members.keys()], random);
+  const weights = Object.entries({ ...actionWeights(trial, random), ...trial.often });
   const total = weights.reduce((sum, [, weight]) => sum + weight, 0);
   const choose = (): string => {
-    let left = dice.fraction() * total;
+    let left = random.fraction() * total;
     for (const [name, weight] of weights) {
       left -= weight;
       if (left < 0) return name;
     }
     return "tick";
   };
-  const loss = dice.pick([0, 0.05, 0.15]) ?? 0;
-  const duplicationRate = dice.pick([0, 0.05]) ?? 0;
+  const lossRate = random.pick([0, 0.05, 0.15]) ?? 0;
+  const duplicationRate = random.pick([0, 0.05]) ?? 0;
   /** The directed links that drop all messages. */
   let cuts = new Set<string>();
   let proposal = 0;
@@ -136,9 +138,9 @@ export function runTrial(trial: Trial): Cluster {
     deliver: () => {
       // Deliver a random message, to reorder them. Some are dropped or duplicated.
       const { network } = cluster;
-      const [message] = network.splice(Math.floor(dice.fraction() * Math.min(network.length, 8)), 1);
-      if (message === undefined || cuts.has(`${message.from}-${message.to}`) || dice.chance(loss)) return;
-      if (dice.chance(duplicationRate)) network.push(message);
+      const [message] = network.splice(Math.floor(random.fraction() * Math.min(network.length, 8)), 1);
+      if (message === undefined || cuts.has(`${message.from}-${message.to}`) || random.chance(lossRate)) return;
+      if (random.chance(duplicationRate)) network.push(message);
       cluster.deliver(message);
     },
     tick: (id) => {
@@ -148,13 +150,13 @@ export function runTrial(trial: Trial): Cluster {
     write: (id) => cluster.completeWrite(id),
     propose: (id) => cluster.act(id, (raft) => raft.propose(bytes(`p${++proposal}`))),
     // Prefer members in the leader role, because a deposed leader is where a stale read would happen.
-    read: (id) => cluster.read(dice.pick(cluster.alive.filter(({ raft }) => raft?.role === "leader"))?.id ?? id),
+    read: (id) => cluster.read(random.pick(cluster.alive.filter(({ raft }) => raft?.role === "leader"))?.id ?? id),
     crash: (id) => cluster.crash(id),
     restart: (id) => {
       if (!cluster.isUp(id)) cluster.restart(id);
     },
     cut: () => {
-      cuts = randomCuts(ids, dice, trial.cuts);
+      cuts = randomCuts(ids, random, trial.cuts);
     },
     heal: () => {
       cuts = new Set();
@@ -163,24 +165,24 @@ export function runTrial(trial: Trial): Cluster {
     unhang: (id) => cluster.hang(id, false),
     compact: (id) => cluster.compact(id),
     transfer: (id) => {
-      const to = dice.pick(ids) ?? id;
+      const to = random.pick(ids) ?? id;
       cluster.act(id, (raft) => raft.transferLeadership(to));
     },
     campaign: (id) => cluster.act(id, (raft) => raft.campaign()),
     unreachable: (id) => {
-      const other = dice.pick(ids) ?? id;
+      const other = random.pick(ids) ?? id;
       cluster.act(id, (raft) => raft.reportUnreachable(other));
     },
     change: (id) =>
       cluster.act(id, (raft) => {
-        const change = randomChange(raft.conf, cluster, dice, trial.changes === "joint");
+        const change = randomChange(raft.conf, cluster, random, trial.changes === "joint");
         raft.propose(encodeChange(change), "confChange");
       }),
   };
   const isAction = (name: string): name is Action => name in actions;
   for (let step = 0; step < trial.steps; step++) {
     const action = choose();
-    const id = dice.pick(ids);
+    const id = random.pick(ids);
     if (id !== undefined && isAction(action)) actions[action](id);
     if (cluster.network.length > 500) cluster.network.splice(0, 100);
   }
@@ -191,12 +193,12 @@ export function runTrial(trial: Trial): Cluster {
 type CutKind = "any" | "member" | "pair";
 
 /** Cuts random directed links, all links of one member, or both directions between two members. */
-function randomCuts(ids: readonly MemberId[], dice: RandomChoices, requestedKind?: CutKind): Set<string> {
-  const firstId = dice.pick(ids);
-  const other = dice.pick(ids);
-  const kind = requestedKind ?? dice.pick<CutKind>(["any", "member", "pair"]);
+function randomCuts(ids: readonly MemberId[], random: RandomChoices, requestedKind?: CutKind): Set<string> {
+  const firstId = random.pick(ids);
+  const other = random.pick(ids);
+  const kind = requestedKind ?? random.pick<CutKind>(["any", "member", "pair"]);
   const cut = (from: MemberId, to: MemberId): boolean => {
-    if (kind === "any") return dice.chance(0.25);
+    if (kind === "any") return random.chance(0.25);
     if (kind === "member") return from === firstId || to === firstId;
     return (from === firstId && to === other) || (from === other && to === firstId);
   };
@@ -207,7 +209,7 @@ function randomCuts(ids: readonly MemberId[], dice: RandomChoices, requestedKind
 function checkProgress(cluster: Cluster, ids: readonly MemberId[]): void {
   for (const id of ids) if (!cluster.isUp(id)) cluster.restart(id);
   for (const id of ids) cluster.hang(id, false);
-  let goal = 0;
+  let goalIndex = 0;
   for (let round = 0; round < 400; round++) {
     cluster.settle();
     for (const { id, raft } of cluster.alive) {
@@ -221,20 +223,21 @@ function checkProgress(cluster: Cluster, ids: readonly MemberId[]): void {
       cluster.act(id, (member) => member.tick());
     }
     const leader = cluster.alive.find(({ raft }) => raft?.role === "leader" && raft.conf.voters.includes(raft.id));
-    if (goal === 0 && round > 60 && leader?.raft !== undefined) {
+    if (goalIndex === 0 && round > 60 && leader?.raft !== undefined) {
       const last = leader.raft.log.lastIndex;
       cluster.act(leader.id, (raft) => raft.propose(bytes("after")));
-      if (leader.raft?.log.lastIndex === last + 1) goal = last + 1;
+      if (leader.raft?.log.lastIndex === last + 1) goalIndex = last + 1;
     }
-    if (goal > 0 && cluster.committed[goal] !== undefined && round > 120) {
+    if (goalIndex > 0 && cluster.committed[goalIndex] !== undefined && round > 120) {
       const conf = leader?.raft?.conf;
       const laggingMembers = cluster.alive.filter(
-        ({ id, appliedIndex }) => appliedIndex < goal && (conf?.voters.includes(id) || conf?.learners.includes(id)),
+        ({ id, appliedIndex }) =>
+          appliedIndex < goalIndex && (conf?.voters.includes(id) || conf?.learners.includes(id)),
       );
       if (laggingMembers.length === 0) return;
     }
   }
-  throw new Error(`After the faults the members do not go on (goal ${goal}): ${describe(cluster)}`);
+  throw new Error(`After the faults the members do not go on (goal ${goalIndex}): ${describe(cluster)}`);
 }
 
 function describe(cluster: Cluster): string {
@@ -251,16 +254,16 @@ function describe(cluster: Cluster): string {
 }
 
 /** A random change that may be invalid, in which case it is rejected or has no effect. */
-function randomChange(conf: ConfState, cluster: Cluster, dice: RandomChoices, joint: boolean): ConfChange {
+function randomChange(conf: ConfState, cluster: Cluster, random: RandomChoices, joint: boolean): ConfChange {
   const step = (): ConfStep => {
-    const id = dice.pick([...cluster.members.keys(), ...cluster.witnesses.keys()]) ?? 1n;
+    const id = random.pick([...cluster.members.keys(), ...cluster.witnesses.keys()]) ?? 1n;
     if (cluster.witnesses.has(id)) return { type: conf.voters.includes(id) ? "remove" : "addWitness", id };
-    if (!conf.voters.includes(id)) return { type: dice.chance(0.6) ? "addVoter" : "addLearner", id };
-    return { type: dice.chance(0.5) ? "remove" : "addLearner", id };
+    if (!conf.voters.includes(id)) return { type: random.chance(0.6) ? "addVoter" : "addLearner", id };
+    return { type: random.chance(0.5) ? "remove" : "addLearner", id };
   };
   if (conf.votersOutgoing.length > 0) return { type: "leave" };
-  if (!joint || dice.chance(0.3)) return { type: "simple", step: step() };
-  return { type: "joint", steps: [step(), step(), step()], autoLeave: dice.chance(0.7) };
+  if (!joint || random.chance(0.3)) return { type: "simple", step: step() };
+  return { type: "joint", steps: [step(), step(), step()], autoLeave: random.chance(0.7) };
 }
 
 export interface Loss {
@@ -280,10 +283,10 @@ export interface Loss {
  * entries. Returns how many ticks that took.
  */
 export function runLoss({ seed, members, witness, lost, how }: Loss): number {
-  const dice = new RandomChoices(seed);
-  const cluster = start({ seed, members, steps: 0, ...(witness === undefined ? {} : { witness }) }, dice);
+  const random = new RandomChoices(seed);
+  const cluster = createCluster({ seed, members, steps: 0, ...(witness === undefined ? {} : { witness }) }, random);
   const ids = [...cluster.members.keys(), ...cluster.witnesses.keys()];
-  const clocks = new DriftingClocks([...cluster.members.keys()], dice);
+  const clocks = new DriftingClocks([...cluster.members.keys()], random);
   const lostIds = new Set<MemberId>();
   let isolatedFrom: MemberId = 0n;
   const isLost = ({ from, to }: Message) => {
@@ -295,10 +298,10 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
   const runSteps = (steps: number) => {
     for (let step = 0; step < steps; step++) {
       const { network } = cluster;
-      if (dice.chance(0.6) && network.length > 0) {
-        const [message] = network.splice(Math.floor(dice.fraction() * Math.min(network.length, 4)), 1);
+      if (random.chance(0.6) && network.length > 0) {
+        const [message] = network.splice(Math.floor(random.fraction() * Math.min(network.length, 4)), 1);
         if (message !== undefined && !isLost(message)) cluster.deliver(message);
-      } else if (dice.chance(0.9)) cluster.completeWrite(dice.pick(ids) ?? 1n);
+      } else if (random.chance(0.9)) cluster.completeWrite(random.pick(ids) ?? 1n);
       else cluster.act(cluster.leader?.id ?? 1n, (raft) => raft.propose(bytes(`p${++proposal}`)));
     }
   };
@@ -309,15 +312,15 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
     }
   };
   runTicks(60);
-  const writes = [...cluster.witnesses.values()].map((it) => it.writes);
-  runTicks(Math.floor(20 * dice.fraction()));
-  runSteps(Math.floor(60 * dice.fraction()));
+  const witnessWrites = [...cluster.witnesses.values()].map((it) => it.writes);
+  runTicks(Math.floor(20 * random.fraction()));
+  runSteps(Math.floor(60 * random.fraction()));
   // In a healthy cluster, the witness must not be written to.
-  if ([...cluster.witnesses.values()].some((it, at) => it.writes !== writes[at]))
+  if ([...cluster.witnesses.values()].some((it, at) => it.writes !== witnessWrites[at]))
     throw new Error(`The witness was written to without need: ${describe(cluster)}`);
   if (how === "part") isolatedFrom = cluster.leader?.id ?? 1n;
   const candidates = how === "hang" ? [...cluster.members.keys()] : ids.filter((id) => id !== isolatedFrom);
-  while (lostIds.size < lost) lostIds.add(dice.pick(candidates.filter((id) => !lostIds.has(id))) ?? 1n);
+  while (lostIds.size < lost) lostIds.add(random.pick(candidates.filter((id) => !lostIds.has(id))) ?? 1n);
   for (const id of lostIds) {
     if (how === "crash") cluster.crash(id);
     else if (how === "hang") cluster.hang(id, true);
@@ -346,23 +349,23 @@ export interface Rollback {
  * progress. Returns how many ticks that took.
  */
 export function runRollback({ seed, members, witness, powerCut, mutations }: Rollback): number {
-  const dice = new RandomChoices(seed);
+  const random = new RandomChoices(seed);
   const trial = { seed, members, steps: 0, ...(witness === undefined ? {} : { witness }) };
-  const cluster = start({ ...trial, ...(mutations === undefined ? {} : { mutations }) }, dice);
+  const cluster = createCluster({ ...trial, ...(mutations === undefined ? {} : { mutations }) }, random);
   const ids = [...cluster.members.keys()];
-  const all = [...ids, ...cluster.witnesses.keys()];
-  const clocks = new DriftingClocks(ids, dice);
-  let partitioned: MemberId = 0n;
+  const idsWithWitness = [...ids, ...cluster.witnesses.keys()];
+  const clocks = new DriftingClocks(ids, random);
+  let partitionedId: MemberId = 0n;
   const savedImages = new Map<MemberId, DiskState>();
   let proposal = 0;
   const runSteps = (steps: number) => {
     for (let step = 0; step < steps; step++) {
       const { network } = cluster;
-      if (dice.chance(0.6) && network.length > 0) {
-        const [message] = network.splice(Math.floor(dice.fraction() * Math.min(network.length, 4)), 1);
-        if (message !== undefined && message.from !== partitioned && message.to !== partitioned)
+      if (random.chance(0.6) && network.length > 0) {
+        const [message] = network.splice(Math.floor(random.fraction() * Math.min(network.length, 4)), 1);
+        if (message !== undefined && message.from !== partitionedId && message.to !== partitionedId)
           cluster.deliver(message);
-      } else if (dice.chance(0.9)) cluster.completeWrite(dice.pick(all) ?? 1n);
+      } else if (random.chance(0.9)) cluster.completeWrite(random.pick(idsWithWitness) ?? 1n);
       else cluster.act(cluster.leader?.id ?? 1n, (raft) => raft.propose(bytes(`p${++proposal}`)));
     }
   };
@@ -372,20 +375,22 @@ export function runRollback({ seed, members, witness, powerCut, mutations }: Rol
       runSteps(60);
       // Do not save disk images from term 0, because a member restored to one looks like a new member (§3.4).
       for (const id of ids)
-        if (dice.chance(0.02) && cluster.image(id).hardState.term > 0) savedImages.set(id, cluster.image(id));
+        if (random.chance(0.02) && cluster.image(id).hardState.term > 0) savedImages.set(id, cluster.image(id));
     }
   };
   const partitionCandidates = witness === undefined ? ids : [];
-  runTicks(Math.floor(80 * dice.fraction()));
-  const rolledBackId = (dice.chance(0.5) ? cluster.leader?.id : undefined) ?? dice.pick(ids) ?? 1n;
-  partitioned = dice.chance(0.7) ? (dice.pick(partitionCandidates.filter((id) => id !== rolledBackId)) ?? 0n) : 0n;
-  runTicks(Math.floor(40 * dice.fraction()));
-  partitioned = 0n;
-  runSteps(Math.floor(20 * dice.fraction()));
-  for (const id of powerCut ? all : [rolledBackId]) cluster.crash(id);
+  runTicks(Math.floor(80 * random.fraction()));
+  const rolledBackId = (random.chance(0.5) ? cluster.leader?.id : undefined) ?? random.pick(ids) ?? 1n;
+  partitionedId = random.chance(0.7)
+    ? (random.pick(partitionCandidates.filter((id) => id !== rolledBackId)) ?? 0n)
+    : 0n;
+  runTicks(Math.floor(40 * random.fraction()));
+  partitionedId = 0n;
+  runSteps(Math.floor(20 * random.fraction()));
+  for (const id of powerCut ? idsWithWitness : [rolledBackId]) cluster.crash(id);
   if (powerCut) cluster.network = [];
   cluster.rollBack(rolledBackId, savedImages.get(rolledBackId) ?? cluster.image(rolledBackId));
-  for (const id of powerCut ? all : [rolledBackId]) cluster.restart(id);
+  for (const id of powerCut ? idsWithWitness : [rolledBackId]) cluster.restart(id);
   const before = cluster.committed.length;
   for (let ticks = 1; ticks <= 300; ticks++) {
     runTicks(1);

@@ -28,17 +28,17 @@ export function roundAfter(last: number, now: number): number {
  */
 export class ForwardedReads {
   #reads: { readonly context: number; readonly number: number; sentAt: number | undefined }[] = [];
-  #next: number;
+  #nextNumber: number;
 
   constructor(random: () => number) {
-    this.#next = Math.floor(random() * 2 ** 32) * 2 ** 20 + 1;
+    this.#nextNumber = Math.floor(random() * 2 ** 32) * 2 ** 20 + 1;
   }
 
   /** Queues a read, or requeues it if it was already sent (§6.4). */
   add(context: number): void {
     const existing = this.#reads.find((read) => read.context === context);
     if (existing !== undefined) existing.sentAt = undefined;
-    else this.#reads.push({ context, number: this.#next++, sentAt: undefined });
+    else this.#reads.push({ context, number: this.#nextNumber++, sentAt: undefined });
   }
 
   /** Returns the request numbers to send to the leader now, and marks them as sent (§6.4). */

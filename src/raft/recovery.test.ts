@@ -38,7 +38,7 @@ function respond(raft: Raft, from: bigint, response: Response = {}): void {
 }
 
 /** Whether the member votes for member 3 in `term`, given the candidate's last log position. */
-function votes(raft: Raft, term: number, lastIndex = 3, lastTerm = 1): boolean {
+function grantsVote(raft: Raft, term: number, lastIndex = 3, lastTerm = 1): boolean {
   const position = { lastIndex, lastTerm, commit: 0, commitTerm: 0 };
   raft.step({ type: "requestVote", from: 3n, to: 2n, term, ...position, transfer: true });
   while (raft.hasReady()) {
@@ -53,14 +53,14 @@ function votes(raft: Raft, term: number, lastIndex = 3, lastTerm = 1): boolean {
 test("a starting member votes only after recovery, and only in a later term", () => {
   const raft = startMember();
   respond(raft, 1n, { term: 5 });
-  expect([raft.isRecovering, votes(raft, 6)]).toEqual([true, false]);
+  expect([raft.isRecovering, grantsVote(raft, 6)]).toEqual([true, false]);
   respond(raft, 3n);
   expect([raft.isRecovering, raft.term]).toEqual([false, 6]);
 
   const other = startMember();
   respond(other, 1n, { term: 5 });
   respond(other, 3n);
-  expect([other.term, votes(other, 5), votes(other, 6)]).toEqual([5, false, true]);
+  expect([other.term, grantsVote(other, 5), grantsVote(other, 6)]).toEqual([5, false, true]);
 });
 
 test("recovery waits one election timeout for a silent member, counted from the first response", () => {
@@ -86,8 +86,12 @@ test("detects data loss if a peer reports an acknowledgement or candidacy that i
     respond(raft, 1n, proof);
     expect(raft.hasForgotten).toBe(true);
   }
-  const harmless: readonly Response[] = [{ match: 3, matchTerm: 1 }, { term: 2, match: 9, matchTerm: 2 }, { vote: 2n }];
-  for (const response of [...harmless, { term: 4, vote: 2n, pair: true }]) {
+  const harmlessResponses: readonly Response[] = [
+    { match: 3, matchTerm: 1 },
+    { term: 2, match: 9, matchTerm: 2 },
+    { vote: 2n },
+  ];
+  for (const response of [...harmlessResponses, { term: 4, vote: 2n, pair: true }]) {
     const raft = startMember();
     respond(raft, 1n, response);
     expect(raft.hasForgotten).toBe(false);
@@ -98,9 +102,9 @@ test("a restarted member requires candidates to have all reported commits, and f
   const raft = startMember();
   respond(raft, 1n, { lastIndex: 6, lastTerm: 3, commit: 5, commitTerm: 3 });
   respond(raft, 3n);
-  expect([votes(raft, 4), votes(raft, 5, 5, 3), votes(raft, 6, 6, 3)]).toEqual([false, false, true]);
+  expect([grantsVote(raft, 4), grantsVote(raft, 5, 5, 3), grantsVote(raft, 6, 6, 3)]).toEqual([false, false, true]);
   for (let tick = 0; tick < 40; tick++) raft.tick();
-  expect([votes(raft, 50), votes(raft, 51, 5, 3)]).toEqual([false, true]);
+  expect([grantsVote(raft, 50), grantsVote(raft, 51, 5, 3)]).toEqual([false, true]);
 });
 
 test("a witness's reported position restricts votes without advancing the commit index", () => {
@@ -109,5 +113,5 @@ test("a witness's reported position restricts votes without advancing the commit
   respond(raft, 3n, { commit: 3, commitTerm: 1 });
   respond(raft, 1n);
   expect([raft.isRecovering, raft.log.commit]).toEqual([false, 2]);
-  expect(votes(raft, 4, 2)).toBe(false);
+  expect(grantsVote(raft, 4, 2)).toBe(false);
 });

@@ -39,14 +39,14 @@ export class Recovery {
   readonly context: number;
   readonly #electionTicks: number;
   readonly #responded = new Set<MemberId>();
-  readonly #resending = new Set<MemberId>();
+  readonly #resendingPeers = new Set<MemberId>();
   #firstMessageAt: number | undefined;
-  #overAt: number | undefined;
+  #completedAt: number | undefined;
   /** The highest term that any member has reported. */
   term = 0;
-  #committed = logStart;
-  #longest = logStart;
-  #held: Message[] = [];
+  #highestCommit = logStart;
+  #longestLogEnd = logStart;
+  #heldMessages: Message[] = [];
 
   /**
    * `electionTicks` is how long to wait for responses. `hasPromised` is false if this member is still in term 0. Such a
@@ -55,12 +55,12 @@ export class Recovery {
   constructor(random: () => number, electionTicks: number, hasPromised: boolean) {
     this.context = hasPromised ? 1 + Math.floor(random() * 2 ** 48) : 0;
     this.#electionTicks = electionTicks;
-    if (!hasPromised) this.#overAt = 0;
+    if (!hasPromised) this.#completedAt = 0;
   }
 
   /** Whether recovery is complete. Until then, the member does not vote, campaign, acknowledge or confirm a leader. */
   get isOver(): boolean {
-    return this.#overAt !== undefined;
+    return this.#completedAt !== undefined;
   }
 
   hasResponded(id: MemberId): boolean {
@@ -72,18 +72,18 @@ export class Recovery {
    * still reflect acknowledgements from before this restart (§3.8).
    */
   isResending(id: MemberId): boolean {
-    return this.#resending.has(id);
+    return this.#resendingPeers.has(id);
   }
 
   /** Holds a message until recovery is complete (§3.8). */
   hold(message: Message, now: number): void {
     this.#firstMessageAt ??= now;
-    if (this.#held.length < maxHeldMessages) this.#held.push(message);
+    if (this.#heldMessages.length < maxHeldMessages) this.#heldMessages.push(message);
   }
 
   /** Removes and returns the held messages (§3.8). */
   takeHeld(): Message[] {
-    return this.#held.splice(0);
+    return this.#heldMessages.splice(0);
   }
 
   /**
@@ -92,12 +92,12 @@ export class Recovery {
   recordResponse(response: Extract<Message, { readonly type: "recoveryResponse" }>, now: number): void {
     this.#firstMessageAt ??= now;
     this.#responded.add(response.from);
-    if (response.pair) this.#resending.add(response.from);
+    if (response.pair) this.#resendingPeers.add(response.from);
     this.term = Math.max(this.term, response.term);
     const committed = { term: response.commitTerm, index: response.commit };
     const end = { term: response.lastTerm, index: response.lastIndex };
-    if (isAtLeast(committed, this.#committed)) this.#committed = committed;
-    if (isAtLeast(end, this.#longest)) this.#longest = end;
+    if (isAtLeast(committed, this.#highestCommit)) this.#highestCommit = committed;
+    if (isAtLeast(end, this.#longestLogEnd)) this.#longestLogEnd = end;
   }
 
   /**
@@ -106,9 +106,9 @@ export class Recovery {
    */
   tryFinish(others: readonly MemberId[], now: number): boolean {
     if (this.isOver) return false;
-    const isLate = this.#firstMessageAt !== undefined && now - this.#firstMessageAt >= this.#electionTicks;
-    if (!isLate && !others.every((id) => this.#responded.has(id))) return false;
-    this.#overAt = now;
+    const hasTimedOut = this.#firstMessageAt !== undefined && now - this.#firstMessageAt >= this.#electionTicks;
+    if (!hasTimedOut && !others.every((id) => this.#responded.has(id))) return false;
+    this.#completedAt = now;
     return true;
   }
 
@@ -120,7 +120,7 @@ export class Recovery {
    */
   allows(lastTerm: number, lastIndex: number, now: number): boolean {
     const end = { term: lastTerm, index: lastIndex };
-    if (!isAtLeast(end, this.#committed)) return false;
-    return isAtLeast(end, this.#longest) || now - (this.#overAt ?? now) >= 4 * this.#electionTicks;
+    if (!isAtLeast(end, this.#highestCommit)) return false;
+    return isAtLeast(end, this.#longestLogEnd) || now - (this.#completedAt ?? now) >= 4 * this.#electionTicks;
   }
 }

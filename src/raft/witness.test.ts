@@ -1,7 +1,13 @@
 import { describe, expect, test } from "bun:test";
 import { RandomChoices } from "./random_runs.test_support.ts";
 import type { MemberId, Message } from "./types.ts";
-import { emptyWitnessRecord, stepWitness, stepWitnessOn, type WitnessRecord, type WitnessRegister } from "./witness.ts";
+import {
+  emptyWitnessRecord,
+  stepWitness,
+  stepWitnessOnRegister,
+  type WitnessRecord,
+  type WitnessRegister,
+} from "./witness.ts";
 
 const witness = 9n;
 
@@ -46,15 +52,15 @@ describe("A witness", () => {
   });
 
   test("votes only for a candidate that has its last acknowledged entry (the mark)", () => {
-    const acknowledged = [vote(1n, 3, 0, 0), append(1n, 3, 8)];
-    expect(replay(...acknowledged)).toMatchObject({
+    const setupMessages = [vote(1n, 3, 0, 0), append(1n, 3, 8)];
+    expect(replay(...setupMessages)).toMatchObject({
       record: { term: 3, lastTerm: 3, lastIndex: 8 },
       reply: { type: "appendEntriesResponse", reject: false, index: 8 },
     });
-    expect(replay(...acknowledged, vote(2n, 4, 3, 7)).reply).toMatchObject({ reject: true, term: 4 });
-    expect(replay(...acknowledged, vote(2n, 4, 2, 90)).reply).toMatchObject({ reject: true });
-    expect(replay(...acknowledged, vote(2n, 4, 3, 8)).reply).toMatchObject({ reject: false });
-    expect(replay(...acknowledged, vote(2n, 5, 4, 1)).reply).toMatchObject({ reject: false });
+    expect(replay(...setupMessages, vote(2n, 4, 3, 7)).reply).toMatchObject({ reject: true, term: 4 });
+    expect(replay(...setupMessages, vote(2n, 4, 2, 90)).reply).toMatchObject({ reject: true });
+    expect(replay(...setupMessages, vote(2n, 4, 3, 8)).reply).toMatchObject({ reject: false });
+    expect(replay(...setupMessages, vote(2n, 5, 4, 1)).reply).toMatchObject({ reject: false });
   });
 
   test("rejects stale leaders, and rival candidates in the current leader's term", () => {
@@ -93,7 +99,7 @@ describe("A witness", () => {
 });
 
 type LogPosition = Pick<WitnessRecord, "lastTerm" | "lastIndex">;
-const reaches = (log: LogPosition, mark: LogPosition): boolean =>
+const isAtOrBeyond = (log: LogPosition, mark: LogPosition): boolean =>
   log.lastTerm > mark.lastTerm || (log.lastTerm === mark.lastTerm && log.lastIndex >= mark.lastIndex);
 
 /**
@@ -105,10 +111,10 @@ class FlakyRegister implements WitnessRegister<number> {
   #version = 0;
   readonly history: WitnessRecord[] = [];
   readonly #waiting: (() => void)[] = [];
-  readonly #dice: RandomChoices;
+  readonly #random: RandomChoices;
 
-  constructor(dice: RandomChoices) {
-    this.#dice = dice;
+  constructor(random: RandomChoices) {
+    this.#random = random;
   }
 
   #waitUntilResumed(): Promise<void> {
@@ -117,7 +123,7 @@ class FlakyRegister implements WitnessRegister<number> {
 
   /** Resumes a random pending call. Returns false if there is none. */
   resumeOne(): boolean {
-    const at = Math.floor(this.#dice.fraction() * this.#waiting.length);
+    const at = Math.floor(this.#random.fraction() * this.#waiting.length);
     const [resume] = this.#waiting.splice(at, 1);
     resume?.();
     return resume !== undefined;
@@ -134,7 +140,7 @@ class FlakyRegister implements WitnessRegister<number> {
     this.record = record;
     this.#version++;
     this.history.push(record);
-    if (this.#dice.chance(0.1)) throw new Error("connection lost");
+    if (this.#random.chance(0.1)) throw new Error("connection lost");
     return true;
   }
 }
@@ -144,13 +150,13 @@ describe("A witness's register", () => {
     let votes = 0;
     let acknowledgements = 0;
     for (let seed = 1; seed <= 300; seed++) {
-      const dice = new RandomChoices(seed);
-      const register = new FlakyRegister(dice);
+      const random = new RandomChoices(seed);
+      const register = new FlakyRegister(random);
       const replies: { readonly message: Message; readonly reply: Message }[] = [];
       let inFlight = 0;
       const send = (message: Message) => {
         inFlight++;
-        stepWitnessOn(register, witness, message)
+        stepWitnessOnRegister(register, witness, message)
           .then((reply) => reply !== undefined && replies.push({ message, reply }))
           // A failure counts as a lost message.
           .catch(() => undefined)
@@ -158,10 +164,10 @@ describe("A witness's register", () => {
       };
       for (let count = 0; count < 30; count++) {
         // Two members access the register. Each term has one leader, which is chosen here by the term's parity.
-        const term = 1 + Math.floor(dice.fraction() * 6);
-        const from = dice.chance(0.5) ? 1n : 2n;
-        const index = Math.floor(dice.fraction() * 10);
-        if (dice.chance(0.5)) send(vote(from, term, Math.floor(dice.fraction() * term), index));
+        const term = 1 + Math.floor(random.fraction() * 6);
+        const from = random.chance(0.5) ? 1n : 2n;
+        const index = Math.floor(random.fraction() * 10);
+        if (random.chance(0.5)) send(vote(from, term, Math.floor(random.fraction() * term), index));
         else send(append(term % 2 === 0 ? 1n : 2n, term, index));
       }
       while (inFlight > 0) {
@@ -174,7 +180,7 @@ describe("A witness's register", () => {
       for (const record of register.history) {
         expect(record.term).toBeGreaterThanOrEqual(before.term);
         if (record.term === before.term) expect(record.vote).toBe(before.vote);
-        expect(reaches(record, before)).toBe(true);
+        expect(isAtOrBeyond(record, before)).toBe(true);
         before = record;
       }
       const votedFor = new Map<number, MemberId>();
@@ -183,13 +189,15 @@ describe("A witness's register", () => {
           votes++;
           expect(votedFor.get(reply.term) ?? reply.to).toBe(reply.to);
           votedFor.set(reply.term, reply.to);
-          const written = register.history.filter(({ term, vote: to }) => term === reply.term && to === reply.to);
-          expect(written.some((record) => message.type === "requestVote" && reaches(message, record))).toBe(true);
+          const voteRecords = register.history.filter(({ term, vote: to }) => term === reply.term && to === reply.to);
+          expect(voteRecords.some((record) => message.type === "requestVote" && isAtOrBeyond(message, record))).toBe(
+            true,
+          );
         }
         if (reply.type === "appendEntriesResponse" && !reply.reject) {
           acknowledgements++;
           // The register's mark is at or beyond every acknowledged entry.
-          expect(reaches(register.record, { lastTerm: reply.term, lastIndex: reply.index })).toBe(true);
+          expect(isAtOrBeyond(register.record, { lastTerm: reply.term, lastIndex: reply.index })).toBe(true);
         }
       }
     }

@@ -30,10 +30,13 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
       // Grant one vote per term (§3.4), and only to a candidate that has the marked entry (§3.6.1).
       const mayVote = message.term > record.term || (message.term === record.term && mayVoteFor(record, message.from));
       const grant = mayVote && reachesMark(record, message);
-      const voted = { ...record, term: message.term, vote: message.from };
+      const recordAfterVote = { ...record, term: message.term, vote: message.from };
       return {
         // A rejection does not change the record, so it needs no write.
-        record: grant && !(record.term === voted.term && record.vote === voted.vote) ? voted : record,
+        record:
+          grant && !(record.term === recordAfterVote.term && record.vote === recordAfterVote.vote)
+            ? recordAfterVote
+            : record,
         reply: {
           ...envelope,
           type: "requestVoteResponse",
@@ -162,7 +165,7 @@ export interface WitnessRegister<Version> {
  * returned only after the record that it depends on has been read or stored (§3.8). Throws if the register fails, in
  * which case the message can be treated as lost.
  */
-export async function stepWitnessOn<Version>(
+export async function stepWitnessOnRegister<Version>(
   register: WitnessRegister<Version>,
   id: MemberId,
   message: Message,

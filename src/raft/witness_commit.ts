@@ -38,7 +38,7 @@ export interface MarkInputs {
  * the only member in both the old and the new majority (§4.1), and the removed member could have the only copy of the
  * data.
  */
-export function markable({ conf: current, log, pendingConfIndex, match, confAfter }: MarkInputs): number {
+export function highestMarkableIndex({ conf: current, log, pendingConfIndex, match, confAfter }: MarkInputs): number {
   let index = quorumValue(current, (id) => (current.witnesses.includes(id) ? Number.POSITIVE_INFINITY : match(id)));
   if (pendingConfIndex <= log.applied) return index;
   const changes: Entry[] = [];

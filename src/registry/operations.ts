@@ -12,11 +12,11 @@ export interface NodeOperation {
   readonly effect: string;
 }
 
-const group = (allowed: NodeOperation["allowed"], effects: Readonly<Record<string, string>>): NodeOperation[] =>
+const operationsFor = (allowed: NodeOperation["allowed"], effects: Readonly<Record<string, string>>): NodeOperation[] =>
   Object.entries(effects).map(([name, effect]) => ({ name, allowed, effect }));
 
 export const operations: readonly NodeOperation[] = [
-  ...group("admins", {
+  ...operationsFor("admins", {
     backup: "Takes a backup of the cluster",
     "backup-survey": "Lists what the node can save",
     "backup-save": "Saves volumes, host paths and dumps",
@@ -48,7 +48,7 @@ export const operations: readonly NodeOperation[] = [
     "trash-locate": "Finds an existing trash beside a volume's directory",
     "trash-mark-restored": "Keeps a deleted claim's data, because a cluster restore has brought the claim back",
   }),
-  ...group("servers", {
+  ...operationsFor("servers", {
     "move-read": "Streams a volume's files",
     "move-summarize": "Returns the checksums of a volume's files",
     "replica-sync": "Makes a standby fetch a volume's changes",

@@ -41,7 +41,7 @@ const group = (listener: Route["listener"], origin: "Wherry" | "Kubernetes", row
   });
 
 const createBackups = "`create` on `backups.wherry`";
-const asCaller = "The caller's rights for each object";
+const callerRights = "The caller's rights for each object";
 const agentCertificate = "An agent's certificate";
 const signature = "Another server's signature of this request";
 const getOnUrl = "`get` on the URL";
@@ -78,26 +78,26 @@ export const routes: readonly Route[] = [
     ["GET /wherry/v1/closed-routes", "nodes", "Read access to every object that the routes depend on", "Lists the Ingresses that return 503"],
 
     ["POST /wherry/v1/deploy/inspect", "users", "Nothing", "Parses the uploaded files"],
-    ["POST /wherry/v1/deploy/preview", "users", asCaller, "Plans a deploy"],
-    ["POST /wherry/v1/deploy/apply", "users", asCaller, "Deploys the uploaded files"],
-    ["POST /wherry/v1/deploy/preview-removal", "users", asCaller, "Plans the removal of an app"],
-    ["POST /wherry/v1/deploy/remove", "users", asCaller, "Removes an app"],
-    ["POST /wherry/v1/deploy/stop", "users", asCaller, "Stops a project"],
-    ["POST /wherry/v1/deploy/start", "users", asCaller, "Starts a project"],
+    ["POST /wherry/v1/deploy/preview", "users", callerRights, "Plans a deploy"],
+    ["POST /wherry/v1/deploy/apply", "users", callerRights, "Deploys the uploaded files"],
+    ["POST /wherry/v1/deploy/preview-removal", "users", callerRights, "Plans the removal of an app"],
+    ["POST /wherry/v1/deploy/remove", "users", callerRights, "Removes an app"],
+    ["POST /wherry/v1/deploy/stop", "users", callerRights, "Stops a project"],
+    ["POST /wherry/v1/deploy/start", "users", callerRights, "Starts a project"],
     ["POST /wherry/v1/deploy/follow", "users", "The user who started the run", "Streams the progress of a run"],
 
     ["POST /wherry/v1/builds/:namespace", "admins", "`create` on `builds.wherry` in the namespace", "Builds an image, and streams its log"],
     ["POST /wherry/v1/builds/:namespace/context", "admins", "The same, as the user who started the build", "Uploads a piece of a build's context"],
 
-    ["GET /wherry/v1/sources", "users", asCaller, "Lists the Git sources"],
+    ["GET /wherry/v1/sources", "users", callerRights, "Lists the Git sources"],
     ["POST /wherry/v1/sources", "admins", "`create` on `sources.wherry`", "Adds a Git source, which deploys with the caller's rights"],
-    ["GET /wherry/v1/sources/:name", "users", asCaller, "Returns a source, without its credentials"],
-    ["PATCH /wherry/v1/sources/:name", "users", asCaller, "Changes a source"],
-    ["DELETE /wherry/v1/sources/:name", "users", asCaller, "Removes a source"],
-    ["POST /wherry/v1/sources/:name/sync", "users", asCaller, "Polls a source now"],
-    ["POST /wherry/v1/sources/:name/pause", "users", asCaller, "Pauses a source"],
-    ["POST /wherry/v1/sources/:name/resume", "users", asCaller, "Resumes a source"],
-    ["POST /wherry/v1/sources/:name/approve", "users", asCaller, "Approves a commit that may lose data"],
+    ["GET /wherry/v1/sources/:name", "users", callerRights, "Returns a source, without its credentials"],
+    ["PATCH /wherry/v1/sources/:name", "users", callerRights, "Changes a source"],
+    ["DELETE /wherry/v1/sources/:name", "users", callerRights, "Removes a source"],
+    ["POST /wherry/v1/sources/:name/sync", "users", callerRights, "Polls a source now"],
+    ["POST /wherry/v1/sources/:name/pause", "users", callerRights, "Pauses a source"],
+    ["POST /wherry/v1/sources/:name/resume", "users", callerRights, "Resumes a source"],
+    ["POST /wherry/v1/sources/:name/approve", "users", callerRights, "Approves a commit that may lose data"],
     ["GET /wherry/v1/source-checks", "servers", "`list` on `sources.wherry`", "Returns the times of the leader's last polls"],
 
     ["GET /wherry/v1/data/volumes", "users", "`list` on claims, for each namespace shown", "Lists volumes with their sizes and backups"],
@@ -225,8 +225,9 @@ const normalizePattern = (path: string) =>
 
 /** Whether a router pattern is listed in the registry. If `method` is omitted or "ALL", any method matches. */
 export function isListedRoute(pattern: string, method = "ALL"): boolean {
-  const optional = /^(.*)\/:\w+\?$/.exec(pattern)?.[1];
-  if (optional !== undefined) return isListedRoute(optional, method) && isListedRoute(pattern.slice(0, -1), method);
+  const pathBeforeOptionalParam = /^(.*)\/:\w+\?$/.exec(pattern)?.[1];
+  if (pathBeforeOptionalParam !== undefined)
+    return isListedRoute(pathBeforeOptionalParam, method) && isListedRoute(pattern.slice(0, -1), method);
   return (
     resourceMounts.includes(pattern) ||
     dispatchers.some(({ mount }) => normalizePattern(mount) === normalizePattern(pattern)) ||

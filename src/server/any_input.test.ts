@@ -22,7 +22,7 @@ import { SelectorError } from "../kinds/meta/label_selector.ts";
 import { readStatus } from "../kinds/meta/read_status.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import { JsonPathError, jsonPath } from "../lib/jsonpath.ts";
-import { DockerEvent, Inspected, observedContainer } from "../node/docker/responses.ts";
+import { DockerEvent, InspectedContainer, observedContainer } from "../node/docker/responses.ts";
 import { demultiplex, jsonLines } from "../node/docker/streams.ts";
 import { decodeProposal, encodeProposal } from "../store/replication/command.ts";
 import { decodeFrame, encodeFrame } from "../store/replication/peer_message.ts";
@@ -37,7 +37,7 @@ async function collect<T>(source: AsyncIterable<T>): Promise<T[]> {
   return items;
 }
 
-async function* inChunks(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+async function* splitIntoChunks(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   for (let offset = 0; offset < bytes.length; offset += 7) yield bytes.subarray(offset, offset + 7);
 }
 
@@ -56,7 +56,7 @@ contexts: [{name: a, context: {cluster: c, user: u}}]
 clusters: [{name: c, cluster: {server: "https://boat:6443"}}]
 users: [{name: u, user: {token: t}}]`;
 const settings = `node-ip: 192.0.2.7\nhttps-listen-port: 7443\ncluster-cidr: 10.42.0.0/16\ndisable: kubelet,proxy\n`;
-const inspected = {
+const containerInspection = {
   Id: "a",
   Created: "2026-01-01T00:00:00Z",
   Image: "i",
@@ -136,9 +136,9 @@ const textParsers: Readonly<Record<string, Parser<string>>> = {
     errors: [],
   },
   "Docker's response to a container inspection": {
-    valid: [JSON.stringify(inspected)],
+    valid: [JSON.stringify(containerInspection)],
     read: (text) => {
-      const parsed = Inspected.safeParse(ignoringErrors(() => JSON.parse(text)));
+      const parsed = InspectedContainer.safeParse(ignoringErrors(() => JSON.parse(text)));
       return parsed.success && observedContainer(parsed.data);
     },
     errors: [],
@@ -146,7 +146,7 @@ const textParsers: Readonly<Record<string, Parser<string>>> = {
   "Docker's events": {
     valid: ['{"Type":"container","Action":"die","Actor":{"ID":"a","Attributes":{}},"timeNano":1}\n{}\n'],
     read: async (text) => {
-      for (const each of await collect(jsonLines(inChunks(new TextEncoder().encode(text)))))
+      for (const each of await collect(jsonLines(splitIntoChunks(new TextEncoder().encode(text)))))
         DockerEvent.safeParse(each);
     },
     errors: [SyntaxError],
@@ -196,7 +196,7 @@ const binaryParsers: Readonly<Record<string, Parser<Uint8Array>>> = {
   },
   "Docker's multiplexed container output": {
     valid: [Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 2, 65, 66, 2, 0, 0, 0, 0, 0, 0, 0)],
-    read: (bytes) => collect(demultiplex(inChunks(bytes))),
+    read: (bytes) => collect(demultiplex(splitIntoChunks(bytes))),
     errors: [],
   },
   "a certificate request": {
@@ -244,11 +244,11 @@ function editedBytes(
 
 async function fuzzParser<T>(
   { valid, read, errors }: Parser<T>,
-  edited: (input: T) => fc.Arbitrary<T>,
+  mutationsOf: (input: T) => fc.Arbitrary<T>,
   empty: T,
 ): Promise<void> {
   for (const input of valid) await read(input);
-  const inputs = fc.constantFrom(...valid, empty).chain(edited);
+  const inputs = fc.constantFrom(...valid, empty).chain(mutationsOf);
   await fc.assert(
     fc.asyncProperty(inputs, async (input) => {
       try {

@@ -60,7 +60,7 @@ export function startScheduledBackups(
   env: ServerEnv,
   lifecycle: Lifecycle,
   /** Resolves when any restore of this cluster has finished. The schedule starts only then. */
-  restored: Promise<void>,
+  restoreFinished: Promise<void>,
 ): void {
   const { admin: client } = api;
   const log = env.log.with({ area: "backup" });
@@ -79,7 +79,7 @@ export function startScheduledBackups(
   const options = { ...env, client, caller, archive, incarnation, volumes, nodeName: config.nodeName, log };
   lifecycle.run(
     "scheduled backups",
-    restored.then(() =>
+    restoreFinished.then(() =>
       runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runBackupSchedule(options, signal)),
     ),
   );
@@ -150,8 +150,8 @@ export function startControlLoops(
     const client = new Client(
       inProcessTransport(api.core, componentIdentity("system:wherry", "system:masters"), "wherry", term),
     );
-    const keptImages = publishKeptImages({ client, clock, random, log: log.with({ area: "releases" }) }, signal);
-    await Promise.all([runControllers(term, deletions, signal), deletions.run(signal), keptImages]);
+    const keptImagesTask = publishKeptImages({ client, clock, random, log: log.with({ area: "releases" }) }, signal);
+    await Promise.all([runControllers(term, deletions, signal), deletions.run(signal), keptImagesTask]);
   };
   const runControllers = (term: number, deletions: DeletionRecorder, signal: AbortSignal) =>
     startControllers(
@@ -189,9 +189,9 @@ export function startControlLoops(
       },
       signal,
     );
-  const schedule = (term: number, signal: AbortSignal) =>
+  const runScheduler = (term: number, signal: AbortSignal) =>
     startScheduler({ client: api.leaderClient("system:kube-scheduler", term), clock, random, log }, signal);
   lifecycle.run("controllers", runWhileLeader(store, lifecycle.stopSignal, startAllControllers));
   if (!config.disable.includes("scheduler"))
-    lifecycle.run("scheduler", runWhileLeader(store, lifecycle.stopSignal, schedule));
+    lifecycle.run("scheduler", runWhileLeader(store, lifecycle.stopSignal, runScheduler));
 }

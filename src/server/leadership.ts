@@ -11,18 +11,18 @@ export async function runWhileLeader(
   work: (term: number, signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
   let currentTerm: number | undefined;
-  let running: AbortController | undefined;
+  let workAbort: AbortController | undefined;
   let wake = () => {};
-  const changed = () => {
-    running?.abort();
+  const interrupt = () => {
+    workAbort?.abort();
     wake();
   };
   const unsubscribe = store.onLeadership((term) => {
     if (term === currentTerm) return;
     currentTerm = term;
-    changed();
+    interrupt();
   });
-  signal.addEventListener("abort", changed, { once: true });
+  signal.addEventListener("abort", interrupt, { once: true });
   try {
     while (!signal.aborted) {
       const term = currentTerm;
@@ -32,9 +32,9 @@ export async function runWhileLeader(
         });
         continue;
       }
-      running = new AbortController();
-      await work(term, running.signal);
-      running = undefined;
+      workAbort = new AbortController();
+      await work(term, workAbort.signal);
+      workAbort = undefined;
       // If the work returned early, do not run it again in the same term.
       while (currentTerm === term && !signal.aborted)
         await new Promise<void>((resolve) => {
@@ -43,6 +43,6 @@ export async function runWhileLeader(
     }
   } finally {
     unsubscribe();
-    signal.removeEventListener("abort", changed);
+    signal.removeEventListener("abort", interrupt);
   }
 }

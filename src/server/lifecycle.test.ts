@@ -7,10 +7,10 @@ test("the shutdown order is stop callbacks, listeners, background tasks, then th
   simulate(1, async ({ clock }) => {
     const lifecycle = new Lifecycle({ clock, log: silentLog });
     const order: string[] = [];
-    const closing = (name: string) => async () => {
+    const recordClose = (name: string) => async () => {
       order.push(name);
     };
-    lifecycle.closeLast("store", closing("store"));
+    lifecycle.closeLast("store", recordClose("store"));
     lifecycle.run(
       "controllers",
       new Promise<void>((resolve) =>
@@ -23,7 +23,7 @@ test("the shutdown order is stop callbacks, listeners, background tasks, then th
         }),
       ),
     );
-    lifecycle.closeFirst("https", closing("https"));
+    lifecycle.closeFirst("https", recordClose("https"));
     lifecycle.onStop(() => order.push("callback"));
     await clock.complete(lifecycle.stop(), 1000);
     expect(order).toEqual(["aborted", "callback", "https", "controllers", "store"]);

@@ -89,7 +89,7 @@ const queriedMetrics: Readonly<Record<string, string>> = {
  */
 
 /** Scrapes a node that runs a pod with every source of metrics: a probe, a PVC, limits and network traffic. */
-const scraped = simulate(21, async (sim) => {
+const scrapeSimulation = simulate(21, async (sim) => {
   const node = new SimulatedNode(sim);
   const { clock } = sim;
   await clock.complete(node.start(), 10_000);
@@ -139,7 +139,7 @@ const scraped = simulate(21, async (sim) => {
   return responses;
 });
 
-const responsesByEndpoint = scraped.then(({ value }) => value);
+const responsesByEndpoint = scrapeSimulation.then(({ value }) => value);
 
 describe("the metrics for kube-prometheus", () => {
   for (const [endpoint, names] of Object.entries(queriedMetrics))
@@ -150,11 +150,11 @@ describe("the metrics for kube-prometheus", () => {
         .split(/\n */)
         .filter((wanted) => {
           const [name = "", ...labels] = wanted.split(" ");
-          const isFound = (line: string) =>
+          const matchesSeries = (line: string) =>
             (line.startsWith(`${name}{`) || line.startsWith(`${name} `)) &&
             labels.every((label) => new RegExp(`[{,]${label}="`).test(line)) &&
             !line.includes('namespace=""');
-          return !lines.some(isFound);
+          return !lines.some(matchesSeries);
         });
       expect(missing).toEqual([]);
     });

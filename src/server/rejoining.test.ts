@@ -4,7 +4,7 @@ import { nodeKind } from "../kinds/core/node.ts";
 import { fleet, membersAt } from "../sim/fleet.ts";
 import { type Simulation, simulate } from "../sim/simulation.ts";
 import { RejoinRequiredError } from "../store/membership/members_file.ts";
-import { startRejoining } from "./rejoining.ts";
+import { startWithAutoRejoin } from "./rejoining.ts";
 import type { Server } from "./server.ts";
 import type { ServerEnv } from "./server_env.ts";
 
@@ -18,13 +18,13 @@ test("a follower whose disk was rolled back rejoins without losing an acknowledg
       if (!first || !second || !third) throw new Error("expected three servers");
       const idOfSecond = async () => (await membersAt(first, sim)).members.find(({ name }) => name === "n2")?.id;
       const oldId = await idOfSecond();
-      const image = second.disk.copy(sim.random.fork());
+      const diskSnapshot = second.disk.copy(sim.random.fork());
       // With the third server down, the write reaches only the leader's disk and the disk that is about to be rolled
       // back.
       third.kill();
       await clock.complete(first.server.client.create(configMapKind, { metadata, data: { paid: "yes" } }), 5000);
       second.kill();
-      second.disk.restoreFrom(image);
+      second.disk.restoreFrom(diskSnapshot);
 
       await clock.complete(Promise.all([second.start(), third.start()]), 60_000, "one start of each");
       await clock.complete(second.server.ready, 60_000, "the node's readiness");
@@ -45,8 +45,8 @@ async function startRecordingServer({ clock, log }: Simulation) {
   const failed = (error: Error) => void events.push(`failed: ${error.message}`);
   // Safe cast: startRejoining uses only these three fields.
   const env = { clock, log, failed } as unknown as ServerEnv;
-  const server = await startRejoining(env, async (own, lifecycle) => {
-    const run = runs.push(own);
+  const server = await startWithAutoRejoin(env, async (runEnv, lifecycle) => {
+    const run = runs.push(runEnv);
     events.push(`start ${run}`);
     lifecycle.onStop(() => events.push(`stop ${run}`));
     return { url: "", ready: Promise.resolve() } as Server;

@@ -9,7 +9,7 @@ import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
 
 /** Starts the server's components, and restarts them whenever the store has lost its membership. */
-export async function startRejoining(
+export async function startWithAutoRejoin(
   env: ServerEnv,
   startComponents: (env: ServerEnv, lifecycle: Lifecycle) => Promise<Server>,
 ): Promise<Server> {
@@ -19,33 +19,33 @@ export async function startRejoining(
   let isStopped = false;
 
   const start = async (): Promise<Server> => {
-    const runLifecycle = new Lifecycle(env);
-    lifecycle = runLifecycle;
-    const lost = Promise.withResolvers<void>();
-    let isLost = false;
-    const failed = (error: Error) => {
+    const attemptLifecycle = new Lifecycle(env);
+    lifecycle = attemptLifecycle;
+    const membershipLost = Promise.withResolvers<void>();
+    let hasLostMembership = false;
+    const onFailure = (error: Error) => {
       if (!(error instanceof RejoinRequiredError)) return env.failed(error);
-      isLost = true;
-      lost.resolve();
+      hasLostMembership = true;
+      membershipLost.resolve();
     };
     const restart = async () => {
-      await runLifecycle.stop();
+      await attemptLifecycle.stop();
       if (isStopped) return undefined;
       env.log.warn("restarting this server to rejoin the cluster as a new member; pods keep running");
       return start();
     };
     let server: Server;
     try {
-      server = await startComponents({ ...env, failed }, runLifecycle);
+      server = await startComponents({ ...env, failed: onFailure }, attemptLifecycle);
     } catch (error) {
-      const next = isLost ? await restart() : await runLifecycle.stop().catch(() => undefined);
+      const next = hasLostMembership ? await restart() : await attemptLifecycle.stop().catch(() => undefined);
       if (next === undefined) throw error;
       return next;
     }
     // If `stop` was called during this restart, also stop the components that have started since that call.
-    if (isStopped) await runLifecycle.stop();
-    server.ready.then(ready.resolve, (error: unknown) => isLost || ready.reject(error));
-    lost.promise.then(restart).then(
+    if (isStopped) await attemptLifecycle.stop();
+    server.ready.then(ready.resolve, (error: unknown) => hasLostMembership || ready.reject(error));
+    membershipLost.promise.then(restart).then(
       (next) => {
         current = next ?? current;
       },

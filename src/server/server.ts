@@ -29,7 +29,7 @@ import type { Lifecycle } from "./lifecycle.ts";
 import { serverAccess } from "./node/server_access.ts";
 import { serveImages } from "./node/server_images.ts";
 import { type RunningNode, startNode } from "./node/start_node.ts";
-import { startRejoining } from "./rejoining.ts";
+import { startWithAutoRejoin } from "./rejoining.ts";
 import { openRpc } from "./rpc/open_rpc.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
@@ -45,7 +45,7 @@ export type { Server };
  * case, the components that have already started are stopped.
  */
 export function startServer(config: Config, env: ServerEnv): Promise<Server> {
-  return startRejoining(env, (ownEnv, lifecycle) => startComponents(config, ownEnv, lifecycle));
+  return startWithAutoRejoin(env, (ownEnv, lifecycle) => startComponents(config, ownEnv, lifecycle));
 }
 
 async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecycle): Promise<Server> {
@@ -131,8 +131,11 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   startScheduledBackups(api, datastore, rpc.caller, config, env, lifecycle, restored);
   if (history !== undefined) {
     const options = { ...env, registry: agents.registry, client: api.admin, kubelets, store: datastore.store };
-    const record = (_term: number, signal: AbortSignal) => recordAgentCrashLogs(options, signal);
-    lifecycle.run("last container log lines of agents", runWhileLeader(datastore.store, lifecycle.stopSignal, record));
+    const recordLogs = (_term: number, signal: AbortSignal) => recordAgentCrashLogs(options, signal);
+    lifecycle.run(
+      "last container log lines of agents",
+      runWhileLeader(datastore.store, lifecycle.stopSignal, recordLogs),
+    );
   }
   startAlerts(api, datastore, { kubelets, caller: rpc.caller }, config, env, lifecycle);
   // On a new cluster, wait for the default RBAC roles: the components started below get their permissions from them.

@@ -11,11 +11,11 @@ interface TimerEntry {
 const defaultStartMs = Date.UTC(2026, 0, 1);
 
 // Save the real setImmediate, because the globals are replaced by stubs during a simulation.
-const macrotask = setImmediate;
+const realSetImmediate = setImmediate;
 
 /** Runs all pending promise callbacks. Simulated code uses only microtasks, so one macrotask is enough. */
 export function drainMicrotasks(): Promise<void> {
-  return new Promise((resolve) => macrotask(resolve));
+  return new Promise((resolve) => realSetImmediate(resolve));
 }
 
 /**

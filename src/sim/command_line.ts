@@ -33,7 +33,7 @@ export interface WorkingDirectory {
   readonly files: SimPodFiles;
 }
 
-const unavailable = (): never => {
+const throwUnavailable = (): never => {
   throw new Error("this effect is not available in the simulator");
 };
 
@@ -131,23 +131,23 @@ export async function runInProcess(
     workingDirectory: "/root",
     version,
     runningNode: async () => undefined,
-    webSocketClient: { connect: unavailable },
-    httpRelay: { send: unavailable },
-    httpServer: { listen: unavailable },
-    tcpServer: { listen: unavailable },
-    editor: { edit: unavailable },
-    comparer: { compare: unavailable },
+    webSocketClient: { connect: throwUnavailable },
+    httpRelay: { send: throwUnavailable },
+    httpServer: { listen: throwUnavailable },
+    tcpServer: { listen: throwUnavailable },
+    editor: { edit: throwUnavailable },
+    comparer: { compare: throwUnavailable },
     files: {
       kindOf: async () => undefined,
-      walk: unavailable,
-      write: unavailable,
-      link: unavailable,
-      removeLink: unavailable,
-      makeDirectory: unavailable,
+      walk: throwUnavailable,
+      write: throwUnavailable,
+      link: throwUnavailable,
+      removeLink: throwUnavailable,
+      makeDirectory: throwUnavailable,
     },
-    hostInspector: { inspect: async () => unavailable(), run: unavailable },
-    programs: { start: unavailable },
-    uninstall: { survey: unavailable, remove: unavailable },
+    hostInspector: { inspect: async () => throwUnavailable(), run: throwUnavailable },
+    programs: { start: throwUnavailable },
+    uninstall: { survey: throwUnavailable, remove: throwUnavailable },
     ...effects,
     clock: lifetime.clock(clock),
     disk: lifetime.bind(effects.disk),

@@ -87,7 +87,7 @@ export class FakeApi implements Transport {
   async send(call: ApiCall): Promise<unknown> {
     await Promise.resolve();
     const sub = call.subresource === undefined ? "" : `/${call.subresource}`;
-    this.calls.push(`${call.verb} ${call.resource.plural}${sub} ${keyIn(call.namespace, call.name)}`);
+    this.calls.push(`${call.verb} ${call.resource.plural}${sub} ${objectKey(call.namespace, call.name)}`);
     this.intercept?.(call);
     switch (call.verb) {
       case "get": {
@@ -180,7 +180,7 @@ export class FakeApi implements Transport {
   }
 
   #find(call: ApiCall): StoredObject {
-    const object = this.#table(call.resource).get(keyIn(call.namespace, call.name));
+    const object = this.#table(call.resource).get(objectKey(call.namespace, call.name));
     if (object === undefined) throw notFound(call.resource, call.name ?? "");
     return object;
   }
@@ -201,7 +201,7 @@ export class FakeApi implements Transport {
     const body = bodyOf(call);
     const kind = kindOf(call.resource);
     const name = body.metadata?.name || `${body.metadata?.generateName ?? ""}${nameSuffix(this.#random)}`;
-    const key = keyIn(call.namespace, name);
+    const key = objectKey(call.namespace, name);
     if (this.#table(call.resource).has(key)) throw alreadyExists(call.resource, name);
     const object: StoredObject = {
       ...structuredClone(body),
@@ -312,7 +312,7 @@ export class FakeApi implements Transport {
   #commit(resource: ResourceRef, type: "ADDED" | "MODIFIED" | "DELETED", object: StoredObject): StoredObject {
     const version = ++this.#version;
     const stored = freeze({ ...object, metadata: { ...object.metadata, resourceVersion: String(version) } });
-    const key = keyIn(stored.metadata.namespace, stored.metadata.name);
+    const key = objectKey(stored.metadata.namespace, stored.metadata.name);
     if (type === "DELETED") this.#table(resource).delete(key);
     else this.#table(resource).set(key, stored);
     this.#history.push({ version, resource: resourceKey(resource), type, object: stored });
@@ -357,7 +357,7 @@ function resourceKey({ group, version, plural }: ResourceRef): string {
   return `${group}/${version}/${plural}`;
 }
 
-function keyIn(namespace: string | undefined, name: string | undefined): string {
+function objectKey(namespace: string | undefined, name: string | undefined): string {
   return `${namespace ?? ""}/${name ?? ""}`;
 }
 

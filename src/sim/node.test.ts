@@ -151,8 +151,8 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
       );
       await clock.advance(index < 19 ? 20 : 0.1);
     }
-    const updated = (await complete(client.get(deploymentKind, web))).status.updatedReplicas ?? 0;
-    expect(updated).toBeGreaterThan(0);
+    const updatedReplicas = (await complete(client.get(deploymentKind, web))).status.updatedReplicas ?? 0;
+    expect(updatedReplicas).toBeGreaterThan(0);
     const metadata = { namespace: "default", name: "never-answered" };
     client.create(configMapKind, { metadata }).catch(() => failedWrites++);
     node.cutPower();
@@ -168,10 +168,10 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
     for (const name of acknowledged)
       expect((await complete(client.get(configMapKind, { namespace: "default", name }))).metadata.name).toBe(name);
     await until("the end of the rollout", hasReadyReplicas(4));
-    const inUse = () => [...node.engine.containers.values()].filter(({ state }) => state === "running");
+    const runningContainers = () => [...node.engine.containers.values()].filter(({ state }) => state === "running");
     // An old pod may still be terminating.
-    await until("the end of the old pods", () => inUse().every(({ config }) => config.image === "nginx:2"));
-    const running = inUse();
+    await until("the end of the old pods", () => runningContainers().every(({ config }) => config.image === "nginx:2"));
+    const running = runningContainers();
     expect(running).toHaveLength(4);
     // New pods that existed before the power cut still have their original containers.
     const survivingContainers = running.filter(({ id }) => startTimes.has(id));

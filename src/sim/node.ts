@@ -27,7 +27,7 @@ import { SimFreezer } from "./devices/freezer.ts";
 import { SimGuard } from "./devices/guard.ts";
 import { SimDialer, SimPodFiles, SimPower, simHostInfo } from "./devices/host.ts";
 import { BackupShare, hostDisk } from "./devices/host_disk.ts";
-import { relayBy, SimulatedHttp } from "./devices/http.ts";
+import { createFetchRelay, SimulatedHttp } from "./devices/http.ts";
 import { SimDiskStats, SimKernelFiles } from "./devices/kernel_files.ts";
 import { SimAddresses } from "./devices/load_balancer_addresses.ts";
 import { type SimulatedHost, SimulatedNetwork } from "./devices/network.ts";
@@ -144,7 +144,7 @@ export class SimulatedNode {
   readonly #dialer: SimDialer;
   readonly #pki: SimulatedPki;
   /** The upgraded connections that the process has opened. */
-  readonly #dialed: RawConnection[] = [];
+  readonly #upgradedConnections: RawConnection[] = [];
   #token: string | undefined;
   #lifetime: ProcessLifetime | undefined;
   #server: Server | undefined;
@@ -259,7 +259,7 @@ export class SimulatedNode {
           send: (request) =>
             request.headers.has("upgrade")
               ? this.#upgrade(request)
-              : relayBy((url, init) => this.#fetch(url, init)).send(request),
+              : createFetchRelay((url, init) => this.#fetch(url, init)).send(request),
         }),
         peers: lifetime.bind(this.host.link),
         pki: lifetime.bind(this.#pki),
@@ -294,7 +294,7 @@ export class SimulatedNode {
         addressesOf: async () => [],
         connectProxy: async () => lifetime.bind(this.proxy),
         failed: (error) => {
-          if (!lifetime.isOver) this.#failed(error);
+          if (!lifetime.isOver) this.#handleFailure(error);
         },
       });
       server = await Promise.race([starting, killed]);
@@ -316,7 +316,7 @@ export class SimulatedNode {
     );
   }
 
-  #failed(error: Error): void {
+  #handleFailure(error: Error): void {
     this.#sim.trace.note(`node ${this.name} failed: ${describeError(error)}`);
     this.failure = error;
     this.kill();
@@ -333,7 +333,7 @@ export class SimulatedNode {
     void this.freezer.recover();
     this.host.kill();
     this.http.cut();
-    for (const connection of this.#dialed.splice(0)) connection.close();
+    for (const connection of this.#upgradedConnections.splice(0)) connection.close();
     this.addresses.processDied();
   }
 
@@ -402,14 +402,14 @@ export class SimulatedNode {
     await sleep(clock, 1);
     const { hostname, port } = new URL(url);
     const neighbour = this.sharedNetwork.at(hostname);
-    const carries = () => neighbour !== undefined && this.sharedNetwork.neighboursOf(this).includes(neighbour);
-    if (neighbour === undefined || !carries()) throw new Error("no route to host");
+    const isReachable = () => neighbour !== undefined && this.sharedNetwork.neighboursOf(this).includes(neighbour);
+    if (neighbour === undefined || !isReachable()) throw new Error("no route to host");
     const certificate =
       tls?.certificatePem === undefined ? {} : { certificate: await this.#pki.inspect(tls.certificatePem) };
     const peer = { address: this.address, ...certificate };
-    const connect = () => connectionPair(clock, carries);
+    const connect = () => connectionPair(clock, isReachable);
     const response = await neighbour.http.upgrade(Number(port), new Request(url, { headers, signal }), peer, connect);
-    if (response.switched !== undefined) this.#dialed.push(response.switched);
+    if (response.switched !== undefined) this.#upgradedConnections.push(response.switched);
     return response;
   }
 

@@ -61,13 +61,13 @@ export class ProcessLifetime {
 
   #bindResult(value: unknown): unknown {
     if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return value;
-    if (value instanceof Promise) return this.#promise(value);
-    if (isAsyncIterable(value)) return this.#iterable(value);
+    if (value instanceof Promise) return this.#bindPromise(value);
+    if (isAsyncIterable(value)) return this.#bindIterable(value);
     const hasMethods = Object.values(value).some((member) => typeof member === "function");
     return hasMethods ? this.bind(value) : value;
   }
 
-  #promise(promise: Promise<unknown>): Promise<unknown> {
+  #bindPromise(promise: Promise<unknown>): Promise<unknown> {
     return new Promise((resolve, reject) => {
       promise.then(
         (value) => this.#isOver || resolve(this.#bindResult(value)),
@@ -76,7 +76,7 @@ export class ProcessLifetime {
     });
   }
 
-  #iterable(iterable: AsyncIterable<unknown>): AsyncIterable<unknown> {
+  #bindIterable(iterable: AsyncIterable<unknown>): AsyncIterable<unknown> {
     return {
       [Symbol.asyncIterator]: () => {
         const iterator = iterable[Symbol.asyncIterator]();

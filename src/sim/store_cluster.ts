@@ -40,7 +40,7 @@ export class ProcessClock implements Clock {
   /** When the host was suspended. During a suspend the monotonic clock stops, but the wall clock does not. */
   #suspendedAtMs: number | undefined;
   /** The total suspended time, which the monotonic clock does not count. */
-  #sleptMs = 0;
+  #suspendedTotalMs = 0;
   readonly #deferredTimers: (() => void)[] = [];
 
   constructor(clock: Clock) {
@@ -53,18 +53,18 @@ export class ProcessClock implements Clock {
   }
 
   set rate(rate: number) {
-    this.#countedBeforeRateChangeMs = this.#runMs();
+    this.#countedBeforeRateChangeMs = this.#hardwareClockMs();
     this.#rateChangedAtMs = this.#clock.monotonicMs();
     this.#rate = rate;
   }
 
   /** Returns the time counted by the host's hardware clock, including suspends. */
-  #runMs(): number {
+  #hardwareClockMs(): number {
     return this.#countedBeforeRateChangeMs + (this.#clock.monotonicMs() - this.#rateChangedAtMs) * this.#rate;
   }
 
   now(): number {
-    return this.#clock.now() - this.#clock.monotonicMs() + this.#runMs() + this.#wallOffsetMs;
+    return this.#clock.now() - this.#clock.monotonicMs() + this.#hardwareClockMs() + this.#wallOffsetMs;
   }
 
   /** Sets the wall clock forward or back. Timers and the monotonic clock are not affected. */
@@ -73,12 +73,12 @@ export class ProcessClock implements Clock {
   }
 
   monotonicMs(): number {
-    return (this.#suspendedAtMs ?? this.#runMs()) - this.#sleptMs;
+    return (this.#suspendedAtMs ?? this.#hardwareClockMs()) - this.#suspendedTotalMs;
   }
 
   /** Suspends the host until `resume`. */
   sleep(): void {
-    this.#suspendedAtMs ??= this.#runMs();
+    this.#suspendedAtMs ??= this.#hardwareClockMs();
     this.isStopped = true;
   }
 
@@ -101,7 +101,7 @@ export class ProcessClock implements Clock {
   /** Resumes the clock, and fires the timers that became due in the meantime. */
   resume(): void {
     this.isStopped = false;
-    if (this.#suspendedAtMs !== undefined) this.#sleptMs += this.#runMs() - this.#suspendedAtMs;
+    if (this.#suspendedAtMs !== undefined) this.#suspendedTotalMs += this.#hardwareClockMs() - this.#suspendedAtMs;
     this.#suspendedAtMs = undefined;
     for (const fire of this.#deferredTimers.splice(0)) fire();
   }
@@ -303,7 +303,7 @@ export class StoreCluster {
   /** Simulated storage for a witness that has no process. */
   readonly registers: SimulatedWitnessRegisters;
   readonly witnessRegisters: WitnessRegisters;
-  #hasRegister = false;
+  #hasRegisterWitness = false;
   readonly options: Partial<EmbeddedStoreOptions>;
   readonly #pki: SimulatedPki;
 
@@ -347,7 +347,7 @@ export class StoreCluster {
   }
 
   get hasWitness(): boolean {
-    return this.#hasRegister || this.witness !== undefined;
+    return this.#hasRegisterWitness || this.witness !== undefined;
   }
 
   async addWitness(prepare: (machine: WitnessMachine) => void = () => undefined): Promise<WitnessMachine> {
@@ -359,11 +359,11 @@ export class StoreCluster {
   }
 
   /** Adds a witness that has no process and keeps its state in `witnessRegisters`. */
-  async addRegister(): Promise<void> {
+  async addRegisterWitness(): Promise<void> {
     const [first] = this.machines;
     if (first === undefined) throw new Error("There are no members");
     await this.wait(first.store.memberAdd(registerMember));
-    this.#hasRegister = true;
+    this.#hasRegisterWitness = true;
   }
 
   /** Restarts a member as `wherry up --server` does: if it has no store on disk, it first asks to join the cluster. */

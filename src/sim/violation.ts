@@ -10,6 +10,6 @@ export class Violation extends Error {
 }
 
 /** Throws a correctness `Violation`. */
-export function broken(message: string): never {
+export function throwViolation(message: string): never {
   throw new Violation("correctness", message);
 }

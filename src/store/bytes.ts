@@ -30,10 +30,10 @@ export class ByteWriter {
     this.#view = new DataView(this.#bytes.buffer);
   }
 
-  #reserve(more: number): void {
-    const need = this.length + more;
-    if (need <= this.#bytes.length) return;
-    const grown = new Uint8Array(Math.max(need, this.#bytes.length * 2));
+  #reserve(extraBytes: number): void {
+    const requiredBytes = this.length + extraBytes;
+    if (requiredBytes <= this.#bytes.length) return;
+    const grown = new Uint8Array(Math.max(requiredBytes, this.#bytes.length * 2));
     grown.set(this.#bytes.subarray(0, this.length));
     this.#bytes = grown;
     this.#view = new DataView(grown.buffer);
@@ -138,21 +138,21 @@ export class ByteReader {
   }
 
   u32(): number {
-    this.#take(4);
+    this.#readIntoScratch(4);
     return scratchView.getUint32(0, true);
   }
 
   u64(): bigint {
-    this.#take(8);
+    this.#readIntoScratch(8);
     return scratchView.getBigUint64(0, true);
   }
 
   i64(): bigint {
-    this.#take(8);
+    this.#readIntoScratch(8);
     return scratchView.getBigInt64(0, true);
   }
 
-  #take(count: number): void {
+  #readIntoScratch(count: number): void {
     if (count > this.remaining) throw new RangeError(`unexpected end of data at byte ${this.#bytes.length}`);
     for (let at = 0; at < count; at++) scratch[at] = this.#bytes[this.at++] ?? 0;
   }
@@ -179,18 +179,18 @@ export class ByteReader {
 
   /** Reads a length-prefixed byte string. Returns a copy, so that the result does not keep the entire buffer alive. */
   bytes(): Uint8Array {
-    const from = this.#skip();
+    const from = this.#skipByteString();
     return this.#bytes.slice(from, this.at);
   }
 
   /** Like `bytes`, but returns a Latin-1 string. */
   text(): string {
-    const from = this.#skip();
+    const from = this.#skipByteString();
     return Buffer.prototype.latin1Slice.call(this.#bytes, from, this.at);
   }
 
   /** Advances past a length-prefixed byte string, and returns the offset of its first byte. */
-  #skip(): number {
+  #skipByteString(): number {
     const length = this.varint();
     if (length > this.remaining)
       throw new RangeError(`${length} bytes expected at byte ${this.at}, but only ${this.remaining} remain`);
@@ -201,8 +201,8 @@ export class ByteReader {
 }
 
 /** Returns the enum value at a decoded index. Throws RangeError if the index is unknown. */
-export function pick<T>(from: readonly T[], at: number): T {
-  const value = from[at];
-  if (value === undefined) throw new RangeError(`${at} is not one of the ${from.length} known kinds`);
+export function pick<T>(values: readonly T[], index: number): T {
+  const value = values[index];
+  if (value === undefined) throw new RangeError(`${index} is not one of the ${values.length} known kinds`);
   return value;
 }

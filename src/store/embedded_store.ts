@@ -227,7 +227,7 @@ class EmbeddedStore implements ClusterStore {
   ready: Promise<void> = Promise.resolve();
   readonly #options: EmbeddedStoreOptions;
   readonly #replica: Replica;
-  readonly #changes: MemberChanges;
+  readonly #memberChanges: MemberChanges;
   readonly #compaction: AutoCompaction | undefined;
   #compactionInFlight = false;
   #alarmInFlight = false;
@@ -275,7 +275,7 @@ class EmbeddedStore implements ClusterStore {
         versions: options.versions,
         reads: options.reads ?? "quorum",
         onCall: (publicKey, call) => this.#handleLeaderRequest(publicKey, call),
-        checkChange: (command) => this.#changes.check(command),
+        checkChange: (command) => this.#memberChanges.check(command),
         onApplied: (isActiveLeader) => this.#maintain(isActiveLeader),
         onFailure: options.onFailure,
       },
@@ -284,7 +284,7 @@ class EmbeddedStore implements ClusterStore {
     );
     const hasRegister = cluster?.witness !== undefined;
     const guardRename = cluster?.guardRename;
-    this.#changes = new MemberChanges({ replica: this.#replica, clock, random, hasRegister, guardRename });
+    this.#memberChanges = new MemberChanges({ replica: this.#replica, clock, random, hasRegister, guardRename });
     this.#corruptionCheck = new CorruptionCheck({
       clock,
       log,
@@ -440,19 +440,19 @@ class EmbeddedStore implements ClusterStore {
   }
 
   memberAdd(member: NewMember): Promise<Member> {
-    return this.#changes.add(member);
+    return this.#memberChanges.add(member);
   }
 
   memberPromote(id: bigint): Promise<void> {
-    return this.#changes.promote(id);
+    return this.#memberChanges.promote(id);
   }
 
   memberRemove(id: bigint): Promise<void> {
-    return this.#changes.remove(id);
+    return this.#memberChanges.remove(id);
   }
 
   memberUpdate(id: bigint, change: Partial<MemberDetails>): Promise<void> {
-    return this.#changes.update(id, change);
+    return this.#memberChanges.update(id, change);
   }
 
   async callWitness(id: bigint, bytes: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
@@ -490,7 +490,7 @@ class EmbeddedStore implements ClusterStore {
       case "leave":
       case "rejoin":
       case "update":
-        return this.#changes.handleRequest(publicKey, call);
+        return this.#memberChanges.handleRequest(publicKey, call);
     }
   }
 

@@ -34,18 +34,18 @@ class Model {
 
   change(steps: readonly Step[]): void {
     const state = new Map(this.now());
-    const next = this.revision + 1;
+    const nextRevision = this.revision + 1;
     const events: string[] = [];
     for (const step of steps) {
       if (step.type === "put") {
         const before = state.get(step.key);
         const version = (before?.version ?? 0) + 1;
-        state.set(step.key, { value: step.value, create: before?.create ?? next, mod: next, version });
-        events.push(`${next} put ${step.key}=${step.value}`);
+        state.set(step.key, { value: step.value, create: before?.create ?? nextRevision, mod: nextRevision, version });
+        events.push(`${nextRevision} put ${step.key}=${step.value}`);
       } else {
         for (const key of [...state.keys()].filter((key) => key >= step.from && key < step.to).sort()) {
           state.delete(key);
-          events.push(`${next} delete ${key}`);
+          events.push(`${nextRevision} delete ${key}`);
         }
       }
     }
@@ -89,10 +89,10 @@ const action: fc.Arbitrary<Action> = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ type: "reopen" as const }) },
 );
 
-const toOperation = (from: Step): Operation =>
-  from.type === "put"
-    ? { type: "put", key: bytes(from.key), value: bytes(from.value) }
-    : { type: "deleteRange", key: bytes(from.from), end: bytes(from.to) };
+const toOperation = (modelStep: Step): Operation =>
+  modelStep.type === "put"
+    ? { type: "put", key: bytes(modelStep.key), value: bytes(modelStep.value) }
+    : { type: "deleteRange", key: bytes(modelStep.from), end: bytes(modelStep.to) };
 
 /**
  * Converts a model state to the rows that a range should return, sorted by key. String order differs from byte order
@@ -134,13 +134,13 @@ describe("Keys, transactions, compaction and watches", () => {
             },
           );
         watchFrom(1);
-        for (const next of actions) {
-          if (next.type === "reopen") {
+        for (const nextAction of actions) {
+          if (nextAction.type === "reopen") {
             await store.close();
             store = await open();
             watchFrom(model.revision + 1);
-          } else if (next.type === "compact") {
-            const to = Math.max(1, model.revision - next.back);
+          } else if (nextAction.type === "compact") {
+            const to = Math.max(1, model.revision - nextAction.back);
             const rejected = to <= model.compacted;
             const error = await store.compact(to).then(
               () => undefined,
@@ -148,19 +148,21 @@ describe("Keys, transactions, compaction and watches", () => {
             );
             expect(error instanceof StoreError ? error.code : error).toBe(rejected ? "Compacted" : undefined);
             if (!rejected) model.compacted = to;
-          } else if (next.type === "txn") {
-            const names = next.steps.flatMap((s) => (s.type === "put" ? [s.key] : []));
+          } else if (nextAction.type === "txn") {
+            const putKeys = nextAction.steps.flatMap((s) => (s.type === "put" ? [s.key] : []));
             const hasDuplicateKey =
-              new Set(names).size < names.length ||
-              next.steps.some((s) => s.type === "delete" && names.some((name) => name >= s.from && name < s.to));
-            const guard = next.guard;
+              new Set(putKeys).size < putKeys.length ||
+              nextAction.steps.some(
+                (s) => s.type === "delete" && putKeys.some((name) => name >= s.from && name < s.to),
+              );
+            const guard = nextAction.guard;
             const operand = guard === null ? 0 : (model.now().get(guard.key)?.mod ?? 0) - guard.back;
             const guardPasses = guard === null || guard.back === 0;
             if (operand < 0) continue;
             const result = await store
               .txn({
                 compare: guard === null ? [] : [{ key: bytes(guard.key), target: "mod", result: "=", operand }],
-                success: next.steps.map(toOperation),
+                success: nextAction.steps.map(toOperation),
                 failure: [],
               })
               .catch((error: StoreError) => error);
@@ -169,12 +171,12 @@ describe("Keys, transactions, compaction and watches", () => {
               continue;
             }
             expect([result.succeeded, hasDuplicateKey]).toEqual([guardPasses, false]);
-            if (guardPasses) model.change(next.steps);
+            if (guardPasses) model.change(nextAction.steps);
             expect(result.revision).toBe(model.revision);
           } else {
-            const revision = Math.max(1, model.revision - next.back);
+            const revision = Math.max(1, model.revision - nextAction.back);
             const result = await store
-              .range({ key: Uint8Array.of(0), end: Uint8Array.of(0), revision, limit: next.limit })
+              .range({ key: Uint8Array.of(0), end: Uint8Array.of(0), revision, limit: nextAction.limit })
               .catch((error: StoreError) => error);
             if (result instanceof Error) {
               expect([result.code, revision < model.compacted]).toEqual(["Compacted", true]);
@@ -182,7 +184,7 @@ describe("Keys, transactions, compaction and watches", () => {
             }
             expect(revision).toBeGreaterThanOrEqual(model.compacted);
             const all = expectedRows(model.states[revision] ?? new Map());
-            const limited = next.limit > 0 ? all.slice(0, next.limit) : all;
+            const limited = nextAction.limit > 0 ? all.slice(0, nextAction.limit) : all;
             expect(result.count).toBe(all.length);
             expect(result.more).toBe(limited.length < all.length);
             expect(

@@ -43,7 +43,7 @@ const txn = (success: Operation[], more: Partial<TxnRequest> = {}): TxnRequest =
 });
 const formatKv = (kv: KeyValue) => `${text(kv.key)}=${text(kv.value)}`;
 
-async function rejection(promise: Promise<unknown>): Promise<StoreError> {
+async function rejectionOf(promise: Promise<unknown>): Promise<StoreError> {
   try {
     await promise;
   } catch (error) {
@@ -54,7 +54,7 @@ async function rejection(promise: Promise<unknown>): Promise<StoreError> {
 }
 
 async function expectRejected(promise: Promise<unknown>, code: StoreErrorCode): Promise<void> {
-  expect((await rejection(promise)).code).toBe(code);
+  expect((await rejectionOf(promise)).code).toBe(code);
 }
 
 /**
@@ -79,7 +79,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     const list = async (request = {}) => (await store.range({ ...allKeys, ...request })).kvs.map(formatKv);
 
     /** Collects a watch's events. `until` waits for a condition on them. */
-    const watcher = (request: Partial<WatchRequest> = {}, range: KeyRange = allKeys) => {
+    const startWatcher = (request: Partial<WatchRequest> = {}, range: KeyRange = allKeys) => {
       const received: string[] = [];
       const batches: { revision: number; events: readonly WatchEvent[] }[] = [];
       const endReasons: StoreError[] = [];
@@ -166,12 +166,16 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     test("a range request returns at most `limit` keys, but counts all keys in the range", async () => {
       for (const key of ["a", "b", "c"]) await write(key, key);
-      const two = await store.range({ ...allKeys, limit: 2 });
-      expect([two.kvs.map(formatKv), two.count, two.more]).toEqual([["a=a", "b=b"], 3, true]);
-      const three = await store.range({ ...allKeys, limit: 3 });
-      expect([three.kvs.length, three.count, three.more]).toEqual([3, 3, false]);
-      const counted = await store.range({ ...allKeys, countOnly: true });
-      expect([counted.kvs.length, counted.count]).toEqual([0, 3]);
+      const limitedToTwo = await store.range({ ...allKeys, limit: 2 });
+      expect([limitedToTwo.kvs.map(formatKv), limitedToTwo.count, limitedToTwo.more]).toEqual([
+        ["a=a", "b=b"],
+        3,
+        true,
+      ]);
+      const limitedToThree = await store.range({ ...allKeys, limit: 3 });
+      expect([limitedToThree.kvs.length, limitedToThree.count, limitedToThree.more]).toEqual([3, 3, false]);
+      const countOnly = await store.range({ ...allKeys, countOnly: true });
+      expect([countOnly.kvs.length, countOnly.count]).toEqual([0, 3]);
       const keys = await store.range({ ...allKeys, keysOnly: true });
       expect(keys.kvs.map(formatKv)).toEqual(["a=", "b=", "c="]);
     });
@@ -220,7 +224,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await write("a", "1");
       await write("a", "2");
       await store.compact(2);
-      const error = await rejection(store.compact(2));
+      const error = await rejectionOf(store.compact(2));
       expect(error.code).toBe("Compacted");
       await write("a", "3");
       const kv = await get("a");
@@ -232,7 +236,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       const succeeds = async (...compare: TxnRequest["compare"]) =>
         (await store.txn({ compare, success: [read("a")], failure: [] })).succeeded;
       const a = { key: bytes("a") };
-      const none = { key: bytes("none") };
+      const missingKey = { key: bytes("none") };
       expect(await succeeds()).toBe(true);
       expect(await succeeds({ ...a, target: "mod", result: "=", operand: 2 })).toBe(true);
       expect(await succeeds({ ...a, target: "mod", result: "=", operand: 1 })).toBe(false);
@@ -243,12 +247,12 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await succeeds({ ...a, target: "value", result: "<", operand: bytes("n") })).toBe(true);
       expect(await succeeds({ ...a, target: "value", result: ">", operand: bytes("n") })).toBe(false);
       expect(await succeeds({ ...a, target: "lease", result: "=", operand: 0n })).toBe(true);
-      expect(await succeeds({ ...none, target: "create", result: "=", operand: 0 })).toBe(true);
-      expect(await succeeds({ ...none, target: "value", result: "!=", operand: bytes("x") })).toBe(false);
+      expect(await succeeds({ ...missingKey, target: "create", result: "=", operand: 0 })).toBe(true);
+      expect(await succeeds({ ...missingKey, target: "value", result: "!=", operand: bytes("x") })).toBe(false);
       expect(
         await succeeds(
           { ...a, target: "mod", result: "=", operand: 2 },
-          { ...none, target: "version", result: ">", operand: 0 },
+          { ...missingKey, target: "version", result: ">", operand: 0 },
         ),
       ).toBe(false);
     });
@@ -313,8 +317,8 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
         "DuplicateKey",
       );
       expect(await list()).toEqual([]);
-      const either: Operation = { type: "txn", request: txn([put("b", "1")], { failure: [put("b", "2")] }) };
-      expect((await store.txn(txn([either]))).revision).toBe(2);
+      const putInEitherBranch: Operation = { type: "txn", request: txn([put("b", "1")], { failure: [put("b", "2")] }) };
+      expect((await store.txn(txn([putInEitherBranch]))).revision).toBe(2);
     });
 
     test("a nested transaction may delete a key put by an earlier nested transaction", async () => {
@@ -322,15 +326,16 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
         type: "txn",
         request: txn(success, { failure }),
       });
-      const rejected = (...operations: Operation[]) => expectRejected(store.txn(txn(operations)), "DuplicateKey");
-      await rejected(nested([put("a", "1")]), nested([put("a", "2")]));
-      await rejected(nested([put("a", "1")]), nested([], [put("a", "2")]));
-      await rejected(nested([remove("a")]), nested([put("a", "1")]));
-      await rejected(nested([remove("a")]), put("a", "1"));
-      await rejected(nested([put("a", "1")]), remove("a"));
-      await rejected(nested([], [put("a", "1")]), put("a", "2"));
+      const expectDuplicateKey = (...operations: Operation[]) =>
+        expectRejected(store.txn(txn(operations)), "DuplicateKey");
+      await expectDuplicateKey(nested([put("a", "1")]), nested([put("a", "2")]));
+      await expectDuplicateKey(nested([put("a", "1")]), nested([], [put("a", "2")]));
+      await expectDuplicateKey(nested([remove("a")]), nested([put("a", "1")]));
+      await expectDuplicateKey(nested([remove("a")]), put("a", "1"));
+      await expectDuplicateKey(nested([put("a", "1")]), remove("a"));
+      await expectDuplicateKey(nested([], [put("a", "1")]), put("a", "2"));
       await write("a", "before");
-      const w = watcher({ previous: true });
+      const w = startWatcher({ previous: true });
       await store.txn(txn([nested([put("a", "1"), put("b", "1")]), nested([remove("a"), remove("b")])]));
       expect(await list()).toEqual([]);
       expect(await list({ revision: 2 })).toEqual(["a=before"]);
@@ -349,11 +354,11 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     });
 
     test("a transaction with too many operations is rejected", async () => {
-      const many = Array.from({ length: 3000 }, (_, at) => put(`k${at}`, ""));
-      await expectRejected(store.txn(txn(many)), "InvalidArgument");
-      await expectRejected(store.txn(txn([], { failure: many })), "InvalidArgument");
-      await expectRejected(store.txn(txn([{ type: "txn", request: txn(many) }])), "InvalidArgument");
-      const compare = many.map(
+      const manyPuts = Array.from({ length: 3000 }, (_, at) => put(`k${at}`, ""));
+      await expectRejected(store.txn(txn(manyPuts)), "InvalidArgument");
+      await expectRejected(store.txn(txn([], { failure: manyPuts })), "InvalidArgument");
+      await expectRejected(store.txn(txn([{ type: "txn", request: txn(manyPuts) }])), "InvalidArgument");
+      const compare = manyPuts.map(
         (_, at) => ({ ...prefix(`k${at}`), target: "version", result: "=", operand: 0 }) as const,
       );
       await expectRejected(store.txn({ ...txn([]), compare }), "InvalidArgument");
@@ -487,7 +492,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     test("a watch delivers new changes in order, batched by revision", async () => {
       await write("a", "before");
-      const w = watcher();
+      const w = startWatcher();
       await store.txn(txn([put("a", "1"), put("b", "1")]));
       await store.txn(txn([remove("a")]));
       await w.until(() => w.seen.length >= 3);
@@ -505,7 +510,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     test("a watch can start in the past, and continues without gaps or duplicates", async () => {
       for (let at = 0; at < 5; at++) await write("a", `${at}`);
-      const w = watcher({ startRevision: 3 });
+      const w = startWatcher({ startRevision: 3 });
       await Promise.all(["b", "c", "d"].map((key) => write(key, "5")));
       await w.until(() => w.seen.length >= 7);
       expect(w.seen.slice(0, 4)).toEqual(["3 put a=1", "4 put a=2", "5 put a=3", "6 put a=4"]);
@@ -514,7 +519,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     });
 
     test("a watch can start in the future", async () => {
-      const w = watcher({ startRevision: 3 });
+      const w = startWatcher({ startRevision: 3 });
       await write("a", "1");
       await write("a", "2");
       await w.until(() => w.seen.length >= 1);
@@ -523,10 +528,10 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     });
 
     test("a watch delivers only events that match its range and filters", async () => {
-      const exactKey = watcher({}, { key: bytes("b") });
-      const byPrefix = watcher({ ...prefix("b") });
-      const puts = watcher({ filter: { noDelete: true } });
-      const deletes = watcher({ filter: { noPut: true } });
+      const exactKey = startWatcher({}, { key: bytes("b") });
+      const byPrefix = startWatcher({ ...prefix("b") });
+      const puts = startWatcher({ filter: { noDelete: true } });
+      const deletes = startWatcher({ filter: { noPut: true } });
       await write("a", "1");
       await write("b", "2");
       await store.txn(txn([remove("a")]));
@@ -546,7 +551,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     test("a watch includes previous values on request", async () => {
       await write("a", "1");
-      const w = watcher({ previous: true });
+      const w = startWatcher({ previous: true });
       await write("a", "2");
       await store.txn(txn([remove("a")]));
       await write("a", "3");
@@ -559,19 +564,19 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     test("a watch from a compacted revision ends with Compacted and the revision to resume from", async () => {
       for (let at = 0; at < 4; at++) await write("a", `${at}`);
       await store.compact(4);
-      const w = watcher({ startRevision: 2 });
+      const w = startWatcher({ startRevision: 2 });
       await w.until(() => w.ends.length > 0);
       expect([w.ends[0]?.code, w.ends[0]?.compactRevision]).toEqual(["Compacted", 4]);
-      const resumed = watcher({ startRevision: 4 });
+      const resumed = startWatcher({ startRevision: 4 });
       await resumed.until(() => resumed.seen.length >= 2);
       expect(resumed.seen).toEqual(["4 put a=2", "5 put a=3"]);
       resumed.cancel();
     });
 
     test("a watch of an empty or reversed range stays open and gets no events", async () => {
-      const reversed = watcher({}, { key: bytes("b"), end: bytes("a") });
-      const empty = watcher({}, { key: bytes("b"), end: bytes("b") });
-      const all = watcher();
+      const reversed = startWatcher({}, { key: bytes("b"), end: bytes("a") });
+      const empty = startWatcher({}, { key: bytes("b"), end: bytes("b") });
+      const all = startWatcher();
       await write("b", "1");
       await all.until(() => all.seen.length >= 1);
       expect([reversed, empty].map((w) => [w.seen, w.ends])).toEqual([
@@ -584,10 +589,10 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     test("a watch reports progress on request, after all earlier events", async () => {
       for (let at = 0; at < 50; at++) await write(at % 2 === 0 ? "a" : "z", `${at}`);
       const { revision } = await store.range(allKeys);
-      const fromPast = watcher({ startRevision: 2 }, prefix("a"));
-      const quiet = watcher({}, { key: bytes("q") });
-      const filtered = watcher({ startRevision: 2, filter: { noPut: true } }, { key: bytes("a") });
-      const future = watcher({ startRevision: revision + 1000 }, prefix("a"));
+      const fromPast = startWatcher({ startRevision: 2 }, prefix("a"));
+      const quiet = startWatcher({}, { key: bytes("q") });
+      const filtered = startWatcher({ startRevision: 2, filter: { noPut: true } }, { key: bytes("a") });
+      const future = startWatcher({ startRevision: revision + 1000 }, prefix("a"));
       const all = [fromPast, quiet, filtered, future];
       for (const w of all) w.requestProgress();
       for (const w of all) await w.until(() => w.progress.length >= 1);
@@ -610,7 +615,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     });
 
     test("a hundred concurrent watches each get their own events", async () => {
-      const watches = Array.from({ length: 100 }, (_, at) => watcher({}, { key: bytes(`k${at}`) }));
+      const watches = Array.from({ length: 100 }, (_, at) => startWatcher({}, { key: bytes(`k${at}`) }));
       await Promise.all(watches.map((_, at) => write(`k${at}`, `${at}`)));
       await Promise.all(watches.map((w) => w.until(() => w.seen.length >= 1)));
       expect(watches.map((w) => w.seen.map((line) => line.split(" ")[2]))).toEqual(
@@ -620,9 +625,9 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     });
 
     test("a cancelled watch gets no more events", async () => {
-      const w = watcher();
+      const w = startWatcher();
       w.cancel();
-      const other = watcher();
+      const other = startWatcher();
       await write("a", "1");
       await other.until(() => other.seen.length >= 1);
       expect(w.seen).toEqual([]);
@@ -637,7 +642,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(keys.map(text).sort()).toEqual(["a", "b"]);
       expect(grantedSeconds).toBe(ttlSeconds);
       expect(remainingSeconds).toBeLessThanOrEqual(ttlSeconds);
-      const w = watcher();
+      const w = startWatcher();
       await store.leaseRevoke(id);
       await w.until(() => w.seen.length >= 2);
       expect(w.seen).toEqual(["3 delete a", "3 delete b"]);
@@ -679,7 +684,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     test("a lease expires if it is not renewed", async () => {
       const { id, ttlSeconds } = await store.leaseGrant(4);
       await store.txn(txn([put("a", "1", { lease: id })]));
-      const w = watcher();
+      const w = startWatcher();
       await subject.elapse(ttlSeconds * 500);
       expect(await list()).toEqual(["a=1"]);
       expect((await store.leaseKeepAlive(id)).ttlSeconds).toBe(ttlSeconds);
@@ -751,7 +756,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await store.range(allKeys)).toEqual(before);
       expect(await list({ revision: 2 })).toEqual(["a=1", "b=1"]);
       expect((await store.leaseTimeToLive(id)).keys).toEqual([]);
-      const w = watcher({ startRevision: 2 });
+      const w = startWatcher({ startRevision: 2 });
       await w.until(() => w.seen.length >= 4);
       expect(w.seen).toEqual(["2 put a=1", "2 put b=1", "3 put a=2", "4 delete b"]);
       expect(await write("c", "1")).toBe(5);
@@ -759,7 +764,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     });
 
     test("a closed store ends its watches and rejects requests", async () => {
-      const w = watcher();
+      const w = startWatcher();
       await store.close();
       expect(w.ends.map(({ code }) => code)).toEqual(["Unavailable"]);
       await expectRejected(store.range(allKeys), "Unavailable");

@@ -28,12 +28,12 @@ const driver = new TestDriver({
   clock: realClock,
   mounts: {
     async mount(source, target) {
-      const [from, to] = [join(storage, source), kubeletRoot.onHost(target)];
+      const [from, to] = [join(storage, source), kubeletRoot.toHostPath(target)];
       for (const path of [from, to]) await mkdir(path, { recursive: true });
       await must("mount", ["--bind", from, to]);
     },
     async unmount(target) {
-      await capture("umount", [kubeletRoot.onHost(target)]);
+      await capture("umount", [kubeletRoot.toHostPath(target)]);
     },
   },
 });
@@ -42,7 +42,7 @@ beforeAll(async () => {
   node = await NodeUnderTest.start();
   kubeletRoot = new KubeletRoot(node.dataDir);
   storage = join(node.directory, "storage");
-  await serve(kubeletRoot.onHost(driver.socket), driver.driver);
+  await serve(kubeletRoot.toHostPath(driver.socket), driver.driver);
   await serve(join(kubeletRoot.registry, "boats.example.com-reg.sock"), driver.registrar);
 }, 400_000);
 
@@ -143,7 +143,7 @@ test("a privileged pod's mount under /var/lib/kubelet propagates to the host and
   const mount = `mkdir -p ${mountPoint} && mount -t tmpfs none ${mountPoint} && echo rum > ${mountPoint}/cargo`;
   await apply(podWithPropagation("driver", "Bidirectional", true, mount));
   await ready("driver");
-  const hostFile = join(kubeletRoot.onHost(mountPoint), "cargo");
+  const hostFile = join(kubeletRoot.toHostPath(mountPoint), "cargo");
   await eventually("the file on the host", () => existsSync(hostFile));
   expect(await node.mustKubectl(["exec", "guest", "--", "cat", `${mountPoint}/cargo`])).toBe("rum\n");
   await node.mustKubectl(["exec", "driver", "--", "umount", mountPoint]);

@@ -5,7 +5,7 @@
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { describeResult } from "../../src/sim/workloads/sequences.ts";
-import { drawPlan, type PlanLimits } from "../../src/sim/workloads/volumes/plan.ts";
+import { generatePlan, type PlanLimits } from "../../src/sim/workloads/volumes/plan.ts";
 import { runSequence } from "../../src/sim/workloads/volumes/sequence.ts";
 import { seedsFromEnvironment } from "./support/seeds.ts";
 import { RealCluster } from "./support/sequence_cluster.ts";
@@ -24,7 +24,7 @@ function chosenRuns(): { readonly seed: number; readonly limits: PlanLimits }[] 
 
 for (const { seed, limits } of chosenRuns())
   test(`the sequence of seed ${seed} violates no invariant`, async () => {
-    const plan = drawPlan(seed, { ...limits, isReal: true });
+    const plan = generatePlan(seed, { ...limits, isReal: true });
     const cluster = await RealCluster.create("wherry-seq");
     try {
       await cluster.start(plan.setup.servers);

@@ -9,7 +9,12 @@ import { realClock } from "../../src/env/real/clock.ts";
 import { realHttpServer } from "../../src/env/real/http/server.ts";
 import { pki } from "../../src/env/real/real.test_support.ts";
 import { Balancer } from "../../src/proxy/balancer.ts";
-import { address, HttpBench, requestHttp2, silent } from "../../src/proxy/dataplane/http/ingress_proxy.test_support.ts";
+import {
+  address,
+  HttpBench,
+  requestHttp2,
+  silentLog,
+} from "../../src/proxy/dataplane/http/ingress_proxy.test_support.ts";
 import { dial, type Peer, rawBackend } from "../../src/proxy/dataplane/http/peers.test_support.ts";
 import { bunWires } from "../../src/proxy/dataplane/http/transport/wire_bun.ts";
 import { nodeWires } from "../../src/proxy/dataplane/http/transport/wire_node.ts";
@@ -34,7 +39,7 @@ async function everyStep(work: (step: number) => unknown): Promise<void> {
 
 async function roundTrip(peer: Peer, text: string, reply = text): Promise<void> {
   peer.received = "";
-  await peer.send(text).receives(reply);
+  await peer.send(text).waitForText(reply);
 }
 
 const request = (path: string, headers = "") => `GET ${path} HTTP/1.1\r\nHost: a\r\n${headers}\r\n`;
@@ -75,13 +80,13 @@ const http1Scenarios: Record<string, (peer: Peer) => Promise<void>> = {
   async "slow upload"(peer) {
     peer.send(`POST /upload HTTP/1.1\r\nHost: a\r\nContent-Length: ${steps + 1}\r\n\r\n`);
     await everyStep(() => peer.send("x"));
-    await peer.send("!").receives("done");
+    await peer.send("!").waitForText("done");
   },
 };
 
 async function awaitResponse(peer: Peer): Promise<void> {
   await everyStep(() => {});
-  await peer.receives("done");
+  await peer.waitForText("done");
 }
 
 function http2Session(url: string): http2.ClientHttp2Session {
@@ -179,7 +184,7 @@ async function addApiListener(): Promise<void> {
         controller.close();
       },
     });
-  const listening = await realHttpServer(silent).listen(
+  const listening = await realHttpServer(silentLog).listen(
     { address: "0.0.0.0", dualStack: true, port: 0, tls: { ...pair, clientCaPem: ca.certificatePem } },
     {
       fetch: async ({ url }) => new Response(url.endsWith("/watch") ? watch() : "done"),

@@ -31,7 +31,7 @@ function simulateAlerting(
     settings = {},
     isQuiet = () => false,
     state = noAlerts,
-    fails = () => false,
+    fails: deliveryFails = () => false,
     from = 0,
   }: {
     readonly settings?: object;
@@ -49,14 +49,14 @@ function simulateAlerting(
     const ms = startMs + minute * minuteMs;
     currentState = mergeFindings(currentState, findingsAt(minute), parsedSettings, ms);
     const message = messageFor("ops", currentState, parsedSettings, { ms, isQuiet: isQuiet(minute) });
-    if (message === undefined || fails(minute)) continue;
-    const marked = (mark: string, alerts: readonly { readonly key: string }[]) => alerts.map(({ key }) => mark + key);
+    if (message === undefined || deliveryFails(minute)) continue;
+    const withMark = (mark: string, alerts: readonly { readonly key: string }[]) => alerts.map(({ key }) => mark + key);
     sentMessages.push(
       [
         minute,
-        ...marked("+", message.firing),
-        ...marked("=", message.reminders),
-        ...marked("-", message.resolved),
+        ...withMark("+", message.firing),
+        ...withMark("=", message.reminders),
+        ...withMark("-", message.resolved),
       ].join(" "),
     );
     currentState = recordDelivery(currentState, "ops", message, ms);
@@ -65,8 +65,8 @@ function simulateAlerting(
 }
 
 test("a lasting problem sends one alert and one resolution", () => {
-  const lost = [finding("NodeNotReady", "n2")];
-  expect(simulateAlerting(600, (minute) => (minute >= 10 && minute < 300 ? lost : [])).said).toEqual([
+  const nodeFindings = [finding("NodeNotReady", "n2")];
+  expect(simulateAlerting(600, (minute) => (minute >= 10 && minute < 300 ? nodeFindings : [])).said).toEqual([
     "13 +NodeNotReady n2",
     "303 -NodeNotReady n2",
   ]);

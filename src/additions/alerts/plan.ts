@@ -30,7 +30,8 @@ function shouldAlert(finding: Finding, { minSeverity, ignore }: AlertSettings): 
   if (isMoreSevere(minSeverity, finding.severity)) return false;
   const key = keyOf(finding);
   return !ignore.some(
-    (one) => one === finding.id || one === key || (one.endsWith("*") && key.startsWith(one.slice(0, -1))),
+    (pattern) =>
+      pattern === finding.id || pattern === key || (pattern.endsWith("*") && key.startsWith(pattern.slice(0, -1))),
   );
 }
 
@@ -70,16 +71,16 @@ export function messageFor(
   now: { readonly ms: number; readonly isQuiet: boolean },
 ): Message | undefined {
   if (elapsedMs(lastMs[target] ?? 0, now.ms) < settings.minInterval) return undefined;
-  const eligible = alerts.filter(({ gravity }) => !now.isQuiet || gravity === "high");
+  const eligibleAlerts = alerts.filter(({ gravity }) => !now.isQuiet || gravity === "high");
   const isNew = ({ told, gravity, goneMs }: Alert) => {
     const lastSent = told[target];
     return goneMs === undefined && (lastSent === undefined || isMoreSevere(gravity, lastSent.gravity));
   };
-  const firing = eligible.filter((alert) => isNew(alert) && elapsedMs(alert.sinceMs, now.ms) >= settings.for);
-  const resolved = eligible.filter(
+  const firing = eligibleAlerts.filter((alert) => isNew(alert) && elapsedMs(alert.sinceMs, now.ms) >= settings.for);
+  const resolved = eligibleAlerts.filter(
     ({ told, goneMs }) => told[target] && goneMs !== undefined && elapsedMs(goneMs, now.ms) >= settings.for,
   );
-  const reminders = eligible.filter(({ told, goneMs, gravity }) => {
+  const reminders = eligibleAlerts.filter(({ told, goneMs, gravity }) => {
     const lastSent = told[target];
     return (
       lastSent && goneMs === undefined && gravity === "high" && elapsedMs(lastSent.atMs, now.ms) >= settings.repeat
@@ -87,17 +88,17 @@ export function messageFor(
   });
   if (firing.length + resolved.length + reminders.length === 0) return undefined;
   // Include pending alerts early, because one fault often causes several alerts within a minute or two.
-  const grouped = eligible.filter(
+  const earlyAlerts = eligibleAlerts.filter(
     (alert) => isNew(alert) && !firing.includes(alert) && elapsedMs(alert.sinceMs, now.ms) >= minGroupAgeMs,
   );
   return {
-    firing: bySeverity([...firing, ...grouped]),
+    firing: sortBySeverity([...firing, ...earlyAlerts]),
     reminders: reminders.filter((one) => !firing.includes(one)),
     resolved,
   };
 }
 
-const bySeverity = (alerts: readonly Alert[]) =>
+const sortBySeverity = (alerts: readonly Alert[]) =>
   severities.flatMap((severity) => alerts.filter((alert) => alert.gravity === severity));
 
 /** Records that the target received the message. */
@@ -105,10 +106,10 @@ export function recordDelivery(state: AlertState, target: string, message: Messa
   const sentKeys = new Set([...message.firing, ...message.reminders].map(({ key }) => key));
   const resolvedKeys = new Set(message.resolved.map(({ key }) => key));
   // An alert that cleared while the message was in flight is restored, so that the target gets its resolution.
-  const cleared: Alert[] = message.firing
+  const clearedAlerts: Alert[] = message.firing
     .filter(({ key }) => !state.alerts.some((alert) => alert.key === key))
     .map((alert) => ({ ...alert, told: {}, goneMs: nowMs }));
-  const alerts = [...state.alerts, ...cleared].flatMap((alert): Alert[] => {
+  const alerts = [...state.alerts, ...clearedAlerts].flatMap((alert): Alert[] => {
     if (sentKeys.has(alert.key))
       return [{ ...alert, told: { ...alert.told, [target]: { atMs: nowMs, gravity: alert.gravity } } }];
     if (!resolvedKeys.has(alert.key)) return [alert];

@@ -24,7 +24,7 @@ export interface AlertReport {
 }
 
 export function readReport(data: Readonly<Record<string, string>> | undefined): AlertReport {
-  const parsed = <T>(schema: z.ZodType<T>, text: string | undefined): T | undefined => {
+  const tryParse = <T>(schema: z.ZodType<T>, text: string | undefined): T | undefined => {
     try {
       return text === undefined ? undefined : schema.safeParse(JSON.parse(text)).data;
     } catch {
@@ -32,9 +32,9 @@ export function readReport(data: Readonly<Record<string, string>> | undefined): 
     }
   };
   return {
-    state: parsed(AlertState, data?.["state.json"]),
+    state: tryParse(AlertState, data?.["state.json"]),
     problem: data?.problem,
-    trial: parsed(TestAlert, data?.["trial.json"]),
+    trial: tryParse(TestAlert, data?.["trial.json"]),
   };
 }
 

@@ -63,13 +63,13 @@ const renamedKeys = [
   ["heartbeat", "alive", "{url: https://a.example/secret}", "{url: https://b.example/secret}"],
 ] as const;
 
-for (const [key, oldKey, value, other] of renamedKeys)
+for (const [key, oldKey, value, otherValue] of renamedKeys)
   test(`${key} is also accepted as ${oldKey}, but not with a different value`, () => {
     const expected = read(`${key}: ${value}`);
     expect(expected[key]).not.toEqual(read("")[key]);
     expect(read(`${oldKey}: ${value}`)).toEqual(expected);
     expect(read(`${key}: ${value}\n${oldKey}: ${value}`)).toEqual(expected);
-    expect(() => read(`${key}: ${value}\n${oldKey}: ${other}`)).toThrow(
+    expect(() => read(`${key}: ${value}\n${oldKey}: ${otherValue}`)).toThrow(
       new RegExp(`^${key}: conflicts with "${oldKey}", the earlier name of this key; remove "${oldKey}"$`),
     );
   });

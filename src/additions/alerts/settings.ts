@@ -12,7 +12,7 @@ const duration = z
   .regex(/^[1-9]\d{0,5}[smhd]$/, "must be a duration such as 5m, 24h or 7d")
   .transform((text) => Number(text.slice(0, -1)) * (unitsMs[text.slice(-1)] ?? 0));
 const url = z.url({ protocol: /^https?$/, error: "must be a URL that begins with https:// or http://" });
-const address = z.email({ error: "must be an email address such as ops@example.com" });
+const emailAddress = z.email({ error: "must be an email address such as ops@example.com" });
 const credentials = { user: z.string().optional(), password: z.string().optional() };
 
 const Ntfy = z.strictObject({
@@ -56,8 +56,8 @@ const Webhook = z
   }));
 
 const Mail = z.strictObject({
-  mail: z.preprocess((given) => (Array.isArray(given) ? given : [given]), z.array(address).min(1)),
-  from: address,
+  mail: z.preprocess((given) => (Array.isArray(given) ? given : [given]), z.array(emailAddress).min(1)),
+  from: emailAddress,
   server: z.url({
     protocol: /^smtps?$/,
     error: "must be smtp://HOST:587 (STARTTLS) or smtps://HOST:465 (implicit TLS)",
@@ -94,7 +94,7 @@ const TargetSchema = z.record(z.string(), z.unknown()).transform((value, context
   return z.NEVER;
 });
 
-const time = "([01]\\d|2[0-3]):[0-5]\\d";
+const timePattern = "([01]\\d|2[0-3]):[0-5]\\d";
 
 const Heartbeat = z.strictObject({ url, every: duration.default(300_000) });
 const severity = z.enum(["high", "medium", "low"], { error: "must be high, medium or low" });
@@ -115,7 +115,7 @@ const AlertsFile = z.strictObject({
   /** Quiet hours, in the server's time zone. Only high-severity alerts are sent during them. */
   quiet: z
     .string()
-    .regex(new RegExp(`^${time}-${time}$`), "must be a time range such as 22:00-07:00")
+    .regex(new RegExp(`^${timePattern}-${timePattern}$`), "must be a time range such as 22:00-07:00")
     .optional(),
   /** Findings that raise no alert, such as "NoBackup" or "AppDown test/*". */
   ignore: z.array(z.string()).default([]),

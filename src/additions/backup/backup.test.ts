@@ -40,7 +40,7 @@ const openStore = (disk: SimulatedDisk, directory: string) =>
  * Returns the archive of a store with this history: revision 2 sets the ConfigMap "boat" to 1, revision 3 sets it to 2,
  * revision 4 creates node n1, and revision 5 deletes the ConfigMap.
  */
-async function archive(): Promise<Uint8Array[]> {
+async function createArchive(): Promise<Uint8Array[]> {
   const store = await openStore(new SimulatedDisk({ random: new SeededRandom(2) }), "/a/store");
   const put = (key: string, value: string) => ({ type: "put" as const, key: bytes(key), value: bytes(value) });
   const boat = bytes("/registry/core/configmaps/default/boat");
@@ -60,11 +60,11 @@ async function* streamOf(pieces: readonly Uint8Array[]): AsyncGenerator<Uint8Arr
   yield* pieces;
 }
 
-let archived: readonly Uint8Array[];
+let archivePieces: readonly Uint8Array[];
 beforeAll(async () => {
-  archived = await archive();
+  archivePieces = await createArchive();
 });
-const read = (pieces = archived): Promise<Backup> => readArchive("x", streamOf(pieces));
+const read = (pieces = archivePieces): Promise<Backup> => readArchive("x", streamOf(pieces));
 const errorMessageOf = (work: Promise<unknown>) => work.then(() => "no failure", describeError);
 
 describe("a restored data directory", () => {
@@ -89,40 +89,42 @@ describe("a restored data directory", () => {
     const store = await openStore(disk, "/b/store");
     expect((await store.range(allKeys)).kvs.map(({ value }) => text(value))).toEqual(["2"]);
     await store.close();
-    const later = restoreBackup(await read(), { dataDir: "/c", revision: 6 }, envOf(disk));
-    expect(await errorMessageOf(later)).toBe("--revision 6 is not in this backup, which has revisions 1 to 5");
+    const restoreOfFutureRevision = restoreBackup(await read(), { dataDir: "/c", revision: 6 }, envOf(disk));
+    expect(await errorMessageOf(restoreOfFutureRevision)).toBe(
+      "--revision 6 is not in this backup, which has revisions 1 to 5",
+    );
   });
 
   test("is never overwritten by a second restore, unless the first restore was interrupted", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(3) });
     await restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
-    const again = restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
-    expect(await errorMessageOf(again)).toContain("/b already contains a cluster (store exists)");
+    const secondRestore = restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
+    expect(await errorMessageOf(secondRestore)).toContain("/b already contains a cluster (store exists)");
     for (const capacityBytes of [1000, 3000, 9000, 20_000]) {
-      const small = new SimulatedDisk({ random: new SeededRandom(3), capacityBytes });
-      const errorMessage = await errorMessageOf(restoreBackup(await read(), { dataDir: "/b" }, envOf(small)));
+      const smallDisk = new SimulatedDisk({ random: new SeededRandom(3), capacityBytes });
+      const errorMessage = await errorMessageOf(restoreBackup(await read(), { dataDir: "/b" }, envOf(smallDisk)));
       expect(errorMessage).toContain("Cannot restore to /b: its disk is full");
-      expect(await small.exists("/b/store")).toBe(false);
-      small.capacityBytes = 1e9;
-      expect((await restoreBackup(await read(), { dataDir: "/b" }, envOf(small))).keys).toBe(1);
+      expect(await smallDisk.exists("/b/store")).toBe(false);
+      smallDisk.capacityBytes = 1e9;
+      expect((await restoreBackup(await read(), { dataDir: "/b" }, envOf(smallDisk))).keys).toBe(1);
     }
   });
 });
 
 describe("an archive", () => {
   test("is rejected if it is truncated or corrupt", async () => {
-    const complete = Buffer.concat([...archived]);
-    for (let end = 0; end < complete.length - 1024; end += 700)
-      expect(await errorMessageOf(read([complete.subarray(0, end)]))).toMatch(/truncated|not a Wherry backup/);
-    const corrupted = Buffer.from(complete);
-    corrupted.write("THE KEY", complete.indexOf("the key"));
+    const archiveBytes = Buffer.concat([...archivePieces]);
+    for (let end = 0; end < archiveBytes.length - 1024; end += 700)
+      expect(await errorMessageOf(read([archiveBytes.subarray(0, end)]))).toMatch(/truncated|not a Wherry backup/);
+    const corrupted = Buffer.from(archiveBytes);
+    corrupted.write("THE KEY", archiveBytes.indexOf("the key"));
     expect(await errorMessageOf(read([corrupted]))).toContain("SHA256SUMS does not match");
   });
 
   test("is rejected if its format is newer, and the error names the release that wrote it", async () => {
-    const complete = Buffer.concat([...archived]);
-    complete.write('"version": 2', complete.indexOf('"version": 1'));
-    expect(await errorMessageOf(read([complete]))).toContain(
+    const archiveBytes = Buffer.concat([...archivePieces]);
+    archiveBytes.write('"version": 2', archiveBytes.indexOf('"version": 1'));
+    expect(await errorMessageOf(read([archiveBytes]))).toContain(
       "was written by a newer Wherry, 0.1.0: its format is version 2",
     );
   });
@@ -131,7 +133,7 @@ describe("an archive", () => {
 describe("a backup directory", () => {
   const destinationOn = (disk: SimulatedDisk) => directoryDestination(disk, "/backups");
   const save = (disk: SimulatedDisk) =>
-    saveBackup({ archive: streamOf(archived), encryption, destination: destinationOn(disk), nowMs: atMs });
+    saveBackup({ archive: streamOf(archivePieces), encryption, destination: destinationOn(disk), nowMs: atMs });
   const open = async (disk: SimulatedDisk, name: string, decryption: Decryption) =>
     readArchive(name, await decryptBackup(name, destinationOn(disk).read(name), decryption));
   const diskWithEmptyDirectory = async () => {
@@ -161,19 +163,19 @@ describe("a backup directory", () => {
     const disk = await diskWithEmptyDirectory();
     const recipients = [await identityToRecipient(identity)];
     const { name } = await saveBackup({
-      archive: streamOf(archived),
+      archive: streamOf(archivePieces),
       encryption: { recipients },
       destination: destinationOn(disk),
       nowMs: atMs,
     });
     expect((await open(disk, name, { identities: [identity] })).manifest.revision).toBe(5);
-    const bad = saveBackup({
-      archive: streamOf(archived),
+    const saveWithBadRecipient = saveBackup({
+      archive: streamOf(archivePieces),
       encryption: { recipients: ["age1x"] },
       destination: destinationOn(disk),
       nowMs: 0,
     });
-    expect(await errorMessageOf(bad)).toContain('"age1x" is not an age recipient');
+    expect(await errorMessageOf(saveWithBadRecipient)).toContain('"age1x" is not an age recipient');
   });
 
   test("keeps the newest backups and leaves no incomplete files behind", async () => {
@@ -183,7 +185,13 @@ describe("a backup directory", () => {
     for (const minute of [0, 1, 2]) {
       const nowMs = atMs + minute * 60_000;
       latest = (
-        await saveBackup({ archive: streamOf(archived), encryption, destination: destinationOn(disk), nowMs, owner })
+        await saveBackup({
+          archive: streamOf(archivePieces),
+          encryption,
+          destination: destinationOn(disk),
+          nowMs,
+          owner,
+        })
       ).name;
     }
     await disk.writeFileAtomic("/backups/letter", bytes("mine"));
@@ -193,12 +201,12 @@ describe("a backup directory", () => {
       "2026-11-23T12:02:00Z",
       "2026-11-23T12:01:00Z",
     ]);
-    const broken = async function* () {
-      yield* archived.slice(0, 2);
+    const brokenArchive = async function* () {
+      yield* archivePieces.slice(0, 2);
       throw new Error("the server went away");
     };
     const destination = destinationOn(disk);
-    expect(await errorMessageOf(saveBackup({ archive: broken(), encryption, destination, nowMs: 0 }))).toContain(
+    expect(await errorMessageOf(saveBackup({ archive: brokenArchive(), encryption, destination, nowMs: 0 }))).toContain(
       "the server went away",
     );
     expect(await disk.list("/backups")).toHaveLength(3);

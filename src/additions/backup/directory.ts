@@ -3,7 +3,7 @@ import { type Disk, DiskError } from "../../env/disk.ts";
 import { BackupError } from "./backup_error.ts";
 import type { Destination } from "./destination.ts";
 
-const readBytes = 256 * 1024;
+const readChunkBytes = 256 * 1024;
 /** The suffix of a file that is still being written, or whose write was interrupted. */
 const partialSuffix = ".part";
 
@@ -41,10 +41,10 @@ export function directoryDestination(disk: Disk, path: string): Destination {
     async write(file, content, check) {
       await checkExists();
       if (await disk.exists(pathOf(file))) throw new BackupError(`${pathOf(file)} already exists`);
-      const part = pathOf(file) + partialSuffix;
+      const partialPath = pathOf(file) + partialSuffix;
       try {
-        await disk.remove(part);
-        const target = await disk.open(part, { create: "new" });
+        await disk.remove(partialPath);
+        const target = await disk.open(partialPath, { create: "new" });
         try {
           let offset = 0;
           for await (const piece of content) {
@@ -55,11 +55,11 @@ export function directoryDestination(disk: Disk, path: string): Destination {
         } finally {
           await target.close();
         }
-        await check(readFile(disk, part));
-        await disk.rename(part, pathOf(file));
+        await check(readFile(disk, partialPath));
+        await disk.rename(partialPath, pathOf(file));
         await disk.syncDirectory(path);
       } catch (cause) {
-        await disk.remove(part).catch(() => undefined);
+        await disk.remove(partialPath).catch(() => undefined);
         if (cause instanceof DiskError)
           throw new BackupError(
             `Cannot write ${pathOf(file)}: ${cause.code === "ENOSPC" ? "the disk is full. Remove old backups, or choose another destination" : cause.message}`,
@@ -105,9 +105,9 @@ export async function* readFile(disk: Disk, path: string): AsyncGenerator<Uint8A
     const file = await disk.open(path, { readOnly: true });
     try {
       for (let offset = 0; ; ) {
-        const piece = await file.read(offset, readBytes);
+        const piece = await file.read(offset, readChunkBytes);
         if (piece.length > 0) yield piece;
-        if (piece.length < readBytes) return;
+        if (piece.length < readChunkBytes) return;
         offset += piece.length;
       }
     } finally {

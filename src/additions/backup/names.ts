@@ -24,8 +24,8 @@ const shortHash = (text: string) => createHash("sha256").update(text).digest("he
  * Returns the cluster and schedule hashes that appear in the names of a schedule's backups. Unlike `clusterUid`,
  * `storeClusterId` changes with every restore.
  */
-export function ownerOf(clusterUid: string, incarnation: string, scheduleId: string): Owner {
-  return { cluster: shortHash(clusterUid), writer: shortHash(`${incarnation}/${scheduleId}`) };
+export function ownerOf(clusterUid: string, storeClusterId: string, scheduleId: string): Owner {
+  return { cluster: shortHash(clusterUid), writer: shortHash(`${storeClusterId}/${scheduleId}`) };
 }
 
 /**

@@ -41,25 +41,25 @@ export function objectsOf(
   );
   const namespaceObjects: BackedUpObject[] = [];
   const volumes: BackedUpObject[] = [];
-  const names = new Set<string>();
+  const namespaceNames = new Set<string>();
   for (const keyValue of headsAt(snapshot, targetRevision)) {
     const key = keyOfName(keyValue.name);
     const [, root, group, plural = "", first, second] = key.split("/");
     if (root !== "registry") continue;
     const isNamespace = group === "core" && plural === "namespaces" && second === undefined;
-    if (isNamespace && first !== undefined) names.add(first);
+    if (isNamespace && first !== undefined) namespaceNames.add(first);
     const isVolume = group === "core" && plural === "persistentvolumes";
     if (!isVolume && (first !== namespace || (second === undefined && !isNamespace))) continue;
-    const plain =
+    const plaintext =
       keyValue.value[0] === encryptedValueVersion ? encryption.decrypt(key, keyValue.value) : keyValue.value;
-    const entry = { plural, object: { ...decodeStored(key, plain, keyValue.modRevision) } };
+    const entry = { plural, object: { ...decodeStored(key, plaintext, keyValue.modRevision) } };
     if (isVolume) volumes.push(entry);
     else if (isNamespace) namespaceObjects.unshift(entry);
     else namespaceObjects.push(entry);
   }
-  if (!names.has(namespace))
+  if (!namespaceNames.has(namespace))
     throw new BackupError(
-      `Namespace "${namespace}" did not exist at revision ${targetRevision}. The namespaces were: ${[...names].sort().join(", ")}`,
+      `Namespace "${namespace}" did not exist at revision ${targetRevision}. The namespaces were: ${[...namespaceNames].sort().join(", ")}`,
     );
   return { objects: namespaceObjects, volumes };
 }

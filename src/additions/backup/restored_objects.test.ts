@@ -43,18 +43,18 @@ describe("restoring a namespace", () => {
   });
 
   test("removes node assignments, volume bindings and generated Job labels", () => {
-    const restored = (plural: string, original: AnyRecord) =>
+    const restoreOne = (plural: string, original: AnyRecord) =>
       restorableObjects([{ plural, object: original }])[0]?.object;
-    expect(restored("pods", object("p", { spec: { nodeName: "n1", containers: [] } }))?.spec).toEqual({
+    expect(restoreOne("pods", object("p", { spec: { nodeName: "n1", containers: [] } }))?.spec).toEqual({
       containers: [],
     });
     const annotations = { "pv.kubernetes.io/bind-completed": "yes", mine: "1" };
-    const claim = restored("persistentvolumeclaims", object("c", { spec: { volumeName: "pv-1" } }, { annotations }));
+    const claim = restoreOne("persistentvolumeclaims", object("c", { spec: { volumeName: "pv-1" } }, { annotations }));
     expect(claim).toMatchObject({ metadata: { annotations: { mine: "1" } }, spec: {} });
     expect(claim?.spec).toEqual({});
     const labels = { "controller-uid": "x", "batch.kubernetes.io/job-name": "j", app: "j" };
     const template = { metadata: { labels }, spec: {} };
-    const job = restored("jobs", object("j", { spec: { selector: { matchLabels: labels }, template } }, { labels }));
+    const job = restoreOne("jobs", object("j", { spec: { selector: { matchLabels: labels }, template } }, { labels }));
     expect(job?.spec).toEqual({ template: { metadata: { labels: { app: "j" } }, spec: {} } });
     expect(job?.metadata).toMatchObject({ labels: { app: "j" } });
   });

@@ -44,8 +44,8 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
   const isIdle = ({ apiVersion, kind, metadata, spec }: AnyRecord) =>
     asRecord(spec).replicas === 0 && idleTargets.has(targetKey({ apiVersion, kind, name: asRecord(metadata).name }));
   const rank = (plural: string) => {
-    const early = createdFirst.indexOf(plural);
-    return early >= 0 ? early - createdFirst.length : createdLast.indexOf(plural) + 1;
+    const firstIndex = createdFirst.indexOf(plural);
+    return firstIndex >= 0 ? firstIndex - createdFirst.length : createdLast.indexOf(plural) + 1;
   };
   return objects
     .filter(({ plural, object }) => {
@@ -132,8 +132,8 @@ function withoutClusterState(plural: string, object: AnyRecord): AnyRecord {
     case "pods":
       return { ...base, spec: without(spec, "nodeName") };
     case "persistentvolumeclaims": {
-      const kept = Object.entries(asRecord(annotations)).filter(([key]) => !claimAnnotations.test(key));
-      const newMetadata = { name, namespace, labels, annotations: Object.fromEntries(kept) };
+      const keptAnnotations = Object.entries(asRecord(annotations)).filter(([key]) => !claimAnnotations.test(key));
+      const newMetadata = { name, namespace, labels, annotations: Object.fromEntries(keptAnnotations) };
       return { ...base, metadata: newMetadata, spec: without(spec, "volumeName") };
     }
     case "secrets": {
@@ -145,14 +145,14 @@ function withoutClusterState(plural: string, object: AnyRecord): AnyRecord {
     case "jobs": {
       const { manualSelector, template } = asRecord(spec);
       if (manualSelector === true) return base;
-      const { metadata: newMetadata, ...templateFields } = asRecord(template);
-      const podLabels = without(asRecord(newMetadata).labels, ...jobLabels);
+      const { metadata: templateMetadata, ...templateFields } = asRecord(template);
+      const podLabels = without(asRecord(templateMetadata).labels, ...jobLabels);
       return {
         ...base,
         metadata: { ...metadata, labels: without(labels, ...jobLabels) },
         spec: {
           ...without(spec, "selector"),
-          template: { ...templateFields, metadata: { ...asRecord(newMetadata), labels: podLabels } },
+          template: { ...templateFields, metadata: { ...asRecord(templateMetadata), labels: podLabels } },
         },
       };
     }

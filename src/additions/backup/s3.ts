@@ -29,9 +29,9 @@ export function s3Destination(
   const name = url.replace(/\/+$/, "");
   const client = new S3Client(httpClient, bucket, access, signal);
 
-  const list = async (start: string, directory = prefix): Promise<StoredFile[]> => {
+  const list = async (namePrefix: string, directory = prefix): Promise<StoredFile[]> => {
     const found: StoredFile[] = [];
-    let query: Record<string, string> = { "list-type": "2", prefix: directory + start, delimiter: "/" };
+    let query: Record<string, string> = { "list-type": "2", prefix: directory + namePrefix, delimiter: "/" };
     for (;;) {
       const { text } = await client.send({ method: "GET", query });
       if (!/<ListBucket\w*Result/.test(text))
@@ -39,7 +39,7 @@ export function s3Destination(
       for (const entry of elements(text, "Contents")) {
         const key = textIn(entry, "Key");
         const file = key.slice(directory.length);
-        if (key.startsWith(directory) && !file.slice(start.length).includes("/"))
+        if (key.startsWith(directory) && !file.slice(namePrefix.length).includes("/"))
           found.push({ name: file, bytes: Number(textIn(entry, "Size")) });
       }
       if (textIn(text, "IsTruncated") !== "true") return found.sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -101,15 +101,15 @@ async function uploadParts(
 ): Promise<void> {
   const uploadId = textIn((await client.send({ method: "POST", key, query: { uploads: "" } })).text, "UploadId");
   try {
-    const uploaded: string[] = [];
+    const partElements: string[] = [];
     for (const batch of batches)
       for await (const body of batch) {
-        const partNumber = String(uploaded.length + 1);
+        const partNumber = String(partElements.length + 1);
         const { headers } = await client.send({ method: "PUT", key, query: { partNumber, uploadId }, body });
         const etag = escapeXml(headers.get("etag") ?? "");
-        uploaded.push(`<Part><PartNumber>${partNumber}</PartNumber><ETag>${etag}</ETag></Part>`);
+        partElements.push(`<Part><PartNumber>${partNumber}</PartNumber><ETag>${etag}</ETag></Part>`);
       }
-    const body = `<CompleteMultipartUpload>${uploaded.join("")}</CompleteMultipartUpload>`;
+    const body = `<CompleteMultipartUpload>${partElements.join("")}</CompleteMultipartUpload>`;
     await client.send({ method: "POST", key, query: { uploadId }, body }).catch((error: unknown) => {
       // Ignore NoSuchUpload: if a response was lost, the retry finds the upload already completed. The caller verifies
       // the object by reading it back.

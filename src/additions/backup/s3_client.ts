@@ -52,7 +52,7 @@ const uploadTimeoutMs = 12 * 60_000;
 const transientCodes = new Set(["RequestTimeout", "InternalError", "SlowDown", "BadDigest", "IncompleteBody"]);
 const transientAttempts = 3;
 /** Providers that require virtual-hosted style, or have deprecated path style. */
-const virtualHosts = /^s3[.-].*amazonaws\.com(\.cn)?$|^oss-.*\.aliyuncs\.com$|^cos\..*\.myqcloud\.com$/;
+const virtualHostedProviders = /^s3[.-].*amazonaws\.com(\.cn)?$|^oss-.*\.aliyuncs\.com$|^cos\..*\.myqcloud\.com$/;
 
 const encode = (text: string) =>
   encodeURIComponent(text).replace(/[!'()*]/g, (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`);
@@ -65,9 +65,10 @@ export function bucketUrl({ endpoint, addressingStyle = "path" }: S3Access, buck
   const base = url.pathname.replace(/\/+$/, "");
   // In "auto" mode, use path style if the bucket name has dots, because the provider's wildcard certificate would not
   // match the host name.
-  const isLabel = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(bucket);
+  const isDnsLabel = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(bucket);
   const isVirtual =
-    addressingStyle === "virtual" || (addressingStyle === "auto" && isLabel && virtualHosts.test(url.hostname));
+    addressingStyle === "virtual" ||
+    (addressingStyle === "auto" && isDnsLabel && virtualHostedProviders.test(url.hostname));
   if (!isVirtual) return `${url.origin}${base}/${encode(bucket)}`;
   if (!/^[a-z0-9.-]+$/.test(bucket) || /^[\d.]+$|^\[/.test(url.hostname))
     throw new BackupError(

@@ -148,7 +148,7 @@ export function keptBackupsOf(state: BackupState | undefined): KeptBackup[] {
  * Returns the settings that are copied from the schedule into the ConfigMap, so that users who may not read the
  * schedule's Secret can see them.
  */
-export function stateOfSchedule({ set, to, volumes }: BackupSchedule) {
+export function publicSettingsOf({ set, to, volumes }: BackupSchedule) {
   const onOrOff = (isOn: boolean) => (isOn ? ("on" as const) : ("off" as const));
   return {
     set,

@@ -37,44 +37,44 @@ function overlay<T extends object>(base: T, change: Optional<NoInfer<T>> | undef
  * setting would have no effect.
  */
 export function applyChange(
-  before: BackupSchedule | undefined,
+  current: BackupSchedule | undefined,
   change: ScheduleChange,
   remembered: RememberedSettings = {},
 ): ScheduleSettings {
-  const { schedule = before?.schedule, to = before?.to, seal = before?.seal } = change;
+  const { schedule = current?.schedule, to = current?.to, seal = current?.seal } = change;
   if (schedule === undefined || to === undefined)
     throw new BackupError("the cluster has no backup schedule, so a new one needs a time and a destination");
   if (seal === undefined) throw new BackupError("backups are encrypted, so a new schedule needs a key");
-  const policy = before === undefined ? (remembered.retention ?? defaultPolicy) : policyOf(before);
+  const policy = current === undefined ? (remembered.retention ?? defaultPolicy) : policyOf(current);
   return {
     schedule,
     to,
     ...retentionFields(overlay(policy, change.retention)),
-    ...volumesAfter(before, change, remembered),
+    ...changedVolumeSettings(current, change, remembered),
     seal,
-    s3: bucketAccess(to, change.s3, before?.s3),
+    s3: bucketAccess(to, change.s3, current?.s3),
   };
 }
 
-function volumesAfter(
-  before: BackupSchedule | undefined,
+function changedVolumeSettings(
+  current: BackupSchedule | undefined,
   { volumes, volumeSettings }: ScheduleChange,
   remembered: RememberedSettings,
 ): Pick<BackupSchedule, "volumes" | "pausedVolumes"> {
   // Bind mounts can be as large as a media library. A new schedule saves them by default, but a schedule set by an
   // earlier release saves them only on request.
   const settings =
-    before === undefined
+    current === undefined
       ? overlay<VolumeSettings>({ bindMounts: true }, remembered.volumes)
-      : before.volumes || before.pausedVolumes;
-  if (volumes ?? (before === undefined || Boolean(before.volumes)))
+      : current.volumes || current.pausedVolumes;
+  if (volumes ?? (current === undefined || Boolean(current.volumes)))
     return { volumes: overlay(settings ?? {}, volumeSettings) };
   // Turning bind mounts off is consistent with saving no volumes, so it is accepted.
   const { bindMounts, ...limits } = volumeSettings ?? {};
   if (bindMounts === true || Object.values(limits).some((value) => value !== undefined))
     throw new BackupError("bind mounts and limits have no effect on a schedule that saves no volumes: add --volumes");
   return {
-    volumes: volumes === undefined ? before?.volumes : false,
+    volumes: volumes === undefined ? current?.volumes : false,
     pausedVolumes: overlay(settings ?? {}, { bindMounts }),
   };
 }

@@ -35,16 +35,17 @@ const idleTimeoutMs = 60_000;
 /** Throws BuildFailed if the build fails or is superseded, and StatusError if the server rejects the request. */
 export async function buildImage(api: RestClient, clock: Clock, request: BuildRequest): Promise<BuiltImage> {
   const stop = request.signal === undefined ? new AbortController() : abortedWith(request.signal);
-  const connectionLost = (cause: string) =>
+  const connectionLostError = (cause: string) =>
     buildFailed("NodeLost", `the build was cancelled, because the connection to the server was lost: ${cause}`);
-  const startIdleTimer = () => clock.schedule(idleTimeoutMs, () => stop.abort(connectionLost("it does not respond")));
+  const startIdleTimer = () =>
+    clock.schedule(idleTimeoutMs, () => stop.abort(connectionLostError("it does not respond")));
   const path = `${buildsPath}/${encodeURIComponent(request.namespace)}`;
   let idleTimer = startIdleTimer();
   async function* lines(response: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
     try {
       yield* readLines(response);
     } catch (error) {
-      throw connectionLost(describeError(error));
+      throw connectionLostError(describeError(error));
     }
   }
   try {
@@ -60,7 +61,7 @@ export async function buildImage(api: RestClient, clock: Clock, request: BuildRe
         uploadContext(api, request, event, stop.signal).catch((error: unknown) => stop.abort(error));
       idleTimer = startIdleTimer();
     }
-    throw connectionLost("the response ended early");
+    throw connectionLostError("the response ended early");
   } catch (error) {
     throw stop.signal.aborted ? stop.signal.reason : error;
   } finally {

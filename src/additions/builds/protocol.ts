@@ -22,7 +22,7 @@ const maxSecretLines = 5000;
 
 const lineCount = (secrets: Readonly<Record<string, string>>) =>
   Object.values(secrets).flatMap((value) => Buffer.from(value, "base64").toString().split("\n")).length;
-const withoutNul = (maxLength: number) =>
+const stringWithoutNul = (maxLength: number) =>
   z
     .string()
     .max(maxLength)
@@ -40,7 +40,7 @@ export const BuildSpec = z.strictObject({
   key: z.string().min(1).max(256).optional(),
   /** The text of the Dockerfile. */
   dockerfile: z.string().max(256 * 1024),
-  args: z.record(identifier, withoutNul(32 * 1024)).default({}),
+  args: z.record(identifier, stringWithoutNul(32 * 1024)).default({}),
   target: identifier.optional(),
   /** The values for `RUN --mount=type=secret` in base64, by ID. */
   secrets: z

@@ -66,9 +66,9 @@ const isNumber = (text: string | undefined): text is string => text !== undefine
  * Returns the Compose settings that a container spec cannot express, which the node applies directly. Volumes and the
  * restart policy are handled elsewhere. `isOnlyService` is true if the pod has no other service.
  */
-export function settingsOf(service: string, spec: ServiceSpec, isAlone: boolean): ContainerSettings {
+export function settingsOf(service: string, spec: ServiceSpec, isOnlyService: boolean): ContainerSettings {
   const { user = "", group_add: addedGroups = [], healthcheck } = spec;
-  const groups = addedGroups.filter((group) => !isAlone || !isNumber(group));
+  const groups = addedGroups.filter((group) => !isOnlyService || !isNumber(group));
   const pidsLimit = spec.deploy?.resources?.limits?.pids ?? spec.pids_limit ?? 0;
   const usesImageCheck = healthcheck?.disable !== true && (healthcheck?.test ?? []).length === 0;
   return {
@@ -78,7 +78,7 @@ export function settingsOf(service: string, spec: ServiceSpec, isAlone: boolean)
     ...(pidsLimit > 0 ? { pidsLimit } : {}),
     ...(spec.init === true ? { init: true } : {}),
     ...(spec.entrypoint?.join("") === "" && !spec.command?.length ? { noEntrypoint: true } : {}),
-    ...(spec.network_mode === "none" && isAlone ? { noNetwork: true } : {}),
+    ...(spec.network_mode === "none" && isOnlyService ? { noNetwork: true } : {}),
     ...(spec.privileged === true && spec.security_opt?.some((option) => /^no-new-privileges(?![:=]false)/.test(option))
       ? { noNewPrivileges: true }
       : {}),
@@ -128,21 +128,21 @@ function pullPolicy({ note }: Context, service: string, { pull_policy: policy = 
 function resourcesOf({ note }: Context, service: string, spec: ServiceSpec): Fields | undefined {
   const where = `services.${service}`;
   const { limits, reservations } = spec.deploy?.resources ?? {};
-  const amounts = (cpus: string | undefined, memory: string | undefined) => ({
+  const toResourceList = (cpus: string | undefined, memory: string | undefined) => ({
     ...(cpus === undefined || Number(cpus) === 0 ? {} : { cpu: cpuQuantity(cpus, where) }),
     ...(memory === undefined || memory === "0" ? {} : { memory: sizeQuantity(memory, where) }),
   });
   const { cpu_quota: quota = 0, cpu_period: period } = spec;
   const quotaCpus = quota > 0 ? String(quota / (period || 100_000)) : undefined;
-  const maximum = amounts(limits?.cpus ?? spec.cpus ?? quotaCpus, limits?.memory ?? spec.mem_limit);
-  if (maximum.memory !== undefined)
+  const resourceLimits = toResourceList(limits?.cpus ?? spec.cpus ?? quotaCpus, limits?.memory ?? spec.mem_limit);
+  if (resourceLimits.memory !== undefined)
     note(`${where}.mem_limit: unlike in Docker, the container cannot swap beyond its limit`);
   // Default each request to 0. Compose reserves nothing, but Kubernetes would reserve the full limit if there were no
   // request.
-  const reserved = amounts(reservations?.cpus, reservations?.memory ?? spec.mem_reservation);
-  const requests = { ...Object.fromEntries(Object.keys(maximum).map((key) => [key, "0"])), ...reserved };
+  const reserved = toResourceList(reservations?.cpus, reservations?.memory ?? spec.mem_reservation);
+  const requests = { ...Object.fromEntries(Object.keys(resourceLimits).map((key) => [key, "0"])), ...reserved };
   if (Object.keys(requests).length === 0) return undefined;
-  return { ...(Object.keys(maximum).length > 0 ? { limits: maximum } : {}), requests };
+  return { ...(Object.keys(resourceLimits).length > 0 ? { limits: resourceLimits } : {}), requests };
 }
 
 function healthCommand(
@@ -180,7 +180,10 @@ function healthCheckTiming(service: string, check: HealthCheck = {}) {
 
 function securityOf({ note, reject }: Context, service: string, spec: ServiceSpec): Fields | undefined {
   const { user = "", privileged, read_only: readOnly, cap_add: add, cap_drop: drop, security_opt: options = [] } = spec;
-  const capabilities = { ...fieldIfSet("add", add?.map(capability)), ...fieldIfSet("drop", drop?.map(capability)) };
+  const capabilities = {
+    ...fieldIfSet("add", add?.map(normalizeCapability)),
+    ...fieldIfSet("drop", drop?.map(normalizeCapability)),
+  };
   const securityContext: Record<string, unknown> = {
     ...numericUser(user),
     ...(privileged === true ? { privileged } : {}),
@@ -207,4 +210,4 @@ function securityOf({ note, reject }: Context, service: string, spec: ServiceSpe
   return Object.keys(securityContext).length > 0 ? securityContext : undefined;
 }
 
-const capability = (name: string) => name.toUpperCase().replace(/^CAP_/, "");
+const normalizeCapability = (name: string) => name.toUpperCase().replace(/^CAP_/, "");

@@ -25,15 +25,15 @@ const encodings: Readonly<Record<string, ValueGenerator["encoding"]>> = {
 };
 
 export function generatorOf(variable: string): ValueGenerator | undefined {
-  const [, command = "", length = 32] = /^SERVICE_([A-Z0-9]+)(?:_(32|64|128))?_\w+$/.exec(variable) ?? [];
-  if (command === "USER") return { type: "user", encoding: "alphanumeric", length: 16 };
-  if (command === "LOWERCASEUSER") return { type: "user", encoding: "lowercase", length: 16 };
-  const encoding = encodings[command];
+  const [, generatorName = "", length = 32] = /^SERVICE_([A-Z0-9]+)(?:_(32|64|128))?_\w+$/.exec(variable) ?? [];
+  if (generatorName === "USER") return { type: "user", encoding: "alphanumeric", length: 16 };
+  if (generatorName === "LOWERCASEUSER") return { type: "user", encoding: "lowercase", length: 16 };
+  const encoding = encodings[generatorName];
   return encoding === undefined ? undefined : { type: "secret", encoding, length: Number(length) };
 }
 
 const domainVariable = /^SERVICE_(FQDN|URL)_([\w-]+?)(?:_([1-9]\d{1,4}))?$/;
-const namesIn = (text: string) => text.match(/\bSERVICE_\w+/g) ?? [];
+const serviceVariablesIn = (text: string) => text.match(/\bSERVICE_\w+/g) ?? [];
 
 /** Maps SERVICE_FQDN_APP, SERVICE_URL_APP and SERVICE_URL_APP_3000 to one ID. Other names are returned unchanged. */
 export const domainId = (variable: string) => variable.replace(domainVariable, "domain $2");
@@ -44,7 +44,7 @@ export const domainId = (variable: string) => variable.replace(domainVariable, "
  */
 export function isCoolifyTemplate(text: string): boolean {
   return (
-    namesIn(text).some((name) => generatorOf(name)?.type === "secret") ||
+    serviceVariablesIn(text).some((name) => generatorOf(name)?.type === "secret") ||
     /[-[,]\s*["']?SERVICE_(FQDN_\w+|URL_\w+_[1-9]\d{1,4})["']?\s*([,\]#]|$)/m.test(text)
   );
 }
@@ -53,10 +53,11 @@ export function isCoolifyTemplate(text: string): boolean {
 export function declaredDomain(service: string, variable: string, value: string | null, isCoolify: boolean) {
   const [, variableKind, id = "", port] = domainVariable.exec(variable) ?? [];
   if (variableKind === undefined || (value !== null && !value.startsWith("/"))) return undefined;
-  const letters = (text: string) => text.toUpperCase().replaceAll(/[^A-Z0-9]/g, "");
+  const normalizeName = (text: string) => text.toUpperCase().replaceAll(/[^A-Z0-9]/g, "");
   // Projects that were not written for Coolify may pass through a variable such as SERVICE_URL_PAYMENTS. Such a
   // variable must not publish the service.
-  const declaresRoute = isCoolify || variableKind === "FQDN" || port !== undefined || letters(id) === letters(service);
+  const declaresRoute =
+    isCoolify || variableKind === "FQDN" || port !== undefined || normalizeName(id) === normalizeName(service);
   return declaresRoute ? { port: port === undefined ? undefined : Number(port), path: value ?? "" } : undefined;
 }
 
@@ -99,7 +100,7 @@ export function domainOf(variable: string, values: Values): Domain | undefined {
 
 /** Fills in unset domain variables from related ones, such as SERVICE_URL_APP from SERVICE_FQDN_APP. */
 export function derivedDomains(text: string, values: Values): Record<string, string> {
-  const missing = [...new Set(namesIn(text))].filter((name) => !values[name]);
+  const missing = [...new Set(serviceVariablesIn(text))].filter((name) => !values[name]);
   return Object.fromEntries(
     missing.flatMap((name) => {
       const domain = domainOf(name, values);

@@ -34,34 +34,34 @@ export function parseEnvFile(
   outer: Values,
   { earlier = {}, unset = () => undefined, used }: EnvFileOptions = {},
 ): Record<string, string> {
-  const text = normalized(rawText, path);
+  const text = normalizeText(rawText, path);
   const values = new Map<string, string>();
-  let at = 0;
+  let offset = 0;
   const consume = (pattern: RegExp) => {
-    pattern.lastIndex = at;
+    pattern.lastIndex = offset;
     const match = pattern.exec(text);
-    if (match !== null) at = pattern.lastIndex;
+    if (match !== null) offset = pattern.lastIndex;
     return match;
   };
-  const line = () => text.slice(0, at).split("\n").length;
-  const substituted = (value: string) =>
+  const lineNumber = () => text.slice(0, offset).split("\n").length;
+  const substitute = (value: string) =>
     interpolate(value, { values: { ...earlier, ...Object.fromEntries(values), ...outer }, unset, used }, path);
   const takeValue = (name: string): string => {
-    if (text[at] !== "'" && text[at] !== '"') {
+    if (text[offset] !== "'" && text[offset] !== '"') {
       const [value = ""] = consume(restOfLine)?.[0].split(" #") ?? [];
-      return substituted(value.trimEnd());
+      return substitute(value.trimEnd());
     }
     const [, single, double] = consume(quotedValue) ?? [];
     if (single !== undefined) return single.replace(/\\[\s\S]/g, (pair) => (pair === "\\'" ? "'" : pair));
-    if (double !== undefined) return substituted(unescaped(double));
-    throw new ComposeError(`${path}: the value of ${name} has no closing ${text[at]} (line ${line()})`);
+    if (double !== undefined) return substitute(resolveEscapes(double));
+    throw new ComposeError(`${path}: the value of ${name} has no closing ${text[offset]} (line ${lineNumber()})`);
   };
 
-  for (consume(spaceAndComments); at < text.length; consume(spaceAndComments)) {
+  for (consume(spaceAndComments); offset < text.length; consume(spaceAndComments)) {
     const [, name, separator] = consume(nameAndSeparator) ?? [];
     if (name === undefined)
       throw new ComposeError(
-        `${path}: "${consume(restOfLine)?.[0].trim()}" is not of the form NAME=VALUE (line ${line()})`,
+        `${path}: "${consume(restOfLine)?.[0].trim()}" is not of the form NAME=VALUE (line ${lineNumber()})`,
       );
     const value = separator === undefined ? lookUp(outer, name) : takeValue(name);
     if (value !== undefined) values.set(name, requireUtf8(value, name, path));
@@ -72,7 +72,7 @@ export function parseEnvFile(
 /** Parses an env file with `format: raw`. A value is everything after the equals sign, unchanged. */
 export function parseRawEnvFile(rawText: string, path: string, outer: Values): Record<string, string> {
   const values = new Map<string, string>();
-  for (const [index, raw] of normalized(rawText, path).split("\n").entries()) {
+  for (const [index, raw] of normalizeText(rawText, path).split("\n").entries()) {
     const line = raw.trimStart();
     if (line === "" || line.startsWith("#")) continue;
     const [, name, rawValue] = /^([^=\s]+)(?:=(.*))?$/s.exec(line) ?? [];
@@ -84,7 +84,7 @@ export function parseRawEnvFile(rawText: string, path: string, outer: Values): R
   return Object.fromEntries(values);
 }
 
-function normalized(text: string, path: string): string {
+function normalizeText(text: string, path: string): string {
   if (text.includes("\0")) throw new ComposeError(`${path} is UTF-16 or binary: save it as UTF-8`);
   // Normalize line endings. Unlike Compose, do so inside quotes too, so that a value does not depend on the file's line
   // endings.
@@ -107,7 +107,7 @@ const escapes: Readonly<Record<string, string>> = {
 };
 
 /** Resolves backslash escapes. An unknown escape, such as the \d of a regular expression, keeps its backslash. */
-function unescaped(text: string): string {
+function resolveEscapes(text: string): string {
   return text.replace(/\\(?:0([0-3][0-7]{2})|([\s\S]))/g, (raw, octal?: string, character?: string) =>
     octal === undefined ? (escapes[character ?? ""] ?? raw) : String.fromCharCode(Number.parseInt(octal, 8)),
   );

@@ -6,7 +6,7 @@ import { type Context, environmentLabel, hiddenArgumentPrefix } from "./context.
 import { generatorOf } from "./coolify.ts";
 import { parseEnvFile, parseRawEnvFile } from "./env_file.ts";
 import { lookUp, VariableUses } from "./interpolation.ts";
-import { credentialName, type ProjectFiles } from "./project.ts";
+import { credentialNamePattern, type ProjectFiles } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -51,11 +51,12 @@ export class Environment {
     const inlineEntries = Object.entries(spec.environment ?? {}).map(
       ([name, value]) => [name, value ?? lookUp(project.environment, name)] as const,
     );
-    const outer = {
+    const outerVariables = {
       ...Object.fromEntries(inlineEntries.filter(([, value]) => value !== undefined)),
       ...project.environment,
     };
-    const unset = (variable: string) => note(`the variable ${variable} is not set, so an empty string is used`);
+    const noteUnsetVariable = (variable: string) =>
+      note(`the variable ${variable} is not set, so an empty string is used`);
     const environment = new Environment(context, service);
     const uses = environment.#uses;
     uses.addAll(project.uses?.get(`services.${service}`));
@@ -74,7 +75,11 @@ export class Environment {
       const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
       envFileValues = {
         ...envFileValues,
-        ...parse(text ?? "", path, outer, { earlier: envFileValues, unset, used: uses.add }),
+        ...parse(text ?? "", path, outerVariables, {
+          earlier: envFileValues,
+          unset: noteUnsetVariable,
+          used: uses.add,
+        }),
       };
     }
     if (spec.env_file?.length)
@@ -84,9 +89,9 @@ export class Environment {
     // A name that has no value in `environment` or in the shell is unset, even if an env_file has it.
     for (const [name, value] of Object.entries({ ...envFileValues, ...Object.fromEntries(inlineEntries) })) {
       if (value === undefined) continue;
-      const isInFile = typeof spec.environment?.[name] === "string";
+      const isInComposeFile = typeof spec.environment?.[name] === "string";
       const isSubstituted = project.substituted?.has(value) || project.substituted?.has(`${name}=${value}`);
-      environment.#values.set(name, { value, isSecret: !isInFile || isSubstituted === true });
+      environment.#values.set(name, { value, isSecret: !isInComposeFile || isSubstituted === true });
     }
     for (const [name, use] of uses)
       if (use === "blank" && generatorOf(name)?.type === "secret")
@@ -101,7 +106,7 @@ export class Environment {
     return Object.fromEntries(
       [...this.#uses]
         .filter(([name]) => name !== "COMPOSE_PROJECT_NAME" && name !== "PWD")
-        .map(([name, use]) => [name, use === "value" || (use === "default" && !credentialName.test(name))]),
+        .map(([name, use]) => [name, use === "value" || (use === "default" && !credentialNamePattern.test(name))]),
     );
   }
 

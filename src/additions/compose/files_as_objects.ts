@@ -42,13 +42,13 @@ export function filesToSecretOrConfigMap(
 ): FileVolume {
   const data: Record<string, string> = {};
   const binaryData: Record<string, string> = {};
-  const items = files.map(({ path, mode, bytes }, at) => {
-    const key = keyOf(path, at);
+  const items = files.map(({ path, mode, bytes }, index) => {
+    const key = keyOf(path, index);
     const text = isSecret ? undefined : textOf(bytes);
     if (text !== undefined) data[key] = text;
     else binaryData[key] = Buffer.from(bytes).toString("base64");
-    const readable = (mode & 0o111) === 0 ? 0o444 : 0o555;
-    return { key, path: path === "" ? key : path, mode: keepsMode ? mode & 0o777 : readable };
+    const worldReadableMode = (mode & 0o111) === 0 ? 0o444 : 0o555;
+    return { key, path: path === "" ? key : path, mode: keepsMode ? mode & 0o777 : worldReadableMode };
   });
   const metadata = { name, labels };
   if (isSecret) add({ apiVersion: "v1", kind: "Secret", metadata, type: "Opaque", data: binaryData });
@@ -74,10 +74,10 @@ export function filesToSecretOrConfigMap(
 }
 
 /** Converts a file path to a ConfigMap or Secret key, which may contain only letters, digits, "-", "_" and ".". */
-function keyOf(path: string, at: number): string {
+function keyOf(path: string, index: number): string {
   if (path === "") return "content";
   const key = path.replaceAll(/[^\w.-]+/g, "_");
-  return key === path ? key : `${at}-${key}`.slice(0, 250);
+  return key === path ? key : `${index}-${key}`.slice(0, 250);
 }
 
 function textOf(bytes: Uint8Array): string | undefined {

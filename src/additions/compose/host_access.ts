@@ -20,13 +20,13 @@ export function hostSettingsOf(service: string, spec: ServiceSpec): ContainerSet
     return { name, soft, hard };
   });
   const { gpus = [], devices = [], device_cgroup_rules: deviceCgroupRules = [] } = spec;
-  const ids = devices.map(({ source }) => source).filter(isCdiDevice);
+  const cdiDevices = devices.map(({ source }) => source).filter(isCdiDevice);
   const deviceRequests = [
     ...(spec.deploy?.resources?.reservations?.devices ?? []).map(requestOf),
     ...(gpus === "all" ? [{}] : gpus).map((one: DeviceRequestSpec) =>
       requestOf({ ...one, capabilities: [...new Set([...(one.capabilities ?? []), "gpu"])] }),
     ),
-    ...(ids.length === 0 ? [] : [{ driver: "cdi", ids }]),
+    ...(cdiDevices.length === 0 ? [] : [{ driver: "cdi", ids: cdiDevices }]),
   ];
   return {
     ...(ulimits.length === 0 ? {} : { ulimits }),

@@ -50,13 +50,13 @@ export function interpolate(text: string, variables: Variables, where: string): 
     if (dollar < 0) return out + text.slice(at);
     out += text.slice(at, dollar);
     const rest = text.slice(dollar + 1);
-    const plain = namePattern.exec(rest)?.[0];
+    const bareName = namePattern.exec(rest)?.[0];
     if (rest.startsWith("$")) {
       out += "$";
       at = dollar + 2;
-    } else if (plain !== undefined) {
-      out += variableValue(plain, variables);
-      at = dollar + 1 + plain.length;
+    } else if (bareName !== undefined) {
+      out += variableValue(bareName, variables);
+      at = dollar + 1 + bareName.length;
     } else if (rest.startsWith("{")) {
       const end = closingBraceIndex(text, dollar + 2);
       if (end < 0) throw new ComposeError(`${where}: "${text}" has an unclosed "\${"`);
@@ -121,10 +121,10 @@ function expandBraced(inner: string, variables: Variables, where: string): strin
 }
 
 /** Settings whose values reach the container as text. */
-const textSetting = /^services\..*\.(?:environment|labels|annotations|sysctls|args|command|entrypoint|test)[.[]/;
+const textSettingPattern = /^services\..*\.(?:environment|labels|annotations|sysctls|args|command|entrypoint|test)[.[]/;
 
-function numberAt(where: string, number: YamlNumber, { rewritten }: Variables): number | string {
-  if (!textSetting.test(where)) return /^-?\d{16,}$/.test(number.text) ? number.text : Number(number.text);
+function resolveNumber(where: string, number: YamlNumber, { rewritten }: Variables): number | string {
+  if (!textSettingPattern.test(where)) return /^-?\d{16,}$/.test(number.text) ? number.text : Number(number.text);
   if (number.text !== number.source) rewritten?.(where, number);
   return number.text;
 }
@@ -133,14 +133,14 @@ function numberAt(where: string, number: YamlNumber, { rewritten }: Variables): 
 export function interpolateAll(value: unknown, variables: Variables, where: string): unknown {
   if (typeof value === "string") {
     const text = interpolate(value, variables, where);
-    const mentioned = [...value.matchAll(/\$\$|\$\{?([A-Za-z_]\w*)/g)].flatMap(([, variable]) => variable ?? []);
-    const used = mentioned.filter(
+    const referencedNames = [...value.matchAll(/\$\$|\$\{?([A-Za-z_]\w*)/g)].flatMap(([, variable]) => variable ?? []);
+    const substitutedNames = referencedNames.filter(
       (variable) => variable !== "COMPOSE_PROJECT_NAME" && lookUp(variables.values, variable),
     );
-    if (used.length > 0) variables.substituted?.(text, used);
+    if (substitutedNames.length > 0) variables.substituted?.(text, substitutedNames);
     return text;
   }
-  if (value instanceof YamlNumber) return numberAt(where, value, variables);
+  if (value instanceof YamlNumber) return resolveNumber(where, value, variables);
   if (Array.isArray(value)) return value.map((item, at) => interpolateAll(item, variables, `${where}[${at}]`));
   if (typeof value !== "object" || value === null) return value;
   return Object.fromEntries(

@@ -42,12 +42,12 @@ function mergedValue(key: string, earlier: unknown, later: unknown, nestedDirect
   if (isRecord(earlier) && isRecord(later)) return mergeTrees(earlier, later, nestedDirectives);
   if (!Array.isArray(earlier) || !Array.isArray(later) || replacedLists.has(key)) return later;
   const mergeKey = mergeKeys[key];
-  const nameOf = (entry: unknown) =>
+  const keyOf = (entry: unknown) =>
     mergeKey !== undefined && isRecord(entry) ? mergeKey(entry) : JSON.stringify(entry);
-  const entries = new Map<string, unknown>(earlier.map((entry) => [nameOf(entry), entry]));
+  const entries = new Map<string, unknown>(earlier.map((entry) => [keyOf(entry), entry]));
   for (const entry of later) {
-    const before = entries.get(nameOf(entry));
-    entries.set(nameOf(entry), isRecord(before) && isRecord(entry) ? mergeTrees(before, entry) : entry);
+    const before = entries.get(keyOf(entry));
+    entries.set(keyOf(entry), isRecord(before) && isRecord(entry) ? mergeTrees(before, entry) : entry);
   }
   return [...entries.values()];
 }

@@ -75,8 +75,8 @@ test("reports which mounts are copied, and which leave out files that are too la
 test("services that mount the same directory share a PVC", async () => {
   const shared = await convert("services: {a: {image: a, volumes: [./d:/x]}, b: {image: b, volumes: ['./d:/y:ro']}}");
   expect(shared.mounts.map(({ backing }) => backing)).toEqual(Array(2).fill({ type: "claim", name: "a-x" }));
-  const twice = await convert(dbFile("./d:/x, ./d:/y"));
-  expect(twice.mounts).toMatchObject([
+  const mountedTwice = await convert(dbFile("./d:/x, ./d:/y"));
+  expect(mountedTwice.mounts).toMatchObject([
     { identity: { type: "path" }, backing: { name: "db-x" } },
     { identity: { type: "anonymous" }, backing: { name: "db-y" } },
   ]);
@@ -85,36 +85,36 @@ test("services that mount the same directory share a PVC", async () => {
 const bindOptionsFile = (device: string, service = "") =>
   `{services: {db: {image: a, scale: 2, volumes: ['d:/d'], ${service}}}, volumes: {d: {driver_opts: {o: bind, device: ${device}}}}}`;
 const server = { node: "n1", large: { "/srv/shop/disk": "directory" } } as const;
-const pinned = { nodeSelector: { "kubernetes.io/hostname": "n1" } };
+const pinnedToN1 = { nodeSelector: { "kubernetes.io/hostname": "n1" } };
 
 test("a volume with bind options requires an existing directory and pins the pod to its node", async () => {
   const { workload } = await convert(bindOptionsFile("./disk"), server);
   const volumes = [{ hostPath: { path: "/srv/shop/disk", type: "Directory" } }];
   expect(workload).toMatchObject({
-    spec: { strategy: { type: "Recreate" }, template: { spec: { ...pinned, volumes } } },
+    spec: { strategy: { type: "Recreate" }, template: { spec: { ...pinnedToN1, volumes } } },
   });
   await expect(convert(bindOptionsFile("/mnt/gone"), server)).rejects.toThrow("/mnt/gone does not exist on n1");
   await expect(convert(bindOptionsFile("./disk"))).rejects.toThrow("is relative");
 });
 
 test("an unchanged service with a bind-option volume keeps its running pod template and node", async () => {
-  const adjusted = async (text: string, host: Host, applied: string) => {
+  const workloadAfterRedeploy = async (text: string, host: Host, applied: string) => {
     const { workload, mounts } = await convert(text, host);
     return withRunningTemplate(workload, JSON.parse(applied), mounts);
   };
   const file = bindOptionsFile("/srv/shop/disk");
-  const earlier = JSON.stringify((await convert(file)).workload).replace('"Directory"', '"DirectoryOrCreate"');
-  expect(await adjusted(file, server, earlier)).toEqual(JSON.parse(earlier));
-  expect(await adjusted(bindOptionsFile("/srv/shop/disk", "tty: true"), server, earlier)).toMatchObject(
-    withPod({ ...pinned, volumes: [{ hostPath: { type: "Directory" } }] }),
-  );
+  const earlierWorkload = JSON.stringify((await convert(file)).workload).replace('"Directory"', '"DirectoryOrCreate"');
+  expect(await workloadAfterRedeploy(file, server, earlierWorkload)).toEqual(JSON.parse(earlierWorkload));
+  expect(
+    await workloadAfterRedeploy(bindOptionsFile("/srv/shop/disk", "tty: true"), server, earlierWorkload),
+  ).toMatchObject(withPod({ ...pinnedToN1, volumes: [{ hostPath: { type: "Directory" } }] }));
   const fileWithPlacement = bindOptionsFile(
     "/srv/shop/disk",
     "deploy: {placement: {constraints: [node.hostname==n1]}}",
   );
-  expect(await adjusted(fileWithPlacement, server, earlier)).toMatchObject(withPod(pinned));
+  expect(await workloadAfterRedeploy(fileWithPlacement, server, earlierWorkload)).toMatchObject(withPod(pinnedToN1));
   const current = (await convert(file, server)).workload;
-  expect(await adjusted(file, {}, JSON.stringify(current))).toEqual(current);
+  expect(await workloadAfterRedeploy(file, {}, JSON.stringify(current))).toEqual(current);
 });
 
 test("a service reports the variables from anchors, extends, env files, secrets and configs", async () => {
@@ -140,9 +140,9 @@ configs: {c: {content: $C}}`;
 });
 
 test("enabling a pod-sharing service by name produces the same objects as enabling its profile", async () => {
-  const guest = (name: string, more = "") => `${name}: {image: b, network_mode: 'service:app', ${more}}`;
-  const text = `services: {${guest("my_debug", "profiles: [x]")}, app: {image: a}, ${guest("log")}}`;
+  const sidecar = (name: string, more = "") => `${name}: {image: b, network_mode: 'service:app', ${more}}`;
+  const text = `services: {${sidecar("my_debug", "profiles: [x]")}, app: {image: a}, ${sidecar("log")}}`;
   expect((await convert(text)).declared).toEqual(["app", "log", "my-debug"]);
-  const withGuestEnabled = await convert(text, { change: (project) => withServices(project, ["my_debug"]) });
-  expect(withGuestEnabled.objects).toEqual((await convert(text, { profiles: ["x"] })).objects);
+  const withSidecarEnabled = await convert(text, { change: (project) => withServices(project, ["my_debug"]) });
+  expect(withSidecarEnabled.objects).toEqual((await convert(text, { profiles: ["x"] })).objects);
 });

@@ -8,7 +8,7 @@ import { objectName } from "./names.ts";
  */
 export const projectNameAnnotation = "compose.wherry.io/project-name";
 
-const reserved = /^(default$|kube-|wherry-|wherry$)/;
+const reservedNamePattern = /^(default$|kube-|wherry-|wherry$)/;
 
 /**
  * Normalises a directory name or `name:` to a project name, as Compose does. The result is empty if the text has no
@@ -28,7 +28,7 @@ export function normalisedProjectName(text: string): string {
  */
 export function projectNamespace(project: string): string {
   const name = objectName(project);
-  return reserved.test(name) ? objectName(`compose-${name}`) : name;
+  return reservedNamePattern.test(name) ? objectName(`compose-${name}`) : name;
 }
 
 /**

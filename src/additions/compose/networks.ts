@@ -10,13 +10,13 @@ import type { ServiceSpec } from "./service_spec.ts";
  * A label on every pod that was generated from a Compose file. The NetworkPolicies allow traffic from pods without this
  * label, just as Docker allows traffic from the host.
  */
-const memberLabel = "compose.wherry.io/networks";
+const composePodLabel = "compose.wherry.io/networks";
 /** The label prefix for a network that belongs to a project in the pod's namespace. */
-const ownPrefix = "network.compose.wherry.io/";
+const projectNetworkPrefix = "network.compose.wherry.io/";
 /**
  * The label prefix for a network that is external or has an explicit name, and is therefore shared by all namespaces.
  */
-const sharedPrefix = "shared-network.compose.wherry.io/";
+const sharedNetworkPrefix = "shared-network.compose.wherry.io/";
 
 interface Network {
   /** Docker's name for the network, converted to a valid label name. */
@@ -35,7 +35,7 @@ function labelName(name: string): string {
 /**
  * Options of Docker's bridge driver that can restrict access. Each function returns whether the given value does so.
  */
-const restrictions: Readonly<Record<string, (value: string) => boolean>> = {
+const restrictiveOptions: Readonly<Record<string, (value: string) => boolean>> = {
   "com.docker.network.bridge.enable_icc": (value) => value === "false",
   "com.docker.network.bridge.enable_ip_masquerade": (value) => value === "false",
   "com.docker.network.bridge.host_binding_ipv4": (value) => value !== "0.0.0.0",
@@ -51,7 +51,7 @@ function networksOf({ project, reject }: Context, service: string, spec: Service
     const { external, internal, driver_opts: options } = definition;
     const name = isRecord(external) ? (external.name ?? definition.name) : definition.name;
     for (const [option, value] of Object.entries(isRecord(options) ? options : {}))
-      if (Object.hasOwn(restrictions, option) && restrictions[option]?.(String(value)))
+      if (Object.hasOwn(restrictiveOptions, option) && restrictiveOptions[option]?.(String(value)))
         reject(
           `networks.${key}.driver_opts: ${option} is not supported, so its restriction would not apply. Use separate or internal networks, or a host IP in ports, and remove the option`,
         );
@@ -77,17 +77,17 @@ export function networkNames(context: Context, service: string, spec: ServiceSpe
 
 export function networkLabels(context: Context, service: string, spec: ServiceSpec): Record<string, string> {
   const keys = networksOf(context, service, spec).map(
-    ({ name, isShared }) => (isShared ? sharedPrefix : ownPrefix) + name,
+    ({ name, isShared }) => (isShared ? sharedNetworkPrefix : projectNetworkPrefix) + name,
   );
-  return Object.fromEntries([memberLabel, ...keys].map((key) => [key, "true"]));
+  return Object.fromEntries([composePodLabel, ...keys].map((key) => [key, "true"]));
 }
 
 function peersIn({ name, isShared }: Network) {
   const podsWithLabel = (key: string) => ({ podSelector: { matchLabels: { [key]: "true" } } });
-  const anywhere = { namespaceSelector: {} };
+  const anyNamespace = { namespaceSelector: {} };
   return [
-    { ...podsWithLabel(ownPrefix + name), ...(isShared ? anywhere : {}) },
-    { ...podsWithLabel(sharedPrefix + name), ...anywhere },
+    { ...podsWithLabel(projectNetworkPrefix + name), ...(isShared ? anyNamespace : {}) },
+    { ...podsWithLabel(sharedNetworkPrefix + name), ...anyNamespace },
   ];
 }
 
@@ -106,7 +106,7 @@ export function policyOf(
   const peers = networksOf(context, service, spec).flatMap(peersIn);
   const podsWithoutNetworks = {
     namespaceSelector: {},
-    podSelector: { matchExpressions: [{ key: memberLabel, operator: "DoesNotExist" }] },
+    podSelector: { matchExpressions: [{ key: composePodLabel, operator: "DoesNotExist" }] },
   };
   const dns = {
     to: [

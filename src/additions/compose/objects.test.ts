@@ -28,8 +28,8 @@ async function convertFile(text: string, { files = {}, node, mode = 0o644 }: Con
     });
     const fileContent = files[path];
     if (fileContent !== undefined) return { kind: "file" as const, files: [localFile("", fileContent)] };
-    const inside = Object.entries(files).filter(([name]) => name.startsWith(`${path}/`));
-    const found = inside.map(([name, content]) => localFile(name.slice(path.length + 1), content));
+    const entriesInDirectory = Object.entries(files).filter(([name]) => name.startsWith(`${path}/`));
+    const found = entriesInDirectory.map(([name, content]) => localFile(name.slice(path.length + 1), content));
     return found.length === 0 ? undefined : { kind: "directory" as const, files: found };
   };
   const { objects, notes, generalNotes } = await composedObjects(project, {
@@ -274,8 +274,8 @@ services:
     healthcheck: {test: "ping -p $PASSWORD"}
     labels: {auth: $PASSWORD}
 `;
-  const convert = (word: string) =>
-    convertFile(text, { files: { "/app/.env": `PASSWORD=${word}`, "/app/db.env": "A=hidden" } });
+  const convert = (password: string) =>
+    convertFile(text, { files: { "/app/.env": `PASSWORD=${password}`, "/app/db.env": "A=hidden" } });
   const [one, other] = [await convert("swordfish"), await convert("marlin")];
   expect(JSON.stringify(one.find("Deployment", "db"))).not.toMatch(/swordfish|hidden/);
   expect(one.container("db").env).toContainEqual({ name: "PLAIN", value: "visible" });

@@ -46,7 +46,9 @@ export async function composedObjects(
   const generalNotes = new Set<string>();
   const notes = new Set([...project.notes, ...ignoredProjectKeyNotes(project)]);
   const note = (text: string) => void notes.add(text);
-  const specs = new Map(Object.entries(project.services).map(([name, one]) => [name, readService(name, one, note)]));
+  const specs = new Map(
+    Object.entries(project.services).map(([name, definition]) => [name, readService(name, definition, note)]),
+  );
   if (specs.size === 0)
     throw new ComposeError(
       "no service is defined, or all services are in profiles: select a profile with --profile NAME",
@@ -54,14 +56,14 @@ export async function composedObjects(
   const names = objectNames([...specs.keys()]);
   for (const [service, spec] of specs) specs.set(service, await withLabelFiles(effects.files, spec));
   const rejections = new Set<string>();
-  const supporting = new Map<string, ComposedObject>();
+  const supportingObjects = new Map<string, ComposedObject>();
   const context: Context = {
     project,
     directories: effects.directories,
     specs,
     names,
     labels: { [projectLabel]: objectName(project.name) },
-    add: (object) => void supporting.set(`${object.kind}/${object.metadata.name}`, object),
+    add: (object) => void supportingObjects.set(`${object.kind}/${object.metadata.name}`, object),
     origins: new Map(),
     note,
     generalNote: (text) => void generalNotes.add(text),
@@ -72,9 +74,9 @@ export async function composedObjects(
     workloads.push([service, spec, await workloadOf(context, effects.files, service, spec)]);
   const configText = [
     ...workloads.map(([, , workload]) => workload.configText),
-    ...[...supporting.values()].map(textIn),
+    ...[...supportingObjects.values()].map(configMapText),
   ].join("\n");
-  const network = workloads.flatMap(([service, spec]) => networkObjectsOf(context, service, spec, configText));
+  const networkObjects = workloads.flatMap(([service, spec]) => networkObjectsOf(context, service, spec, configText));
   if (rejections.size > 0 && !isLenient)
     throw new ComposeError(
       `nothing was changed, because the project would lose data or a protection:\n  ${[...rejections].join("\n  ")}`,
@@ -82,7 +84,7 @@ export async function composedObjects(
   return {
     project: objectName(project.name),
     ownNamespace: projectNamespace(project.name),
-    objects: [...supporting.values(), ...network, ...workloads.map(([, , { object }]) => object)],
+    objects: [...supportingObjects.values(), ...networkObjects, ...workloads.map(([, , { object }]) => object)],
     services: workloads.flatMap(([, , { services }]) => services),
     declared: [...names.values(), ...Object.keys(project.inactive ?? {}).map(objectName)],
     notes: mergeSimilarNotes([...notes]),
@@ -107,10 +109,10 @@ async function withLabelFiles(files: ProjectFiles, spec: ServiceSpec): Promise<S
 function mergeSimilarNotes(notes: readonly string[]): string[] {
   const counts = new Map<string, { readonly first: string; count: number }>();
   for (const note of notes) {
-    const rest = note.replace(/^services\.[^.]+\./, "");
-    const same = counts.get(rest);
-    if (same === undefined) counts.set(rest, { first: note, count: 1 });
-    else same.count++;
+    const textWithoutService = note.replace(/^services\.[^.]+\./, "");
+    const entry = counts.get(textWithoutService);
+    if (entry === undefined) counts.set(textWithoutService, { first: note, count: 1 });
+    else entry.count++;
   }
   return [...counts.values()].map(({ first, count }) =>
     count === 1 ? first : `${first} (also applies to ${count - 1} other service${count === 2 ? "" : "s"})`,
@@ -121,7 +123,7 @@ function mergeSimilarNotes(notes: readonly string[]): string[] {
  * Returns the text of a ConfigMap, or "" for other kinds. The text matters because a copied file, such as a proxy's
  * configuration, can refer to services.
  */
-function textIn(object: ComposedObject): string {
+function configMapText(object: ComposedObject): string {
   return isRecord(object.data) && object.kind === "ConfigMap" ? Object.values(object.data).join("\n") : "";
 }
 

@@ -13,7 +13,7 @@ type Fields = Readonly<Record<string, unknown>>;
 type Members = readonly (readonly [string, ServiceSpec])[];
 
 /** Docker's default stop grace period. */
-const graceSeconds = 10;
+const defaultGraceSeconds = 10;
 const supportedNetworkModes = ["", "host", "none", "bridge", "default"];
 
 /** The pod-level fields and the /etc/hosts settings. `members` are the services in the pod, starting with `service`. */
@@ -42,26 +42,26 @@ export function podSettings(
   );
   const extraHosts = Object.entries(spec.extra_hosts ?? {});
   const nodeHosts = extraHosts.flatMap(([name, ip]) => (ip === "host-gateway" && /^[\w.-]+$/.test(name) ? [name] : []));
-  const entries = extraHosts.flatMap(([name, ip]) => {
+  const fixedHosts = extraHosts.flatMap(([name, ip]) => {
     if (nodeHosts.includes(name)) return [];
     if (ip !== null && /^[\d.]+$|^[\da-f.]*:[\da-f.:]+$/i.test(ip)) return [[name, ip] as const];
     throw new ComposeError(`services.${service}.extra_hosts: ${name} is "${ip}", which is not an IP address`);
   });
   // Kubernetes rejects upper-case letters and underscores in hostAliases, so such names go in `otherHosts`.
-  const invalidAliasEntries = entries.filter(([name]) => /^[\w.-]+$/.test(name) && /[A-Z_]/.test(name));
-  const aliases = entries
+  const invalidAliasEntries = fixedHosts.filter(([name]) => /^[\w.-]+$/.test(name) && /[A-Z_]/.test(name));
+  const aliases = fixedHosts
     .filter((one) => !invalidAliasEntries.includes(one))
     .map(([name, ip]) => ({ ip, hostnames: [name] }));
   const hasOwnDns = (spec.dns ?? []).length > 0;
   const serviceHosts = hasOwnDns
     ? [...context.specs].flatMap(([other, serviceSpec]) => serviceNamesOf(context, other, serviceSpec))
     : [];
-  const isHost = spec.network_mode === "host";
+  const usesHostNetwork = spec.network_mode === "host";
   const sharesProcesses = specs.some(({ pid }) => members.some(([name]) => pid === `service:${name}`));
   const fields = {
-    ...(isHost ? { hostNetwork: true } : hostnameOf(context, service, spec)),
+    ...(usesHostNetwork ? { hostNetwork: true } : hostnameOf(context, service, spec)),
     ...fieldIfSet("hostAliases", aliases),
-    ...fieldIfSet("dnsPolicy", hasOwnDns ? "None" : isHost ? "ClusterFirstWithHostNet" : undefined),
+    ...fieldIfSet("dnsPolicy", hasOwnDns ? "None" : usesHostNetwork ? "ClusterFirstWithHostNet" : undefined),
     ...dnsConfigOf(spec),
     ...(spec.pid === "host" ? { hostPID: true } : {}),
     ...(spec.ipc === "host" ? { hostIPC: true } : {}),
@@ -69,7 +69,7 @@ export function podSettings(
     ...fieldIfSet("runtimeClassName", runtimeClassOf(context, service, spec)),
     // Kubernetes accepts a stop signal only for a known operating system.
     ...(specs.some((serviceSpec) => serviceSpec.stop_signal !== undefined) ? { os: { name: "linux" } } : {}),
-    terminationGracePeriodSeconds: Math.max(...gracePeriods.map((grace) => grace ?? graceSeconds)),
+    terminationGracePeriodSeconds: Math.max(...gracePeriods.map((grace) => grace ?? defaultGraceSeconds)),
     securityContext: security,
   };
   const hosts = {
@@ -137,9 +137,10 @@ function checkNamespaces({ note, reject }: Context, service: string, spec: Servi
 function hostnameOf({ note }: Context, service: string, { hostname, domainname }: ServiceSpec): Fields {
   if (domainname) note(`services.${service}.domainname is used only for DNS; the container's domain name is not set`);
   if (!hostname) return {};
-  const valid = hostname.toLowerCase().replaceAll("_", "-");
-  if (valid !== hostname) note(`services.${service}.hostname: the container's own hostname is ${valid}`);
-  return valid.includes(".") ? { hostnameOverride: valid } : { hostname: valid };
+  const validHostname = hostname.toLowerCase().replaceAll("_", "-");
+  if (validHostname !== hostname)
+    note(`services.${service}.hostname: the container's own hostname is ${validHostname}`);
+  return validHostname.includes(".") ? { hostnameOverride: validHostname } : { hostname: validHostname };
 }
 
 function dnsConfigOf({ dns, dns_search: searches, dns_opt: dnsOptions }: ServiceSpec): Fields {

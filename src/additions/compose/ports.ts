@@ -16,15 +16,15 @@ export const hasHostIp = ({ host_ip: ip = "" }: PortSpec) => !["", "0.0.0.0", ":
 export function portsOf(context: Context, service: string, spec: ServiceSpec): Ports {
   const { ports = [] } = spec;
   const note = (text: string) => context.note(`services.${service}.ports: ${text}`);
-  const none = { balanced: [], onHost: [] };
-  if (ports.length === 0) return none;
+  const noPorts = { balanced: [], onHost: [] };
+  if (ports.length === 0) return noPorts;
   if (spec.network_mode === "host") {
     note("they are ignored with network_mode: host, as in Docker");
-    return none;
+    return noPorts;
   }
   if (isIsolated(context, service, spec)) {
     note("they are not published, as in Docker, because the service has no network that is not internal");
-    return none;
+    return noPorts;
   }
   const publishable = ports.filter((port) => {
     const { published, target, host_ip: ip = "" } = port;
@@ -36,9 +36,9 @@ export function portsOf(context: Context, service: string, spec: ServiceSpec): P
   });
   // A port that is listed for both IPv4 and IPv6 is published once.
   const keyOf = (port: PortSpec) => `${port.protocol} ${port.published} ${hasHostIp(port) ? port.host_ip : ""}`;
-  const unique = [...new Map(publishable.map((port) => [keyOf(port), port])).values()];
-  const onHost = unique.filter((port) => port.mode === "host" || hasHostIp(port));
-  const balanced = unique.filter((port) => !onHost.includes(port));
+  const uniquePorts = [...new Map(publishable.map((port) => [keyOf(port), port])).values()];
+  const onHost = uniquePorts.filter((port) => port.mode === "host" || hasHostIp(port));
+  const balanced = uniquePorts.filter((port) => !onHost.includes(port));
   if (balanced.length > 0)
     note(
       "they are published on IPv4 only. A server that does not run the service forwards them, and hides the client's address",

@@ -24,19 +24,21 @@ const errorOf = (files: Readonly<Record<string, string>>) =>
   );
 
 describe("several files are merged by the specification's rules", () => {
-  const merged = async (one: string, other: string) => {
+  const mergedService = async (one: string, other: string) => {
     const text = (service: string) => `services:\n  foo:\n${service.replace(/^/gm, "    ")}`;
     return (await project({ "compose.yaml": text(one), "compose.override.yaml": text(other) })).services.foo;
   };
   test("maps are merged by key, and lists are concatenated", async () => {
-    const service = await merged("labels: {a: '1', b: '2'}\ndns: [1.1.1.1]", "labels: [b=3]\ndns: 8.8.8.8");
+    const service = await mergedService("labels: {a: '1', b: '2'}\ndns: [1.1.1.1]", "labels: [b=3]\ndns: 8.8.8.8");
     expect(service).toMatchObject({ labels: { a: "1", b: "3" }, dns: ["1.1.1.1", "8.8.8.8"] });
   });
   test("a later command replaces the earlier one, also in string form", async () => {
-    expect(await merged("command: [echo, foo]", "command: echo 'b a r'")).toMatchObject({ command: ["echo", "b a r"] });
+    expect(await mergedService("command: [echo, foo]", "command: echo 'b a r'")).toMatchObject({
+      command: ["echo", "b a r"],
+    });
   });
   test("volumes are merged by target, and ports by the full mapping", async () => {
-    const service = await merged(
+    const service = await mergedService(
       "volumes: [foo:/work]\nports: ['80:80']",
       "volumes: [bar:/work]\nports: ['80:80', '81:80']",
     );
@@ -48,10 +50,10 @@ describe("several files are merged by the specification's rules", () => {
   });
   test("!reset removes a value, and !override replaces it", async () => {
     const base = "ports: ['8080:80']\nenvironment: {FOO: BAR, KEPT: yes}";
-    expect(await merged(base, "ports: !reset []\nenvironment:\n  FOO: !reset null")).toEqual({
+    expect(await mergedService(base, "ports: !reset []\nenvironment:\n  FOO: !reset null")).toEqual({
       environment: { KEPT: "yes" },
     });
-    expect(await merged(base, "ports: !override\n  - '8443:443'")).toMatchObject({
+    expect(await mergedService(base, "ports: !override\n  - '8443:443'")).toMatchObject({
       ports: [{ target: 443, published: 8443 }],
     });
   });

@@ -4,7 +4,7 @@ import { derivedDomains, isCoolifyTemplate } from "./coolify.ts";
 import { parseEnvFile } from "./env_file.ts";
 import { interpolate, interpolateAll, type Variables, VariableUses } from "./interpolation.ts";
 import { type Directive, mergeTrees } from "./merge.ts";
-import { longForm, type Tree } from "./short_syntax.ts";
+import { type Tree, toLongSyntax } from "./short_syntax.ts";
 import { type YamlNumber, yamlNumber } from "./yaml_scalars.ts";
 
 /** The interface for reading the files that a Compose file refers to. */
@@ -69,7 +69,7 @@ export interface Project {
   readonly notes: readonly string[];
 }
 
-export const credentialName = /PASS|SECRET|TOKEN|KEY|AUTH|CREDENTIAL|_PWD?$|DSN|(DATABASE|DB|REDIS)_UR[LI]/i;
+export const credentialNamePattern = /PASS|SECRET|TOKEN|KEY|AUTH|CREDENTIAL|_PWD?$|DSN|(DATABASE|DB|REDIS)_UR[LI]/i;
 const sectionNames = ["services", "volumes", "configs", "secrets", "networks"] as const;
 
 /** Reads and merges the files that were given with -f. Throws ComposeError if they are invalid. */
@@ -78,8 +78,9 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   if (first === undefined) throw new ComposeError("no Compose file was given");
   const directory = options.directory ?? directoryOf(first.path);
   const notes = new Set<string>();
-  const unset = (variable: string) => void notes.add(`the variable ${variable} is not set, so an empty string is used`);
-  const rewritten = (where: string, { source, text }: YamlNumber) =>
+  const onUnset = (variable: string) =>
+    void notes.add(`the variable ${variable} is not set, so an empty string is used`);
+  const onNumberRewritten = (where: string, { source, text }: YamlNumber) =>
     void notes.add(`${where}: YAML reads ${source} as the number ${text}; quote it to keep it as written`);
   const shell = withoutUndefined(options.environment);
   const dotEnv: Record<string, string> = {};
@@ -87,25 +88,29 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
     const text = await options.files.readText(path);
     if (text === undefined && options.envFiles !== undefined)
       throw new ComposeError(`the environment file ${path} does not exist`);
-    Object.assign(dotEnv, parseEnvFile(text ?? "", path, shell, { earlier: dotEnv, unset }));
+    Object.assign(dotEnv, parseEnvFile(text ?? "", path, shell, { earlier: dotEnv, unset: onUnset }));
   }
   const inputVariables = { ...dotEnv, ...shell };
-  const nameInFile = await nameIn(sources, { values: inputVariables, unset });
+  const nameInFile = await nameIn(sources, { values: inputVariables, unset: onUnset });
   const name = inputVariables.COMPOSE_PROJECT_NAME || nameInFile || directory.slice(directory.lastIndexOf("/") + 1);
   const allText = sources.map(({ text }) => text).join("\n");
   const domains = derivedDomains(allText, inputVariables);
   const environment: Readonly<Record<string, string>> = { ...inputVariables, ...domains, COMPOSE_PROJECT_NAME: name };
   const substitutedTexts = new Set<string>();
   const credentials = new Set<string>();
-  const substituted = (text: string, variables: readonly string[]) => {
+  const onSubstituted = (text: string, variables: readonly string[]) => {
     substitutedTexts.add(text);
     for (const variable of variables) {
       const value = environment[variable] ?? "";
-      if (credentialName.test(variable) && value.length >= 4) credentials.add(value);
+      if (credentialNamePattern.test(variable) && value.length >= 4) credentials.add(value);
     }
   };
   const references: References = { uses: new Map(), relativePaths: new Set() };
-  const reader = new Reader(options.files, { values: environment, unset, rewritten, substituted }, references);
+  const reader = new Reader(
+    options.files,
+    { values: environment, unset: onUnset, rewritten: onNumberRewritten, substituted: onSubstituted },
+    references,
+  );
   let combined: Tree = {};
   for (const source of sources) {
     const { tree, directives } = await reader.read(source, directory);
@@ -261,7 +266,7 @@ class Reader {
       if (service !== null && !isRecord(service)) throw new ComposeError(`${path}: services.${name} must be a map`);
       const uses = this.#recordUses(`services.${name}`, service);
       services[name] = await this.#resolveExtends(
-        longForm(service ?? {}, `services.${name}`, resolve),
+        toLongSyntax(service ?? {}, `services.${name}`, resolve),
         name,
         interpolated,
         directory,
@@ -270,14 +275,14 @@ class Reader {
     }
     for (const [name, config] of Object.entries(isRecord(interpolated.configs) ? interpolated.configs : {}))
       this.#recordUses(`configs.${name}`, config);
-    const files = (sectionName: string) =>
+    const withResolvedFiles = (sectionName: string) =>
       Object.fromEntries(
         Object.entries(isRecord(interpolated[sectionName]) ? interpolated[sectionName] : {}).map(([name, entry]) => [
           name,
           isRecord(entry) && typeof entry.file === "string" ? { ...entry, file: resolve(entry.file) } : entry,
         ]),
       );
-    const resolved = { services, configs: files("configs"), secrets: files("secrets") };
+    const resolved = { services, configs: withResolvedFiles("configs"), secrets: withResolvedFiles("secrets") };
     const volumes = isRecord(interpolated.volumes)
       ? { volumes: withResolvedDevices(interpolated.volumes, resolve) }
       : {};
@@ -318,7 +323,7 @@ class Reader {
     return uses;
   }
 
-  async #source(path: string, why: string): Promise<Source> {
+  async #readSource(path: string, why: string): Promise<Source> {
     const text = await this.#files.readText(path);
     if (text === undefined) throw new ComposeError(`file ${path} does not exist (${why})`);
     return { path, text };
@@ -337,23 +342,23 @@ class Reader {
     const resolve = (one: unknown) => resolvePath(directory, String(one), this.#home);
     const paths = [path].flat().map(resolve);
     const base = projectDirectory === undefined ? directoryOf(paths[0] ?? directory) : resolve(projectDirectory);
-    const { values: outer } = this.#variables;
+    const { values: outerValues } = this.#variables;
     const envFileValues: Record<string, string> = {};
     for (const file of envFiles === undefined ? [`${base}/.env`] : [envFiles].flat().map(resolve)) {
       const text =
         envFiles === undefined
           ? await this.#files.readText(file)
-          : (await this.#source(file, "referenced by include")).text;
+          : (await this.#readSource(file, "referenced by include")).text;
       Object.assign(
         envFileValues,
-        parseEnvFile(text ?? "", file, outer, { earlier: envFileValues, unset: this.#variables.unset }),
+        parseEnvFile(text ?? "", file, outerValues, { earlier: envFileValues, unset: this.#variables.unset }),
       );
     }
-    const variables = { ...this.#variables, values: { ...envFileValues, ...outer } };
+    const variables = { ...this.#variables, values: { ...envFileValues, ...outerValues } };
     const reader = new Reader(this.#files, variables, this.#references, this.#includeStack);
     let tree: Tree = {};
     for (const one of paths) {
-      const read = await reader.read(await this.#source(one, "referenced by include"), base);
+      const read = await reader.read(await this.#readSource(one, "referenced by include"), base);
       tree = mergeTrees(tree, read.tree, read.directives);
     }
     return tree;
@@ -368,7 +373,7 @@ class Reader {
     let tree = file;
     let origin = directory;
     if (typeof baseFile === "string") {
-      const source = await this.#source(resolvePath(directory, baseFile, this.#home), `referenced by ${where}`);
+      const source = await this.#readSource(resolvePath(directory, baseFile, this.#home), `referenced by ${where}`);
       origin = directoryOf(source.path);
       tree = this.#interpolateFile((await parse(source.path, source.text)).value) as Tree;
     } else if (base === name) throw new ComposeError(`${where}: it extends itself`);
@@ -376,8 +381,8 @@ class Reader {
     if (!isRecord(baseService)) throw new ComposeError(`${where}: there is no service ${String(base)}`);
     uses.addAll(this.#usesOf.get(baseService));
     const resolve = (path: string) => this.#resolve(origin, path);
-    const long = longForm(baseService, `services.${String(base)}`, resolve);
-    return mergeTrees(await this.#resolveExtends(long, String(base), tree, origin, uses), own);
+    const baseLongForm = toLongSyntax(baseService, `services.${String(base)}`, resolve);
+    return mergeTrees(await this.#resolveExtends(baseLongForm, String(base), tree, origin, uses), own);
   }
 }
 

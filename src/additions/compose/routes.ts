@@ -56,29 +56,30 @@ function traefikRoutes(labels: Labels, labelsOfAllServices: readonly Labels[]): 
       [];
     const hosts = [...hostPart.matchAll(/[`"]([^`"]*)[`"]/g)].map(([, host = ""]) => host.toLowerCase());
     const serviceName = option("service")?.toLowerCase();
-    const backend = (name: string) =>
+    const backendOption = (name: string) =>
       labels.get(`traefik.http.services.${serviceName ?? [...services][0]}.loadbalancer.${name}`);
     const entryPoints = listOf(option("entrypoints"));
     const isSecure = option("tls") === "true" || entryPoints.some((name) => /^(websecure|https)$/.test(name));
-    const middleware = listOf(option("middlewares")?.toLowerCase()).find((name) => !isHarmless(name));
-    const entryPoint = entryPoints.find((name) => !/^(web|websecure|https?)$/.test(name));
+    const unsupportedMiddleware = listOf(option("middlewares")?.toLowerCase()).find((name) => !isHarmless(name));
+    const customEntryPoint = entryPoints.find((name) => !/^(web|websecure|https?)$/.test(name));
     const obstacles = [
       (hosts.length === 0 || !hosts.every(isHost)) && `the rule of the router ${router} is not supported`,
-      middleware !== undefined && `the middleware ${middleware} is not supported, and it may restrict access`,
-      entryPoint !== undefined && `the entry point ${entryPoint} may not be public`,
+      unsupportedMiddleware !== undefined &&
+        `the middleware ${unsupportedMiddleware} is not supported, and it may restrict access`,
+      customEntryPoint !== undefined && `the entry point ${customEntryPoint} may not be public`,
       option("tls.options") !== undefined && "tls.options is not supported, and it may require client certificates",
       serviceName !== undefined &&
         !services.has(serviceName) &&
         `the Traefik service ${serviceName} is defined elsewhere`,
-      (backend("server.scheme") ?? "http") !== "http" && "the backend does not use plain HTTP",
+      (backendOption("server.scheme") ?? "http") !== "http" && "the backend does not use plain HTTP",
     ];
     const tls = option("tls.certresolver") ? "auto" : isSecure ? "internal" : undefined;
-    const port = Number(backend("server.port")) || undefined;
+    const port = Number(backendOption("server.port")) || undefined;
     return { hosts, path, port, tls, obstacle: obstacles.find((text) => text !== false) };
   });
   const unsupportedKey = keys.find((key) => /^traefik\.(tcp|udp)\.routers\.|^traefik\.(.+\.)?frontend\./.test(key));
-  const isDefault = routes.length === 0 && labels.get("traefik.enable") === "true";
-  if (unsupportedKey === undefined && !isDefault) return routes;
+  const usesDefaultRouter = routes.length === 0 && labels.get("traefik.enable") === "true";
+  if (unsupportedKey === undefined && !usesDefaultRouter) return routes;
   const obstacle = unsupportedKey === undefined ? "no router has a rule" : `${unsupportedKey} is not supported`;
   return [...routes, { hosts: [], path: "/", port: undefined, tls: undefined, obstacle }];
 }
@@ -131,23 +132,24 @@ function coolifyRoutes({ project, note }: Context, service: string, { environmen
 export function routesOf(context: Context, service: string, spec: ServiceSpec): Route[] {
   const { specs, names, note } = context;
   const labels = labelsOf(spec);
-  const all = [
+  const parsedRoutes = [
     ...traefikRoutes(labels, [...specs.values()].map(labelsOf)),
     ...caddyRoutes(labels),
     ...coolifyRoutes(context, service, spec),
   ];
-  const [proxy] =
+  const [proxyService] =
     [...specs].find(([, { ports }]) => ports?.some(({ published }) => published === 80 || published === 443)) ?? [];
-  const declared = new Set([
+  const declaredPorts = new Set([
     ...(spec.ports ?? []).map(({ target }) => target),
     ...(spec.expose ?? []).map((text) => Number.parseInt(text, 10)),
   ]);
   // Nodes report an image's exposed ports only for a pod's main service, not for services that share its network.
   const canUseImagePort = ownerOf(specs, service) === service;
-  const routes = all.map((route) => {
-    const port = route.port ?? (declared.size > 0 ? Math.min(...declared) : undefined);
+  const routes = parsedRoutes.map((route) => {
+    const port = route.port ?? (declaredPorts.size > 0 ? Math.min(...declaredPorts) : undefined);
     const proxyConflict =
-      proxy && `the service ${proxy} publishes port 80 or 443, and it cannot see the labels of pods. Remove it`;
+      proxyService &&
+      `the service ${proxyService} publishes port 80 or 443, and it cannot see the labels of pods. Remove it`;
     return {
       ...route,
       port,

@@ -14,7 +14,7 @@ interface Template {
   };
 }
 
-const hostname = "kubernetes.io/hostname";
+const hostnameLabel = "kubernetes.io/hostname";
 
 /** Returns a copy of the workload's pod template, which the caller may modify. */
 function templateOf(workload: unknown): Template | undefined {
@@ -42,10 +42,11 @@ export function withRunningTemplate<T extends object>(workload: T, applied: unkn
     ) ?? [];
   const running = templateOf(applied);
   if (next === undefined || running === undefined || requiredDirectories(next).length === 0) return workload;
-  const node = running.spec.nodeSelector?.[hostname];
+  const node = running.spec.nodeSelector?.[hostnameLabel];
   const isMounted = ({ path }: { readonly path: string }) =>
     running.spec.volumes?.some(({ hostPath }) => hostPath?.path === path);
-  if (node !== undefined && requiredDirectories(next).some(isMounted)) next.spec.nodeSelector ??= { [hostname]: node };
+  if (node !== undefined && requiredDirectories(next).some(isMounted))
+    next.spec.nodeSelector ??= { [hostnameLabel]: node };
   const legacyTemplate = structuredClone(next);
   for (const hostPath of requiredDirectories(legacyTemplate)) hostPath.type = "DirectoryOrCreate";
   const isPinnedByMount = mounts.some(({ backing }) => backing.type === "hostPath" && backing.node !== undefined);

@@ -60,7 +60,7 @@ const Ulimits = z.record(
   z.union([integer, z.object({ soft: integer, hard: integer })]),
 );
 
-const Amounts = z.object({ cpus: text.optional(), memory: text.optional() });
+const ResourceAmounts = z.object({ cpus: text.optional(), memory: text.optional() });
 
 const Deploy = z.object({
   mode: z.enum(["global", "replicated", "replicated-job", "global-job"]).optional(),
@@ -71,8 +71,8 @@ const Deploy = z.object({
   placement: z.object({ constraints: texts.optional() }).optional(),
   resources: z
     .object({
-      limits: Amounts.extend({ pids: number.optional() }).optional(),
-      reservations: Amounts.extend({ devices: z.array(DeviceRequestSpec).optional() }).optional(),
+      limits: ResourceAmounts.extend({ pids: number.optional() }).optional(),
+      reservations: ResourceAmounts.extend({ devices: z.array(DeviceRequestSpec).optional() }).optional(),
     })
     .optional(),
   restart_policy: z.object({ condition: z.string().optional() }).optional(),
@@ -201,22 +201,23 @@ export type ServiceSpec = z.infer<typeof ServiceSpec>;
  * Validates a service's definition and returns its spec. Calls `warn` with the reason for each unsupported key. Throws
  * ComposeError for an invalid value, or for a key that is not in the Compose specification.
  */
-export function readService(name: string, service: Tree, note: (text: string) => void): ServiceSpec {
+export function readService(name: string, service: Tree, warn: (text: string) => void): ServiceSpec {
   for (const key of Object.keys(service)) {
     if (key in fields || key.startsWith("x-") || service[key] === null) continue;
-    const why = unsupportedKeys[key];
-    if (why === undefined) throw new ComposeError(`services.${name}.${key}: the Compose specification has no such key`);
-    note(`services.${name}.${key} is not supported and is ignored: ${why}`);
+    const reason = unsupportedKeys[key];
+    if (reason === undefined)
+      throw new ComposeError(`services.${name}.${key}: the Compose specification has no such key`);
+    warn(`services.${name}.${key} is not supported and is ignored: ${reason}`);
   }
   const parsed = ServiceSpec.safeParse(service, { reportInput: true });
   if (parsed.success) {
-    for (const text of ignoredKeyNotes(service, parsed.data)) note(`services.${name}.${text}`);
+    for (const text of ignoredKeyNotes(service, parsed.data)) warn(`services.${name}.${text}`);
     return parsed.data;
   }
   const [issue] = parsed.error.issues;
-  const where = `services.${name}.${issue?.path.join(".")}`;
+  const fieldPath = `services.${name}.${issue?.path.join(".")}`;
   if (issue?.input === null || issue?.input === "")
-    throw new ComposeError(`${where} is empty: give it a value, or remove the key`);
-  if (issue?.input === undefined) throw new ComposeError(`${where} is missing`);
-  throw new ComposeError(`${where} cannot be ${JSON.stringify(issue.input)}: ${issue.message}`);
+    throw new ComposeError(`${fieldPath} is empty: give it a value, or remove the key`);
+  if (issue?.input === undefined) throw new ComposeError(`${fieldPath} is missing`);
+  throw new ComposeError(`${fieldPath} cannot be ${JSON.stringify(issue.input)}: ${issue.message}`);
 }

@@ -51,8 +51,8 @@ export function networkObjectsOf(
   const selector = selectorOf(context, service);
   // The pod's "members" are this service and the services that share its network.
   const members = membersOf(specs, service);
-  const routes = members.map(([member, own]) => [member, routesOf(context, member, own)] as const);
-  const routedPorts = routes.flatMap(([, own]) => own.flatMap(({ port }) => port ?? []));
+  const routes = members.map(([member, memberSpec]) => [member, routesOf(context, member, memberSpec)] as const);
+  const routedPorts = routes.flatMap(([, memberRoutes]) => memberRoutes.flatMap(({ port }) => port ?? []));
   const dockerNames = dockerDnsNames(context, service, spec);
   const exposedPorts = exposedPortsOf(service, spec, dockerNames, configText, routedPorts);
   const serviceNames = serviceNamesOf(context, service, spec);
@@ -83,7 +83,7 @@ export function networkObjectsOf(
     },
   });
   const { balanced, onHost } = portsOf(context, service, spec);
-  const published: ComposedObject = {
+  const publishedService: ComposedObject = {
     apiVersion: "v1",
     kind: "Service",
     metadata: {
@@ -99,13 +99,13 @@ export function networkObjectsOf(
       ports: balanced.map(({ target, published: port = target, protocol }) => portOf({ port, protocol }, target)),
     },
   };
-  const toImagePort: ComposedObject = {
+  const imagePortServiceObject: ComposedObject = {
     apiVersion: "v1",
     kind: "Service",
     metadata: { name: imagePortService(name), labels, annotations: { [serveUnreadyAnnotation]: "true" } },
     spec: { selector, ports: [{ name: "http", port: 80, targetPort: imagePortName, protocol: "TCP" }] },
   };
-  const usesImagePort = routes.some(([, own]) => own.some(({ port }) => port === undefined));
+  const usesImagePort = routes.some(([, memberRoutes]) => memberRoutes.some(({ port }) => port === undefined));
   if (usesImagePort)
     note(`services.${service}.labels: no port is given, so requests go to the lowest port that the image exposes`);
   const publicPorts = [...balanced, ...onHost.filter((port) => !isLoopback(port))].map(({ target, protocol }) => ({
@@ -115,9 +115,9 @@ export function networkObjectsOf(
   return [
     ...policyOf(context, service, spec, selector, publicPorts),
     ...serviceNames.map(clusterIpService),
-    ...(balanced.length === 0 ? [] : [published]),
-    ...(usesImagePort ? [toImagePort] : []),
-    ...routes.flatMap(([member, own]) => ingressesOf(context, member, name, own)),
+    ...(balanced.length === 0 ? [] : [publishedService]),
+    ...(usesImagePort ? [imagePortServiceObject] : []),
+    ...routes.flatMap(([member, memberRoutes]) => ingressesOf(context, member, name, memberRoutes)),
   ];
 }
 
@@ -127,7 +127,7 @@ function noteNameDifferences(context: Context, service: string, spec: ServiceSpe
     note(
       `services.${service}.deploy.replicas: the service's name is one address for all replicas, which have no numbered names. For one address per replica, set deploy.endpoint_mode: dnsrr`,
     );
-  const networksOf = (name: string, own: ServiceSpec) => networkNames(context, name, own).sort().join();
+  const networksOf = (name: string, serviceSpec: ServiceSpec) => networkNames(context, name, serviceSpec).sort().join();
   for (const alias of aliasesOf(context, service, spec))
     for (const [other, otherSpec] of specs) {
       const isShared = other !== service && [other, ...aliasesOf(context, other, otherSpec)].includes(alias);
@@ -142,13 +142,15 @@ function noteNameDifferences(context: Context, service: string, spec: ServiceSpe
 export function serviceNamesOf(context: Context, service: string, spec: ServiceSpec): string[] {
   const { specs, names } = context;
   if (spec.network_mode === "none" || ownerOf(specs, service) !== service) return [];
-  const asNames = (owner: string, own: ServiceSpec) =>
-    aliasesOf(context, owner, own).flatMap((alias) => (/^[A-Za-z][\w-]*$/.test(alias) ? [objectName(alias)] : []));
-  const ownAliases = asNames(service, spec);
+  const aliasObjectNames = (owner: string, ownerSpec: ServiceSpec) =>
+    aliasesOf(context, owner, ownerSpec).flatMap((alias) =>
+      /^[A-Za-z][\w-]*$/.test(alias) ? [objectName(alias)] : [],
+    );
+  const ownAliases = aliasObjectNames(service, spec);
   const otherAliases =
     ownAliases.length === 0
       ? []
-      : [...specs].flatMap(([other, otherSpec]) => (other === service ? [] : asNames(other, otherSpec)));
+      : [...specs].flatMap(([other, otherSpec]) => (other === service ? [] : aliasObjectNames(other, otherSpec)));
   const taken = new Set([...names.values(), ...otherAliases]);
   return [...new Set([names.get(service) ?? service, ...ownAliases.filter((alias) => !taken.has(alias))])];
 }
@@ -171,14 +173,14 @@ function portOf({ port, protocol }: ExposedPort, targetPort: number) {
 
 /** The service's network aliases, link aliases and container name. */
 function aliasesOf({ specs }: Context, service: string, spec: ServiceSpec): string[] {
-  const own = Object.values(spec.networks ?? {}).flatMap(({ aliases = [] }) => aliases);
-  const linked = [...specs.values()].flatMap(({ links = [] }) =>
+  const networkAliases = Object.values(spec.networks ?? {}).flatMap(({ aliases = [] }) => aliases);
+  const linkAliases = [...specs.values()].flatMap(({ links = [] }) =>
     links.flatMap((link) => {
       const [other, alias] = link.split(":");
       return other === service && alias !== undefined ? [alias] : [];
     }),
   );
-  const all = [...own, ...linked, ...(spec.container_name === undefined ? [] : [spec.container_name])];
+  const all = [...networkAliases, ...linkAliases, ...(spec.container_name === undefined ? [] : [spec.container_name])];
   return [...new Set(all)];
 }
 
@@ -187,14 +189,14 @@ function exposedPortsOf(
   spec: ServiceSpec,
   names: readonly string[],
   configText: string,
-  routed: readonly number[],
+  routedPorts: readonly number[],
 ): ExposedPort[] {
   const exposedPorts = new Map<string, ExposedPort>();
   const add = (port: number, protocol: ExposedPort["protocol"] = "tcp") => {
     if (port > 0 && port <= 65535) exposedPorts.set(`${protocol} ${port}`, { port, protocol });
   };
   for (const { target, protocol } of spec.ports ?? []) add(target, protocol);
-  for (const port of routed) add(port);
+  for (const port of routedPorts) add(port);
   for (const text of spec.expose ?? []) {
     const [ports = "", protocol] = text.split("/");
     for (const port of parsePortRange(ports, `services.${service}.expose`))

@@ -10,24 +10,24 @@ export type Tree = Readonly<Record<string, unknown>>;
  * Converts a service's definition to the long syntax. `where` is its location for error messages, such as
  * "services.web". `resolve` makes a relative path absolute.
  */
-export function longForm(service: Tree, where: string, resolve: (path: string) => string): Tree {
+export function toLongSyntax(service: Tree, where: string, resolve: (path: string) => string): Tree {
   const out: Record<string, unknown> = { ...service };
   const convertKey = (key: string, convert: (value: unknown, at: string) => unknown) => {
     if (service[key] !== undefined && service[key] !== null) out[key] = convert(service[key], `${where}.${key}`);
   };
   for (const key of ["environment", "labels", "annotations", "sysctls"]) convertKey(key, keyValueParser("="));
-  convertKey("extra_hosts", hosts);
+  convertKey("extra_hosts", parseExtraHosts);
   for (const key of ["depends_on", "networks"]) convertKey(key, namesToMap);
   for (const key of ["command", "entrypoint"])
     convertKey(key, (value) => (typeof value === "string" ? shellSplit(value) : value));
   for (const key of ["dns", "dns_opt", "dns_search", "tmpfs", "profiles"]) convertKey(key, (value) => [value].flat());
-  convertKey("ports", (value, at) => requireList(value, at).flatMap((one) => port(one, at)));
-  convertKey("volumes", (value, at) => requireList(value, at).map((one) => volume(one, at, resolve)));
+  convertKey("ports", (value, at) => requireList(value, at).flatMap((one) => parsePortMapping(one, at)));
+  convertKey("volumes", (value, at) => requireList(value, at).map((one) => parseVolume(one, at, resolve)));
   for (const key of ["secrets", "configs"])
     convertKey(key, (value, at) =>
       requireList(value, at).map((one) => (typeof one === "string" ? { source: one } : one)),
     );
-  convertKey("devices", (value, at) => requireList(value, at).map(device));
+  convertKey("devices", (value, at) => requireList(value, at).map(parseDevice));
   convertKey("deploy", (value, at) =>
     isRecord(value) && value.labels ? { ...value, labels: keyValueParser("=")(value.labels, `${at}.labels`) } : value,
   );
@@ -67,7 +67,7 @@ const keyValueParser =
   };
 
 /** Parses "name:1.2.3.4" and "name=1.2.3.4". An IPv6 address may be in brackets. */
-function hosts(value: unknown, where: string): Tree {
+function parseExtraHosts(value: unknown, where: string): Tree {
   if (isRecord(value)) return value;
   return Object.fromEntries(
     requireList(value, where).map((one) => {
@@ -79,7 +79,7 @@ function hosts(value: unknown, where: string): Tree {
 }
 
 /** Parses a device such as "/dev/ttyUSB0:/dev/zigbee:rw". The target and the permissions are optional. */
-function device(value: unknown): unknown {
+function parseDevice(value: unknown): unknown {
   if (typeof value !== "string") return value;
   const [source = "", ...rest] = value.split(":");
   const permissions = /^[rwm]{1,3}$/.test(rest.at(-1) ?? "") ? rest.pop() : undefined;
@@ -93,7 +93,7 @@ function namesToMap(value: unknown, where: string): Tree {
 }
 
 /** Expands a mapping such as "127.0.0.1:8080-8081:80-81/udp" to one entry per port. */
-function port(value: unknown, where: string): Tree[] {
+function parsePortMapping(value: unknown, where: string): Tree[] {
   if (isRecord(value)) {
     if (value.published === undefined) return [value];
     // Docker would pick any free port from a published range. Wherry uses the first port of the range.
@@ -111,8 +111,8 @@ function port(value: unknown, where: string): Tree[] {
     throw new ComposeError(
       `${where}: "${text}" maps ${publishedPorts.length} published ports to ${targets.length} container ports`,
     );
-  return targets.map((inner, at) => ({
-    target: inner,
+  return targets.map((containerPort, at) => ({
+    target: containerPort,
     ...(publishedPorts[at] === undefined ? {} : { published: publishedPorts[at] }),
     ...(ip === undefined || ip === "" ? {} : { host_ip: ip.replace(/^\[|\]$/g, "") }),
     ...(protocol === undefined ? {} : { protocol }),
@@ -127,7 +127,7 @@ export function parsePortRange(text: string, where: string): number[] {
 }
 
 /** Parses a volume such as "./site:/usr/share/nginx/html:ro", "data:/var/lib/data" or "/var/cache". */
-function volume(value: unknown, where: string, resolve: (path: string) => string): Tree {
+function parseVolume(value: unknown, where: string, resolve: (path: string) => string): Tree {
   if (isRecord(value)) {
     const isPath = value.type === "bind" && typeof value.source === "string";
     return isPath ? { ...value, source: resolve(String(value.source)) } : value;

@@ -14,7 +14,7 @@ export function seconds(text: string | number | undefined, where: string): numbe
   return Math.max(1, Math.round(sum));
 }
 
-const unitBytes: readonly (readonly [RegExp, string])[] = [
+const sizeSuffixes: readonly (readonly [RegExp, string])[] = [
   [/^b?$/, ""],
   [/^k(i?b)?$/, "Ki"],
   [/^m(i?b)?$/, "Mi"],
@@ -25,7 +25,7 @@ const unitBytes: readonly (readonly [RegExp, string])[] = [
 /** Converts a Compose size to a Kubernetes quantity, such as "512m" to "512Mi". Compose uses powers of 1024. */
 export function sizeQuantity(text: string | number, where: string): string {
   const [, amount, unit = ""] = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(String(text).trim()) ?? [];
-  const suffix = unitBytes.find(([pattern]) => pattern.test(unit.toLowerCase()))?.[1];
+  const suffix = sizeSuffixes.find(([pattern]) => pattern.test(unit.toLowerCase()))?.[1];
   if (amount === undefined || suffix === undefined)
     throw new ComposeError(`${where}: "${text}" is not a size such as 512m or 1gb`);
   return `${amount}${suffix}`;

@@ -44,7 +44,7 @@ const singleNetworkAdvice = "all pods use the cluster network and get their IP a
  * Advice for unsupported nested keys. Each pattern is matched against the key's path, with entry names and list indexes
  * removed. The first match applies.
  */
-const nestedKeys: readonly (readonly [RegExp, string])[] = [
+const nestedKeyAdvice: readonly (readonly [RegExp, string])[] = [
   [
     /^build\./,
     "--build supports only context, dockerfile, target and args; for other options, use docker build and wherry push",
@@ -66,7 +66,7 @@ const nestedKeys: readonly (readonly [RegExp, string])[] = [
   [/^volumes\.consistency$/, "it applies only to Docker Desktop"],
 ];
 
-const unknown = "the key is unknown";
+const unknownKeyAdvice = "the key is unknown";
 const isSet = (key: string, value: unknown) => value !== null && value !== undefined && !key.startsWith("x-");
 
 /**
@@ -82,7 +82,7 @@ export function ignoredKeyNotes(original: unknown, parsed: unknown, path: readon
     if (path.length === 0 || !isSet(key, value)) return [];
     const [first = ""] = path;
     const pathWithoutNames = ["depends_on", "networks"].includes(first) ? `${first}.${key}` : [...path, key].join(".");
-    const why = nestedKeys.find(([pattern]) => pattern.test(pathWithoutNames))?.[1] ?? unknown;
+    const why = nestedKeyAdvice.find(([pattern]) => pattern.test(pathWithoutNames))?.[1] ?? unknownKeyAdvice;
     return [`${[...path, key].join(".")} is not supported and is ignored: ${why}`];
   });
 }
@@ -117,6 +117,8 @@ export function ignoredProjectKeyNotes(project: Project): string[] {
       .map(
         ([name]) => `networks.${name} connects to other projects in this cluster, but not to plain Docker containers`,
       ),
-    ...project.otherKeys.map((key) => `${key} is not supported and is ignored: ${unsupportedKeys[key] ?? unknown}`),
+    ...project.otherKeys.map(
+      (key) => `${key} is not supported and is ignored: ${unsupportedKeys[key] ?? unknownKeyAdvice}`,
+    ),
   ];
 }

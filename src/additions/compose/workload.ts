@@ -42,10 +42,10 @@ export async function workloadOf(
   const members = membersOf(context.specs, service);
   const isJob = members.length === 1 && runsToCompletion(context, service, spec);
   const volumes = new PodVolumes();
-  const { onHost } = portsOf(context, service, spec);
+  const { onHost: hostPorts } = portsOf(context, service, spec);
   // If another service in the pod waits for this service to be healthy, run this service as a sidecar (a restartable
   // init container). The node waits for a sidecar to become healthy before it starts the next container.
-  const isSidecar = members.some(([, own]) => own.depends_on?.[service]?.condition === "service_healthy");
+  const isSidecar = members.some(([, memberSpec]) => memberSpec.depends_on?.[service]?.condition === "service_healthy");
   const containers: Fields[] = [];
   const settings: ComposeSettings["containers"] = {};
   const configText: string[] = [];
@@ -68,7 +68,7 @@ export async function workloadOf(
     const containerInputs = {
       environment,
       mounts,
-      hostPorts: isMainService ? onHost : [],
+      hostPorts: isMainService ? hostPorts : [],
       gatesStart: isMainService && isSidecar,
     };
     containers.push(await containerOf(context, member, memberSpec, containerInputs));
@@ -101,11 +101,11 @@ export async function workloadOf(
     ...(volumes.digests.length > 0 ? { [filesAnnotation]: volumes.digests.join("-") } : {}),
     [composeSettingsAnnotation]: JSON.stringify({ containers: settings, ...hosts } satisfies ComposeSettings),
   };
-  const isPlaced = spec.deploy?.mode === "global" || spec.deploy?.placement !== undefined;
+  const hasPlacement = spec.deploy?.mode === "global" || spec.deploy?.placement !== undefined;
   // A host IP in `ports` or a GPU pins the pod to the host on which the file is applied.
-  const needsHost = onHost.some(hasHostIp) || Object.values(settings).some(({ deviceRequests }) => deviceRequests);
-  const node = volumes.node ?? (needsHost && !isPlaced ? await context.directories.node() : undefined);
-  if (node === undefined && onHost.some(hasHostIp))
+  const needsHost = hostPorts.some(hasHostIp) || Object.values(settings).some(({ deviceRequests }) => deviceRequests);
+  const node = volumes.node ?? (needsHost && !hasPlacement ? await context.directories.node() : undefined);
+  if (node === undefined && hostPorts.some(hasHostIp))
     context.note(`services.${service}.ports: a port with a host IP is published on the node that runs the pod`);
   const nodeSelector = { ...fieldIfSet("kubernetes.io/hostname", node), ...placement(context, service, spec) };
   const template = {
@@ -124,8 +124,8 @@ export async function workloadOf(
       ...fieldIfSet("volumes", volumes.volumes),
     },
   };
-  const workload = (apiVersion: string, kind: string, own: Fields): Workload => ({
-    object: { apiVersion, kind, metadata, spec: { ...own, template } },
+  const workload = (apiVersion: string, kind: string, specFields: Fields): Workload => ({
+    object: { apiVersion, kind, metadata, spec: { ...specFields, template } },
     configText: configText.join("\n"),
     services,
   });
@@ -140,7 +140,7 @@ export async function workloadOf(
   const selector = { matchLabels: labels };
   if (spec.deploy?.mode === "global") return workload("apps/v1", "DaemonSet", { selector });
   // Two pods must not overlap if they would write to the same volume or need the same host port.
-  const isExclusive = volumes.isExclusive || onHost.length > 0 || spec.network_mode === "host";
+  const isExclusive = volumes.isExclusive || hostPorts.length > 0 || spec.network_mode === "host";
   // By default, stop the old pod of a single replica first, as Compose stops a container before it starts the
   // replacement.
   const order = spec.deploy?.update_config?.order ?? (replicas > 1 ? "start-first" : "stop-first");
@@ -159,15 +159,15 @@ export async function workloadOf(
 function dependenciesOf(context: Context, owner: string, members: readonly [string, ServiceSpec][]) {
   const { specs, names, reject, note } = context;
   const conditions = new Map<string | undefined, string>();
-  for (const [member, { depends_on: all = {} }] of members)
-    for (const [other, { condition }] of Object.entries(all).filter(([name]) => specs.has(name))) {
-      const dependencyMainService = ownerOf(specs, other);
-      const where = `services.${member}.depends_on.${other}`;
+  for (const [member, { depends_on: dependsOn = {} }] of members)
+    for (const [dependency, { condition }] of Object.entries(dependsOn).filter(([name]) => specs.has(name))) {
+      const dependencyMainService = ownerOf(specs, dependency);
+      const where = `services.${member}.depends_on.${dependency}`;
       if (condition === "service_completed_successfully" && membersOf(specs, dependencyMainService).length > 1)
         reject(
           `${where}: a service that shares a network cannot be waited for until it completes. Give it its own network`,
         );
-      else if (dependencyMainService === owner && other !== owner && condition === "service_healthy")
+      else if (dependencyMainService === owner && dependency !== owner && condition === "service_healthy")
         note(`${where}: both run in the pod of ${owner}, so they start together`);
       const isStricter = condition !== "service_started" || !conditions.has(names.get(dependencyMainService));
       if (dependencyMainService !== owner && isStricter) conditions.set(names.get(dependencyMainService), condition);

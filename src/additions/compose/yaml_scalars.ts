@@ -27,14 +27,14 @@ export function yamlNumber(source: string): YamlNumber | undefined {
   if (!/^[-+.\d]/.test(source)) return undefined;
   if (source.startsWith(".") && /(?<!\d)_|_(?!\d)/.test(source)) return undefined;
   if (source === "-0") return new YamlNumber(source, source);
-  const plain = source.replaceAll("_", "");
-  const [, sign, digits] = integer.exec(plain) ?? [];
+  const withoutUnderscores = source.replaceAll("_", "");
+  const [, sign, digits] = integer.exec(withoutUnderscores) ?? [];
   if (digits !== undefined) {
     const magnitude = BigInt(digits.replace(/^0(?=\d)/, "0o"));
     const value = sign === "-" ? -magnitude : magnitude;
     return value >= -(2n ** 63n) && value < 2n ** 64n ? new YamlNumber(source, String(value)) : undefined;
   }
-  const value = float.test(plain) ? Number(plain) : Number.NaN;
+  const value = float.test(withoutUnderscores) ? Number(withoutUnderscores) : Number.NaN;
   return Number.isFinite(value) ? new YamlNumber(source, goFloat(value)) : undefined;
 }
 

@@ -11,7 +11,7 @@ interface Credentials {
 }
 
 const formEncoded = (text: string) => new URLSearchParams({ _: text }).toString().slice(2);
-const basic = (id: string, secret: string) => btoa(`${formEncoded(id)}:${formEncoded(secret)}`);
+const basicCredentials = (id: string, secret: string) => btoa(`${formEncoded(id)}:${formEncoded(secret)}`);
 
 /**
  * Returns the client credentials for each authentication method that the issuer supports, in the order in which to try
@@ -20,7 +20,7 @@ const basic = (id: string, secret: string) => btoa(`${formEncoded(id)}:${formEnc
 export function clientCredentials({ clientId, clientSecret }: OAuthClient, methods: readonly string[]): Credentials[] {
   if (clientSecret === undefined) return [{ fields: { client_id: clientId } }];
   const byMethod = {
-    client_secret_basic: { headers: { authorization: `Basic ${basic(clientId, clientSecret)}` } },
+    client_secret_basic: { headers: { authorization: `Basic ${basicCredentials(clientId, clientSecret)}` } },
     client_secret_post: { fields: { client_id: clientId, client_secret: clientSecret } },
   };
   return Object.entries(byMethod).flatMap(([method, credentials]) => (methods.includes(method) ? [credentials] : []));
@@ -30,7 +30,7 @@ export function clientCredentials({ clientId, clientSecret }: OAuthClient, metho
 export function withoutSecret(text: string, { clientId, clientSecret }: OAuthClient): string {
   if (clientSecret === undefined) return text;
   const encodings = [
-    basic(clientId, clientSecret),
+    basicCredentials(clientId, clientSecret),
     formEncoded(clientSecret),
     JSON.stringify(clientSecret).slice(1, -1),
     clientSecret,

@@ -6,7 +6,7 @@ import { withConsole } from "./console.ts";
 
 const host = "192.0.2.11:6443";
 
-function server(caKeyPem = "key") {
+function createServer(caKeyPem = "key") {
   const clock = new VirtualClock();
   const authorizations: (string | null)[] = [];
   const received: Headers[] = [];
@@ -42,42 +42,42 @@ function server(caKeyPem = "key") {
 
 const origin = { origin: `https://${host}` };
 
-async function sessionOf(instance: ReturnType<typeof server>) {
+async function sessionOf(instance: ReturnType<typeof createServer>) {
   const response = await instance.send("POST", "/console/session", origin, { token: "good" });
   expect(response.status).toBe(200);
   const { key }: { key: string } = await response.json();
   const cookie = (response.headers.get("set-cookie") ?? "").split(";")[0] ?? "";
-  const socket = { "sec-websocket-protocol": `v5.channel.k8s.io, wherry-session-key.${key}` };
-  return { cookie, key, own: { "x-wherry-console": key }, socket };
+  const socketHeaders = { "sec-websocket-protocol": `v5.channel.k8s.io, wherry-session-key.${key}` };
+  return { cookie, key, own: { "x-wherry-console": key }, socket: socketHeaders };
 }
 
-const cookieOf = async (instance: ReturnType<typeof server>) => (await sessionOf(instance)).cookie;
+const cookieOf = async (instance: ReturnType<typeof createServer>) => (await sessionOf(instance)).cookie;
 
 test("the session cookie works only with its session key, which the page never reveals", async () => {
-  const instance = server();
-  const [{ cookie, key, own }, other] = [await sessionOf(instance), await sessionOf(instance)];
+  const instance = createServer();
+  const [{ cookie, key, own: keyHeader }, other] = [await sessionOf(instance), await sessionOf(instance)];
   for (const guess of ["1", "", "null", other.key, key.slice(1), `${key}0`]) {
     await instance.send("GET", "/api/v1/pods", { cookie, ...origin, "x-wherry-console": guess });
     await instance.upgrade({ cookie, ...origin, "sec-websocket-protocol": `wherry-session-key.${guess}` });
   }
   await instance.upgrade({ cookie, ...origin });
-  await instance.send("GET", "/api/v1/pods", own);
+  await instance.send("GET", "/api/v1/pods", keyHeader);
   expect(new Set(instance.authorizations)).toEqual(new Set([null]));
   expect(await (await instance.send("GET", "/console/", { cookie })).text()).not.toContain(key);
 });
 
 test("the API handler receives neither the session cookie nor the session key", async () => {
-  const instance = server();
-  const { cookie, key, own, socket } = await sessionOf(instance);
-  await instance.send("GET", "/api/v1/namespaces/a/pods/b/proxy/", { cookie, ...own });
-  await instance.upgrade({ cookie, ...origin, ...socket });
+  const instance = createServer();
+  const { cookie, key, own: keyHeader, socket: socketHeaders } = await sessionOf(instance);
+  await instance.send("GET", "/api/v1/namespaces/a/pods/b/proxy/", { cookie, ...keyHeader });
+  await instance.upgrade({ cookie, ...origin, ...socketHeaders });
   expect(instance.authorizations).toEqual(["Bearer good", "Bearer good"]);
   expect(JSON.stringify(instance.received.map((headers) => [...headers]))).not.toMatch(new RegExp(`${key}|__Host`));
   expect(instance.received[1]?.get("sec-websocket-protocol")).toBe("v5.channel.k8s.io");
 });
 
 test("a sign-in link works once and expires after two minutes", async () => {
-  const instance = server();
+  const instance = createServer();
   const createCode = async () => {
     const response = await instance.send("POST", "/console/code", { authorization: "Bearer good" });
     const issued: { code: string; address: string } = await response.json();
@@ -102,38 +102,38 @@ test("a sign-in link works once and expires after two minutes", async () => {
 });
 
 test("a session authenticates the page's requests on every server for twelve hours", async () => {
-  const instance = server();
-  const { cookie, own, socket } = await sessionOf(instance);
-  await instance.send("GET", "/api/v1/pods", { cookie, ...own });
+  const instance = createServer();
+  const { cookie, own: keyHeader, socket: socketHeaders } = await sessionOf(instance);
+  await instance.send("GET", "/api/v1/pods", { cookie, ...keyHeader });
   // Without the key, this could be a link, an image or a form on any site.
   await instance.send("GET", "/api/v1/pods", { cookie });
-  await instance.upgrade({ cookie, ...socket, ...origin });
-  await instance.upgrade({ cookie, ...socket, origin: "https://elsewhere.example" });
-  await instance.upgrade({ cookie, ...socket });
+  await instance.upgrade({ cookie, ...socketHeaders, ...origin });
+  await instance.upgrade({ cookie, ...socketHeaders, origin: "https://elsewhere.example" });
+  await instance.upgrade({ cookie, ...socketHeaders });
   expect(instance.authorizations).toEqual(["Bearer good", null, "Bearer good", null, null]);
 
-  const [sibling, otherCluster] = [server(), server("another key")];
-  for (const other of [sibling, otherCluster]) await other.send("GET", "/api/v1/pods", { cookie, ...own });
+  const [sibling, otherCluster] = [createServer(), createServer("another key")];
+  for (const other of [sibling, otherCluster]) await other.send("GET", "/api/v1/pods", { cookie, ...keyHeader });
   expect([...sibling.authorizations, ...otherCluster.authorizations]).toEqual(["Bearer good", null]);
 
   await instance.clock.advance(12 * 3_600_000);
-  await instance.send("GET", "/api/v1/pods", { cookie, ...own });
+  await instance.send("GET", "/api/v1/pods", { cookie, ...keyHeader });
   expect(instance.authorizations.at(-1)).toBeNull();
 });
 
 test("scripts cannot read the cookie, and a modified cookie is ignored", async () => {
-  const instance = server();
+  const instance = createServer();
   const response = await instance.send("POST", "/console/session", origin, { token: "good" });
   expect(response.headers.get("set-cookie")).toMatch(/^__Host-wherry=.*; Path=\/; Secure; HttpOnly; SameSite=Strict$/);
   expect(response.headers.get("set-cookie")).not.toContain("good");
-  const { cookie, own } = await sessionOf(instance);
-  for (const wrong of [`${cookie.slice(0, -4)}AAAA`, "__Host-wherry=", "__Host-wherry=%%%", "other=1"])
-    await instance.send("GET", "/api/v1/pods", { cookie: wrong, ...own });
+  const { cookie, own: keyHeader } = await sessionOf(instance);
+  for (const invalidCookie of [`${cookie.slice(0, -4)}AAAA`, "__Host-wherry=", "__Host-wherry=%%%", "other=1"])
+    await instance.send("GET", "/api/v1/pods", { cookie: invalidCookie, ...keyHeader });
   expect(instance.authorizations).toEqual([null, null, null, null]);
 });
 
 test("signing in requires a valid token and a same-origin request", async () => {
-  const instance = server();
+  const instance = createServer();
   const signInStatus = async (headers: Record<string, string>, body: unknown) =>
     (await instance.send("POST", "/console/session", headers, body)).status;
   expect(await signInStatus(origin, { token: "bad" })).toBe(401);
@@ -144,7 +144,7 @@ test("signing in requires a valid token and a same-origin request", async () => 
 });
 
 test("the page has a strict content security policy, and other paths go to the API", async () => {
-  const instance = server();
+  const instance = createServer();
   const page = await instance.send("GET", "/console/");
   const policy = page.headers.get("content-security-policy") ?? "";
   expect(policy).toContain("default-src 'none'; script-src 'self' 'nonce-");
@@ -159,29 +159,31 @@ test("the page has a strict content security policy, and other paths go to the A
 });
 
 test("static files are served compressed, or with 304 if they are unchanged", async () => {
-  const instance = server();
+  const instance = createServer();
   const first = await instance.send("GET", "/console/app.js", { "accept-encoding": "gzip, br" });
   expect(first.headers.get("content-encoding")).toBe("gzip");
   expect(gunzipSync(await first.arrayBuffer()).toString()).toBe("script");
-  const again = await instance.send("GET", "/console/app.js", { "if-none-match": first.headers.get("etag") ?? "" });
-  expect(again.status).toBe(304);
+  const revalidation = await instance.send("GET", "/console/app.js", {
+    "if-none-match": first.headers.get("etag") ?? "",
+  });
+  expect(revalidation.status).toBe(304);
 });
 
 test("a token that is too long for a cookie is rejected with that reason", async () => {
-  const instance = server();
+  const instance = createServer();
   const response = await instance.send("POST", "/console/session", origin, { token: "good".padEnd(3500, "!") });
   expect([response.status, (await response.json()).message]).toEqual([400, expect.stringContaining("3500 characters")]);
 });
 
 test("the page indicates whether the request had a session", async () => {
-  const instance = server();
+  const instance = createServer();
   const page = async (headers: Record<string, string>) => (await instance.send("GET", "/console/", headers)).text();
   expect(await page({})).toContain('name="session" content="false"');
   expect(await page({ cookie: await cookieOf(instance) })).toContain('name="session" content="true"');
 });
 
 test("a signed-in user's page is compressed and includes a placeholder layout", async () => {
-  const instance = server();
+  const instance = createServer();
   const response = await instance.send("GET", "/console/", {
     cookie: await cookieOf(instance),
     "accept-encoding": "gzip",

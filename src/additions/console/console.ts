@@ -11,8 +11,8 @@ import {
   messageResponse,
   pathOf,
   removeSession,
-  requestKey,
-  socketKey,
+  sessionKeyOfRequest,
+  sessionKeyOfWebSocket,
 } from "./requests.ts";
 import { ServedFiles, textResponse } from "./served_files.ts";
 import { fitsBrowsers, type SessionCookie, sessionCookie } from "./session_cookie.ts";
@@ -54,11 +54,11 @@ export function withConsole(options: ConsoleOptions): HttpHandler {
     fetch(request, peer) {
       const path = pathOf(request.url);
       if (isConsolePath(path)) return routes.serve(request, path, peer);
-      if (request.headers.has("cookie")) applySession(request, requestKey(request));
+      if (request.headers.has("cookie")) applySession(request, sessionKeyOfRequest(request));
       return api.fetch(request, peer);
     },
     upgrade(request, peer) {
-      if (request.headers.has("cookie")) applySession(request, socketKey(request));
+      if (request.headers.has("cookie")) applySession(request, sessionKeyOfWebSocket(request));
       return api.upgrade(request, peer);
     },
   };

@@ -52,7 +52,7 @@ export class EncryptedCookie<T extends object> {
   }
 
   /** The Set-Cookie value that deletes the cookie. */
-  get cleared(): string {
+  get deletionHeader(): string {
     return this.#setCookie("", 0);
   }
 

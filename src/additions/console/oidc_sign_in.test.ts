@@ -88,14 +88,14 @@ test("the code is redeemed with its PKCE verifier, and the token is stored only 
 
 test("rejects an expired callback or a callback for another browser's sign-in", async () => {
   const { begin, issuer, clock } = setUp();
-  const [own, other] = [await begin(), await begin()];
+  const [ownSignIn, otherSignIn] = [await begin(), await begin()];
   const responses = [
-    await own.finish(`code=c&state=${other.query.get("state")}`),
-    await own.finish("code=c"),
-    await own.finish(undefined, ""),
+    await ownSignIn.finish(`code=c&state=${otherSignIn.query.get("state")}`),
+    await ownSignIn.finish("code=c"),
+    await ownSignIn.finish(undefined, ""),
   ];
   await clock.advance(600_000);
-  for (const response of [...responses, await own.finish()])
+  for (const response of [...responses, await ownSignIn.finish()])
     expect([response.headers.get("location"), cookiesOf(response)]).toEqual(["/console/#failed=stale", ""]);
   expect(issuer.redeemed).toEqual([]);
 });

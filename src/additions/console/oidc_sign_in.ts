@@ -34,11 +34,11 @@ export type OidcFailure = "unreachable" | "stale" | "denied" | "client" | "refus
 
 export const callbackPath = "/console/oidc/callback";
 
-const https = z.url({ protocol: /^https$/ });
+const httpsUrl = z.url({ protocol: /^https$/ });
 const Discovery = z.object({
   issuer: z.string(),
-  authorization_endpoint: https,
-  token_endpoint: https,
+  authorization_endpoint: httpsUrl,
+  token_endpoint: httpsUrl,
   scopes_supported: z.array(z.string()).default([]),
   token_endpoint_auth_methods_supported: z.array(z.string()).default(["client_secret_basic"]),
 });
@@ -59,21 +59,21 @@ const discoveryCacheMs = 10_000;
 
 export class OidcSignIn {
   readonly #options: OidcOptions;
-  readonly #attempt: EncryptedCookie<z.infer<typeof Attempt>>;
+  readonly #attemptCookie: EncryptedCookie<z.infer<typeof Attempt>>;
   #discovery: { readonly atMs: number; readonly found: Promise<z.infer<typeof Discovery> | undefined> } | undefined;
 
   constructor(options: OidcOptions) {
     this.#options = options;
     // SameSite=Lax, because the cookie must be sent when the issuer redirects the browser back.
     const spec = { purpose: "wherry console sign-in 1", maxAgeSeconds: 600, content: Attempt };
-    this.#attempt = new EncryptedCookie({ ...spec, name: "__Host-wherry-oidc", sameSite: "Lax" }, options);
+    this.#attemptCookie = new EncryptedCookie({ ...spec, name: "__Host-wherry-oidc", sameSite: "Lax" }, options);
   }
 
   /** Redirects the browser to the issuer. */
   async begin(request: Request): Promise<Response> {
     const { issuer, random } = this.#options;
     const discovery = await this.#discover();
-    if (discovery === undefined) return failed("unreachable");
+    if (discovery === undefined) return failureRedirect("unreachable");
     const randomValue = () => Buffer.from(random.bytes(32)).toString("base64url");
     const redirectUri = `https://${request.headers.get("host") ?? new URL(request.url).host}${callbackPath}`;
     const attempt = { state: randomValue(), nonce: randomValue(), verifier: randomValue(), redirectUri };
@@ -89,31 +89,34 @@ export class OidcSignIn {
       code_challenge_method: "S256",
     };
     for (const [name, value] of Object.entries(query)) url.searchParams.set(name, value);
-    return redirectTo(url.href, this.#attempt.create(attempt));
+    return redirectTo(url.href, this.#attemptCookie.create(attempt));
   }
 
   /** Handles the issuer's redirect back to the console. */
   async finish(request: Request): Promise<Response> {
     const { session, isValidToken } = this.#options;
     const query = new URL(request.url).searchParams;
-    const attempt = this.#attempt.read(request);
-    if (attempt === undefined || query.get("state") !== attempt.state) return failed("stale");
-    const { cleared } = this.#attempt;
+    const attempt = this.#attemptCookie.read(request);
+    if (attempt === undefined || query.get("state") !== attempt.state) return failureRedirect("stale");
+    const { deletionHeader } = this.#attemptCookie;
     const code = query.get("code");
-    if (code === null) return failed("denied", cleared);
+    if (code === null) return failureRedirect("denied", deletionHeader);
     const discovery = await this.#discover();
-    if (discovery === undefined) return failed("unreachable", cleared);
+    if (discovery === undefined) return failureRedirect("unreachable", deletionHeader);
     const tokens = await this.#redeem(discovery, {
       grant_type: "authorization_code",
       code,
       redirect_uri: attempt.redirectUri,
       code_verifier: attempt.verifier,
     });
-    if (typeof tokens === "string") return failed(tokens, cleared);
+    if (typeof tokens === "string") return failureRedirect(tokens, deletionHeader);
     const token = tokens.id_token;
-    if (nonceOf(token) !== attempt.nonce || !(await isValidToken(token))) return failed("unknown", cleared);
+    if (nonceOf(token) !== attempt.nonce || !(await isValidToken(token)))
+      return failureRedirect("unknown", deletionHeader);
     const { cookie, key } = session.create(token);
-    return fitsBrowsers(cookie) ? redirectTo(`/console/#key=${key}`, cookie, cleared) : failed("long", cleared);
+    return fitsBrowsers(cookie)
+      ? redirectTo(`/console/#key=${key}`, cookie, deletionHeader)
+      : failureRedirect("long", deletionHeader);
   }
 
   /**
@@ -202,7 +205,7 @@ function nonceOf(token: string): string | undefined {
   }
 }
 
-const failed = (reason: OidcFailure, ...cookies: readonly string[]) =>
+const failureRedirect = (reason: OidcFailure, ...cookies: readonly string[]) =>
   redirectTo(`/console/#failed=${reason}`, ...cookies);
 
 function redirectTo(location: string, ...cookies: readonly string[]): Response {

@@ -36,7 +36,7 @@ export interface PageOptions {
 const favicon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24"><rect width="24" height="24" rx="5" fill="#1a62d6"/><path d="M4 16h16l-3 4H7zM11 14V3l8 11zM9 14H5l4-7z" fill="#fff"/></svg>`;
 
 /** The placeholder layout that is displayed until the app has loaded. */
-const frame = `<header class="sidebar"><b class="brand">${strings.product}</b></header><main><p class="loading">${strings.home.wait}</p></main>`;
+const placeholderLayout = `<header class="sidebar"><b class="brand">${strings.product}</b></header><main><p class="loading">${strings.home.wait}</p></main>`;
 
 export const page = ({ nonce, issuerHost, hasSession, parts, style }: PageOptions) => `<!doctype html>
 <html lang="en">
@@ -54,11 +54,11 @@ ${parts.map((part) => `<link rel="modulepreload" href="/console/${part}">`).join
 ${hasSession ? `<script nonce="${nonce}">${prefetcher()}</script>` : ""}
 <style nonce="${nonce}">${style}</style>
 </head>
-<body>${hasSession ? frame : ""}<noscript>The console needs JavaScript. In a terminal, \`wherry status\` and \`wherry get pods\` show the same information.</noscript></body>
+<body>${hasSession ? placeholderLayout : ""}<noscript>The console needs JavaScript. In a terminal, \`wherry status\` and \`wherry get pods\` show the same information.</noscript></body>
 </html>
 `;
 
-const policy = (nonce: string) =>
+const contentSecurityPolicy = (nonce: string) =>
   [
     "default-src 'none'",
     `script-src 'self' 'nonce-${nonce}'`,
@@ -73,7 +73,7 @@ const policy = (nonce: string) =>
 export function pageHeaders(type: string, nonce = "none"): Readonly<Record<string, string>> {
   return {
     "content-type": type,
-    "content-security-policy": policy(nonce),
+    "content-security-policy": contentSecurityPolicy(nonce),
     "x-content-type-options": "nosniff",
     "referrer-policy": "no-referrer",
     "cross-origin-opener-policy": "same-origin",

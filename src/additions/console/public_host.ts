@@ -2,7 +2,7 @@
 import type { HttpHandler, Peer } from "../../env/http.ts";
 import { parseIp } from "../../lib/ip.ts";
 import { consoleHostHeader } from "../wherry_api/networking/console_ingress.ts";
-import { isConsolePath, messageResponse, pathOf, requestKey, socketKey } from "./requests.ts";
+import { isConsolePath, messageResponse, pathOf, sessionKeyOfRequest, sessionKeyOfWebSocket } from "./requests.ts";
 import type { SessionCookie } from "./session_cookie.ts";
 
 /**
@@ -29,13 +29,13 @@ export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpH
   return {
     fetch(request, peer) {
       if (!request.headers.has(consoleHostHeader)) return inner.fetch(request, peer);
-      const response = rejection(request, requestKey(request));
+      const response = rejection(request, sessionKeyOfRequest(request));
       if (response !== undefined && !isConsolePath(pathOf(request.url))) return Promise.resolve(response);
       return inner.fetch(request, proxiedPeer(request, peer));
     },
     upgrade(request, peer) {
       if (!request.headers.has(consoleHostHeader)) return inner.upgrade(request, peer);
-      const response = rejection(request, socketKey(request));
+      const response = rejection(request, sessionKeyOfWebSocket(request));
       return response === undefined ? inner.upgrade(request, proxiedPeer(request, peer)) : Promise.resolve(response);
     },
   };

@@ -7,9 +7,9 @@ import { keyHeader, keyProtocol } from "./app/model/session_key.ts";
 const protocolsHeader = "sec-websocket-protocol";
 const protocolsOf = ({ headers }: Request) => headers.get(protocolsHeader)?.split(/\s*,\s*/) ?? [];
 
-export const requestKey = ({ headers }: Request): string | undefined => headers.get(keyHeader) ?? undefined;
+export const sessionKeyOfRequest = ({ headers }: Request): string | undefined => headers.get(keyHeader) ?? undefined;
 
-export function socketKey(request: Request): string | undefined {
+export function sessionKeyOfWebSocket(request: Request): string | undefined {
   const offered = protocolsOf(request).find((protocol) => protocol.startsWith(keyProtocol));
   return isSameOrigin(request) ? offered?.slice(keyProtocol.length) : undefined;
 }

@@ -13,12 +13,12 @@ interface CachedFile {
 }
 
 export class ServedFiles {
-  readonly #app: () => Promise<AppFiles>;
-  readonly #served = new Map<string, Promise<CachedFile>>();
+  readonly #loadAppFiles: () => Promise<AppFiles>;
+  readonly #cache = new Map<string, Promise<CachedFile>>();
 
-  constructor(app: () => Promise<AppFiles>) {
+  constructor(bundleApp: () => Promise<AppFiles>) {
     let files: Promise<AppFiles> | undefined;
-    this.#app = () => (files ??= app());
+    this.#loadAppFiles = () => (files ??= bundleApp());
   }
 
   /**
@@ -26,18 +26,18 @@ export class ServedFiles {
    * app.js then returns the error.
    */
   async forPage(): Promise<Pick<PageOptions, "parts" | "style">> {
-    const files = await this.#app().catch(() => undefined);
+    const files = await this.#loadAppFiles().catch(() => undefined);
     const imports = (files?.["app.js"] ?? "").matchAll(/(?:from|import)"\.\/(part-\w+\.js)"/g);
     return { parts: [...imports].map(([, name = ""]) => name), style: files?.["app.css"] ?? "" };
   }
 
   /** Returns the response for a file, or undefined if there is no such file. Throws if the app cannot be bundled. */
   async serve(name: string, requestHeaders: Headers): Promise<Response | undefined> {
-    const text = new Map(Object.entries(await this.#app())).get(name);
+    const text = new Map(Object.entries(await this.#loadAppFiles())).get(name);
     if (text === undefined) return undefined;
-    const served = this.#served.get(name) ?? prepare(text);
-    this.#served.set(name, served);
-    const { etag, compressed } = await served;
+    const cached = this.#cache.get(name) ?? toCachedFile(text);
+    this.#cache.set(name, cached);
+    const { etag, compressed } = await cached;
     const type = name.endsWith(".js") ? "text/javascript; charset=utf-8" : "text/css; charset=utf-8";
     const headers = { ...pageHeaders(type), etag, vary: "accept-encoding" };
     if (requestHeaders.get("if-none-match") === etag) return new Response(null, { status: 304, headers });
@@ -57,7 +57,7 @@ export async function textResponse(
   return new Response(body, { headers: { ...headers, "content-encoding": "gzip" } });
 }
 
-async function prepare(text: string): Promise<CachedFile> {
+async function toCachedFile(text: string): Promise<CachedFile> {
   const etag = `"${sha256(new TextEncoder().encode(text)).slice(0, 12).toHex()}"`;
   return { etag, compressed: new Uint8Array(await compress(text)) };
 }

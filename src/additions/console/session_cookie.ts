@@ -30,7 +30,7 @@ export class SessionCookie {
 
   /** The value of Set-Cookie that signs out. */
   get cleared(): string {
-    return this.#cookie.cleared;
+    return this.#cookie.deletionHeader;
   }
 
   /**

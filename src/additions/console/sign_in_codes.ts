@@ -19,7 +19,7 @@ export class SignInCodes {
   readonly #clock: Clock;
   readonly #random: Random;
   /** The issued codes, oldest first. */
-  readonly #tokens = new Map<string, IssuedCode>();
+  readonly #codes = new Map<string, IssuedCode>();
 
   constructor(clock: Clock, random: Random) {
     this.#clock = clock;
@@ -29,7 +29,7 @@ export class SignInCodes {
   create(token: string): string {
     this.#dropExpired();
     const code = this.#random.bytes(16).toHex();
-    this.#tokens.set(code, { token, expiresAtMs: this.#clock.monotonicMs() + lifetimeMs });
+    this.#codes.set(code, { token, expiresAtMs: this.#clock.monotonicMs() + lifetimeMs });
     return code;
   }
 
@@ -39,18 +39,18 @@ export class SignInCodes {
    */
   redeem(code: string, page?: string): string | undefined {
     this.#dropExpired();
-    const issued = this.#tokens.get(code);
+    const issued = this.#codes.get(code);
     if (issued === undefined || (issued.page !== undefined && issued.page !== page)) return undefined;
-    if (page === undefined) this.#tokens.delete(code);
-    else this.#tokens.set(code, { ...issued, page });
+    if (page === undefined) this.#codes.delete(code);
+    else this.#codes.set(code, { ...issued, page });
     return issued.token;
   }
 
   #dropExpired(): void {
     const nowMs = this.#clock.monotonicMs();
-    for (const [code, { expiresAtMs }] of this.#tokens) {
-      if (expiresAtMs > nowMs && this.#tokens.size < maxCodes) break;
-      this.#tokens.delete(code);
+    for (const [code, { expiresAtMs }] of this.#codes) {
+      if (expiresAtMs > nowMs && this.#codes.size < maxCodes) break;
+      this.#codes.delete(code);
     }
   }
 }

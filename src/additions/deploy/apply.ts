@@ -81,10 +81,10 @@ async function checkAndExecute(
   recorder: ReleaseRecorder | undefined,
 ): Promise<ApplyResult> {
   const { context, errors } = withErrorCollection(baseContext);
-  const first = requireApproved(await checkBundle(context, bundle, options), options.digest);
-  await options.onPreviewed?.(first.preview);
+  const firstCheck = requireApproved(await checkBundle(context, bundle, options), options.digest);
+  await options.onPreviewed?.(firstCheck.preview);
   const run = async (locked: DeployContext, checked: CheckedPlan, created: readonly Manifest[]) => {
-    const preview = withCreatedNamespaces(checked.preview, first.preview, created);
+    const preview = withCreatedNamespaces(checked.preview, firstCheck.preview, created);
     for (const text of preview.notes) await context.report({ type: "note", text });
     const { namespace, project, projectName: name = project, generated = {} } = bundle;
     if (name !== undefined) await storeValues(locked.api, { namespace, name }, generated);
@@ -100,16 +100,18 @@ async function checkAndExecute(
     return { checked, preview, record };
   };
   const { checked, preview, record } =
-    first.isIdle && !(await needsRecreation(first, options))
-      ? await run(context, first, [])
-      : await withNamespaces(context, bundle, first.preview, (created, keep) =>
-          withLock(context, first.plan.record?.id, async (locked) => {
+    firstCheck.isIdle && !(await needsRecreation(firstCheck, options))
+      ? await run(context, firstCheck, [])
+      : await withNamespaces(context, bundle, firstCheck.preview, (created, keep) =>
+          withLock(context, firstCheck.plan.record?.id, async (locked) => {
             // Check again, because another deploy may have held the lock meanwhile, and because admission policies
             // cannot evaluate an object until its namespace exists.
-            const isFinal = first.plan.record === undefined && created.length === 0 && !options.onPreviewed;
-            const last = isFinal ? first : requireApproved(await checkBundle(locked, bundle, options), options.digest);
+            const canSkipRecheck = firstCheck.plan.record === undefined && created.length === 0 && !options.onPreviewed;
+            const finalCheck = canSkipRecheck
+              ? firstCheck
+              : requireApproved(await checkBundle(locked, bundle, options), options.digest);
             keep();
-            return run(locked, last, created);
+            return run(locked, finalCheck, created);
           }),
         );
   if (errors.length === 0) {
@@ -119,8 +121,8 @@ async function checkAndExecute(
     );
     // Use each object's last manifest, because a plan can apply it twice. A project's published ports are checked with
     // its services instead.
-    const last = new Map(manifestsOf(checked).map((one) => [keyOf(refOf(one)), one]));
-    const exposedObjects = [...last.values()].filter((one) => !(isProject && isPublished(one)));
+    const lastManifestByKey = new Map(manifestsOf(checked).map((one) => [keyOf(refOf(one)), one]));
+    const exposedObjects = [...lastManifestByKey.values()].filter((one) => !(isProject && isPublished(one)));
     await Promise.all([
       isProject && reportServices(context, checked),
       reportEntrances(context, exposedObjects, (one) => changed.includes(keyOf(refOf(one)))),

@@ -109,8 +109,8 @@ export async function resolveBundle(
   const { services = [], declared = [], generalNotes } = read;
   if (project === undefined)
     return { namespace, manifests: manifests.toSorted(byPrerequisites), services, declared, notes: read.notes };
-  const isElsewhere = !requestedNamespace && namespace !== projectNamespace(project);
-  const notes = isElsewhere
+  const isInOtherNamespace = !requestedNamespace && namespace !== projectNamespace(project);
+  const notes = isInOtherNamespace
     ? [`the project ${project} already runs in the namespace ${namespace}, and stays there`]
     : [];
   return {

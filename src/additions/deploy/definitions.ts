@@ -17,7 +17,7 @@ const Definition = z.object({
   }),
 });
 const Status = z.object({ conditions: z.array(z.object({ type: z.string(), status: z.string() })) });
-const [pollMs, attempts] = [200, 150];
+const [pollMs, maxAttempts] = [200, 150];
 
 /**
  * Returns the API resources that discovery will list after the object is applied. The result is empty unless the object
@@ -34,9 +34,9 @@ export function definedResources({ object }: { readonly object: AnyObject }): Di
 
 /** Waits for the CRD's Established condition. Throws if the condition is not true within 30 s. */
 export async function waitUntilEstablished({ api, clock }: DeployContext, { kind, name }: Manifest): Promise<void> {
-  for (let attempt = 0; attempt < attempts; attempt++) {
-    const present = await findObject(api, resourcePath(kind, undefined, name));
-    const conditions = Status.safeParse(present?.status).data?.conditions ?? [];
+  for (let attempt = 0; attempt < maxAttempts; attempt++) {
+    const liveDefinition = await findObject(api, resourcePath(kind, undefined, name));
+    const conditions = Status.safeParse(liveDefinition?.status).data?.conditions ?? [];
     if (conditions.some(({ type, status }) => type === "Established" && status === "True")) return;
     await sleep(clock, pollMs);
   }

@@ -102,7 +102,7 @@ class DryRun {
   /** The RBAC permissions that the plan needs but that dry runs do not verify. */
   readonly #rights: Right[] = [];
   /** Prerequisites, such as namespaces and CRDs, that do not exist yet because the plan would create them. */
-  readonly #pending: Manifest[] = [];
+  readonly #pendingPrerequisites: Manifest[] = [];
 
   constructor(context: DeployContext, planToCheck: PlanToCheck, options: PreviewOptions) {
     this.#context = { ...context, report: (event) => void ("text" in event && this.#warnings.add(event.text)) };
@@ -112,11 +112,13 @@ class DryRun {
 
   async run(): Promise<CheckedPlan> {
     const { observed, plan, namespace, project, bundle } = this.#planToCheck;
-    const implicit = bundle && implicitNamespace(bundle);
-    const isMissing = implicit !== undefined && (await this.#isMissing(implicit));
-    const steps: readonly Step[] = isMissing ? [{ type: "apply", manifest: implicit }, ...plan.steps] : plan.steps;
-    const found = await this.#checkAll(steps);
-    const results = steps.map((step) => found.get(step) ?? {});
+    const namespaceManifest = bundle && implicitNamespace(bundle);
+    const isMissing = namespaceManifest !== undefined && (await this.#isMissing(namespaceManifest));
+    const steps: readonly Step[] = isMissing
+      ? [{ type: "apply", manifest: namespaceManifest }, ...plan.steps]
+      : plan.steps;
+    const resultsByStep = await this.#checkAll(steps);
+    const results = steps.map((step) => resultsByStep.get(step) ?? {});
     const applied = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
     const rights = [...this.#rights, ...(project === undefined ? [] : observationRights(applied))];
     const unconfirmed = plan.hazards.filter(({ id }) => !this.#options.allow?.includes(id));
@@ -128,13 +130,13 @@ class DryRun {
     ];
     const changes = this.#changesOf(results);
     const decisions = new Map<Step, Decision>();
-    for (const [step, { decision }] of found) if (decision !== undefined) decisions.set(step, decision);
-    const general = observed.record === undefined ? (bundle?.generalNotes ?? []) : [];
+    for (const [step, { decision }] of resultsByStep) if (decision !== undefined) decisions.set(step, decision);
+    const generalNotes = observed.record === undefined ? (bundle?.generalNotes ?? []) : [];
     const preview: Preview = {
       namespace,
       project,
       changes,
-      notes: [...new Set([...general, ...(bundle?.notes ?? []), ...plan.notes, ...[...this.#warnings].sort()])],
+      notes: [...new Set([...generalNotes, ...(bundle?.notes ?? []), ...plan.notes, ...[...this.#warnings].sort()])],
       problems: [...new Set(problems)],
       hazards: plan.hazards,
       kept: plan.kept,
@@ -145,15 +147,17 @@ class DryRun {
   }
 
   async #checkAll(steps: readonly Step[]): Promise<Map<Step, StepResult>> {
-    const found = new Map<Step, StepResult>();
-    const isFirst = (step: Step) => step.type === "apply" && prerequisiteKinds.includes(step.manifest.kind.kind);
-    for (const step of steps.filter(isFirst)) found.set(step, await this.#check(step));
-    const queue = steps.filter((step) => !isFirst(step));
+    const resultsByStep = new Map<Step, StepResult>();
+    const isPrerequisiteStep = (step: Step) =>
+      step.type === "apply" && prerequisiteKinds.includes(step.manifest.kind.kind);
+    for (const step of steps.filter(isPrerequisiteStep)) resultsByStep.set(step, await this.#check(step));
+    const queue = steps.filter((step) => !isPrerequisiteStep(step));
     const work = async () => {
-      for (let step = queue.shift(); step !== undefined; step = queue.shift()) found.set(step, await this.#check(step));
+      for (let step = queue.shift(); step !== undefined; step = queue.shift())
+        resultsByStep.set(step, await this.#check(step));
     };
     await Promise.all(Array.from({ length: concurrency }, work)).finally(() => queue.splice(0));
-    return found;
+    return resultsByStep;
   }
 
   /** Returns one change per object. If an object has several steps, the last step's change is used. */
@@ -221,13 +225,13 @@ class DryRun {
     const { manifest } = step;
     const { observed, plan } = this.#planToCheck;
     const live = liveObject(observed, manifest);
-    const earlier = plan.steps
+    const earlierSteps = plan.steps
       .slice(0, Math.max(0, plan.steps.indexOf(step)))
       .filter(
         (one) => one.type !== "pull" && targetOf(one).name === manifest.name && keyOfStep(one) === keyOfStep(step),
       );
     const mustRecreate = isWorkload(manifest.kind) && (await this.#options.mustRecreate?.(manifest)) === true;
-    const isDeleted = earlier.some(({ type }) => type === "delete");
+    const isDeleted = earlierSteps.some(({ type }) => type === "delete");
     if (live !== undefined && (isDeleted || this.#mustReplace(manifest, live, mustRecreate)))
       return this.#checkReplacement(manifest, live);
     const isPrerequisite = prerequisiteKinds.includes(manifest.kind.kind);
@@ -237,7 +241,7 @@ class DryRun {
       if (before !== undefined)
         return await this.#compare(manifest, before, object, {
           mustRestart: mustRecreate,
-          mustWrite: earlier.length > 0,
+          mustWrite: earlierSteps.length > 0,
         });
     } catch (error) {
       const cause = causeOf(error);
@@ -246,11 +250,11 @@ class DryRun {
         return this.#checkReplacement(manifest, live);
       if (!this.#isCausedByPendingPrerequisite(manifest, cause)) {
         // Mark a failed prerequisite as pending, so that the objects that need it do not repeat its problem.
-        if (isPrerequisite) this.#pending.push(manifest);
+        if (isPrerequisite) this.#pendingPrerequisites.push(manifest);
         throw error;
       }
     }
-    if (isPrerequisite) this.#pending.push(manifest);
+    if (isPrerequisite) this.#pendingPrerequisites.push(manifest);
     return resultOf(manifest, "create", fieldChanges(undefined, manifest.object));
   }
 
@@ -312,7 +316,7 @@ class DryRun {
    */
   #isCausedByPendingPrerequisite({ kind }: Manifest, error: unknown): boolean {
     if (!(error instanceof StatusError) || missingRight(error) !== undefined) return false;
-    return this.#pending.some(({ kind: { kind: pendingKind }, name }) => {
+    return this.#pendingPrerequisites.some(({ kind: { kind: pendingKind }, name }) => {
       if (pendingKind === "CustomResourceDefinition") return isNotFound(error) && name === kind.custom?.definition;
       if (pendingKind === "PriorityClass") return error.message.includes(`no PriorityClass with name ${name} `);
       return new RegExp(`\\b${pendingKind}\\S* "${RegExp.escape(name)}" not found`, "i").test(error.message);

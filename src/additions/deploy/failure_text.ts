@@ -29,9 +29,11 @@ export function failureTexts(target: Target | Manifest, failure: unknown): strin
     `${"lines" in target && target.lines !== undefined ? `${locationOf(target, field)}: ` : ""}${target.kind.kind} ${target.name}: ${text}`;
   if (!(error instanceof StatusError)) return [withLocation("", describeError(error))];
   const causes = error.reason === "Invalid" ? (error.details?.causes ?? []) : [];
-  const unknown = Array.from(error.message.matchAll(/unknown field "([^"]+)"/g), ([, field]) => field);
-  if (unknown.length > 0)
-    return unknown.map((field) => withLocation(field, `unknown field ${field}. Check its spelling and indentation`));
+  const unknownFields = Array.from(error.message.matchAll(/unknown field "([^"]+)"/g), ([, field]) => field);
+  if (unknownFields.length > 0)
+    return unknownFields.map((field) =>
+      withLocation(field, `unknown field ${field}. Check its spelling and indentation`),
+    );
   // Hide the message for a Secret, because the server quotes a patch that it cannot decode, including the values.
   if (target.kind.kind === "Secret" && causes.some(({ field }) => field === "patch"))
     return [withLocation("", "a value has the wrong type. Quote numbers and booleans, and use base64 under data")];

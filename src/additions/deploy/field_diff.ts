@@ -21,7 +21,7 @@ const [maxFields, maxValueLength] = [200, 2000];
 
 /** Lists the fields that differ, ignoring status and server-managed metadata. Secret values are masked. */
 export function fieldChanges(before: AnyObject | undefined, after: AnyObject): FieldChange[] {
-  const [old, wanted] = [leavesOf(before ?? {}), leavesOf(after)];
+  const [old, wanted] = [flattenFields(before ?? {}), flattenFields(after)];
   const changes: FieldChange[] = [];
   for (const path of new Set([...wanted.keys(), ...old.keys()])) {
     const [from, to] = [old.get(path), wanted.get(path)];
@@ -29,12 +29,12 @@ export function fieldChanges(before: AnyObject | undefined, after: AnyObject): F
     if (changes.length === maxFields) return [...changes, { path: "…", after: "more fields differ" }];
     const isSecret = after.kind === "Secret" && !/^(metadata\.|type$|immutable$)/.test(path);
     const [a, b] = isSecret ? [from, to].map((text) => (text === undefined ? text : "***")) : differingLines(from, to);
-    changes.push({ path, before: shortened(a), after: shortened(b) });
+    changes.push({ path, before: truncateValue(a), after: truncateValue(b) });
   }
   return changes;
 }
 
-function leavesOf({
+function flattenFields({
   apiVersion: _version,
   kind: _kind,
   status: _status,
@@ -68,15 +68,15 @@ function leavesOf({
 function differingLines(before: string | undefined, after: string | undefined): (string | undefined)[] {
   if (before === undefined || after === undefined) return [before, after];
   const [a, b] = [before.split("\n"), after.split("\n")];
-  const shorter = Math.min(a.length, b.length);
+  const minLineCount = Math.min(a.length, b.length);
   let [head, tail] = [0, 0];
-  while (head < shorter && a[head] === b[head]) head++;
-  while (head + tail < shorter && a.at(-1 - tail) === b.at(-1 - tail)) tail++;
+  while (head < minLineCount && a[head] === b[head]) head++;
+  while (head + tail < minLineCount && a.at(-1 - tail) === b.at(-1 - tail)) tail++;
   const [start, end] = [Math.max(0, head - 1), Math.max(0, tail - 1)];
   return [a, b].map((lines) =>
     [...(start > 0 ? ["…"] : []), ...lines.slice(start, lines.length - end), ...(end > 0 ? ["…"] : [])].join("\n"),
   );
 }
 
-const shortened = (text: string | undefined) =>
+const truncateValue = (text: string | undefined) =>
   text !== undefined && text.length > maxValueLength ? `${text.slice(0, maxValueLength)}…` : text;

@@ -103,7 +103,7 @@ export async function readWithGenerated(
   return { read: await read(withGenerated(userValues, generated)), generated };
 }
 
-const placeholders: Random = { bytes: (length) => new Uint8Array(length), fraction: () => 0 };
+const placeholderRandom: Random = { bytes: (length) => new Uint8Array(length), fraction: () => 0 };
 
 /**
  * Reads the files with placeholders for generated values. The real values depend on the project's name, which is known
@@ -114,7 +114,7 @@ export async function readWithPlaceholders(
   userValues: Values,
 ): Promise<ReadResult> {
   const first = await read(userValues);
-  const values = generatedValues(first.variables, placeholders, { given: userValues, address: "192.0.2.1" });
+  const values = generatedValues(first.variables, placeholderRandom, { given: userValues, address: "192.0.2.1" });
   return first.problem === undefined || Object.keys(values).length === 0
     ? first
     : read(withGenerated(userValues, values));

@@ -63,7 +63,7 @@ export async function applyObject(
   const { dryRun = "none", warn } = options;
   if (name === "") throw new Error(`error when applying "${source}": cannot use generate name with apply`);
   const { api } = context;
-  const modified = toWrite(object, options);
+  const modified = buildRequestBody(object, options);
   const path = resourcePath(kind, namespace, name);
   for (let attempt = 1; ; attempt++) {
     const canUseLive = attempt === 1 && options.live?.apiVersion === kind.apiVersion;
@@ -109,10 +109,12 @@ export async function createObject(
   options: ApplyOptions = {},
 ): Promise<AnyObject> {
   const path = resourcePath(kind, namespace);
-  return anyObject(await api.json({ method: "POST", path, body: toWrite(object, options), ...writeOptions(options) }));
+  return anyObject(
+    await api.json({ method: "POST", path, body: buildRequestBody(object, options), ...writeOptions(options) }),
+  );
 }
 
-function toWrite(object: AnyObject, { annotations }: ApplyOptions): AnyObject {
+function buildRequestBody(object: AnyObject, { annotations }: ApplyOptions): AnyObject {
   const applied = withLastApplied(object);
   const { metadata } = applied;
   return { ...applied, metadata: { ...metadata, annotations: { ...metadata?.annotations, ...annotations } } };
@@ -131,7 +133,7 @@ function writeOptions({
 }
 
 export type Cascade = "background" | "foreground" | "orphan";
-const policies: Readonly<Record<Cascade, string>> = {
+const propagationPolicies: Readonly<Record<Cascade, string>> = {
   background: "Background",
   foreground: "Foreground",
   orphan: "Orphan",
@@ -153,7 +155,7 @@ export async function deleteObject(
   { grace = -1, cascade = "background", isDry = false, uid }: DeleteOptions = {},
 ): Promise<string> {
   const body = {
-    propagationPolicy: policies[cascade],
+    propagationPolicy: propagationPolicies[cascade],
     ...(grace >= 0 ? { gracePeriodSeconds: grace } : {}),
     ...(uid === undefined ? {} : { preconditions: { uid } }),
   };

@@ -28,16 +28,16 @@ export async function applyRemoval(
 ): Promise<ApplyResult> {
   const { context, errors } = withErrorCollection(baseContext);
   const { namespace, project: name } = request;
-  return withLock(context, name === undefined ? undefined : { namespace, name }, async (locked) => {
-    const checked = requireApproved(await checkRemoval(locked, request, options), options.digest);
-    for (const text of checked.preview.notes) await context.report({ type: "note", text });
-    const record = await execute(locked, checked, options);
+  return withLock(context, name === undefined ? undefined : { namespace, name }, async (lockedContext) => {
+    const checkedPlan = requireApproved(await checkRemoval(lockedContext, request, options), options.digest);
+    for (const text of checkedPlan.preview.notes) await context.report({ type: "note", text });
+    const record = await execute(lockedContext, checkedPlan, options);
     const isFullyRemoved = request.forgets && !request.workloads && record === undefined && errors.length === 0;
-    if (name !== undefined && isFullyRemoved && !mayHaveData(checked))
-      await deleteValues(locked.api, { namespace, name });
+    if (name !== undefined && isFullyRemoved && !mayHaveData(checkedPlan))
+      await deleteValues(lockedContext.api, { namespace, name });
     if (errors.length === 0)
-      for (const id of forgottenDeployments(checked, request)) await deleteReleases(locked.api, id);
-    return { isOk: errors.length === 0, errors, preview: checked.preview, record };
+      for (const id of forgottenDeployments(checkedPlan, request)) await deleteReleases(lockedContext.api, id);
+    return { isOk: errors.length === 0, errors, preview: checkedPlan.preview, record };
   });
 }
 

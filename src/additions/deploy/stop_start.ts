@@ -53,8 +53,8 @@ export function changeRunState(
   const work = async (context: DeployContext) => {
     const { groups, awaited, notes } = await checkRunState(context.api, request);
     for (const text of notes) await context.report({ type: "note", text });
-    const starting = groups.flat().flatMap(({ type, target }) => (type === "start" ? [target] : []));
-    const images = (await imagesFor?.(starting)) ?? new Map<string, string>();
+    const workloadsToStart = groups.flat().flatMap(({ type, target }) => (type === "start" ? [target] : []));
+    const images = (await imagesFor?.(workloadsToStart)) ?? new Map<string, string>();
     const run = async (step: RunStep) => {
       context.signal?.throwIfAborted();
       if (step.type === "start") await awaitDependencies(context, step.target, awaited);
@@ -64,7 +64,7 @@ export function changeRunState(
       await context.report({ type: "object", object: refOf(step.target), action: "configured" });
     };
     await runGroups(context, groups, run);
-    return starting;
+    return workloadsToStart;
   };
   const holder = isStop ? stopHolder : baseContext.holder;
   return withLock({ ...baseContext, holder }, { namespace, name }, work, { takesOver: isStop || isDeploy });

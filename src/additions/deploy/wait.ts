@@ -6,14 +6,14 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { DeployContext } from "./context.ts";
 import type { Target } from "./manifest.ts";
 
-type Waiter = Omit<DeployContext, "report">;
+type WaitContext = Omit<DeployContext, "report">;
 
 /**
  * Calls `isDone` with the current object (undefined if it does not exist) and after each change, until it returns true.
  * Returns false if `timeoutMs` passes first; Infinity disables the timeout. Errors thrown by `isDone` are propagated.
  */
 export async function waitForObject(
-  context: Waiter,
+  context: WaitContext,
   target: Target,
   timeoutMs: number,
   isDone: (object: AnyObject | undefined) => boolean | Promise<boolean>,
@@ -37,7 +37,7 @@ export async function waitForObject(
  * for example during a restart or a failover, the request is retried every second.
  */
 async function* statesOf(
-  context: Waiter,
+  context: WaitContext,
   { kind, namespace, name }: Target,
   signal: AbortSignal,
 ): AsyncGenerator<AnyObject | undefined> {
@@ -69,7 +69,12 @@ async function* statesOf(
 }
 
 /** Waits until the object with this UID is gone. Throws after `timeoutMs`. */
-export async function waitForDeletion(context: Waiter, target: Target, uid: string, timeoutMs: number): Promise<void> {
+export async function waitForDeletion(
+  context: WaitContext,
+  target: Target,
+  uid: string,
+  timeoutMs: number,
+): Promise<void> {
   const isGone = (object: AnyObject | undefined) =>
     object === undefined || (uid !== "" && object.metadata?.uid !== uid);
   if (!(await waitForObject(context, target, timeoutMs, isGone)))

@@ -33,12 +33,12 @@ function pod(status: object = {}, metadata: object = {}, container: object = {})
     },
   };
 }
-const unready = (state: object, metadata?: object, more?: object) =>
+const unreadyPod = (state: object, metadata?: object, more?: object) =>
   pod({ conditions: [] }, metadata, { ready: false, state, ...more });
 const terminatedPod = (status: object, metadata?: object) =>
   pod({ conditions: [], containerStatuses: [], ...status }, metadata);
 const createdJustNow = { creationTimestamp: timeAgo(1) };
-const crashing = unready({ waiting: { reason: "CrashLoopBackOff" } }, createdJustNow, {
+const crashingPod = unreadyPod({ waiting: { reason: "CrashLoopBackOff" } }, createdJustNow, {
   restartCount: 2,
   lastState: { terminated: { exitCode: 1, finishedAt: timeAgo(0) } },
 });
@@ -53,8 +53,8 @@ function ingress(annotations: object = {}, number = 80) {
 }
 const closedPort = (port: number) => [{ namespace: "shop", pod: "web-1-a", port }];
 const twoPorts = { ports: [{ port: 80 }, { port: 9090 }] };
-const withTls = [ingress({ "wherry.io/tls": "auto" })];
-const issued = [{ metadata: meta("web-tls") }];
+const ingressesWithTls = [ingress({ "wherry.io/tls": "auto" })];
+const issuedSecrets = [{ metadata: meta("web-tls") }];
 const event = (reason: string, minutesAgo: number) => ({
   metadata: meta(reason, { creationTimestamp: timeAgo(minutesAgo) }),
   involvedObject: { kind: "Ingress", name: "web", uid: "i" },
@@ -141,7 +141,7 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
   ],
   [
     "a new pod",
-    { pods: [unready({ waiting: { reason: "ContainerCreating" } }, createdJustNow)] },
+    { pods: [unreadyPod({ waiting: { reason: "ContainerCreating" } }, createdJustNow)] },
     "starting",
     "Unknown",
   ],
@@ -149,13 +149,13 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
   ["a pod that is being re-created", { pods: [pod({}, { deletionTimestamp: timeAgo(0) })] }, "starting", "Unknown"],
   [
     "a slow startup probe",
-    { pods: [unready({ running: { startedAt: timeAgo(5) } }, {}, { started: false })] },
+    { pods: [unreadyPod({ running: { startedAt: timeAgo(5) } }, {}, { started: false })] },
     "starting",
     "Unknown",
   ],
   ["an old workload without pods", { pods: [] }, "down", "Unknown"],
-  ["a crash loop, however new", { pods: [crashing] }, "down", "Crash"],
-  ["one of two pods crashing", { deployments: deployment(2), pods: [pod(), crashing] }, "degraded", "Crash"],
+  ["a crash loop, however new", { pods: [crashingPod] }, "down", "Crash"],
+  ["one of two pods crashing", { deployments: deployment(2), pods: [pod(), crashingPod] }, "degraded", "Crash"],
   [
     "an evicted pod that was replaced",
     { pods: [pod(), terminatedPod({ phase: "Failed", reason: "Evicted" })] },
@@ -176,7 +176,7 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
   ],
   [
     "a registry's rate limit",
-    { pods: [unready({ waiting: { reason: "ErrImagePull", message: "toomanyrequests" } }, createdJustNow)] },
+    { pods: [unreadyPod({ waiting: { reason: "ErrImagePull", message: "toomanyrequests" } }, createdJustNow)] },
     "down",
     "RegistryRateLimit",
   ],
@@ -205,7 +205,7 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
     "a failing health check that does not cut traffic",
     {
       services: [service({}, {}, { annotations: { "wherry.io/serve-unready": "true" } })],
-      pods: [unready({ running: { startedAt: timeAgo(60) } })],
+      pods: [unreadyPod({ running: { startedAt: timeAgo(60) } })],
     },
     "degraded",
     "Unknown",
@@ -220,20 +220,29 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
   ],
   [
     "no certificate",
-    { ingresses: withTls, events: [event("CertificateWaits", 1)], tlsSecrets: [] },
+    { ingresses: ingressesWithTls, events: [event("CertificateWaits", 1)], tlsSecrets: [] },
     "down",
     "CertificateNotIssued",
   ],
-  ["no certificate, and expired events", { ingresses: withTls, tlsSecrets: [] }, "down", "CertificateNotIssued"],
+  [
+    "no certificate, and expired events",
+    { ingresses: ingressesWithTls, tlsSecrets: [] },
+    "down",
+    "CertificateNotIssued",
+  ],
   [
     "a renewal that fails",
-    { ingresses: withTls, events: [event("CertificateFailed", 1)], tlsSecrets: issued },
+    { ingresses: ingressesWithTls, events: [event("CertificateFailed", 1)], tlsSecrets: issuedSecrets },
     "degraded",
     "CertificateNotIssued",
   ],
   [
     "a certificate that was issued after a failure",
-    { ingresses: withTls, events: [event("CertificateFailed", 9), event("CertificateMade", 1)], tlsSecrets: issued },
+    {
+      ingresses: ingressesWithTls,
+      events: [event("CertificateFailed", 9), event("CertificateMade", 1)],
+      tlsSecrets: issuedSecrets,
+    },
     "healthy",
   ],
   [
@@ -253,7 +262,7 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
     "degraded",
     "PortPending",
   ],
-  ["Secrets that the user may not list", { ingresses: withTls }, "healthy"],
+  ["Secrets that the user may not list", { ingresses: ingressesWithTls }, "healthy"],
   ["a last run that failed", { ...cronJob, jobs: [job("Failed", 50)] }, "failed", "JobFailed"],
   ["a good run after a failed one", { ...cronJob, jobs: [job("Failed", 50), job("Complete", 5)] }, "completed"],
 ];
@@ -285,12 +294,16 @@ test("the AppUnreachable alert fires only if the app's pods are ready", () => {
   const alerts = (overrides: object) =>
     readyAppFindings(cluster(overrides).apps).map(({ id, severity }) => [id, severity]);
   const wrongPort = { ingresses: [ingress({}, 81)] };
-  const failedRenewal = { ingresses: withTls, events: [event("CertificateFailed", 1)], tlsSecrets: issued };
+  const failedRenewal = {
+    ingresses: ingressesWithTls,
+    events: [event("CertificateFailed", 1)],
+    tlsSecrets: issuedSecrets,
+  };
   expect(alerts({})).toEqual([]);
   expect(alerts(wrongPort)).toEqual([["AppUnreachable", "high"]]);
-  expect(alerts({ ingresses: withTls, tlsSecrets: [] })).toEqual([["AppUnreachable", "high"]]);
+  expect(alerts({ ingresses: ingressesWithTls, tlsSecrets: [] })).toEqual([["AppUnreachable", "high"]]);
   expect(alerts(failedRenewal)).toEqual([["AppUnreachable", "medium"]]);
-  expect(alerts({ ...wrongPort, pods: [crashing] })).toEqual([]);
+  expect(alerts({ ...wrongPort, pods: [crashingPod] })).toEqual([]);
   expect(alerts({ ...wrongPort, deployments: deployment(0), pods: [] })).toEqual([]);
 });
 
@@ -299,7 +312,9 @@ test("an alert fires if a new version does not start, although the old pods are 
   expect(alerts(midRollout(replicaFailure(1)))).toEqual([
     expect.stringContaining('serviceaccount "missing" not found'),
   ]);
-  expect(alerts({ ...midRollout({}), pods: [pod(), crashing] })).toEqual([expect.stringContaining("CrashLoopBackOff")]);
+  expect(alerts({ ...midRollout({}), pods: [pod(), crashingPod] })).toEqual([
+    expect.stringContaining("CrashLoopBackOff"),
+  ]);
   expect(alerts(midRollout({}))).toEqual([]);
 });
 
@@ -310,9 +325,10 @@ test("an app stays healthy if a Service of the same name selects another app", (
 });
 
 test("a Service that selects no app is reported only if it is published", () => {
-  const stray = (type: string) => cluster({ services: [service({ type, selector: { a: "b" } }, {}, { name: "old" })] });
-  expect(stray("ClusterIP").findings).toEqual([]);
-  expect(stray("NodePort").findings).toMatchObject([{ id: "ServiceWithoutEndpoints", about: "shop/old" }]);
+  const withStrayService = (type: string) =>
+    cluster({ services: [service({ type, selector: { a: "b" } }, {}, { name: "old" })] });
+  expect(withStrayService("ClusterIP").findings).toEqual([]);
+  expect(withStrayService("NodePort").findings).toMatchObject([{ id: "ServiceWithoutEndpoints", about: "shop/old" }]);
 });
 
 test.each([

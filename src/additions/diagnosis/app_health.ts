@@ -14,7 +14,7 @@ import { closedRouteCauses } from "./closed_routes.ts";
 import type { Cause, HealthState } from "./diagnosis.ts";
 import type { RolloutStatus } from "./observation.ts";
 import {
-  crashed,
+  hasCrashed,
   hasFinished,
   isDone,
   isPodFailing,
@@ -60,7 +60,7 @@ export interface Health {
 export function appHealth(input: HealthInput): Health {
   const { kind, nowMs, replicas, rollout } = input;
   const isBatch = kind === "Job" || kind === "CronJob" || (kind === "Pod" && input.pods.some(runsOnce));
-  const job = lastEndedJob(input.jobs ?? []);
+  const lastJob = lastEndedJob(input.jobs ?? []);
   const active = input.pods.filter((pod) => !isDone(pod) && !hasFailed(pod));
   const ready = active.filter(isReady).length;
   const finished = input.pods.filter(hasFinished).length;
@@ -70,14 +70,14 @@ export function appHealth(input: HealthInput): Health {
       : Math.max(0, replicas - finished);
   const isSuperseded = (pod: Observed<Pod>) =>
     isBatch
-      ? job !== undefined && job.failure === undefined && createdMs(pod) <= job.endedMs
-      : ready >= wanted && (wanted === 0 || nowMs - failedMs(pod) > recentRestartMs);
+      ? lastJob !== undefined && lastJob.failure === undefined && createdAtMs(pod) <= lastJob.endedMs
+      : ready >= wanted && (wanted === 0 || nowMs - failedAtMs(pod) > recentRestartMs);
   const pods = input.pods.filter((pod) => !(hasFailed(pod) && isSuperseded(pod)));
   const unhealthy = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs));
   const failingPods = unhealthy.filter((pod) => !isStarting(pod, nowMs));
   const problems = reachabilityProblems({ ...input, pods });
   const unreachable = problems.map(({ cause }) => cause);
-  const result = (state: HealthState, reason?: string): Health => ({
+  const healthOf = (state: HealthState, reason?: string): Health => ({
     state,
     ready,
     wanted,
@@ -88,23 +88,23 @@ export function appHealth(input: HealthInput): Health {
     rollout,
   });
 
-  const worst = failingPods.find((pod) => !hasFailed(pod)) ?? failingPods[0];
+  const worstPod = failingPods.find((pod) => !hasFailed(pod)) ?? failingPods[0];
   const stallReason = rollout?.state === "stalled" ? rollout.reason : undefined;
-  const cause = worst === undefined ? stallReason : podProblem(worst);
+  const cause = worstPod === undefined ? stallReason : podProblem(worstPod);
   const podsReason = `${ready} of ${wanted} pods ready${cause === undefined ? "" : `: ${cause}`}`;
-  if (job?.failure !== undefined) return result("failed", job.failure);
-  if (isBatch && worst !== undefined)
-    return result(kind === "Pod" && hasFailed(worst) ? "failed" : "degraded", podProblem(worst));
+  if (lastJob?.failure !== undefined) return healthOf("failed", lastJob.failure);
+  if (isBatch && worstPod !== undefined)
+    return healthOf(kind === "Pod" && hasFailed(worstPod) ? "failed" : "degraded", podProblem(worstPod));
   const jobWithoutPods = active.length === 0 && replicas !== 0 ? input.jobs?.find(hasNoPodYet) : undefined;
   if (jobWithoutPods !== undefined) {
     const isNew = isWithinGrace(
       jobWithoutPods.status.startTime ?? jobWithoutPods.metadata.creationTimestamp,
       nowMs,
-      firstPodMs,
+      firstPodGraceMs,
     );
-    return { ...(isNew ? result("starting") : result("degraded", "its pods are not created")), wanted: 1 };
+    return { ...(isNew ? healthOf("starting") : healthOf("degraded", "its pods are not created")), wanted: 1 };
   }
-  if (wanted === 0) return result(finished > 0 || job !== undefined ? "completed" : "stopped");
+  if (wanted === 0) return healthOf(finished > 0 || lastJob !== undefined ? "completed" : "stopped");
 
   // Missing pods are expected for a short time: a new workload has none yet, and the Recreate strategy creates new pods
   // only after the old pods are gone.
@@ -118,13 +118,13 @@ export function appHealth(input: HealthInput): Health {
     kind === "Pod" && input.pods.some(({ metadata }) => metadata.ownerReferences?.some(isController));
   const isRunning = ({ status }: Observed<Pod>) => status.containerStatuses?.every(({ state }) => state?.running);
   const isServing = ready > 0 || (input.services.some(servesUnready) && active.some(isRunning));
-  if (hasPodProblem && !isServing) return result(isOperatorPod ? "degraded" : "down", podsReason);
+  if (hasPodProblem && !isServing) return healthOf(isOperatorPod ? "degraded" : "down", podsReason);
   const outage = problems.find(({ impact }) => impact === "down");
-  if (outage !== undefined) return result("down", outage.cause.summary);
-  if (hasPodProblem) return result("degraded", podsReason);
-  const partial = problems.find(({ impact }) => impact === "degraded");
-  if (partial !== undefined) return result("degraded", partial.cause.summary);
-  return result(ready < wanted || unhealthy.length > 0 || problems.length > 0 ? "starting" : "healthy");
+  if (outage !== undefined) return healthOf("down", outage.cause.summary);
+  if (hasPodProblem) return healthOf("degraded", podsReason);
+  const partialOutage = problems.find(({ impact }) => impact === "degraded");
+  if (partialOutage !== undefined) return healthOf("degraded", partialOutage.cause.summary);
+  return healthOf(ready < wanted || unhealthy.length > 0 || problems.length > 0 ? "starting" : "healthy");
 }
 
 function reachabilityProblems(input: Reachability): Problem[] {
@@ -138,27 +138,29 @@ function reachabilityProblems(input: Reachability): Problem[] {
 const isController = ({ controller }: { readonly controller?: boolean | undefined }) => controller === true;
 const hasFailed = ({ status }: Observed<Pod>) => status.phase === "Failed";
 const runsOnce = ({ spec }: Observed<Pod>) => spec.restartPolicy === "Never" || spec.restartPolicy === "OnFailure";
-const createdMs = ({ metadata }: Observed<Pod> | Observed<Job>) => timeMs(metadata.creationTimestamp) ?? 0;
+const createdAtMs = ({ metadata }: Observed<Pod> | Observed<Job>) => timeMs(metadata.creationTimestamp) ?? 0;
 
-function failedMs(pod: Observed<Pod>): number {
+function failedAtMs(pod: Observed<Pod>): number {
   const changes = (pod.status.conditions ?? []).map(({ lastTransitionTime }) => timeMs(lastTransitionTime) ?? 0);
-  return Math.max(createdMs(pod), ...changes);
+  return Math.max(createdAtMs(pod), ...changes);
 }
 
 /**
  * How long a container counts as starting while its startup probe has not passed. The probe's own failure threshold is
  * not used, because it may be very large.
  */
-const slowStartMs = 10 * 60_000;
+const startupGraceMs = 10 * 60_000;
 
 function isStarting(pod: Observed<Pod>, nowMs: number): boolean {
   const statuses = statusesOf(pod);
-  const hasError = statuses.some((one) => crashed(one) || /BackOff|Err|Invalid/.test(one.state?.waiting?.reason ?? ""));
+  const hasError = statuses.some(
+    (one) => hasCrashed(one) || /BackOff|Err|Invalid/.test(one.state?.waiting?.reason ?? ""),
+  );
   if (hasFailed(pod) || hasError) return false;
   if (isWithinGrace(pod.metadata.creationTimestamp, nowMs)) return true;
   return statuses.some(({ state, started, restartCount }) => {
     const startedAt = restartCount === 0 ? state?.running?.startedAt : undefined;
-    return isWithinGrace(startedAt, nowMs, started === false ? slowStartMs : undefined);
+    return isWithinGrace(startedAt, nowMs, started === false ? startupGraceMs : undefined);
   });
 }
 
@@ -170,7 +172,7 @@ function podProblem(pod: Observed<Pod>): string {
   return status !== "Running" ? status : isReady(pod) ? "a container restarted recently" : "running, but not ready";
 }
 
-const firstPodMs = 60_000;
+const firstPodGraceMs = 60_000;
 
 /**
  * Whether the Job should have a pod but has none. This detects pods that the API server rejects, which no Job condition
@@ -187,7 +189,7 @@ function hasNoPodYet({ spec, status }: Observed<Job>): boolean {
  * supersedes earlier failures.
  */
 function lastEndedJob(jobs: readonly Observed<Job>[]) {
-  for (const job of jobs.toSorted((a, b) => createdMs(b) - createdMs(a))) {
+  for (const job of jobs.toSorted((a, b) => createdAtMs(b) - createdAtMs(a))) {
     const end = job.status.conditions?.find(
       ({ type, status }) => status === "True" && (type === "Failed" || type === "Complete"),
     );

@@ -19,7 +19,7 @@ import { imagePullLabel } from "../wherry_api/deploy/compose_label.ts";
 import { appHealth, type Health } from "./app_health.ts";
 import type { RouteChecks } from "./reachability.ts";
 import { rolloutOf } from "./rollout.ts";
-import { ingressesTo, servicesOfApp } from "./routing.ts";
+import { ingressesRoutingTo, servicesOfApp } from "./routing.ts";
 
 export interface ClusterObjects {
   readonly deployments: readonly Observed<Deployment>[];
@@ -83,32 +83,32 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
   const workloads = workloadsOf(objects);
   const workloadUids = new Set(workloads.map(({ metadata }) => metadata.uid));
   /** The uid of the app that an object belongs to. */
-  const appOf = ({ metadata }: { readonly metadata: Metadata }) => {
+  const appUidOf = ({ metadata }: { readonly metadata: Metadata }) => {
     const owner = controllerOf(metadata);
     if (owner === undefined || !(workloadUids.has(owner.uid) || workloadKinds.has(owner.kind))) return metadata.uid;
     const grandparent = owners.get(owner.uid);
     return grandparent !== undefined && workloadUids.has(grandparent) ? grandparent : owner.uid;
   };
-  const [podsOf, dependentsOf, jobsOf] = [
-    Map.groupBy(objects.pods, appOf),
-    Map.groupBy(dependents, appOf),
-    Map.groupBy(objects.jobs, appOf),
+  const [podsByApp, dependentsByApp, jobsByApp] = [
+    Map.groupBy(objects.pods, appUidOf),
+    Map.groupBy(dependents, appUidOf),
+    Map.groupBy(objects.jobs, appUidOf),
   ];
-  const [podsIn, servicesIn] = [byNamespace(objects.pods), byNamespace(objects.services)];
-  const ingressesIn = byNamespace(objects.ingresses);
+  const [podsByNamespace, servicesByNamespace] = [byNamespace(objects.pods), byNamespace(objects.services)];
+  const ingressesByNamespace = byNamespace(objects.ingresses);
   return workloads
-    .filter((workload) => appOf(workload) === workload.metadata.uid)
+    .filter((workload) => appUidOf(workload) === workload.metadata.uid)
     .map(({ kind, metadata, template, replicas, nodes, object }): ClusterApp => {
       const { namespace = "default", name = "", creationTimestamp: createdAt = "" } = metadata;
       const labels = template.metadata?.labels ?? {};
-      const pods = podsOf.get(metadata.uid ?? "") ?? objects.pods.filter((pod) => pod.metadata === metadata);
-      const jobs = jobsOf.get(metadata.uid ?? "") ?? [];
+      const pods = podsByApp.get(metadata.uid ?? "") ?? objects.pods.filter((pod) => pod.metadata === metadata);
+      const jobs = jobsByApp.get(metadata.uid ?? "") ?? [];
       const services = servicesOfApp(
         { name, labels, pods },
-        servicesIn.get(namespace) ?? [],
-        podsIn.get(namespace) ?? [],
+        servicesByNamespace.get(namespace) ?? [],
+        podsByNamespace.get(namespace) ?? [],
       );
-      const ingresses = ingressesTo(services, ingressesIn.get(namespace) ?? []);
+      const ingresses = ingressesRoutingTo(services, ingressesByNamespace.get(namespace) ?? []);
       const appFields = { kind, createdAt, pods, jobs, services, ingresses };
       const status = appHealth({
         ...checks,
@@ -132,7 +132,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
         labels,
         template: template.spec ?? { containers: [] },
         replicas,
-        parts: (dependentsOf.get(metadata.uid ?? "") ?? []).flatMap((part) =>
+        parts: (dependentsByApp.get(metadata.uid ?? "") ?? []).flatMap((part) =>
           part.metadata === metadata ? [] : part.metadata.name,
         ),
         status,

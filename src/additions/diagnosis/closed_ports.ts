@@ -15,7 +15,7 @@ import { expectedPorts, selects } from "./routing.ts";
 /** Results of port probes, so that a live view does not connect to every app at each redraw. */
 export type ProbeCache = Map<string, { readonly atMs: number; readonly isClosed: Promise<boolean> }>;
 
-const cachedMs = 60_000;
+const cacheTtlMs = 60_000;
 const concurrentServices = 16;
 /**
  * The time budget for all probes. No probe starts after it is used up, so that a large cluster does not delay the
@@ -45,8 +45,8 @@ export async function probeTargetPorts(
   { isPortClosed, monotonicMs, cache }: Prober,
 ): Promise<PodPort[]> {
   const startMs = monotonicMs();
-  for (const [key, { atMs }] of cache) if (startMs - atMs > cachedMs) cache.delete(key);
-  const closedOf = async ({ metadata }: Observed<Pod>, ports: readonly number[]): Promise<PodPort[]> => {
+  for (const [key, { atMs }] of cache) if (startMs - atMs > cacheTtlMs) cache.delete(key);
+  const findClosedPorts = async ({ metadata }: Observed<Pod>, ports: readonly number[]): Promise<PodPort[]> => {
     const { namespace, name } = metadata;
     const probe = async (port: number) => {
       const key = `${namespace}/${name}:${port}`;
@@ -65,23 +65,25 @@ export async function probeTargetPorts(
       (one) => isInNamespace(one) && isReady(one) && !isDone(one) && selects(service, one.metadata.labels),
     );
     if (pod === undefined) return [];
-    const declared = [...pod.spec.containers.flatMap(({ ports = [] }) => ports), ...imagePortsOf(pod)];
+    const declaredPorts = [...pod.spec.containers.flatMap(({ ports = [] }) => ports), ...imagePortsOf(pod)];
     const targets = expectedPorts(service, ingresses.filter(isInNamespace))
       .filter(({ protocol = "TCP" }) => protocol === "TCP")
       .map(({ targetPort, port }) => targetPort ?? port)
-      .flatMap((to) => (typeof to === "number" ? to : (declared.find(({ name }) => name === to)?.containerPort ?? [])));
-    const closed = await closedOf(pod, targets);
+      .flatMap((to) =>
+        typeof to === "number" ? to : (declaredPorts.find(({ name }) => name === to)?.containerPort ?? []),
+      );
+    const closed = await findClosedPorts(pod, targets);
     if (closed.length === 0) return [];
-    const otherDeclaredPorts = declared
+    const otherDeclaredPorts = declaredPorts
       .map(({ containerPort }) => containerPort)
       .filter((port) => !targets.includes(port));
-    return [...closed, ...(await closedOf(pod, otherDeclaredPorts))];
+    return [...closed, ...(await findClosedPorts(pod, otherDeclaredPorts))];
   };
-  const found: PodPort[] = [];
+  const closedPorts: PodPort[] = [];
   const queue = services.values();
   const work = async () => {
-    for (const service of queue) if (monotonicMs() - startMs < budgetMs) found.push(...(await check(service)));
+    for (const service of queue) if (monotonicMs() - startMs < budgetMs) closedPorts.push(...(await check(service)));
   };
   await Promise.all(Array.from({ length: concurrentServices }, work));
-  return found;
+  return closedPorts;
 }

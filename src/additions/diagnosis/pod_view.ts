@@ -49,7 +49,7 @@ export function lastTermination({ state, lastState }: Status): Termination | und
 }
 
 /** True if the container exited with an error or is in a crash loop. */
-export function crashed(status: Status): boolean {
+export function hasCrashed(status: Status): boolean {
   const termination = lastTermination(status);
   return (
     termination !== undefined && (termination.exitCode !== 0 || status.state?.waiting?.reason === "CrashLoopBackOff")
@@ -61,8 +61,8 @@ export const recentRestartMs = 10 * 60_000;
 
 export function isContainerFailing(status: Status, nowMs: number): boolean {
   const endedMs = timeMs(status.lastState?.terminated?.finishedAt);
-  const restarted = status.restartCount > 0 && endedMs !== undefined && nowMs - endedMs < recentRestartMs;
-  return restarted || !(status.ready || status.state?.terminated?.exitCode === 0);
+  const restartedRecently = status.restartCount > 0 && endedMs !== undefined && nowMs - endedMs < recentRestartMs;
+  return restartedRecently || !(status.ready || status.state?.terminated?.exitCode === 0);
 }
 
 export function isPodFailing(pod: Observed<Pod>, nowMs: number): boolean {

@@ -16,8 +16,8 @@ import { isReady, isWithinGrace } from "./pod_view.ts";
  * How long a failure to create pods is ignored. Such failures are often brief: a new namespace has no ServiceAccount at
  * first, and quota is freed when the old pod is gone.
  */
-const transientMs = 15_000;
-const idleMs = 120_000;
+const failureGraceMs = 15_000;
+const stallTimeoutMs = 120_000;
 const progressing: RolloutStatus = { state: "progressing", reason: "its pods are being replaced" };
 
 /** The state of the workload's rollout. Undefined if it is complete, or if objects of this kind have no rollout. */
@@ -46,9 +46,10 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
   // is neither counted nor replaced.
   const isSettled = conditions.some(({ reason }) => reason === "NewReplicaSetAvailable") && replicas <= updatedReplicas;
   const failure = conditions.find(({ type, status }) => type === "ReplicaFailure" && status === "True");
-  if (failure !== undefined && !isWithinGrace(failure.lastTransitionTime, nowMs, transientMs)) {
-    const cause = /serviceaccount "[\w.-]+" not found|exceeded quota: [\w.-]+|violates PodSecurity "[\w:.]+"/i;
-    const [safeDetail] = cause.exec(failure.message ?? "") ?? [];
+  if (failure !== undefined && !isWithinGrace(failure.lastTransitionTime, nowMs, failureGraceMs)) {
+    const knownCausePattern =
+      /serviceaccount "[\w.-]+" not found|exceeded quota: [\w.-]+|violates PodSecurity "[\w:.]+"/i;
+    const [safeDetail] = knownCausePattern.exec(failure.message ?? "") ?? [];
     const reason = `its new pods cannot be created${safeDetail === undefined ? "" : `: ${safeDetail}`}`;
     return { state: "stalled", reason, evidence: failure.message };
   }
@@ -72,20 +73,20 @@ function statefulOrDaemonSetRollout(
   nowMs: number,
 ): RolloutStatus | undefined {
   const { type, rollingUpdate } = spec.updateStrategy ?? {};
-  const outdated =
+  const outdatedCount =
     kind === "DaemonSet"
       ? (status.currentNumberScheduled ?? 0) - (status.updatedNumberScheduled ?? 0)
       : (status.replicas ?? 0) - (status.updatedReplicas ?? 0) - (rollingUpdate?.partition ?? 0);
-  if (outdated <= 0) return undefined;
+  if (outdatedCount <= 0) return undefined;
   if (type === "OnDelete")
     return { state: "held", reason: "it has pods of an earlier version, and its update strategy is OnDelete" };
-  const changes = [
+  const changeTimes = [
     ...(metadata.managedFields ?? []).map(({ time }) => time),
     ...pods.flatMap((pod) => (pod.status.conditions ?? []).map(({ lastTransitionTime }) => lastTransitionTime)),
   ];
   const isBusy =
     pods.some((pod) => !isReady(pod) || pod.metadata.deletionTimestamp !== undefined) ||
-    changes.some((time) => isWithinGrace(time, nowMs, idleMs + (spec.minReadySeconds ?? 0) * 1000));
+    changeTimes.some((time) => isWithinGrace(time, nowMs, stallTimeoutMs + (spec.minReadySeconds ?? 0) * 1000));
   return isBusy ? progressing : { state: "stalled", reason: "its rollout has stopped, and old pods still run" };
 }
 

@@ -39,7 +39,7 @@ export function backendsOf({ spec: { rules = [], defaultBackend } }: Observed<In
   return backends.flatMap((backend) => backend?.service ?? []);
 }
 
-export function ingressesTo(
+export function ingressesRoutingTo(
   services: readonly Observed<Service>[],
   ingresses: readonly Observed<Ingress>[],
 ): Observed<Ingress>[] {
@@ -50,12 +50,14 @@ export function ingressesTo(
 type Backend = ReturnType<typeof backendsOf>[number];
 type ServicePort = NonNullable<Observed<Service>["spec"]["ports"]>[number];
 
-export const isPortOf = ({ port: wanted }: Backend, { name, port }: ServicePort) =>
+export const backendTargetsPort = ({ port: wanted }: Backend, { name, port }: ServicePort) =>
   wanted?.name ? wanted.name === name : wanted?.number === port;
 
 /** Whether one of the Ingresses routes to this port of the Service. */
 export function isRouted(service: Observed<Service>, port: ServicePort, ingresses: readonly Observed<Ingress>[]) {
-  return ingresses.flatMap(backendsOf).some((one) => one.name === service.metadata.name && isPortOf(one, port));
+  return ingresses
+    .flatMap(backendsOf)
+    .some((one) => one.name === service.metadata.name && backendTargetsPort(one, port));
 }
 
 /** The ports of the Service that its pods are expected to listen on. */

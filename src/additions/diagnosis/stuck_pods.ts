@@ -10,8 +10,8 @@ import { localVolumes, usesVolume } from "./storage/local_volumes.ts";
 import { lostHolders } from "./storage/lost_holders.ts";
 import type { StorageState } from "./storage/storage_state.ts";
 
-const outOfService = "node.kubernetes.io/out-of-service";
-const maxNamed = 5;
+const outOfServiceTaintKey = "node.kubernetes.io/out-of-service";
+const maxListedPods = 5;
 
 export function stuckPodCauses(state: StorageState): Cause[] {
   return stuckPods(state).map(({ node, pods, summary, taint }) => {
@@ -55,20 +55,27 @@ export function stuckPodFindings(state: StorageState): Finding[] {
  * force-deleting them would not help. volume_problems.ts reports those pods.
  */
 function stuckPods(state: StorageState) {
-  const { nodes, pods: all, volumes = [] } = state;
-  const needPromotion = lostHolders(state).flatMap(({ pods }) => pods);
-  const local = localVolumes(volumes);
+  const { nodes, pods: allPods, volumes = [] } = state;
+  const podsOfLostVolumes = lostHolders(state).flatMap(({ pods }) => pods);
+  const nodeLocalVolumes = localVolumes(volumes);
   return nodes.filter(isUnreachable).flatMap(({ metadata: { name: node } }) => {
-    const pods = all
+    const pods = allPods
       .filter(({ metadata, spec }) => spec.nodeName === node && metadata.deletionTimestamp !== undefined)
-      .filter((pod) => !needPromotion.includes(pod) && !local.some((volume) => usesVolume(pod, volume)))
+      .filter((pod) => !podsOfLostVolumes.includes(pod) && !nodeLocalVolumes.some((volume) => usesVolume(pod, volume)))
       .sort((a, b) => Number(isStateful(b)) - Number(isStateful(a)));
     if (pods.length === 0) return [];
-    const names = pods.slice(0, maxNamed).map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
-    const more = pods.length > maxNamed ? ` and ${pods.length - maxNamed} more` : "";
+    const names = pods.slice(0, maxListedPods).map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
+    const more = pods.length > maxListedPods ? ` and ${pods.length - maxListedPods} more` : "";
     const subject = pods.length === 1 ? `the pod ${names[0]} is` : `the pods ${names.join(", ")}${more} are`;
     const summary = `${subject} stuck in Terminating on the node ${node}, which is unreachable`;
-    return [{ node, pods, summary, taint: command(["taint", "node", node, `${outOfService}=nodeshutdown:NoExecute`]) }];
+    return [
+      {
+        node,
+        pods,
+        summary,
+        taint: command(["taint", "node", node, `${outOfServiceTaintKey}=nodeshutdown:NoExecute`]),
+      },
+    ];
   });
 }
 

@@ -22,10 +22,10 @@ class HistoryFixture {
 
   constructor(limits: HistoryFixture["limits"] = {}) {
     this.limits = limits;
-    this.history = this.#start();
+    this.history = this.#createHistory();
   }
 
-  #start(): History {
+  #createHistory(): History {
     return new History({
       clock: this.clock,
       disk: this.disk,
@@ -33,18 +33,18 @@ class HistoryFixture {
       directory,
       maxDays: this.limits.maxDays ?? 7,
       maxBytes: this.limits.maxBytes ?? 1e6,
-      recent: async (after) => ({ revision: this.revision, events: this.#after(after) }),
+      recent: async (after) => ({ revision: this.revision, events: this.#eventsAfter(after) }),
     });
   }
 
-  async *#after(revision: number): AsyncGenerator<readonly HistoryEvent[]> {
+  async *#eventsAfter(revision: number): AsyncGenerator<readonly HistoryEvent[]> {
     for (const [uid, { event }] of this.events) if (event.lastMs < this.clock.now() - hourMs) this.events.delete(uid);
     yield [...this.events.values()].filter((one) => one.revision > revision).map(({ event }) => event);
   }
 
   /** Records an event. Reusing a UID increments the existing event's count. */
   record(message: string, { uid = `${this.revision}`, namespace = "shop" } = {}): void {
-    const before = this.events.get(uid)?.event;
+    const previous = this.events.get(uid)?.event;
     const now = this.clock.now();
     const event: HistoryEvent = {
       namespace,
@@ -54,10 +54,10 @@ class HistoryFixture {
       reason: "Unhealthy",
       message,
       by: "kubelet",
-      firstMs: before?.firstMs ?? now,
+      firstMs: previous?.firstMs ?? now,
       lastMs: now,
       uid,
-      count: (before?.count ?? 0) + 1,
+      count: (previous?.count ?? 0) + 1,
       before: 0,
     };
     this.events.set(uid, { event, revision: ++this.revision });
@@ -65,7 +65,7 @@ class HistoryFixture {
 
   start(): void {
     this.shutdown = new AbortController();
-    this.history = this.#start();
+    this.history = this.#createHistory();
     void this.history.run(this.shutdown.signal);
   }
 
@@ -168,13 +168,13 @@ test("deletes expired entries, and deletes the oldest entries above the size lim
   world.record("Friday");
   await world.clock.advance(hourMs);
   expect(await world.read()).toEqual(["Wednesday 1", "Thursday 1", "Friday 1"]);
-  const small = new HistoryFixture({ maxBytes: 600 });
-  small.start();
+  const sizeLimitedWorld = new HistoryFixture({ maxBytes: 600 });
+  sizeLimitedWorld.start();
   for (const day of ["Monday", "Tuesday", "Wednesday", "Thursday"]) {
-    small.record(day);
-    await small.clock.advance(24 * hourMs);
+    sizeLimitedWorld.record(day);
+    await sizeLimitedWorld.clock.advance(24 * hourMs);
   }
-  const remaining = await small.read();
+  const remaining = await sizeLimitedWorld.read();
   expect(remaining.at(-1)).toBe("Thursday 1");
   expect(remaining.length).toBeLessThan(4);
 });

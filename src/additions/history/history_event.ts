@@ -105,10 +105,10 @@ export function mergeReplicas(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
   return { ...merged, before: Math.max(a.before + a.count, b.before + b.count) - merged.count };
 }
 
-export function addOrMergeEvent(entries: Map<string, HistoryEvent>, event: HistoryEvent, join = mergeRepeats): void {
+export function addOrMergeEvent(entries: Map<string, HistoryEvent>, event: HistoryEvent, merge = mergeRepeats): void {
   const key = deduplicationKey(event);
   const existing = entries.get(key);
-  entries.set(key, existing === undefined ? event : join(existing, event));
+  entries.set(key, existing === undefined ? event : merge(existing, event));
 }
 
 /** Converts an entry to an Event, for clients that read Events. */

@@ -32,7 +32,7 @@ const [maxSegmentsPerDay, maxCompactedInputBytes] = [24, 256 * 1024];
 /** The limit on a file's decompressed size. It is far more than is ever written. */
 const maxDecompressedBytes = 64 * 1024 * 1024;
 /** When the history is trimmed, each namespace retains at least this many uncompressed bytes per day. */
-const minShareBytes = 16 * 1024;
+const minQuotaBytes = 16 * 1024;
 const dayMs = 86_400_000;
 
 const formatTimestamp = (ms: number) => `${new Date(ms).toISOString().slice(0, 19).replace(/[-:]/g, "")}Z`;
@@ -131,27 +131,28 @@ export class HistoryFiles {
     const days = Map.groupBy(await this.#segments(), ({ to }) => dayOf(to));
     for (const [day, segments] of days) {
       const sizes = await Promise.all(segments.map(({ file }) => this.#size(file)));
-      const small = segments.filter((_, at) => (sizes[at] ?? 0) < maxCompactedInputBytes);
-      const [first, last] = [small[0], small.at(-1)];
+      const smallSegments = segments.filter((_, at) => (sizes[at] ?? 0) < maxCompactedInputBytes);
+      const [first, last] = [smallSegments[0], smallSegments.at(-1)];
       if (first === undefined || last === undefined || first === last) continue;
-      if (day === dayOf(now) && small.length <= maxSegmentsPerDay) continue;
+      if (day === dayOf(now) && smallSegments.length <= maxSegmentsPerDay) continue;
       // Merge all of a day's files or none. A file that was left out could fall within the merged time range, and would
       // then be deleted as superseded.
-      if (small.length !== segments.length) continue;
+      if (smallSegments.length !== segments.length) continue;
       const entries = new Map<string, HistoryEvent>();
-      for (const segment of small) for (const event of await this.#load(segment)) addOrMergeEvent(entries, event);
+      for (const segment of smallSegments)
+        for (const event of await this.#load(segment)) addOrMergeEvent(entries, event);
       await this.#save({ from: first.from, to: last.to, revision: last.revision }, [...entries.values()]);
-      for (const { file } of small) await disk.remove(`${directory}/${file}`);
+      for (const { file } of smallSegments) await disk.remove(`${directory}/${file}`);
     }
   }
 
   async #size(file: string): Promise<number> {
     const { disk, directory } = this.#options;
-    const opened = await disk.open(`${directory}/${file}`);
+    const handle = await disk.open(`${directory}/${file}`);
     try {
-      return await opened.size();
+      return await handle.size();
     } finally {
-      await opened.close();
+      await handle.close();
     }
   }
 
@@ -161,7 +162,7 @@ export class HistoryFiles {
    */
   async #trim(nowMs: number): Promise<void> {
     const { maxDays, maxBytes } = this.#options;
-    const shareBytes = Math.max(minShareBytes, maxBytes / maxDays / 4);
+    const quotaBytes = Math.max(minQuotaBytes, maxBytes / maxDays / 4);
     const segments = (await this.#segments()).filter(({ to }) => to >= formatTimestamp(nowMs - maxDays * dayMs));
     let bytes = 0;
     for (const { file } of segments) bytes += await this.#size(file);
@@ -172,7 +173,7 @@ export class HistoryFiles {
       const fits = (event: HistoryEvent) => {
         const total = (bytesByNamespace.get(event.namespace) ?? 0) + JSON.stringify(event).length;
         bytesByNamespace.set(event.namespace, total);
-        return total <= shareBytes;
+        return total <= quotaBytes;
       };
       for (const segment of daySegments.toReversed()) {
         const events = await this.#load(segment);
@@ -189,12 +190,12 @@ export class HistoryFiles {
   /** Deletes expired files, and the oldest files that exceed the size limit. */
   async #deleteOldFiles(nowMs: number): Promise<void> {
     const { disk, directory, maxDays, maxBytes } = this.#options;
-    const oldest = formatTimestamp(nowMs - maxDays * dayMs);
+    const cutoff = formatTimestamp(nowMs - maxDays * dayMs);
     const kept = new Set<string>();
     let bytes = 0;
     for (const { file, to } of (await this.#segments()).reverse()) {
       bytes += await this.#size(file);
-      if (to >= oldest && bytes <= maxBytes) kept.add(file);
+      if (to >= cutoff && bytes <= maxBytes) kept.add(file);
     }
     for (const file of await disk.list(directory))
       if (!kept.has(file) && (segmentOf(file) !== undefined || file.endsWith(".tmp")))

@@ -28,10 +28,10 @@ test.each([
   ["upgrade/backups/passphrase", "upgrade"],
   ["kubelet/pods/1 pulled-images.json", "kubelet pulled-images.json"],
   ["kubelet/pods/1 proxy/ports.json proxy/state.json", "kubelet proxy"],
-])("recognizes an earlier release's data directory that contains %s", async (paths, order) => {
+])("recognizes an earlier release's data directory that contains %s", async (paths, expectedEntries) => {
   const disk = await diskOf(paths);
   expect(await protectExistingEntries(disk, "/srv/d")).toBeUndefined();
-  expect((await ownEntriesIn(disk, "/srv/d")).join(" ")).toBe(order);
+  expect((await ownEntriesIn(disk, "/srv/d")).join(" ")).toBe(expectedEntries);
 });
 
 test("entries in the default data directory are always treated as Wherry's", async () => {

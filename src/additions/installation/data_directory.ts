@@ -40,7 +40,7 @@ const wherryEntryNames = [
   "witness",
 ];
 /** Copies of the store that a restore or a recovery leaves. They contain the cluster's objects too. */
-const storeCopy = /^store\.(restoring|recovering|damaged-\d+)$/;
+const storeCopyPattern = /^store\.(restoring|recovering|damaged-\d+)$/;
 
 /**
  * For each subdirectory, a pattern for the files that hold the node's keys, objects and Secrets. Uninstall removes
@@ -86,7 +86,7 @@ export class UnusableDirectory extends Error {
   override readonly name = "UnusableDirectory";
 }
 
-const isWherryEntryName = (name: string) => wherryEntryNames.includes(name) || storeCopy.test(name);
+const isWherryEntryName = (name: string) => wherryEntryNames.includes(name) || storeCopyPattern.test(name);
 
 async function isDataDirectory(disk: DiskReader, dataDir: string, entries: readonly string[]): Promise<boolean> {
   if ([nodeService, witnessService].some(({ defaultDataDir }) => isSamePath(defaultDataDir, dataDir))) return true;
@@ -94,7 +94,7 @@ async function isDataDirectory(disk: DiskReader, dataDir: string, entries: reado
   const exists = (path: string) => disk.exists(`${dataDir}/${path}`).catch(() => false);
   for (const paths of signatures) if ((await Promise.all(paths.map(exists))).every(Boolean)) return true;
   // An earlier release's uninstall leaves the copies of the store, and the store itself if it is interrupted.
-  for (const store of entries.filter((name) => name === "store" || storeCopy.test(name))) {
+  for (const store of entries.filter((name) => name === "store" || storeCopyPattern.test(name))) {
     const segments = await disk.list(`${dataDir}/${store}/wal`).catch(() => []);
     if (segments.some((name) => /^\d{12}\.wal$/.test(name)) && (await exists(`${store}/snapshot`))) return true;
   }
@@ -178,9 +178,9 @@ export async function protectExistingEntries(disk: Disk, dataDir: string): Promi
   for (const name of entries.filter((entry) => !["lock", "kubeconfig.yaml", recordFile].includes(entry))) {
     const files = await disk.list(`${dataDir}/${name}`).catch(() => undefined);
     const isEmpty = files?.every((file) => file === "lost+found");
-    const isProvided =
+    const isUserProvidedPki =
       name === "pki" && files?.every((file) => /^(ca\.(crt|key)|encryption\.keys|admin\.token)$/.test(file));
-    if (!isEmpty && !isProvided) existing.push(name);
+    if (!isEmpty && !isUserProvidedPki) existing.push(name);
   }
   if (existing.length === 0) return undefined;
   if (existing.includes("pods"))

@@ -4,16 +4,28 @@ import { defaultDockerHost, findLocalNode } from "./local_node.ts";
 import { readRecord, updateRecord } from "./record.ts";
 import { formatAssignment, parseEnvironmentFile } from "./systemd_syntax.ts";
 
-const defaults = "/etc/default/wherry";
+const environmentFile = "/etc/default/wherry";
 const find = async (files: Record<string, string>, environment = {}) =>
   findLocalNode({ disk: await diskWith(files), environment });
 
 test.each<[string, Record<string, string>]>([
-  ["the environment file", { [unitPath]: unit(), [defaults]: "#WHERRY_DATA_DIR=/old\nWHERRY_DATA_DIR=/srv/my data\n" }],
-  ["a file with a BOM and CRLF", { [unitPath]: unit(), [defaults]: '\uFEFFWHERRY_DATA_DIR =\t"/srv/my data"\r\n' }],
-  ["ExecStart", { [unitPath]: unit('up --agent --data-dir "/srv/my data"'), [defaults]: "WHERRY_DATA_DIR=/old" }],
+  [
+    "the environment file",
+    { [unitPath]: unit(), [environmentFile]: "#WHERRY_DATA_DIR=/old\nWHERRY_DATA_DIR=/srv/my data\n" },
+  ],
+  [
+    "a file with a BOM and CRLF",
+    { [unitPath]: unit(), [environmentFile]: '\uFEFFWHERRY_DATA_DIR =\t"/srv/my data"\r\n' },
+  ],
+  [
+    "ExecStart",
+    { [unitPath]: unit('up --agent --data-dir "/srv/my data"'), [environmentFile]: "WHERRY_DATA_DIR=/old" },
+  ],
   ["a continued line", { [unitPath]: unit("up \\\n# a comment\n  --data-dir='/srv/my data'") }],
-  ["a variable in ExecStart", { [unitPath]: unit("up $FLAGS"), [defaults]: `FLAGS='--data-dir "/srv/my data"'` }],
+  [
+    "a variable in ExecStart",
+    { [unitPath]: unit("up $FLAGS"), [environmentFile]: `FLAGS='--data-dir "/srv/my data"'` },
+  ],
   ["Environment", { [unitPath]: `${unit()}Environment=A=b "WHERRY_DATA_DIR=/srv/my data"\n` }],
   ["the configuration file", { [unitPath]: unit("up --config /etc/w.yaml"), "/etc/w.yaml": "data-dir: /srv/my data" }],
   ["the pointer", { [unitPath]: unit(), "/etc/wherry/node": "/srv/my data\n" }],
@@ -40,7 +52,9 @@ test("the node's Docker host takes precedence over the shell's DOCKER_HOST", asy
   });
   expect((await find(record({ "docker-host": "unix:///a" }), shell)).dockerHost).toBe("unix:///a");
   expect((await find(record({}), shell)).dockerHost).toBe(defaultDockerHost);
-  expect((await find({ [unitPath]: unit(), [defaults]: "DOCKER_HOST=unix:///b" }, shell)).dockerHost).toBe("unix:///b");
+  expect((await find({ [unitPath]: unit(), [environmentFile]: "DOCKER_HOST=unix:///b" }, shell)).dockerHost).toBe(
+    "unix:///b",
+  );
 });
 
 test("a node with a different data directory does not inherit the systemd service's settings", async () => {

@@ -49,7 +49,7 @@ export async function readRecord(disk: DiskReader, dataDir: string): Promise<Ins
 }
 
 /** The latest update on each disk. Updates are chained, so that they cannot overwrite each other's changes. */
-const updates = new WeakMap<Disk, Promise<unknown>>();
+const lastUpdates = new WeakMap<Disk, Promise<unknown>>();
 
 /** Changes the record atomically and durably, and creates it if necessary. The data directory must exist. */
 export function updateRecord(
@@ -67,7 +67,7 @@ export function updateRecord(
       );
     return after;
   };
-  const done = (updates.get(disk) ?? Promise.resolve()).then(update, update);
-  updates.set(disk, done);
-  return done;
+  const result = (lastUpdates.get(disk) ?? Promise.resolve()).then(update, update);
+  lastUpdates.set(disk, result);
+  return result;
 }

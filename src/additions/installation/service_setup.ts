@@ -32,14 +32,14 @@ export async function whyNoNewCluster(disk: DiskReader, dataDir: string): Promis
   if (await containsNode(disk, dataDir)) return undefined;
   const { pointer, defaultDataDir, environmentFile } = nodeService;
   const failure = `${dataDir} contains no node, and the service does not create a new cluster there`;
-  const recorded = await readPointer(disk, nodeService);
-  if (recorded !== undefined && isSamePath(recorded, dataDir))
+  const recordedDataDir = await readPointer(disk, nodeService);
+  if (recordedDataDir !== undefined && isSamePath(recordedDataDir, dataDir))
     return (
       `${failure}, because this host has had a node or has tried to join a cluster. If the data is on another disk, ` +
       `mount it. Otherwise join with "wherry up --server", or run "wherry restore". To create a new cluster, delete ${pointer}`
     );
-  const otherDataDir = recorded ?? ((await containsNode(disk, defaultDataDir)) ? defaultDataDir : undefined);
-  const createHint = `To create a new cluster, ${recorded === undefined ? 'run "wherry up" once' : `delete ${pointer}`}`;
+  const otherDataDir = recordedDataDir ?? ((await containsNode(disk, defaultDataDir)) ? defaultDataDir : undefined);
+  const createHint = `To create a new cluster, ${recordedDataDir === undefined ? 'run "wherry up" once' : `delete ${pointer}`}`;
   if (otherDataDir !== undefined)
     return `${failure}, because this host's node is in ${otherDataDir}. Set ${formatAssignment("WHERRY_DATA_DIR", otherDataDir)} in ${environmentFile}. ${createHint}`;
   if ((await disk.exists(witnessService.pointer)) || (await containsNode(disk, witnessService.defaultDataDir)))
@@ -55,9 +55,9 @@ export async function writePointer(disk: Disk, kind: ServiceKind, dataDir: strin
 
 /** Appends the settings to the service's environment file, where they override earlier lines. */
 export async function saveSettings(disk: Disk, { environmentFile }: ServiceKind, settings: Settings): Promise<void> {
-  const before = ((await readText(disk, environmentFile)) ?? "").replace(/(?<=[^\n])$/, "\n");
+  const oldText = ((await readText(disk, environmentFile)) ?? "").replace(/(?<=[^\n])$/, "\n");
   const lines = Object.entries(settings).map(([name, value]) => formatAssignment(variableOf(name), value));
-  await disk.writeFileAtomic(environmentFile, encode(`${before}${savedHeading}\n${lines.join("\n")}\n`));
+  await disk.writeFileAtomic(environmentFile, encode(`${oldText}${savedHeading}\n${lines.join("\n")}\n`));
 }
 
 /**
@@ -69,21 +69,21 @@ export async function retireSettings(
   { environmentFile }: ServiceKind,
   keep: readonly string[],
 ): Promise<"unchanged" | "commented" | "deleted"> {
-  const before = await readText(disk, environmentFile);
-  if (before === undefined) return "unchanged";
+  const oldText = await readText(disk, environmentFile);
+  if (oldText === undefined) return "unchanged";
   const isRetired = (line: string) => {
     const name = /^\s*(WHERRY_\w+)\s*=/.exec(line)?.[1];
     return name !== undefined && !keep.map(variableOf).includes(name);
   };
-  const lines = before.split("\n");
+  const lines = oldText.split("\n");
   if (!lines.some(isRetired)) return "unchanged";
   if (lines[0] === savedHeading && lines.every((line) => isRetired(line) || line === savedHeading || line === "")) {
     await disk.remove(environmentFile);
     return "deleted";
   }
-  const after = lines
+  const newLines = lines
     .filter((line) => !/^\s*WHERRY_(TOKEN|\w+_SECRET|\w+_PASSPHRASE)\s*=/.test(line))
     .map((line) => (isRetired(line) ? `#${line}` : line));
-  await disk.writeFileAtomic(environmentFile, encode(after.join("\n")));
+  await disk.writeFileAtomic(environmentFile, encode(newLines.join("\n")));
   return "commented";
 }

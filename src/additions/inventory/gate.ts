@@ -32,9 +32,9 @@ export function whyKeep({ target, remaining, replacement, isReleased }: PlannedD
   if (replacement?.isGood === true) return undefined;
   // A good target is superseded only by a good copy that is at least as new. A damaged target is superseded by any good
   // copy, or by a damaged copy that is at least as new.
-  const supersedes = ({ isGood, timeMs }: DataCopy) =>
+  const supersedesTarget = ({ isGood, timeMs }: DataCopy) =>
     target.isGood ? isGood && timeMs >= target.timeMs : isGood || timeMs >= target.timeMs;
-  return remaining.some(supersedes) ? undefined : "last-good-copy";
+  return remaining.some(supersedesTarget) ? undefined : "last-good-copy";
 }
 
 /** Returns text that completes the sentence "It is kept because ...". */

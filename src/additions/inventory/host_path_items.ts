@@ -106,11 +106,11 @@ function nestedExcludePatterns(outer: UngroupedItem, items: readonly UngroupedIt
 /** Returns a message for each entry in the workload's mount annotations that matches no mount. */
 export function mountAnnotationProblems(workload: Workload): string[] {
   const { namespace, name, annotations, spec } = workload;
-  const writable = writableMounts(workload).flatMap(({ names }) => names);
+  const writableNames = writableMounts(workload).flatMap(({ names }) => names);
   const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
   // Accept redundant entries: including a PVC, which is saved anyway, or skipping a read-only mount, which is never
   // saved.
-  const namesOf = (isHostPath: boolean) =>
+  const volumeNamesOf = (isHostPath: boolean) =>
     (spec.volumes ?? [])
       .filter(({ hostPath, persistentVolumeClaim }) => (isHostPath ? hostPath : persistentVolumeClaim) !== undefined)
       .flatMap((volume) => [
@@ -126,8 +126,12 @@ export function mountAnnotationProblems(workload: Workload): string[] {
           `the annotation ${annotation} of ${name} in ${namespace} names "${entry}", which is not one of its writable bind mounts or host paths: use the mount's path in the container${advice}`,
       );
   return [
-    ...describeUnmatched(includeMountsAnnotation, [...writable, ...namesOf(false)], ""),
-    ...describeUnmatched(skipMountsAnnotation, namesOf(true), ', or annotate a claim with wherry.io/backup: "false"'),
+    ...describeUnmatched(includeMountsAnnotation, [...writableNames, ...volumeNamesOf(false)], ""),
+    ...describeUnmatched(
+      skipMountsAnnotation,
+      volumeNamesOf(true),
+      ', or annotate a claim with wherry.io/backup: "false"',
+    ),
   ];
 }
 
@@ -153,7 +157,7 @@ function coverageOf(
       action: "on-request",
       reason: `host paths are saved only if the pod's annotation ${includeMountsAnnotation} names them`,
     };
-  const unknownNode = "its node is unknown, because no pod uses it and no node selector names one node";
-  const reason = whyInvalidExcludes(excludes) ?? (node === undefined ? unknownNode : undefined);
+  const unknownNodeReason = "its node is unknown, because no pod uses it and no node selector names one node";
+  const reason = whyInvalidExcludes(excludes) ?? (node === undefined ? unknownNodeReason : undefined);
   return reason === undefined ? { action: "save" } : { action: "invalid", reason };
 }

@@ -7,9 +7,9 @@ const boundVolumes = (...names: string[]) => ({
   volumes: names.map((name) => volume(name)),
   claims: names.map((name) => claim(name)),
 });
-const compose = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
+const composeLabels = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
 const namespaces = (labels = {}) => [{ metadata: { name: "shop", labels } }] as never;
-const coverage = (input: Parameters<typeof takeInventory>[0]) =>
+const coverageActions = (input: Parameters<typeof takeInventory>[0]) =>
   Object.fromEntries(takeInventory(input).map(({ id, coverage }) => [id, coverage.action]));
 const membersOf = (input: Parameters<typeof takeInventory>[0], name: string) =>
   groupOfVolume(takeInventory(input), `pv-${name}`)?.items.map(({ id }) => id.split("/").at(-1));
@@ -35,12 +35,12 @@ test("each ordinal of a StatefulSet that is scaled to zero has its own group", (
 test("only the claim named in a volume's claimRef owns the volume", () => {
   const backupDisabled = { annotations: { "wherry.io/backup": "false" } };
   const foreignClaim = claim("data", { ...backupDisabled, namespace: "tenant", uid: "other" });
-  expect(coverage({ volumes: [volume("data")], claims: [claim("data"), foreignClaim] })).toEqual({
+  expect(coverageActions({ volumes: [volume("data")], claims: [claim("data"), foreignClaim] })).toEqual({
     "claim/shop/data": "save",
   });
   const recreated = claim("data", { ...backupDisabled, uid: "second" });
   const retained = volume("data", { phase: "Released", spec: { persistentVolumeReclaimPolicy: "Retain" } });
-  expect(coverage({ volumes: [retained], claims: [recreated] })).toEqual({ "volume/pv-data": "save" });
+  expect(coverageActions({ volumes: [retained], claims: [recreated] })).toEqual({ "volume/pv-data": "save" });
 });
 
 test("the ID of a volume for an image's VOLUME path does not depend on generated names", () => {
@@ -62,9 +62,11 @@ test("the ID of a volume for an image's VOLUME path does not depend on generated
 
 test("saves Compose bind mounts by default, saves other host paths on request, and skips system paths", () => {
   const paths = ["/srv/pg", "/srv/media/", "/var/run/docker.sock", "/etc", "/opt/x.sock"];
-  const pinned = podSpec(paths, { nodeSelector: { "kubernetes.io/hostname": "n1" } });
-  const skip = { "wherry.io/backup-skip-mounts": "/mnt/1" };
-  expect(coverage({ pods: [pod("db", pinned, { labels: compose, annotations: skip })] })).toEqual({
+  const pinnedSpec = podSpec(paths, { nodeSelector: { "kubernetes.io/hostname": "n1" } });
+  const skipAnnotations = { "wherry.io/backup-skip-mounts": "/mnt/1" };
+  expect(
+    coverageActions({ pods: [pod("db", pinnedSpec, { labels: composeLabels, annotations: skipAnnotations })] }),
+  ).toEqual({
     "bind-mount/shop/shop/srv/pg": "save",
     "bind-mount/shop/shop/srv/media": "excluded",
     "bind-mount/shop/shop/var/run/docker.sock": "system",
@@ -72,7 +74,7 @@ test("saves Compose bind mounts by default, saves other host paths on request, a
     "bind-mount/shop/shop/opt/x.sock": "system",
   });
   const annotations = { "wherry.io/backup-mounts": "/srv/pg, /etc" };
-  expect(coverage({ pods: [pod("db", podSpec(paths.slice(0, 4)), { annotations })] })).toMatchObject({
+  expect(coverageActions({ pods: [pod("db", podSpec(paths.slice(0, 4)), { annotations })] })).toMatchObject({
     "host-path/shop/srv/pg@n1": "save",
     "host-path/shop/srv/media@n1": "on-request",
     "host-path/shop/etc@n1": "system",
@@ -81,7 +83,7 @@ test("saves Compose bind mounts by default, saves other host paths on request, a
 
 test("includes a template's host paths only if Pod Security would admit its pods", () => {
   const spec = podSpec(["/srv/pg"], { nodeSelector: { "kubernetes.io/hostname": "n1" } });
-  const deployments = [deployment("db", spec, { labels: compose })];
+  const deployments = [deployment("db", spec, { labels: composeLabels })];
   expect(takeInventory({ deployments, namespaces: namespaces() })).toHaveLength(1);
   for (const level of ["baseline", "restricted", "typo"])
     expect(
@@ -101,11 +103,15 @@ test("a database dump keeps its ID across pod replacements and requires a runnin
     );
   };
   const id = "dump/shop/deployment/db";
-  expect(coverage({ pods: [replica("1a", "Running")] })).toEqual({ [id]: "save" });
-  expect(coverage({ pods: [replica("2b", "Pending")] })).toEqual({ [id]: "invalid" });
-  expect(coverage({ pods: [replica("1a", "Pending"), replica("2b", "Running")] })).toEqual({ [id]: "save" });
-  expect(coverage({ deployments: [deployment("db", podSpec([]), { annotations }, 1)] })).toEqual({ [id]: "invalid" });
-  expect(coverage({ deployments: [deployment("db", podSpec([]), { annotations }, 0)] })).toEqual({ [id]: "excluded" });
+  expect(coverageActions({ pods: [replica("1a", "Running")] })).toEqual({ [id]: "save" });
+  expect(coverageActions({ pods: [replica("2b", "Pending")] })).toEqual({ [id]: "invalid" });
+  expect(coverageActions({ pods: [replica("1a", "Pending"), replica("2b", "Running")] })).toEqual({ [id]: "save" });
+  expect(coverageActions({ deployments: [deployment("db", podSpec([]), { annotations }, 1)] })).toEqual({
+    [id]: "invalid",
+  });
+  expect(coverageActions({ deployments: [deployment("db", podSpec([]), { annotations }, 0)] })).toEqual({
+    [id]: "excluded",
+  });
 });
 
 test("a copy of data is kept unless a good copy supersedes it or the user requested its deletion", () => {

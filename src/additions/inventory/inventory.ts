@@ -73,22 +73,27 @@ function assignGroups(items: readonly UngroupedItem[]): Item[] {
     for (let parent = parents.get(root); parent !== undefined; parent = parents.get(root)) root = parent;
     return root;
   };
-  const join = (first: string, second: string): void => {
+  const mergeGroups = (first: string, second: string): void => {
     const [low = first, high = first] = [rootOf(first), rootOf(second)].sort();
     if (low !== high) parents.set(high, low);
   };
   // Do not group by Docker's socket, log directories or file servers, because unrelated workloads share them.
-  const members = items.filter(({ coverage }) => !["system", "on-request", "unsupported"].includes(coverage.action));
+  const groupableItems = items.filter(
+    ({ coverage }) => !["system", "on-request", "unsupported"].includes(coverage.action),
+  );
   const lastItems = new Map<Workload, string>();
-  for (const { id, workloads } of members)
+  for (const { id, workloads } of groupableItems)
     for (const workload of workloads) {
-      join(id, lastItems.get(workload) ?? id);
+      mergeGroups(id, lastItems.get(workload) ?? id);
       lastItems.set(workload, id);
     }
   // A directory's backup includes the mounts inside it. Put the directory and these mounts in one group, so that they
   // are captured at the same instant.
-  const paths = members.filter(({ volume, coverage }) => volume === undefined && coverage.action !== "excluded");
-  for (const outer of paths) for (const inner of paths) if (isNestedIn(inner, outer)) join(inner.id, outer.id);
+  const hostPaths = groupableItems.filter(
+    ({ volume, coverage }) => volume === undefined && coverage.action !== "excluded",
+  );
+  for (const outer of hostPaths)
+    for (const inner of hostPaths) if (isNestedIn(inner, outer)) mergeGroups(inner.id, outer.id);
   return items.map((item) => ({ ...item, group: rootOf(item.id) }));
 }
 

@@ -83,13 +83,15 @@ export function volumeItems(
     const { metadata, spec } = volume;
     const claim = boundClaimOf(volume);
     const namespace = spec.claimRef?.namespace;
-    const image = claim && imageVolumeOf(volume);
+    const imageVolume = claim && imageVolumeOf(volume);
     const mountingWorkloads = (byNamespace.get(claim?.metadata.namespace ?? "") ?? []).filter(
       ({ claims: names, service, pod }) =>
         names.includes(claim?.metadata.name ?? "") ||
         // An image volume is used only by the service's replica on the same node. Replicas on other nodes have their
         // own.
-        (image && isSameService(service, image) && (pod?.spec.nodeName || image.node) === image.node),
+        (imageVolume &&
+          isSameService(service, imageVolume) &&
+          (pod?.spec.nodeName || imageVolume.node) === imageVolume.node),
     );
     const node = nodeOfVolume(volume) ?? mountingWorkloads.find(({ pod }) => pod?.spec.nodeName)?.node;
     const annotations = { ...metadata.annotations, ...claim?.metadata.annotations };
@@ -110,15 +112,15 @@ export function volumeItems(
       path: spec.local?.path,
     };
     if (claim === undefined) return [{ ...common, kind: "volume", id: `volume/${metadata.name}` }];
-    if (image === undefined)
+    if (imageVolume === undefined)
       return [{ ...common, kind: "claim", id: claimItemId(namespace ?? "", claim.metadata.name) }];
     // Each replica of a service has its own image volumes. They are sorted by age, and all but the oldest get an ID
     // suffix: #1, #2 and so on.
     const rank = claimedImageVolumes.filter(
-      (other) => isSameService(other, image) && other.path === image.path && other.slot < image.slot,
+      (other) => isSameService(other, imageVolume) && other.path === imageVolume.path && other.slot < imageVolume.slot,
     ).length;
-    const id = `image-volume/${image.namespace}/${image.project}/${image.service}${rank === 0 ? "" : `#${rank}`}`;
-    return [{ ...common, kind: "image-volume", id: `${id}${image.path}` }];
+    const id = `image-volume/${imageVolume.namespace}/${imageVolume.project}/${imageVolume.service}${rank === 0 ? "" : `#${rank}`}`;
+    return [{ ...common, kind: "image-volume", id: `${id}${imageVolume.path}` }];
   });
 }
 

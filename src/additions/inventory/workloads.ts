@@ -56,7 +56,7 @@ const isFinished = ({ status }: Observed<Pod>): boolean => status.phase === "Suc
  */
 export function workloadsOf(objects: WorkloadObjects): Workload[] {
   const { pods = [], deployments = [], statefulSets = [], daemonSets = [], cronJobs = [], claims = [] } = objects;
-  const running = pods.filter((pod) => !isFinished(pod)).map(workloadOfPod);
+  const podWorkloads = pods.filter((pod) => !isFinished(pod)).map(workloadOfPod);
   const templates = [
     ...deployments.flatMap(({ metadata, spec }) =>
       workloadsOfTemplate(metadata.namespace, `deployment/${metadata.name}`, spec.template, spec.replicas === 0),
@@ -71,10 +71,10 @@ export function workloadsOf(objects: WorkloadObjects): Workload[] {
   ];
   const keyOf = ({ namespace, name }: Workload) => `${namespace}/${name}`;
   const boundNodes = new Map(templates.map((template) => [keyOf(template), template.boundNode]));
-  const withPods = new Set(running.map(keyOf));
+  const keysWithPods = new Set(podWorkloads.map(keyOf));
   return [
-    ...running.map((workload) => ({ ...workload, boundNode: boundNodes.get(keyOf(workload)) })),
-    ...templates.filter((template) => !withPods.has(keyOf(template))),
+    ...podWorkloads.map((workload) => ({ ...workload, boundNode: boundNodes.get(keyOf(workload)) })),
+    ...templates.filter((template) => !keysWithPods.has(keyOf(template))),
   ];
 }
 
@@ -145,9 +145,9 @@ function workloadsOfStatefulSet(
   claims: readonly Observed<PersistentVolumeClaim>[],
 ): Workload[] {
   const start = spec.ordinals?.start ?? 0;
-  const names = (spec.volumeClaimTemplates ?? []).flatMap((template) => template.metadata?.name ?? []);
+  const claimTemplateNames = (spec.volumeClaimTemplates ?? []).flatMap((template) => template.metadata?.name ?? []);
   const ordinalsWithClaims = claims.flatMap(({ metadata: { namespace, name } }) =>
-    names.flatMap((template) => {
+    claimTemplateNames.flatMap((template) => {
       const prefix = `${template}-${metadata.name}-`;
       const ordinal = namespace === metadata.namespace && name.startsWith(prefix) ? name.slice(prefix.length) : "";
       return /^\d+$/.test(ordinal) ? [Number(ordinal)] : [];
@@ -159,8 +159,8 @@ function workloadsOfStatefulSet(
     return workloadsOfTemplate(metadata.namespace, `pod/${podName}`, spec.template, isIdle).map((workload) => {
       // A claim template replaces a volume of the same name.
       const volumes = [
-        ...(workload.spec.volumes ?? []).filter(({ name }) => !names.includes(name)),
-        ...names.map((name) => ({ name, persistentVolumeClaim: { claimName: `${name}-${podName}` } })),
+        ...(workload.spec.volumes ?? []).filter(({ name }) => !claimTemplateNames.includes(name)),
+        ...claimTemplateNames.map((name) => ({ name, persistentVolumeClaim: { claimName: `${name}-${podName}` } })),
       ];
       const claimNames = volumes.flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []);
       return { ...workload, spec: { ...workload.spec, volumes }, claims: claimNames };

@@ -24,9 +24,9 @@ export async function* callAll<Request, Result, Progress>(
   request: Request,
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal?: AbortSignal },
 ): AsyncGenerator<Outcome<Result>> {
-  const calls = signal === undefined ? new AbortController() : abortedWith(signal);
+  const abortController = signal === undefined ? new AbortController() : abortedWith(signal);
   const call = (nodeName: string): Promise<Outcome<Result>> =>
-    caller.call(nodeName, operation, request, { timeoutMs, signal: calls.signal }).then(
+    caller.call(nodeName, operation, request, { timeoutMs, signal: abortController.signal }).then(
       (result) => ({ nodeName, ok: true, result }),
       (error: unknown) => ({ nodeName, ok: false, error }),
     );
@@ -38,6 +38,6 @@ export async function* callAll<Request, Result, Progress>(
       yield outcome;
     }
   } finally {
-    calls.abort();
+    abortController.abort();
   }
 }

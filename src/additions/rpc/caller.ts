@@ -32,7 +32,7 @@ export function nodeCaller(transport: NodeTransport, clock: Clock): NodeCaller {
       if (progress?.success) onProgress?.(progress.data);
     }
     signal?.throwIfAborted();
-    throw unavailable(call, "the connection closed before the operation finished");
+    throw unavailableError(call, "the connection closed before the operation finished");
   };
 
   return {
@@ -42,7 +42,7 @@ export function nodeCaller(transport: NodeTransport, clock: Clock): NodeCaller {
       if (timeoutMs === undefined) return run(call, operation, options);
       const timeoutController = signal === undefined ? new AbortController() : abortedWith(signal);
       const timer = clock.schedule(timeoutMs, () =>
-        timeoutController.abort(unavailable(call, `the request timed out after ${timeoutMs / 1000} s`)),
+        timeoutController.abort(unavailableError(call, `the request timed out after ${timeoutMs / 1000} s`)),
       );
       return run(call, operation, { ...options, signal: timeoutController.signal }).finally(() => {
         timer.cancel();
@@ -55,22 +55,22 @@ export function nodeCaller(transport: NodeTransport, clock: Clock): NodeCaller {
       const chunks = await open(transport, clock, call, signal);
       return (async function* () {
         const decoder = new TextDecoder();
-        let failure = "";
+        let errorJson = "";
         for await (const { type, bytes, isLast } of decodeFrames(chunks)) {
           if (type === frameType.end) return;
           if (type === frameType.data && bytes.length > 0) yield bytes;
           if (type !== frameType.error) continue;
-          failure += decoder.decode(bytes, { stream: true });
-          if (isLast) throw errorOf(JSON.parse(failure));
+          errorJson += decoder.decode(bytes, { stream: true });
+          if (isLast) throw errorOf(JSON.parse(errorJson));
         }
         signal.throwIfAborted();
-        throw unavailable(call, "the stream was cut before its end");
+        throw unavailableError(call, "the stream was cut before its end");
       })();
     },
   };
 }
 
-function unavailable({ nodeName, operation }: Call, reason: string, cause?: unknown): StatusError {
+function unavailableError({ nodeName, operation }: Call, reason: string, cause?: unknown): StatusError {
   const message = `the operation "${operation}" on node "${nodeName}" failed: ${reason}`;
   return new StatusError(503, "ServiceUnavailable", message, undefined, cause);
 }
@@ -92,7 +92,7 @@ async function open(
   const withIdleTimeout = async <T>(start: () => Promise<T>): Promise<T> => {
     connection.signal.throwIfAborted();
     const timer = clock.schedule(idleTimeoutMs, () =>
-      connection.abort(unavailable(call, `the node has not responded for ${idleTimeoutMs / 1000} s`)),
+      connection.abort(unavailableError(call, `the node has not responded for ${idleTimeoutMs / 1000} s`)),
     );
     try {
       return await new Promise<T>((resolve, reject) => {
@@ -102,7 +102,7 @@ async function open(
     } catch (error) {
       connection.abort();
       if (signal?.aborted || error instanceof StatusError) throw error;
-      throw unavailable(call, describeError(error));
+      throw unavailableError(call, describeError(error));
     } finally {
       timer.cancel();
     }

@@ -16,7 +16,7 @@ export interface SignedRequest {
 }
 
 /** The maximum difference between a credential's timestamp and the receiver's clock. */
-export const validMs = 300_000;
+export const maxClockSkewMs = 300_000;
 
 /**
  * The response header with the receiver's time, in milliseconds since 1970. It is sent if a credential's timestamp is
@@ -38,7 +38,7 @@ export class ExpiredCredential extends StatusError {
   }
 }
 
-const format = /^Wherry-RPC (\d{1,15})\.([\w-]{43})\.([\w-]{43})$/;
+const credentialPattern = /^Wherry-RPC (\d{1,15})\.([\w-]{43})\.([\w-]{43})$/;
 const digestOf = (body: Uint8Array) => createHash("sha256").update(body).digest("base64url");
 const unauthorized = (message: string) => new StatusError(401, "Unauthorized", message);
 
@@ -83,12 +83,12 @@ export class CallCredentials {
     authorization: string | null,
     readBody: () => Promise<Uint8Array>,
   ): Promise<Uint8Array> {
-    const [, time, digest, signature] = format.exec(authorization ?? "") ?? [];
+    const [, time, digest, signature] = credentialPattern.exec(authorization ?? "") ?? [];
     if (time === undefined || digest === undefined || signature === undefined)
       throw unauthorized("only the cluster's servers can use this route");
     if (!timingSafeEqual(Buffer.from(signature), Buffer.from(this.#signature(server, request, time, digest))))
       throw unauthorized("the credential was issued for another server or another request");
-    if (Math.abs(this.#clock.now() - Number(time)) > validMs)
+    if (Math.abs(this.#clock.now() - Number(time)) > maxClockSkewMs)
       throw new ExpiredCredential(this.#clock.now(), Number(time));
     const body = await readBody();
     if (digestOf(body) !== digest) throw unauthorized("the credential was issued for another request body");

@@ -62,13 +62,13 @@ export class NodeOperations implements OperationHandlers {
   /** Returns the response body; the handler starts when it is read. Throws StatusError if the request is rejected. */
   open(request: NodeOperationRequest): AsyncIterable<Uint8Array> {
     const node = `node "${this.#nodeName}"`;
-    const notStarted = this.#alwaysAvailable.has(request.operation) ? undefined : this.#unavailableReason;
-    const unavailable = this.#stopSignal.aborted ? "it is shutting down" : notStarted;
-    if (unavailable !== undefined)
+    const disabledReason = this.#alwaysAvailable.has(request.operation) ? undefined : this.#unavailableReason;
+    const reason = this.#stopSignal.aborted ? "it is shutting down" : disabledReason;
+    if (reason !== undefined)
       throw new StatusError(
         503,
         "ServiceUnavailable",
-        `${node} cannot run the operation "${request.operation}": ${unavailable}`,
+        `${node} cannot run the operation "${request.operation}": ${reason}`,
       );
     const respond = this.#responders.get(request.operation);
     if (respond !== undefined) return respond(request);
@@ -86,21 +86,21 @@ export class NodeOperations implements OperationHandlers {
       if (allowed === "servers" && access !== "servers")
         throw new StatusError(403, "Forbidden", `only the cluster's servers can run the operation "${name}"`);
       const parsed = schema.safeParse(body);
-      if (parsed.success) return this.#abortable(signal, (handlerAbort) => respond(parsed.data, handlerAbort));
+      if (parsed.success) return this.#runUntilAborted(signal, (handlerAbort) => respond(parsed.data, handlerAbort));
       const problems = parsed.error.issues.map(({ path, message }) => `${path.join(".") || "body"}: ${message}`);
       throw badRequest(`the request for the operation "${name}" is invalid: ${problems.join("; ")}`);
     });
   }
 
   /** Aborts the handler if the caller disconnects or stops reading, or the server stops. */
-  async *#abortable(
-    caller: AbortSignal,
+  async *#runUntilAborted(
+    callerSignal: AbortSignal,
     respond: (signal: AbortSignal) => AsyncIterable<Uint8Array>,
   ): AsyncGenerator<Uint8Array> {
-    if (caller.aborted) return;
+    if (callerSignal.aborted) return;
     const handlerAbort = abortedWith(this.#stopSignal);
-    const abort = () => handlerAbort.abort(caller.reason);
-    caller.addEventListener("abort", abort, { once: true });
+    const abort = () => handlerAbort.abort(callerSignal.reason);
+    callerSignal.addEventListener("abort", abort, { once: true });
     try {
       for await (const chunk of respond(handlerAbort.signal)) {
         // The abort may have made the handler throw. Instead of sending that error, end the stream early, which the
@@ -109,7 +109,7 @@ export class NodeOperations implements OperationHandlers {
         yield chunk;
       }
     } finally {
-      caller.removeEventListener("abort", abort);
+      callerSignal.removeEventListener("abort", abort);
       handlerAbort.abort();
     }
   }

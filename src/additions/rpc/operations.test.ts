@@ -15,7 +15,7 @@ const countOperation: Operation<{ to: number }, string, number> = {
   result: z.string(),
   progress: z.number(),
 };
-const bytes: Download<object> = { name: "bytes", allowed: "servers", request: z.object({}) };
+const bytesDownload: Download<object> = { name: "bytes", allowed: "servers", request: z.object({}) };
 const neverAborted = new AbortController().signal;
 const hourMs = 3_600_000;
 
@@ -29,7 +29,7 @@ function setUp() {
   const run = <T>(work: Promise<T>) => clock.complete(work, 10 * hourMs);
   const errorOfCall = (work: Promise<unknown>) => run(work.then(undefined, (error: unknown) => error));
   const read = async () => {
-    const chunks = await Array.fromAsync(await nodes.caller.stream("n1", bytes, {}, neverAborted));
+    const chunks = await Array.fromAsync(await nodes.caller.stream("n1", bytesDownload, {}, neverAborted));
     return chunks.flatMap((chunk) => [...chunk]);
   };
   return { clock, nodes, n1: nodes.node("n1"), run, failure: errorOfCall, read };
@@ -54,14 +54,16 @@ test("each kind of failure has its own status code", async () => {
   const { nodes, n1, failure: errorOfCall } = setUp();
   expect(await errorOfCall(nodes.caller.call("n1", countOperation, { to: 1 }))).toMatchObject({ code: 501 });
   n1.handle(countOperation, () => Promise.reject(new StatusError(409, "Busy", "not now")));
-  n1.serve(bytes, () => Promise.reject(new Error("disk on fire")));
+  n1.serve(bytesDownload, () => Promise.reject(new Error("disk on fire")));
   expect(await errorOfCall(nodes.caller.call("n1", countOperation, { to: 1 }))).toMatchObject({
     code: 409,
     message: "not now",
   });
   expect(await errorOfCall(nodes.caller.call("n1", countOperation, { to: Number.NaN }))).toMatchObject({ code: 400 });
   expect(await errorOfCall(nodes.caller.call("n2", countOperation, { to: 1 }))).toMatchObject({ code: 503 });
-  expect(await errorOfCall(nodes.adminCaller.stream("n1", bytes, {}, neverAborted))).toMatchObject({ code: 403 });
+  expect(await errorOfCall(nodes.adminCaller.stream("n1", bytesDownload, {}, neverAborted))).toMatchObject({
+    code: 403,
+  });
 });
 
 test("a handler is aborted when the caller aborts or the node stops", async () => {
@@ -72,10 +74,10 @@ test("a handler is aborted when the caller aborts or the node stops", async () =
     await sleep(clock, hourMs, signal);
     return "too early";
   });
-  const caller = new AbortController();
-  clock.schedule(1000, () => caller.abort(new Error("gave up")));
-  const aborted = nodes.caller.call("n1", countOperation, { to: 1 }, { signal: caller.signal });
-  expect(await errorOfCall(aborted)).toMatchObject({ message: "gave up" });
+  const abortController = new AbortController();
+  clock.schedule(1000, () => abortController.abort(new Error("gave up")));
+  const abortedCall = nodes.caller.call("n1", countOperation, { to: 1 }, { signal: abortController.signal });
+  expect(await errorOfCall(abortedCall)).toMatchObject({ message: "gave up" });
   clock.schedule(1000, () => nodes.stop("n1"));
   expect(await errorOfCall(nodes.caller.call("n1", countOperation, { to: 1 }))).toMatchObject({ code: 503 });
   expect(signals.map((signal) => signal.aborted)).toEqual([true, true]);
@@ -90,7 +92,7 @@ test("a call fails after 30 s if the node stops responding", async () => {
 
 test("a download throws if it is truncated at any offset", async () => {
   const { nodes, n1, run, failure: errorOfCall, read } = setUp();
-  n1.serve(bytes, async () => streamOf([Uint8Array.of(1, 2), new Uint8Array(), Uint8Array.of(3)]));
+  n1.serve(bytesDownload, async () => streamOf([Uint8Array.of(1, 2), new Uint8Array(), Uint8Array.of(3)]));
   expect(await run(read())).toEqual([1, 2, 3]);
   // Five frames with five bytes of header each, and three bytes of data.
   for (let length = 0; length < 28; length++) {
@@ -102,7 +104,7 @@ test("a download throws if it is truncated at any offset", async () => {
 test("a download is not read ahead of a slow caller, and ends with the handler's error", async () => {
   const { clock, nodes, n1, failure: errorOfCall } = setUp();
   let produced = 0;
-  n1.serve(bytes, async () =>
+  n1.serve(bytesDownload, async () =>
     (async function* () {
       while (produced < 2) yield Uint8Array.of(++produced);
       await sleep(clock, hourMs);
@@ -111,7 +113,7 @@ test("a download is not read ahead of a slow caller, and ends with the handler's
   );
   const chunksReadAhead: number[] = [];
   const readSlowly = async () => {
-    for await (const [value = 0] of await nodes.caller.stream("n1", bytes, {}, neverAborted)) {
+    for await (const [value = 0] of await nodes.caller.stream("n1", bytesDownload, {}, neverAborted)) {
       await sleep(clock, hourMs);
       chunksReadAhead.push(produced - value);
     }

@@ -64,22 +64,22 @@ export interface FramePart {
 /** Decodes frames. Payloads are yielded in parts as they arrive, without buffering or copying. */
 export async function* decodeFrames(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<FramePart> {
   const header = new Uint8Array(headerBytes);
-  let [filled, remainingBytes] = [0, 0];
+  let [headerBytesRead, remainingBytes] = [0, 0];
   for await (const chunk of chunks) {
     let offset = 0;
     while (offset < chunk.length) {
-      if (filled < headerBytes) {
-        const part = chunk.subarray(offset, offset + headerBytes - filled);
-        header.set(part, filled);
-        filled += part.length;
+      if (headerBytesRead < headerBytes) {
+        const part = chunk.subarray(offset, offset + headerBytes - headerBytesRead);
+        header.set(part, headerBytesRead);
+        headerBytesRead += part.length;
         offset += part.length;
-        if (filled < headerBytes) break;
+        if (headerBytesRead < headerBytes) break;
         remainingBytes = new DataView(header.buffer).getUint32(1);
       }
       const bytes = chunk.subarray(offset, offset + remainingBytes);
       offset += bytes.length;
       remainingBytes -= bytes.length;
-      if (remainingBytes === 0) filled = 0;
+      if (remainingBytes === 0) headerBytesRead = 0;
       yield { type: header[0] ?? 0, bytes, isLast: remainingBytes === 0 };
     }
   }

@@ -57,8 +57,9 @@ async function findMigration({ api }: Attempt, id: DeploymentId, trial: Trial, r
   if (trial.migration !== undefined || fallback === undefined) return trial.migration;
   const live = await listWorkloads(api, id.namespace);
   await live.list([{ kind: persistentVolumeClaimKind, namespace: id.namespace }]);
-  const hidden = live.unreadable.find(({ kind }) => ["Pod", "PersistentVolumeClaim"].includes(kind.kind));
-  if (hidden !== undefined) return `the source's user may not list ${hidden.kind.plural} to rule out a migration`;
+  const unreadableListing = live.unreadable.find(({ kind }) => ["Pod", "PersistentVolumeClaim"].includes(kind.kind));
+  if (unreadableListing !== undefined)
+    return `the source's user may not list ${unreadableListing.kind.plural} to rule out a migration`;
   return possibleMigration(trial, fallback, live.objects);
 }
 

@@ -33,9 +33,9 @@ export function driftOf(
       return [{ object: plainObject(object), isMissing: true, fields: [], override }];
     }
     const paths = fields.slice(0, 10).map(({ path }) => path.slice(0, 200));
-    const found = manifest && workload && overrideOf(sourceName, manifest, manifests, workload);
-    const override = found && { message: found.message, command: found.command };
-    if (paths.length === 0 && found !== undefined) paths.push(found.field);
+    const detectedOverride = manifest && workload && overrideOf(sourceName, manifest, manifests, workload);
+    const override = detectedOverride && { message: detectedOverride.message, command: detectedOverride.command };
+    if (paths.length === 0 && detectedOverride !== undefined) paths.push(detectedOverride.field);
     // A planned change without differing fields is not drift. For example, a failed Job is planned for replacement
     // although it matches Git.
     return paths.length === 0 ? [] : [{ object: plainObject(object), isMissing: false, fields: paths, override }];
@@ -58,21 +58,21 @@ function overrideOf(
 ): Override | undefined {
   const target = `${manifest.kind.singular}/${manifest.name}`;
   const commandFor = (...args: readonly string[]) => command(args, manifest.namespace);
-  const sync = command(["source", "sync", sourceName]);
+  const syncCommand = command(["source", "sync", sourceName]);
   const wanted = (...path: readonly string[]) => fieldOf(manifest.object, "spec", ...path);
   const actual = (...path: readonly string[]) => fieldOf(object, "spec", ...path);
-  const remove = (path: string) =>
+  const removeFieldCommand = (path: string) =>
     commandFor("patch", target, "--type=json", "-p", JSON.stringify([{ op: "remove", path }]));
 
-  const stop = stoppedBy(object) === stoppedBy(manifest.object) ? undefined : stoppedBy(object);
-  if (stop === "replicas") {
-    const start = wanted("replicas") === undefined ? commandFor("scale", target, "--replicas=1") : sync;
+  const stopField = stoppedBy(object) === stoppedBy(manifest.object) ? undefined : stoppedBy(object);
+  if (stopField === "replicas") {
+    const start = wanted("replicas") === undefined ? commandFor("scale", target, "--replicas=1") : syncCommand;
     return { field: "spec.replicas", message: "it is stopped", command: start };
   }
-  if (stop === "suspend")
-    return { field: "spec.suspend", message: "it is suspended", command: remove("/spec/suspend") };
-  if (stop === "nodeSelector")
-    return { field: "spec.template.spec.nodeSelector", message: "it is stopped", command: sync };
+  if (stopField === "suspend")
+    return { field: "spec.suspend", message: "it is suspended", command: removeFieldCommand("/spec/suspend") };
+  if (stopField === "nodeSelector")
+    return { field: "spec.template.spec.nodeSelector", message: "it is stopped", command: syncCommand };
   if (rollout?.state === "held")
     return actual("paused") === true
       ? { field: "spec.paused", message: rollout.reason, command: commandFor("rollout", "resume", target) }
@@ -85,9 +85,9 @@ function overrideOf(
       if (inGit === undefined) continue;
       const path = `${prefix ?? "/spec/template/spec"}/${list}/${index}`;
       const field = (name: string) => `${list}[${container.name}].${name}`;
-      const imported = importedNames(inGit, manifest, manifests);
+      const envFromNames = importedNames(inGit, manifest, manifests);
       const overridingVariable = container.env?.find(
-        ({ name }) => imported.has(name) && !inGit.env?.some((e) => e.name === name),
+        ({ name }) => envFromNames.has(name) && !inGit.env?.some((e) => e.name === name),
       );
       if (overridingVariable !== undefined) {
         const unset = commandFor("set", "env", target, "-c", container.name, `${overridingVariable.name}-`);
@@ -96,10 +96,10 @@ function overrideOf(
       }
       // A pod's containers cannot be edited, so any extra settings come from admission.
       const keys = manifest.kind.kind === "Pod" ? [] : (["command", "args"] as const);
-      const added = keys.find((key) => container[key]?.length && inGit[key] === undefined);
-      if (added !== undefined) {
-        const message = `the field ${added} of its container ${container.name} was set in the cluster`;
-        return { field: field(added), message, command: remove(`${path}/${added}`) };
+      const overridingField = keys.find((key) => container[key]?.length && inGit[key] === undefined);
+      if (overridingField !== undefined) {
+        const message = `the field ${overridingField} of its container ${container.name} was set in the cluster`;
+        return { field: field(overridingField), message, command: removeFieldCommand(`${path}/${overridingField}`) };
       }
     }
   return undefined;

@@ -24,7 +24,7 @@ export function expiringJobs(
   { manifests }: Bundle,
   changes: readonly Change[],
   recorded: readonly RecordedObject[],
-  earlier: readonly AwaitedJob[] = [],
+  previouslyAwaited: readonly AwaitedJob[] = [],
 ): AwaitedJob[] {
   const isNew = (key: string) =>
     changes.some((one) => keyOf(one.object) === key && /^(create|replace)$/.test(one.action));
@@ -34,7 +34,7 @@ export function expiringJobs(
     .flatMap((object) => {
       const uid = recorded.find((one) => keyOf(one) === keyOf(object))?.uid;
       if (isNew(keyOf(object))) return uid === undefined ? [] : [{ object, uid }];
-      return earlier.filter((one) => one.uid === uid);
+      return previouslyAwaited.filter((one) => one.uid === uid);
     });
 }
 
@@ -57,8 +57,10 @@ export async function checkExpiringJobs(
       // While a failed Job exists, the caller reports the failure from the Job's own status.
       if (!isFinished(live) || fieldOf(live, "status", "completionTime") === undefined) awaited.push(job);
       // The pods are read after the Job, so they may have exited or been deleted although the Job looks unfinished.
-      const hasNoPod = workload?.health?.pods.every(({ status }) => /^(Succeeded|Failed)$/.test(status.phase ?? ""));
-      if (hasNoPod && !isFinished(live) && !isStopped(live))
+      const hasNoActivePod = workload?.health?.pods.every(({ status }) =>
+        /^(Succeeded|Failed)$/.test(status.phase ?? ""),
+      );
+      if (hasNoActivePod && !isFinished(live) && !isStopped(live))
         rollouts.push({ object, isFailing: false, message: "its result is not known yet" });
       continue;
     }

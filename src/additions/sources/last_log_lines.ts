@@ -18,16 +18,16 @@ const [maxLines, maxLineLength, timeoutMs] = [10, 300, 5000];
 /** Returns no lines if the log cannot be read, or if the pod's Secrets cannot be read to mask their values. */
 export async function lastLogLines(context: DeployContext, { kind, namespace = "", name }: SourceObject) {
   const { api, clock } = context;
-  const limit = abortAfter(clock, timeoutMs);
+  const timeout = abortAfter(clock, timeoutMs);
   try {
     const { objects } = await listWorkloads(api, namespace);
     const workload = findIn(objects, kind, namespace, name);
     const containers = (workload === undefined ? [] : currentPodsOf(objects, workload)).flatMap((pod) =>
       containerStatuses(pod).map((status) => ({ pod, status })),
     );
-    const [worst] = containers.toSorted((a, b) => failureRank(b.status) - failureRank(a.status));
-    if (worst === undefined) return [];
-    const { pod, status } = worst;
+    const [worstContainer] = containers.toSorted((a, b) => failureRank(b.status) - failureRank(a.status));
+    if (worstContainer === undefined) return [];
+    const { pod, status } = worstContainer;
     const isRestarted = fieldOf(status, "state", "running") !== undefined && restartsOf(status) > 0;
     const parameters = { container: String(fieldOf(status, "name")), tailLines: maxLines, limitBytes: 65_536 };
     const request = {
@@ -35,17 +35,17 @@ export async function lastLogLines(context: DeployContext, { kind, namespace = "
       path: `${resourcePath(podKind, namespace, pod.metadata?.name ?? "")}/log`,
       query: query({ ...parameters, previous: isRestarted ? "true" : undefined }),
     } as const;
-    const lines = await Array.fromAsync(readLines(await api.stream(request, limit.signal)));
+    const lines = await Array.fromAsync(readLines(await api.stream(request, timeout.signal)));
     const secrets = (await readAnyList(api, secretKind, namespace, {})).items.filter((secret) => uses(pod, secret));
     return lines.map((line) =>
-      masked(line, secrets)
+      maskSecrets(line, secrets)
         .replace(/\p{Cc}/gu, " ")
         .slice(0, maxLineLength),
     );
   } catch {
     return [];
   } finally {
-    limit.cancel();
+    timeout.cancel();
   }
 }
 
@@ -58,7 +58,7 @@ function failureRank(status: unknown): number {
 }
 
 /** Replaces Secret values with "***". Short values are not masked, because they could match unrelated text. */
-function masked(line: string, secrets: readonly AnyObject[]): string {
+function maskSecrets(line: string, secrets: readonly AnyObject[]): string {
   return secrets
     .flatMap((secret) => [...valuesIn(secret).values()].flatMap((value) => value.split("\n")))
     .filter((value) => value.length >= 6)

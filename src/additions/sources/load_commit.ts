@@ -86,11 +86,11 @@ export async function loadCommit(
       const requiredNamespace = read.project === undefined ? undefined : namespace;
       const bundle = await resolveBundle(attempt.api, read, requiredNamespace, namespace ?? defaultNamespace);
       const owner = { type: "source", name } as const;
-      const owned =
+      const bundleWithOwner =
         bundle.project === undefined
           ? { ...bundle, name, owner }
           : { ...bundle, generated, owner, overlapsVersions: spec.autoRollback };
-      return { commit, bundle: owned, notes: [...notes, ...otherNamespaceNotes(bundle)] };
+      return { commit, bundle: bundleWithOwner, notes: [...notes, ...otherNamespaceNotes(bundle)] };
     } catch (error) {
       if (error instanceof SourceError && error.reason !== "Unreachable") return { commit, error };
       if (!(error instanceof DeployError)) throw error;

@@ -16,7 +16,7 @@ interface Loop {
   readonly stopped: Promise<void>;
 }
 
-const afterStoreFailureMs = 5000;
+const storeRetryDelayMs = 5000;
 /** The maximum interval between workload health checks, regardless of the repository's poll interval. */
 const workloadCheckIntervalMs = 60_000;
 
@@ -41,18 +41,18 @@ export class Poller {
       if (sources.some((source) => source.uid === uid)) continue;
       loop.stop.abort();
       this.#loops.delete(uid);
-      void loop.stopped.then(() => this.#release(loop.source.name));
+      void loop.stopped.then(() => this.#releaseRecords(loop.source.name));
     }
     for (const source of sources) {
-      const running = this.#loops.get(source.uid);
-      if (running !== undefined && this.#isSame(running.source, source)) {
-        running.source = source;
+      const existingLoop = this.#loops.get(source.uid);
+      if (existingLoop !== undefined && this.#isSame(existingLoop.source, source)) {
+        existingLoop.source = source;
         continue;
       }
-      running?.stop.abort();
-      const sync = running?.sync ?? new SourceSync(this.#context, source);
+      existingLoop?.stop.abort();
+      const sync = existingLoop?.sync ?? new SourceSync(this.#context, source);
       const stop = abortedWith(this.#signal);
-      const stopped = Promise.resolve(running?.stopped).then(() => this.#run(sync, source, stop.signal));
+      const stopped = Promise.resolve(existingLoop?.stopped).then(() => this.#run(sync, source, stop.signal));
       this.#loops.set(source.uid, { source, sync, stop, stopped });
     }
   }
@@ -73,7 +73,7 @@ export class Poller {
    * Marks a removed source's deployments as managed by users. The removal request has already done this, but an apply
    * that was in progress may have overwritten the change.
    */
-  async #release(name: string): Promise<void> {
+  async #releaseRecords(name: string): Promise<void> {
     if (this.#signal.aborted || [...this.#loops.values()].some(({ source }) => source.name === name)) return;
     const { log, releaseRecords } = this.#context;
     await releaseRecords(name).catch((error: unknown) =>
@@ -118,7 +118,7 @@ export class Poller {
       if (error !== "" && error !== lastError && !signal.aborted)
         log.warn("cannot store the status of a Git source; retrying", { source: source.name, error });
       lastError = error;
-      if (error !== "") nextPollMs = clock.monotonicMs() + afterStoreFailureMs;
+      if (error !== "") nextPollMs = clock.monotonicMs() + storeRetryDelayMs;
       else if (isDue) nextPollMs = clock.monotonicMs() + source.definition.spec.intervalSeconds * 1000;
       progressChecks = sync.isProgressing ? progressChecks + 1 : 0;
       const waitMs = progressChecks === 0 ? workloadCheckIntervalMs : Math.min(progressChecks * 200, 5000);

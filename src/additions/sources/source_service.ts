@@ -97,8 +97,8 @@ export class SourceService {
     if (others.some((other) => other.name === name)) throw nameTakenError;
     if (others.length >= maxSources) throw conflict(`the cluster already has ${maxSources} sources. Remove one first`);
     const user = await userToRecord(this.#context, this.#caller);
-    const empty = { version: 1 as const, namespace, type: request.type, user, credentials: {}, variables: {} };
-    const draft = withChange({ ...empty, spec: { ...defaultSettings, url } }, request);
+    const baseDefinition = { version: 1 as const, namespace, type: request.type, user, credentials: {}, variables: {} };
+    const draft = withChange({ ...baseDefinition, spec: { ...defaultSettings, url } }, request);
     const revision = this.#newRevision();
     const definition = await this.#check({ name, draft, defaultNamespace, revision, allow: request.allow }, signal);
     const data = { ...signedData(signingKey, name, definition), control: encodeValue({ revision }) };
@@ -110,7 +110,7 @@ export class SourceService {
 
   /** Updates a source's settings. From then on, the source runs with the caller's permissions. */
   async change(name: string, change: SourceChange, signal: AbortSignal): Promise<StoredSource> {
-    const source = await this.#getToChange(name);
+    const source = await this.#getForUpdate(name);
     const user = await this.#nextUser(source, change.takeOver);
     const draft = withChange({ ...source.definition, user, type: typeOf(source) }, change);
     const revision = this.#newRevision();
@@ -123,7 +123,7 @@ export class SourceService {
    * confirmed.
    */
   async approve(name: string, request: Approval): Promise<StoredSource> {
-    const source = await this.#getToChange(name);
+    const source = await this.#getForUpdate(name);
     // Keep the source's user if an administrator approves, so that the repository does not gain administrator
     // permissions.
     const keepsUser = this.#isAdmin() && request.takeOver !== true;
@@ -139,15 +139,16 @@ export class SourceService {
         `the commit ${shortCommit(commit)} is waiting for approval, and not ${request.commit}. ${showHint}`,
       );
     const ids = hazards.map(({ id }) => id);
-    const unseen = ids.find((id) => request.hazards?.includes(id) === false);
-    if (unseen !== undefined) throw conflict(`the commit also has the hazard ${unseen}. ${showHint}`);
+    const unconfirmedHazard = ids.find((id) => request.hazards?.includes(id) === false);
+    if (unconfirmedHazard !== undefined)
+      throw conflict(`the commit also has the hazard ${unconfirmedHazard}. ${showHint}`);
     const revision = this.#newRevision();
     const approval = { commit: commit.id, revision, hazards: ids };
     this.#context.log.info("a commit was approved", { source: name, commit: commit.id, user: this.#caller.name });
     return this.#replace(source, { ...source.definition, user, approval }, revision);
   }
 
-  async #getToChange(name: string): Promise<StoredSource> {
+  async #getForUpdate(name: string): Promise<StoredSource> {
     const source = await this.get(name, "update");
     requireSignature(this.#context, source);
     this.#authorize("create", source.definition.namespace);
@@ -252,15 +253,15 @@ export class SourceService {
         );
       const statuses = others.map(({ status }) => status);
       const previous = previousObjects(source?.status.objects ?? [], statuses);
-      const checked = await preview(attempt, bundle, { previous, prunes: draft.spec.prune, allow });
+      const previewResult = await preview(attempt, bundle, { previous, prunes: draft.spec.prune, allow });
       const sourceHazards =
         source === undefined ? unrecordedOwnerHazards(bundle, others) : switchHazards(source.status.deployment, bundle);
-      requireNoProblems(checked, sourceHazards);
+      requireNoProblems(previewResult, sourceHazards);
       // If the change does not affect the deployed objects, ignore the commit's hazards: the change neither requires
       // nor grants their confirmation.
       const isUnrelated = source !== undefined && allow.length === 0 && deploysSameObjects(source.definition, draft);
-      const found = isUnrelated ? [] : [...sourceHazards, ...checked.hazards];
-      const hazards = [...new Map(found.map((hazard) => [hazard.id, hazard])).values()];
+      const allHazards = isUnrelated ? [] : [...sourceHazards, ...previewResult.hazards];
+      const hazards = [...new Map(allHazards.map((hazard) => [hazard.id, hazard])).values()];
       const ids = hazards.map(({ id }) => id);
       const flags = ids.map((id) => `--allow ${id}`).join(" ");
       requireConfirmed(hazards, allow, `Nothing was changed. To accept that, add: ${flags}`);

@@ -53,7 +53,8 @@ export interface SyncContext extends SourceContext {
 
 const historyLength = 10;
 
-const comparable = ({ changedAt: _, ...status }: SourceStatus) => canonicalJson(JSON.parse(JSON.stringify(status)));
+const comparableStatusJson = ({ changedAt: _, ...status }: SourceStatus) =>
+  canonicalJson(JSON.parse(JSON.stringify(status)));
 
 export class SourceSync {
   checkedAt: string | undefined;
@@ -61,9 +62,9 @@ export class SourceSync {
   /** The current status. Only this instance writes the status, so this copy is never older than the stored status. */
   #status: SourceStatus;
   #storedStatusJson: string;
-  #newest: { readonly revision: string; readonly loaded: LoadedCommit | RejectedCommit } | undefined;
+  #newestCommit: { readonly revision: string; readonly loaded: LoadedCommit | RejectedCommit } | undefined;
   /** The applied commit, which drift is measured against. */
-  #current: LoadedCommit | undefined;
+  #appliedCommit: LoadedCommit | undefined;
   /** Why the newest commit is not applied, as of the last poll. */
   #failure: Failure | undefined;
   /** True if the last poll failed before finishing its checks. Only the next full poll may then clear the error. */
@@ -77,7 +78,7 @@ export class SourceSync {
   constructor(context: SyncContext, { status }: StoredSource) {
     this.#context = context;
     this.#status = status;
-    this.#storedStatusJson = comparable(status);
+    this.#storedStatusJson = comparableStatusJson(status);
   }
 
   /** Whether a workload is still rolling out the applied commit. */
@@ -134,7 +135,7 @@ export class SourceSync {
   async #adoptEarlierObjects(source: StoredSource, attempt: Attempt): Promise<void> {
     if (!this.#isFromEarlierRelease) return;
     this.#update({ objects: await withCreatedUids(attempt, this.#status.objects) });
-    const { previous = [] } = this.#options(source);
+    const { previous = [] } = this.#previewOptions(source);
     this.#earlierProject = await recordWithoutCommit(attempt, source, appliedObjects(this.#status), previous);
     this.#hasAdoptedEarlierObjects = true;
   }
@@ -151,7 +152,7 @@ export class SourceSync {
       this.#update({ rollouts: failures.length === 0 ? undefined : failures });
     }
     signal.throwIfAborted();
-    error = this.#failure ?? error ?? this.#degradation(source);
+    error = this.#failure ?? error ?? this.#degradedFailure(source);
     error = error && this.#withTrialFailure(error);
     if (error !== undefined && error.message !== this.#status.error?.message)
       this.#context.log.warn("a Git source failed", { source: source.name, reason: error.reason });
@@ -166,7 +167,10 @@ export class SourceSync {
       commit = loaded.commit;
       if ("error" in loaded) throw loaded.error;
       if (this.#isApplied(source, commit.id)) await this.#adopt(source, attempt, loaded);
-      else await this.#apply(source, attempt, loaded).catch((cause) => this.#abandon(source, loaded, cause));
+      else
+        await this.#apply(source, attempt, loaded).catch((cause) =>
+          this.#recordInterruptedApply(source, loaded, cause),
+        );
       return this.#status.applied?.error;
     } catch (cause) {
       return failureOf(cause, source.definition, commit);
@@ -181,30 +185,30 @@ export class SourceSync {
   async #loadNewest(source: StoredSource, attempt: Attempt): Promise<LoadedCommit | RejectedCommit> {
     const { name, definition, revision } = source;
     const ref = await newestCommit(this.#context, definition, attempt.signal);
-    if (this.#newest?.revision === revision && this.#newest.loaded.commit.id === ref.commitId)
-      return this.#newest.loaded;
+    if (this.#newestCommit?.revision === revision && this.#newestCommit.loaded.commit.id === ref.commitId)
+      return this.#newestCommit.loaded;
     const isApplied = this.#isApplied(source, ref.commitId);
     // Older releases chose between Compose and manifests for each commit, so detect the type from the applied commit.
     const isUnknown = isApplied && (definition.type ?? this.#status.deployment) === undefined;
     const type = isUnknown ? undefined : typeOf({ definition, status: this.#status });
     const loaded = await loadCommit(this.#context, attempt, name, { ...definition, type }, ref);
-    this.#newest = { revision, loaded };
+    this.#newestCommit = { revision, loaded };
     return loaded;
   }
 
   /** Adopts a commit that a previous leader or an older release has already applied. Only its record is written. */
   async #adopt(source: StoredSource, attempt: Attempt, loaded: LoadedCommit): Promise<void> {
     if (this.#status.applied?.error?.reason === "RolledBack") return;
-    this.#current = loaded;
+    this.#appliedCommit = loaded;
     if (this.#hasRecord) return;
     const { deployment } = this.#status;
     if (deployment === undefined || (await readRecord(attempt.api, deployment)) === undefined)
-      await recordApplied(attempt, loaded.bundle, this.#options(source));
+      await recordApplied(attempt, loaded.bundle, this.#previewOptions(source));
     this.#hasRecord = true;
     this.#update({ deployment: deploymentIdOf(loaded.bundle) });
   }
 
-  #options(source: StoredSource): PreviewOptions {
+  #previewOptions(source: StoredSource): PreviewOptions {
     const previous = previousObjects(this.#status.objects, this.#context.others(source));
     return { previous, prunes: source.definition.spec.prune };
   }
@@ -228,21 +232,21 @@ export class SourceSync {
     const { commit, bundle } = loaded;
     const { applied: before, objects, deployment, history = [] } = this.#status;
     const allow = this.#approvedHazardIds(source, commit);
-    const options = { ...this.#options(source), allow };
+    const options = { ...this.#previewOptions(source), allow };
     const { unfinished } = this.#status;
     const isRetry = unfinished?.commitId === commit.id && unfinished.revision === revision;
     if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
-    const checked = await preview(attempt, bundle, options);
-    const switches = switchHazards(deployment ?? earlierDeployment(this.#earlierProject, bundle), bundle);
-    requireNoProblems(checked, switches);
+    const previewResult = await preview(attempt, bundle, options);
+    const switchingHazards = switchHazards(deployment ?? earlierDeployment(this.#earlierProject, bundle), bundle);
+    requireNoProblems(previewResult, switchingHazards);
     const nextStep = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
-    requireConfirmed([...switches, ...checked.hazards], allow, nextStep);
+    requireConfirmed([...switchingHazards, ...previewResult.hazards], allow, nextStep);
     const onChecked = async ({ changes }: Preview) => {
       const trial = await nextTrial(attempt, { name, status: this.#status }, deploymentIdOf(bundle), changes);
       // Check again, because a stop command may have taken the deploy lock since the first check.
       if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
       else this.#update({ unfinished: { commitId: commit.id, revision, stops: await stopsOf(attempt.api, bundle) } });
-      if (switches.length > 0) await this.#context.releaseRecords(name);
+      if (switchingHazards.length > 0) await this.#context.releaseRecords(name);
       // Clear the earlier commit's revision, because that commit is no longer fully applied if this apply is
       // interrupted.
       const applied = before && { ...before, revision: "" };
@@ -256,19 +260,19 @@ export class SourceSync {
       if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], nextStep);
       // Admission rejected the commit in a new namespace. Do not retry, because each retry would create and delete that
       // namespace.
-      if (cause instanceof DeployError && createsNamespace(checked))
-        this.#newest = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };
+      if (cause instanceof DeployError && createsNamespace(previewResult))
+        this.#newestCommit = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };
       // Reload the commit at the next poll, because a concurrent deploy may have stored different generated variable
       // values.
-      else if (cause instanceof DeployError) this.#newest = undefined;
+      else if (cause instanceof DeployError) this.#newestCommit = undefined;
       throw cause;
     });
     attempt.signal.throwIfAborted();
     const { changes, notes } = result.preview;
-    const retry = `To try again, run: wherry source sync ${name}`;
-    const failure = new SourceError("ApplyFailed", [...result.errors, retry].join("\n"));
+    const retryHint = `To try again, run: wherry source sync ${name}`;
+    const failure = new SourceError("ApplyFailed", [...result.errors, retryHint].join("\n"));
     const at = rfc3339(clock.now());
-    this.#current = loaded;
+    this.#appliedCommit = loaded;
     this.#hasRecord = true;
     this.#update({
       objects: nextInventory(objects, changes, result.record?.objects ?? []),
@@ -284,12 +288,12 @@ export class SourceSync {
   }
 
   /** Records an apply as failed if a user interrupted it, so that it is not retried. Rethrows any other error. */
-  #abandon({ name, definition, revision }: StoredSource, loaded: LoadedCommit, cause: unknown): void {
+  #recordInterruptedApply({ name, definition, revision }: StoredSource, loaded: LoadedCommit, cause: unknown): void {
     if (!(cause instanceof LockLostError || cause instanceof StoppedError)) throw cause;
     const { commit } = loaded;
     const text = `it is not completely applied, because the project was stopped, removed or deployed in the meantime\nTo apply it, which starts its services, run: wherry source sync ${name}`;
     const at = rfc3339(this.#context.clock.now());
-    this.#current = loaded;
+    this.#appliedCommit = loaded;
     this.#update({
       unfinished: undefined,
       trial: undefined,
@@ -349,7 +353,7 @@ export class SourceSync {
     const { name, definition } = source;
     const { applied, objects, history = [] } = this.#status;
     if (applied === undefined) return;
-    const outcome = await rollBack(attempt, source, this.#status, this.#options(source));
+    const outcome = await rollBack(attempt, source, this.#status, this.#previewOptions(source));
     attempt.signal.throwIfAborted();
     if ("obstacle" in outcome) {
       const notRolledBack = withoutSecrets(outcome.obstacle, definition).slice(0, 1000);
@@ -372,7 +376,7 @@ export class SourceSync {
     };
     // Keep the error of a newer commit that was rejected.
     if (this.#failure === undefined || this.#failure === applied.error) this.#failure = error;
-    this.#current = undefined;
+    this.#appliedCommit = undefined;
     this.#update({
       trial: undefined,
       rollouts: undefined,
@@ -394,7 +398,7 @@ export class SourceSync {
     return { ...error, logLines, notRolledBack };
   }
 
-  #degradation({ definition }: StoredSource): Failure | undefined {
+  #degradedFailure({ definition }: StoredSource): Failure | undefined {
     const failing = this.#status.rollouts?.filter(({ isFailing }) => isFailing) ?? [];
     const [first] = failing;
     if (first === undefined) return undefined;
@@ -409,19 +413,21 @@ export class SourceSync {
    * Measures drift, and prunes the removed objects that could not be deleted earlier because old pods still used them.
    */
   async #measureDrift(source: StoredSource, attempt: Attempt, workloads: readonly LiveWorkload[]): Promise<void> {
-    if (this.#current === undefined) return this.#update({ drift: [] });
-    const { bundle } = this.#current;
-    const options = this.#options(source);
-    let checked = await preview(attempt, bundle, options);
+    if (this.#appliedCommit === undefined) return this.#update({ drift: [] });
+    const { bundle } = this.#appliedCommit;
+    const options = this.#previewOptions(source);
+    let previewResult = await preview(attempt, bundle, options);
     const removed = new Set(this.#status.removed.map(keyOf));
-    const canPrune = checked.changes.some(({ object, action }) => action === "delete" && removed.has(keyOf(object)));
-    const isSettled = (this.#failure ?? this.#status.rollouts) === undefined && checked.problems.length === 0;
+    const canPrune = previewResult.changes.some(
+      ({ object, action }) => action === "delete" && removed.has(keyOf(object)),
+    );
+    const isSettled = (this.#failure ?? this.#status.rollouts) === undefined && previewResult.problems.length === 0;
     if (canPrune && isSettled && options.prunes) {
       await applyBundle(attempt, bundle, { ...options, only: () => false });
-      checked = await preview(attempt, bundle, options);
+      previewResult = await preview(attempt, bundle, options);
     }
-    this.#update(driftOf(source.name, bundle, checked.changes, workloads));
-    requireNoProblems(checked);
+    this.#update(driftOf(source.name, bundle, previewResult.changes, workloads));
+    requireNoProblems(previewResult);
   }
 
   #update(change: Partial<SourceStatus>): void {
@@ -430,7 +436,7 @@ export class SourceSync {
 
   async #store({ name, uid }: StoredSource): Promise<void> {
     const { client, clock } = this.#context;
-    const text = comparable(this.#status);
+    const text = comparableStatusJson(this.#status);
     if (text === this.#storedStatusJson) return;
     const status = encodeValue({ ...this.#status, changedAt: rfc3339(clock.now()) });
     // The UID prevents writing to a new source of the same name.

@@ -32,8 +32,8 @@ export async function userToRecord(context: SourceContext, caller: User): Promis
   const uid = await serviceAccountUid(context, caller);
   if (uid === null) throw new SourceError("Forbidden", `the ServiceAccount ${caller.name} does not exist`);
   const { name, groups, uid: callerUid } = caller;
-  const recorded = uid ?? callerUid;
-  return { name, groups, ...(recorded === undefined ? {} : { uid: recorded }) };
+  const recordedUid = uid ?? callerUid;
+  return { name, groups, ...(recordedUid === undefined ? {} : { uid: recordedUid }) };
 }
 
 export function requireSignature({ signingKey }: SourceContext, source: StoredSource): void {
@@ -48,13 +48,13 @@ export function requireSignature({ signingKey }: SourceContext, source: StoredSo
 export async function authorizeSource(context: SourceContext, source: StoredSource): Promise<void> {
   requireSignature(context, source);
   const { user, namespace } = source.definition;
-  const takeOver = `To run it with your rights, use: wherry source set ${source.name} --take-over`;
+  const takeOverHint = `To run it with your rights, use: wherry source set ${source.name} --take-over`;
   const uid = await serviceAccountUid(context, user);
   if (uid !== undefined && uid !== user.uid)
-    throw new SourceError("Forbidden", `the source runs as ${user.name}, which was deleted. ${takeOver}`);
+    throw new SourceError("Forbidden", `the source runs as ${user.name}, which was deleted. ${takeOverHint}`);
   if (!context.isAllowed(user, sourcePermission("create", namespace)))
     throw new SourceError(
       "Forbidden",
-      `the source runs as ${user.name}, who may no longer create sources in the namespace ${namespace}. ${takeOver}`,
+      `the source runs as ${user.name}, who may no longer create sources in the namespace ${namespace}. ${takeOverHint}`,
     );
 }

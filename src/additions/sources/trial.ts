@@ -23,11 +23,14 @@ const minTrialMs = 60_000;
 const workloadKinds: readonly string[] = ["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "Pod"];
 
 /** The workloads of an open trial, together with those that a new commit changes. */
-export function watchedWorkloads(earlier: readonly SourceObject[], changes: readonly Change[]): SourceObject[] {
+export function watchedWorkloads(
+  previousWorkloads: readonly SourceObject[],
+  changes: readonly Change[],
+): SourceObject[] {
   const changed = changes
     .filter(({ object, action }) => workloadKinds.includes(object.kind) && /^(create|change|replace)$/.test(action))
     .map(({ object }) => plainObject(object));
-  return [...new Map([...earlier, ...changed].map((one) => [keyOf(one), one])).values()];
+  return [...new Map([...previousWorkloads, ...changed].map((one) => [keyOf(one), one])).values()];
 }
 
 /** Returns the failing rollout, if there is one. Otherwise returns "passed", or "open" if the trial must continue. */
@@ -55,7 +58,9 @@ export function possibleMigration(trial: Trial, fallback: Release, objects: read
     const isInTrial = (time: unknown) => typeof time === "string" && time >= trial.startedAt;
     const allPods = workload === undefined ? [] : podsOf(objects, workload);
     const pods = allPods.filter(({ metadata }) => isInTrial(metadata?.creationTimestamp));
-    const startedContainers = pods.flatMap((pod) => startedIn(pod).map((container) => ({ pod, container })));
+    const startedContainers = pods.flatMap((pod) =>
+      startedContainerNames(pod).map((container) => ({ pod, container })),
+    );
     if (kind === "Job") {
       // A Job's pods, or the Job itself, may have been deleted. So assume that it has run unless the live objects show
       // otherwise.
@@ -80,7 +85,7 @@ export function possibleMigration(trial: Trial, fallback: Release, objects: read
   return undefined;
 }
 
-function startedIn(pod: AnyObject): string[] {
+function startedContainerNames(pod: AnyObject): string[] {
   const hasStarted = (status: unknown) =>
     fieldOf(status, "state", "running") ??
     fieldOf(status, "state", "terminated") ??

@@ -20,7 +20,7 @@ import type { Health } from "../diagnosis/app_health.ts";
 import { type ClusterObjects, clusterApps } from "../diagnosis/apps.ts";
 import { hasProblem } from "../diagnosis/diagnosis.ts";
 import type { RolloutStatus } from "../diagnosis/observation.ts";
-import { crashed, isReady, isWithinGrace, statusesOf } from "../diagnosis/pod_view.ts";
+import { hasCrashed, isReady, isWithinGrace, statusesOf } from "../diagnosis/pod_view.ts";
 import { plainObject } from "./inventory.ts";
 import type { Rollout, SourceObject } from "./source.ts";
 
@@ -74,13 +74,13 @@ export async function readWorkloads(
  * The grace period after an apply, during which crashes are not reported as failures. A container may exit a few times
  * until its dependencies are up.
  */
-const settlingMs = 45_000;
+const startupGraceMs = 45_000;
 
 export function rolloutsOf(workloads: readonly LiveWorkload[], appliedAt: string, nowMs: number): Rollout[] {
   return workloads.flatMap(({ ref: object, rollout, health }): Rollout[] => {
     if (rollout?.state === "stalled") return [{ object, isFailing: true, message: rollout.reason }];
     if (health !== undefined && isBroken(health, nowMs)) {
-      const isFailing = health.state === "failed" || !isWithinGrace(appliedAt, nowMs, settlingMs);
+      const isFailing = health.state === "failed" || !isWithinGrace(appliedAt, nowMs, startupGraceMs);
       return [{ object, isFailing, message: health.reason ?? "", ...(health.state === "failed" && { isFinal: true }) }];
     }
     if (rollout?.state === "progressing") return [{ object, isFailing: false, message: rollout.reason }];
@@ -105,7 +105,7 @@ function isBroken({ state, ready, wanted, failingPods }: Health, nowMs: number):
   if (!hasProblem(state)) return false;
   const isUnstable = (pod: Health["pods"][number]) =>
     (!isReady(pod) && pod.status.phase !== "Failed") ||
-    statusesOf(pod).some((one) => crashed(one) && isWithinGrace(one.state?.running?.startedAt, nowMs, 10_000));
+    statusesOf(pod).some((one) => hasCrashed(one) && isWithinGrace(one.state?.running?.startedAt, nowMs, 10_000));
   return state === "failed" || ready < wanted || failingPods.some(isUnstable);
 }
 

@@ -10,7 +10,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { isOlderRelease } from "../../lib/version.ts";
 import type { UpgradeCluster } from "./cluster.ts";
 import type { NodeStatus } from "./node_protocol.ts";
-import { chunkBytes, isRunning, type NodeProgress, soakWithinMs, type Upgrade } from "./status.ts";
+import { chunkBytes, isRunning, legacySoakTimeMs, type NodeProgress, type Upgrade } from "./status.ts";
 
 const pollMs = 500;
 /** How long a node must stay ready if its version is already known to work, such as in a rollback. */
@@ -68,7 +68,7 @@ function soakMsOf(node: NodeProgress, { archive, nodes, soakSeconds, timeoutSeco
   const isProven = nodes.some(
     ({ state, role, architecture }) => state === "done" && role === node.role && architecture === node.architecture,
   );
-  const soakMs = soakSeconds === undefined ? soakWithinMs(timeoutSeconds * 1000) : soakSeconds * 1000;
+  const soakMs = soakSeconds === undefined ? legacySoakTimeMs(timeoutSeconds * 1000) : soakSeconds * 1000;
   return isLast && isProven ? Math.min(soakMs, settleMs) : soakMs;
 }
 
@@ -121,10 +121,10 @@ class Step {
       });
       return { ...upgrade, ...(backup === undefined ? {} : { backup }), phase: "staging" };
     }
-    const [pending, restarting] = [find("pending"), find("restarting")];
-    if (pending !== undefined)
-      return this.#stage(pending).catch((error: unknown) => this.#skipOrRethrow(pending, error));
-    if (restarting !== undefined) return this.#restart(restarting);
+    const [pendingNode, restartingNode] = [find("pending"), find("restarting")];
+    if (pendingNode !== undefined)
+      return this.#stage(pendingNode).catch((error: unknown) => this.#skipOrRethrow(pendingNode, error));
+    if (restartingNode !== undefined) return this.#restart(restartingNode);
     if (upgrade.phase === "staging") return this.#pinFormats();
     const next = nextToRestart(upgrade, this.#cluster.nodeName);
     if (next === undefined) return { ...upgrade, phase: "succeeded" };

@@ -8,11 +8,11 @@ const StoredRequirement = z.object({
   release: z.string().refine((text) => releaseOf(text) !== undefined),
   format: z.string(),
 });
-const pathIn = (dataDir: string) => `${dataDir}/minimum-version.json`;
+const requirementPath = (dataDir: string) => `${dataDir}/minimum-version.json`;
 
 async function read(disk: Disk, dataDir: string): Promise<Requirement | "damaged" | undefined> {
-  if (!(await disk.exists(pathIn(dataDir)))) return undefined;
-  const text = new TextDecoder().decode(await disk.readFile(pathIn(dataDir)));
+  if (!(await disk.exists(requirementPath(dataDir)))) return undefined;
+  const text = new TextDecoder().decode(await disk.readFile(requirementPath(dataDir)));
   try {
     return StoredRequirement.parse(JSON.parse(text));
   } catch {
@@ -22,11 +22,11 @@ async function read(disk: Disk, dataDir: string): Promise<Requirement | "damaged
 
 /** Returns the reason why `version` must not open the data directory, or undefined if it may. */
 export async function whyTooOld(disk: Disk, dataDir: string, version: string): Promise<string | undefined> {
-  const required = await read(disk, dataDir);
-  if (required === "damaged")
-    return `cannot tell which version the data directory requires, because ${pathIn(dataDir)} is damaged. If this is the newest version that has run here, delete that file`;
-  if (required === undefined || !isOlderRelease(version, required.release)) return undefined;
-  return `Wherry ${version} is too old for the data directory ${dataDir}: the data uses ${required.format}, which requires ${required.release} or later. Install that version, or restore an older backup into an empty directory`;
+  const requirement = await read(disk, dataDir);
+  if (requirement === "damaged")
+    return `cannot tell which version the data directory requires, because ${requirementPath(dataDir)} is damaged. If this is the newest version that has run here, delete that file`;
+  if (requirement === undefined || !isOlderRelease(version, requirement.release)) return undefined;
+  return `Wherry ${version} is too old for the data directory ${dataDir}: the data uses ${requirement.format}, which requires ${requirement.release} or later. Install that version, or restore an older backup into an empty directory`;
 }
 
 /** Records the minimum version for the data directory, unless the recorded minimum is already at least as high. */
@@ -34,5 +34,5 @@ export async function requireVersion(disk: Disk, dataDir: string, requirement: R
   if (releaseOf(requirement.release) === undefined) return;
   const current = await read(disk, dataDir);
   if (typeof current === "object" && !isOlderRelease(current.release, requirement.release)) return;
-  await disk.writeFileAtomic(pathIn(dataDir), new TextEncoder().encode(`${JSON.stringify(requirement)}\n`));
+  await disk.writeFileAtomic(requirementPath(dataDir), new TextEncoder().encode(`${JSON.stringify(requirement)}\n`));
 }

@@ -35,15 +35,15 @@ export async function planUpgrade(
   uploaded: readonly ArchiveInfo[],
   lastUpgrade: Upgrade | undefined,
 ): Promise<Plan> {
-  const source = { name: archiveServer, role: "server" } as const;
-  const sourceStatus = await cluster.call(source, { type: "status" });
+  const archiveNode = { name: archiveServer, role: "server" } as const;
+  const archiveNodeStatus = await cluster.call(archiveNode, { type: "status" });
   const archives = new Map<string, ArchiveInfo>();
   for (const { sha256, size } of uploaded) {
     const inspectedArchitecture =
-      sourceStatus.architecture && (await cluster.call(source, { type: "inspect", sha256 })).data;
+      archiveNodeStatus.architecture && (await cluster.call(archiveNode, { type: "inspect", sha256 })).data;
     // If the architecture is unknown, assume that it matches this server's. Staging fails later if the executable does
     // not run.
-    const architecture = inspectedArchitecture ?? architectureOf(sourceStatus);
+    const architecture = inspectedArchitecture ?? architectureOf(archiveNodeStatus);
     if (archives.has(architecture))
       throw conflictError(
         `nothing was changed, because two of the archives are for ${architecture}; specify one of them`,
@@ -53,10 +53,10 @@ export async function planUpgrade(
   const describeMissingArchive = (architecture: string) =>
     `it needs an archive for ${architecture}, but got only ${[...archives.keys()].join(" and ")}; specify wherry-VERSION-linux-${architecture}.tar.xz`;
   const reports = await collectStatuses(cluster);
-  const archive = archives.get(architectureOf(sourceStatus));
+  const archive = archives.get(architectureOf(archiveNodeStatus));
   // The new version is known only by running the executable. Have the server that stores the archives unpack ("stage")
   // the one for its own architecture.
-  const version = archive && (await cluster.call(source, { type: "stage", archive })).staged;
+  const version = archive && (await cluster.call(archiveNode, { type: "stage", archive })).staged;
 
   const problems: string[] = [];
   const nodes: NodeProgress[] = [];
@@ -105,13 +105,13 @@ export async function planRollback(cluster: UpgradeCluster, lastUpgrade: Upgrade
     return [{ ...unchanged, to: origin, state: "pending" }];
   });
   if (problems.length > 0) throw nodesNotReadyError("rolled back", problems);
-  const targets = new Set(nodes.filter(({ state }) => state === "pending").map(({ to }) => to));
-  if (targets.size === 0) {
+  const targetVersions = new Set(nodes.filter(({ state }) => state === "pending").map(({ to }) => to));
+  if (targetVersions.size === 0) {
     const skipped = nodes.flatMap(({ name, skipped }) => (skipped === undefined ? [] : `${name}: ${skipped}`));
     if (skipped.length > 0) throw nodesNotReadyError("rolled back", skipped);
     throw conflictError(`there is nothing to roll back: no node runs ${version} as a result of the last upgrade`);
   }
-  for (const target of targets) await checkVersion(cluster.client, target);
+  for (const target of targetVersions) await checkVersion(cluster.client, target);
   return { version, nodes };
 }
 

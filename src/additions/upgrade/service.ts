@@ -10,7 +10,7 @@ const statusTimeoutMs = 1500;
 
 export function upgradeService(cluster: UpgradeCluster, random: Random): UpgradeService {
   /** Loads the stored state. Throws if an upgrade is in progress. */
-  const loadIdle = async () => {
+  const loadUnlessRunning = async () => {
     const stored = await cluster.load();
     if (stored.upgrade === undefined || !isRunning(stored.upgrade)) return stored;
     throw conflictError('another upgrade is in progress: follow it with "wherry upgrade --wait"');
@@ -22,13 +22,13 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
     },
 
     async upload({ node = cluster.nodeName, ...chunk }) {
-      await loadIdle();
+      await loadUnlessRunning();
       await cluster.call({ name: node, role: "server" }, { type: "write", ...chunk });
       return { node };
     },
 
     async start(request, user) {
-      const { upgrade: last, revision } = await loadIdle();
+      const { upgrade: lastUpgrade, revision } = await loadUnlessRunning();
       const { archive, otherArchives, timeoutSeconds, soakSeconds = defaultSoakSeconds, skipBackup } = request;
       try {
         if (!skipBackup && cluster.backUp === undefined)
@@ -39,8 +39,8 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
           id: uuid(random),
           clusterId: cluster.clusterId(),
           ...(archive === undefined
-            ? await planRollback(cluster, last)
-            : { ...(await planUpgrade(cluster, archive.node, [archive, ...otherArchives], last)), soakSeconds }),
+            ? await planRollback(cluster, lastUpgrade)
+            : { ...(await planUpgrade(cluster, archive.node, [archive, ...otherArchives], lastUpgrade)), soakSeconds }),
           phase: skipBackup ? "staging" : "backup",
           timeoutSeconds,
           startedBy: user,
@@ -51,7 +51,7 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
         // Delete the uploaded archive, but only if no upgrade is running: another client may have started one that
         // needs it.
         if (archive !== undefined)
-          await loadIdle()
+          await loadUnlessRunning()
             .then(() => cluster.call({ name: archive.node, role: "server" }, { type: "discard" }))
             .catch(() => undefined);
         throw error;

@@ -41,7 +41,7 @@ export const defaultSoakSeconds = 20;
  * Returns the soak time (how long an upgraded node must stay ready) for an upgrade that an older release started. Older
  * releases do not extend the timeout by the soak time, so the soak time must fit within `timeoutMs`.
  */
-export const soakWithinMs = (timeoutMs: number): number => Math.min(defaultSoakSeconds * 1000, timeoutMs / 3);
+export const legacySoakTimeMs = (timeoutMs: number): number => Math.min(defaultSoakSeconds * 1000, timeoutMs / 3);
 
 export const UpgradeBackup = z.object({ node: z.string(), path: z.string(), passphraseFile: z.string() });
 

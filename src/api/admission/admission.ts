@@ -85,16 +85,16 @@ export async function mutate(plugins: readonly AdmissionPlugin[], request: Admis
 
 async function mutateOnce(plugins: readonly AdmissionPlugin[], request: AdmissionRequest): Promise<void> {
   for (const plugin of plugins) {
-    const waiting = plugin.mutate?.(request);
+    const promise = plugin.mutate?.(request);
     // Avoid an await for synchronous plugins, because every write runs this loop.
-    if (waiting) await waiting;
+    if (promise) await promise;
   }
 }
 
 export async function validate(plugins: readonly AdmissionPlugin[], request: AdmissionRequest): Promise<void> {
   for (const plugin of plugins) {
-    const waiting = plugin.validate?.(request);
-    if (waiting) await waiting;
+    const promise = plugin.validate?.(request);
+    if (promise) await promise;
   }
 }
 

@@ -110,9 +110,9 @@ describe("a PodCertificateRequest", () => {
   const plural = "podcertificaterequests";
   const asNode = { identity: nodeIdentity };
 
-  async function request(more: Fields = {}, pod = "mine", keyType = "ECDSAP256"): Promise<Fields> {
-    const uid = async (of: string, name: string, where = {}) =>
-      valueAt(await cluster.get(of, name, where), "metadata.uid");
+  async function request(specOverrides: Fields = {}, pod = "mine", keyType = "ECDSAP256"): Promise<Fields> {
+    const uid = async (resource: string, name: string, scope = {}) =>
+      valueAt(await cluster.get(resource, name, scope), "metadata.uid");
     const spec = {
       signerName,
       podName: pod,
@@ -122,7 +122,7 @@ describe("a PodCertificateRequest", () => {
       nodeName: "boat",
       nodeUID: await uid("nodes", "boat", clusterScope),
       stubPKCS10Request: (await createStubRequest(keyType)).requestBase64,
-      ...more,
+      ...specOverrides,
     };
     return cluster.create(plural, { metadata: { generateName: "req-" }, spec }, asNode);
   }
@@ -199,39 +199,39 @@ describe("a PodCertificateRequest", () => {
   });
 
   test("can be read only by its own node, which cannot issue or deny it", async () => {
-    const own = await request();
-    const name = String(valueAt(own, "metadata.name"));
+    const created = await request();
+    const name = String(valueAt(created, "metadata.name"));
     const fieldSelector = `spec.nodeName=boat,metadata.name=${name}`;
     expect(await cluster.list(plural, { fieldSelector }, asNode)).toHaveLength(1);
     await cluster.get(plural, name, asNode);
     const asOtherNode = { identity: { ...nodeIdentity, name: "system:node:ship" } };
-    const denied = [
+    const forbiddenRequests = [
       () => cluster.get(plural, name, asOtherNode),
       () => cluster.list(plural, { fieldSelector }, asOtherNode),
       () => cluster.list(plural, {}, asNode),
-      () => updateStatus(own, { conditions: [condition("Denied")] }, nodeIdentity),
+      () => updateStatus(created, { conditions: [condition("Denied")] }, nodeIdentity),
     ];
-    for (const send of denied) expect((await rejectionOf(send())).code).toBe(403);
+    for (const send of forbiddenRequests) expect((await rejectionOf(send())).code).toBe(403);
   });
 
   test("can be issued or denied only once, and only with the sign permission and a matching certificate", async () => {
-    const [own, other] = [await request(), await request()];
-    const good = await issuedStatus(own);
-    expect(await messageOf(updateStatus(own, good, user("writer")))).toContain('is not permitted to "sign"');
+    const [created, other] = [await request(), await request()];
+    const validStatus = await issuedStatus(created);
+    expect(await messageOf(updateStatus(created, validStatus, user("writer")))).toContain('is not permitted to "sign"');
     const cases: [string, Fields][] = [
       ["not issued to the requested public key", await issuedStatus(other)],
-      ["within 5 minutes", await issuedStatus(own, { fromMinutes: -6 })],
-      ["must be >= 1 hour", await issuedStatus(own, { minutes: 59 })],
-      ["<= spec.maxExpirationSeconds", await issuedStatus(own, { minutes: 1441 })],
-      ["10 minutes before status.notAfter", await issuedStatus(own, { refreshMinutes: 55 })],
-      ["NotAfter time encoded", { ...good, notAfter: "2099-01-01T00:00:00Z" }],
-      ["must be empty when denying", { ...good, conditions: [condition("Denied")] }],
+      ["within 5 minutes", await issuedStatus(created, { fromMinutes: -6 })],
+      ["must be >= 1 hour", await issuedStatus(created, { minutes: 59 })],
+      ["<= spec.maxExpirationSeconds", await issuedStatus(created, { minutes: 1441 })],
+      ["10 minutes before status.notAfter", await issuedStatus(created, { refreshMinutes: 55 })],
+      ["NotAfter time encoded", { ...validStatus, notAfter: "2099-01-01T00:00:00Z" }],
+      ["must be empty when denying", { ...validStatus, conditions: [condition("Denied")] }],
       ["at most one condition", { conditions: [condition("Denied"), condition("Failed")] }],
-      ["immutable unless transitioning", { ...good, conditions: [] }],
+      ["immutable unless transitioning", { ...validStatus, conditions: [] }],
     ];
-    for (const [message, status] of cases) expect(await messageOf(updateStatus(own, status))).toContain(message);
-    const denied = await updateStatus(own, { conditions: [condition("Denied")] });
-    expect(await messageOf(updateStatus(denied, good))).toContain("immutable after");
+    for (const [message, status] of cases) expect(await messageOf(updateStatus(created, status))).toContain(message);
+    const denied = await updateStatus(created, { conditions: [condition("Denied")] });
+    expect(await messageOf(updateStatus(denied, validStatus))).toContain("immutable after");
   });
 });
 

@@ -6,7 +6,7 @@ import type { Identity } from "../core.ts";
 import { type ApiObject, equalJson, type Fields, type StoredObject } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
-const group = "certificates.k8s.io";
+const certificatesGroup = "certificates.k8s.io";
 
 /** The DER encodings of O=system:masters: the OID 2.5.4.10, then a 14-character UTF8String or PrintableString. */
 const mastersInDer = ["\f", "\x13"].map((type) => `\x06\x03\x55\x04\x0a${type}\x0esystem:masters`);
@@ -26,7 +26,8 @@ export class CertificateRequests implements AdmissionPlugin {
   }
 
   mutate({ kind, operation, object, identity }: AdmissionRequest): void {
-    if (kind.group !== group || kind.plural !== "certificatesigningrequests" || operation !== "CREATE") return;
+    if (kind.group !== certificatesGroup || kind.plural !== "certificatesigningrequests" || operation !== "CREATE")
+      return;
     const spec = object?.spec;
     if (!isRecord(spec)) return;
     const { name, uid, groups, extra } = identity;
@@ -37,8 +38,8 @@ export class CertificateRequests implements AdmissionPlugin {
   }
 
   validate(request: AdmissionRequest): void {
-    const { group: requested, plural } = request.kind;
-    if (requested !== group) return;
+    const { group: requestGroup, plural } = request.kind;
+    if (requestGroup !== certificatesGroup) return;
     if (plural === "certificatesigningrequests") this.#validateSigningRequest(request);
     else if (plural === "clustertrustbundles") this.#validateBundle(request);
     else if (plural === "podcertificaterequests") this.#validatePodRequest(request);
@@ -58,7 +59,7 @@ export class CertificateRequests implements AdmissionPlugin {
     ];
     if (old !== undefined && equalJson(content(object), content(old))) return;
     throw forbiddenObject(
-      { group, resource: kind.plural },
+      { group: certificatesGroup, resource: kind.plural },
       name,
       `user not permitted to attest for signerName ${JSON.stringify(signer)}`,
     );
@@ -72,14 +73,14 @@ export class CertificateRequests implements AdmissionPlugin {
     const signer = signerOf(old);
     if (subresource !== "status" || equalJson(object?.status, old?.status) || this.#isAllowed(identity, "sign", signer))
       return;
-    const why = `User ${JSON.stringify(identity.name)} is not permitted to "sign" for signer ${JSON.stringify(signer)}`;
-    throw invalid(kind, name, [forbiddenValue("spec.signerName", why)]);
+    const message = `User ${JSON.stringify(identity.name)} is not permitted to "sign" for signer ${JSON.stringify(signer)}`;
+    throw invalid(kind, name, [forbiddenValue("spec.signerName", message)]);
   }
 
   #validateSigningRequest({ kind, operation, subresource, name, identity, object, old }: AdmissionRequest): void {
     if (operation === "CREATE" && signerOf(object) === builtInSigners.client && requestsMasters(object))
       throw forbiddenObject(
-        { group, resource: kind.plural },
+        { group: certificatesGroup, resource: kind.plural },
         name,
         `use of ${builtInSigners.client} signer with system:masters group is not allowed`,
       );
@@ -91,7 +92,7 @@ export class CertificateRequests implements AdmissionPlugin {
     const verb = subresource === "approval" ? "approve" : "sign";
     if (this.#isAllowed(identity, verb, signer)) return;
     throw forbiddenObject(
-      { group, resource: kind.plural },
+      { group: certificatesGroup, resource: kind.plural },
       name,
       `user not permitted to ${verb} requests with signerName ${JSON.stringify(signer)}`,
     );
@@ -100,24 +101,27 @@ export class CertificateRequests implements AdmissionPlugin {
   /** Checks the permission for the signer or for its entire domain, such as "example.com/*". */
   #isAllowed(identity: Identity, verb: string, signer: string): boolean {
     const names = [signer, `${signer.split("/")[0]}/*`];
-    return names.some((name) => this.#authorizer.decide({ identity, verb, group, resource: "signers", name }).allowed);
+    return names.some(
+      (name) =>
+        this.#authorizer.decide({ identity, verb, group: certificatesGroup, resource: "signers", name }).allowed,
+    );
   }
 }
 
-function signerOf(request: Readonly<Fields> | undefined): string {
-  const spec = request?.spec;
+function signerOf(object: Readonly<Fields> | undefined): string {
+  const spec = object?.spec;
   return isRecord(spec) && typeof spec.signerName === "string" ? spec.signerName : "";
 }
 
 /** Whether the CSR requests the group system:masters. Returns false for an unparsable CSR, which validation rejects. */
-function requestsMasters(request: Readonly<Fields> | undefined): boolean {
-  const der = derOf(request);
+function requestsMasters(csr: Readonly<Fields> | undefined): boolean {
+  const der = derOf(csr);
   return der !== undefined && mastersInDer.some((organisation) => der.includes(organisation));
 }
 
 /** The CSR's DER as a binary string, or undefined if it cannot be decoded. */
-function derOf(request: Readonly<Fields> | undefined): string | undefined {
-  const spec = request?.spec;
+function derOf(csr: Readonly<Fields> | undefined): string | undefined {
+  const spec = csr?.spec;
   if (!isRecord(spec) || typeof spec.request !== "string") return undefined;
   try {
     return atob(atob(spec.request).replace(/-----[^-]*-----/g, ""));
@@ -127,20 +131,20 @@ function derOf(request: Readonly<Fields> | undefined): string | undefined {
 }
 
 /** The DER encoding of the common name's OID, 2.5.4.3. */
-const commonName = "\x06\x03\x55\x04\x03";
+const commonNameOid = "\x06\x03\x55\x04\x03";
 
 /**
  * Returns an error message if the node may not create this CSR. The common name of a kubelet certificate must be the
  * node's user name.
  */
-export function nodeRequestProblem(node: string, request: Readonly<Fields> | undefined): string | undefined {
-  const signer = signerOf(request);
+export function nodeRequestProblem(node: string, csr: Readonly<Fields> | undefined): string | undefined {
+  const signer = signerOf(csr);
   if (signer !== builtInSigners.kubeletClient && signer !== builtInSigners.kubeletServing) return undefined;
-  const der = derOf(request);
+  const der = derOf(csr);
   if (der === undefined) return "unable to parse csr";
   const expectedName = `system:node:${node}`;
   // Each OID is followed by its value: a type byte, a length byte and the content.
-  const names = der.split(commonName).slice(1);
+  const names = der.split(commonNameOid).slice(1);
   const hasOnlyNodeName =
     names.length > 0 && names.every((rest) => rest.slice(2, 2 + rest.charCodeAt(1)) === expectedName);
   return hasOnlyNodeName ? undefined : `can only create a node CSR with CN=${expectedName}`;

@@ -17,8 +17,8 @@ describe("a pod's priority", () => {
     expect((await cluster.create("pods", pod())).spec).toMatchObject({ priority: 0 });
     await create("priorityclasses", "high", { value: 1000, preemptionPolicy: "Never" });
     await create("priorityclasses", "usual", { value: 10, globalDefault: true });
-    const chosen = { ...pod({ priorityClassName: "high" }), metadata: { name: "b" } };
-    expect((await cluster.create("pods", chosen)).spec).toMatchObject({ priority: 1000, preemptionPolicy: "Never" });
+    const withClass = { ...pod({ priorityClassName: "high" }), metadata: { name: "b" } };
+    expect((await cluster.create("pods", withClass)).spec).toMatchObject({ priority: 1000, preemptionPolicy: "Never" });
     const withoutClass = { ...pod(), metadata: { name: "c" } };
     expect((await cluster.create("pods", withoutClass)).spec).toMatchObject({
       priorityClassName: "usual",
@@ -81,8 +81,8 @@ describe("a PersistentVolumeClaim", () => {
     const created = await cluster.create("persistentvolumeclaims", claim());
     expect(valueAt(created, "spec.storageClassName")).toBe("new");
     expect(valueAt(created, "metadata.finalizers")).toEqual(["kubernetes.io/pvc-protection"]);
-    const none = { ...claim("1Gi", { storageClassName: "" }), metadata: { name: "none" } };
-    expect(valueAt(await cluster.create("persistentvolumeclaims", none), "spec.storageClassName")).toBe("");
+    const classlessClaim = { ...claim("1Gi", { storageClassName: "" }), metadata: { name: "none" } };
+    expect(valueAt(await cluster.create("persistentvolumeclaims", classlessClaim), "spec.storageClassName")).toBe("");
   });
 
   test("can be expanded only if its class allows expansion", async () => {

@@ -13,23 +13,26 @@ export interface DefaultClassConfig {
   /** The legacy annotation for the class name. */
   readonly annotation: string;
   /** The annotations that mark a class as the default when set to "true". */
-  readonly isDefault: readonly string[];
+  readonly defaultAnnotations: readonly string[];
 }
 
-export const storageClassUse: DefaultClassConfig = {
+export const defaultStorageClassConfig: DefaultClassConfig = {
   plugin: "DefaultStorageClass",
   resource: "persistentvolumeclaims.",
   field: "storageClassName",
   annotation: "volume.beta.kubernetes.io/storage-class",
-  isDefault: ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"],
+  defaultAnnotations: [
+    "storageclass.kubernetes.io/is-default-class",
+    "storageclass.beta.kubernetes.io/is-default-class",
+  ],
 };
 
-export const ingressClassUse: DefaultClassConfig = {
+export const defaultIngressClassConfig: DefaultClassConfig = {
   plugin: "DefaultIngressClass",
   resource: "ingresses.networking.k8s.io",
   field: "ingressClassName",
   annotation: "kubernetes.io/ingress.class",
-  isDefault: ["ingressclass.kubernetes.io/is-default-class"],
+  defaultAnnotations: ["ingressclass.kubernetes.io/is-default-class"],
 };
 
 /**
@@ -41,9 +44,9 @@ export class DefaultClass implements AdmissionPlugin {
   readonly #config: DefaultClassConfig;
   readonly #classes: WatchedObjects;
 
-  constructor(use: DefaultClassConfig, classes: WatchedObjects) {
-    this.name = use.plugin;
-    this.#config = use;
+  constructor(config: DefaultClassConfig, classes: WatchedObjects) {
+    this.name = config.plugin;
+    this.#config = config;
     this.#classes = classes;
   }
 
@@ -54,16 +57,16 @@ export class DefaultClass implements AdmissionPlugin {
     // An empty name explicitly requests no class.
     if (!isRecord(spec) || spec[field] !== undefined || object?.metadata.annotations?.[annotation] !== undefined)
       return;
-    const choose = () => {
+    const setDefaultClass = () => {
       const [first] = [...this.#classes.in().values()].filter((each) => this.#isDefault(each)).sort(newestFirst);
       if (first !== undefined) spec[field] = first.metadata.name;
     };
     const loading = this.#classes.ready();
-    return loading ? loading.then(choose) : choose();
+    return loading ? loading.then(setDefaultClass) : setDefaultClass();
   }
 
   #isDefault({ metadata }: StoredObject): boolean {
-    return this.#config.isDefault.some((annotation) => metadata.annotations?.[annotation] === "true");
+    return this.#config.defaultAnnotations.some((annotation) => metadata.annotations?.[annotation] === "true");
   }
 }
 

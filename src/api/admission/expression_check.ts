@@ -66,9 +66,9 @@ async function problemsOf(kind: AnyKind, object: unknown): Promise<FieldError[]>
     const { spec = {} } = checkObject(validatingAdmissionPolicyKind, object).object;
     return (await load()).validatingPolicyProblems(spec);
   }
-  const mutating = [mutatingAdmissionPolicyKind, mutatingAdmissionPolicyV1Kind].find((each) => each === kind);
-  if (mutating !== undefined) {
-    const { spec = {} } = checkObject(mutating, object).object;
+  const mutatingPolicyKind = [mutatingAdmissionPolicyKind, mutatingAdmissionPolicyV1Kind].find((each) => each === kind);
+  if (mutatingPolicyKind !== undefined) {
+    const { spec = {} } = checkObject(mutatingPolicyKind, object).object;
     return (await load()).mutatingPolicyProblems(spec);
   }
   if (kind.group === "resource.k8s.io") {
@@ -76,8 +76,10 @@ async function problemsOf(kind: AnyKind, object: unknown): Promise<FieldError[]>
     if (selectors.length === 0) return [];
     return (await import("./device_selector_check.ts")).selectorProblems(selectors);
   }
-  const webhooks = [mutatingWebhookConfigurationKind, validatingWebhookConfigurationKind].find((each) => each === kind);
-  const conditions = webhooks ? (checkObject(webhooks, object).object.webhooks ?? []) : [];
+  const webhookKind = [mutatingWebhookConfigurationKind, validatingWebhookConfigurationKind].find(
+    (each) => each === kind,
+  );
+  const conditions = webhookKind ? (checkObject(webhookKind, object).object.webhooks ?? []) : [];
   if (conditions.every(({ matchConditions = [] }) => matchConditions.length === 0)) return [];
   const { conditionProblems } = await load();
   return conditions.flatMap(({ matchConditions = [] }, index) =>

@@ -74,18 +74,20 @@ function setDefaults(spec: PodSpec | undefined, { spec: limits }: LimitRange): s
   const item = limits?.limits.find(({ type }) => type === "Container");
   if (spec === undefined || item === undefined) return [];
   const descriptions: string[] = [];
-  const applyDefaults = (containers: PodSpec["containers"], what: string) => {
+  const applyDefaults = (containers: PodSpec["containers"], containerType: string) => {
     for (const container of containers) {
       const { resources = {} } = container;
       for (const [part, label, defaults] of [
         ["requests", "request", item.defaultRequest],
         ["limits", "limit", item.default],
       ] as const) {
-        const missing = Object.entries(defaults ?? {}).filter(([name]) => resources[part]?.[name] === undefined);
-        if (missing.length === 0) continue;
-        resources[part] = { ...resources[part], ...Object.fromEntries(missing) };
-        const names = missing.map(([name]) => name).sort();
-        descriptions.push(`${names.join(", ")} ${label} for ${what} ${container.name}`);
+        const missingDefaults = Object.entries(defaults ?? {}).filter(
+          ([name]) => resources[part]?.[name] === undefined,
+        );
+        if (missingDefaults.length === 0) continue;
+        resources[part] = { ...resources[part], ...Object.fromEntries(missingDefaults) };
+        const names = missingDefaults.map(([name]) => name).sort();
+        descriptions.push(`${names.join(", ")} ${label} for ${containerType} ${container.name}`);
       }
       container.resources = resources;
     }
@@ -142,13 +144,13 @@ function minProblems({ type, min }: LimitRangeItem, amounts: Amounts): string[] 
 function maxProblems(
   { type, max }: LimitRangeItem,
   amounts: Amounts,
-  needed: keyof Amounts,
-  checked: readonly (keyof Amounts)[],
+  requiredPart: keyof Amounts,
+  checkedParts: readonly (keyof Amounts)[],
 ): string[] {
   return [...quantitiesOf(max)].flatMap(([name, bound]) => {
     const text = `maximum ${name} usage per ${type} is ${formatQuantity(bound)}`;
-    if (!amounts[needed].has(name)) return [`${text}.  No ${needed.slice(0, -1)} is specified`];
-    return describeViolations(name, bound, amounts, checked, 1)
+    if (!amounts[requiredPart].has(name)) return [`${text}.  No ${requiredPart.slice(0, -1)} is specified`];
+    return describeViolations(name, bound, amounts, checkedParts, 1)
       .map((found) => `${text}, but ${found}`)
       .slice(0, 1);
   });

@@ -13,7 +13,7 @@ import type { AdmissionRequest } from "./admission.ts";
 
 /** Decides which requests a webhook or policy applies to. */
 
-const namespaces = { group: "", plural: "namespaces" };
+const namespacesResource = { group: "", plural: "namespaces" };
 const registrationGroup = "admissionregistration.k8s.io";
 /** A webhook's or policy's rule. Only policy rules can have resourceNames. */
 type Rule = DeepReadonly<RuleWithOperations & Pick<NamedRuleWithOperations, "resourceNames">>;
@@ -120,7 +120,7 @@ export async function matchesNamespace(
     return matchesLabels(requirements, namespaceObject?.metadata.labels);
   }
   if (namespace === undefined) return true;
-  const entry = await storage.get(objectKey(namespaces, undefined, namespace));
-  if (entry === undefined) throw notFound(namespaces, namespace);
+  const entry = await storage.get(objectKey(namespacesResource, undefined, namespace));
+  if (entry === undefined) throw notFound(namespacesResource, namespace);
   return matchesLabels(requirements, entry.object.metadata.labels);
 }

@@ -29,11 +29,11 @@ export class MutatingPolicies implements AdmissionPlugin {
     if (isExempt(request) || request.operation === "DELETE") return;
     const loading = this.#source.ready();
     if (loading) return loading.then(() => this.#mutate(request));
-    if (this.#source.hooks().length > 0) return this.#mutate(request);
+    if (this.#source.boundPolicies().length > 0) return this.#mutate(request);
   }
 
   async #mutate(request: AdmissionRequest): Promise<void> {
-    const hooks = this.#source.hooks();
+    const hooks = this.#source.boundPolicies();
     if (hooks.length === 0) return;
     this.#module ??= import("./policies/mutate_object.ts");
     const { mutateObject } = await this.#module;

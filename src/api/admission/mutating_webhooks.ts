@@ -53,16 +53,16 @@ export class MutatingWebhooks implements AdmissionPlugin {
   async #patch(
     { configuration, webhook }: Hook<MutatingWebhook>,
     request: AdmissionRequest,
-    versionedRequest: AdmissionRequest,
-    text: string,
+    convertedRequest: AdmissionRequest,
+    base64Patch: string,
     keySuffix: string,
   ): Promise<boolean> {
-    const { object } = versionedRequest;
+    const { object } = convertedRequest;
     const { name } = webhook;
     const internalError = (reason: string, cause?: unknown) =>
       new StatusError(500, "InternalError", `Internal error occurred: ${reason}`, undefined, cause);
     try {
-      const patch = parseJson(new TextDecoder().decode(Uint8Array.from(atob(text), (c) => c.charCodeAt(0))));
+      const patch = parseJson(new TextDecoder().decode(Uint8Array.from(atob(base64Patch), (c) => c.charCodeAt(0))));
       if (Array.isArray(patch) && patch.length === 0) return false;
       if (object === undefined)
         throw internalError(
@@ -71,7 +71,7 @@ export class MutatingWebhooks implements AdmissionPlugin {
       const patched = jsonPatch(copyJson(object), patch);
       const record = { configuration, webhook: name, patch, patchType: "JSONPatch" };
       request.auditAnnotations.set(`patch.webhook.admission.k8s.io/${keySuffix}`, stringifyJson(record));
-      return await replaceConverted(request, versionedRequest, patched);
+      return await replaceConverted(request, convertedRequest, patched);
     } catch (error) {
       if (error instanceof StatusError && error.code === 500) throw error;
       throw internalError(error instanceof Error ? error.message : String(error), error);

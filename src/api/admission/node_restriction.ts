@@ -92,17 +92,17 @@ export class NodeRestriction implements AdmissionPlugin {
   #tokenProblem(quotedNode: string, node: string, request: AdmissionRequest): string | undefined {
     const { namespace = "", name, identity, object } = request;
     const spec = isRecord(object?.spec) ? object.spec : {};
-    const bound: Fields = isRecord(spec.boundObjectRef) ? spec.boundObjectRef : {};
-    if (bound.apiVersion !== "v1" || bound.kind !== "Pod" || typeof bound.name !== "string")
+    const boundRef: Fields = isRecord(spec.boundObjectRef) ? spec.boundObjectRef : {};
+    if (boundRef.apiVersion !== "v1" || boundRef.kind !== "Pod" || typeof boundRef.name !== "string")
       return "node requested token not bound to a pod";
-    if (typeof bound.uid !== "string" || bound.uid === "")
+    if (typeof boundRef.uid !== "string" || boundRef.uid === "")
       return "node requested token with a pod binding without a uid";
-    if (this.#index.nodeOf(namespace, bound.name) !== node)
+    if (this.#index.nodeOf(namespace, boundRef.name) !== node)
       return `node requested token bound to a pod scheduled on a different node than ${quotedNode}`;
     const audiences: readonly unknown[] = Array.isArray(spec.audiences) ? spec.audiences : [];
     const [audience] = audiences;
     if (audiences.length > 1) return "node may only request 0 or 1 audiences";
-    if (typeof audience !== "string" || this.#index.hasToken(namespace, bound.name, audience)) return undefined;
+    if (typeof audience !== "string" || this.#index.needsToken(namespace, boundRef.name, audience)) return undefined;
     const verb = "request-serviceaccounts-token-audience";
     return this.#authorizer.decide({ identity, verb, group: "", resource: audience, namespace, name }).allowed
       ? undefined
@@ -119,8 +119,8 @@ function newPodProblem(quotedNode: string, node: string, pod: DeepReadonly<Pod>)
   if (!isMirrorPod(pod))
     return `pod does not have "kubernetes.io/config.mirror" annotation, node ${quotedNode} can only create mirror pods`;
   if (spec?.nodeName !== node) return `node ${quotedNode} can only create pods with spec.nodeName set to itself`;
-  const [owner, ...more] = metadata?.ownerReferences ?? [];
-  if (owner?.apiVersion !== "v1" || owner.kind !== "Node" || owner.name !== node || more.length > 0)
+  const [owner, ...otherOwners] = metadata?.ownerReferences ?? [];
+  if (owner?.apiVersion !== "v1" || owner.kind !== "Node" || owner.name !== node || otherOwners.length > 0)
     return `node ${quotedNode} can only create pods with an owner reference set to itself`;
   const { secrets, configMaps, claims } = podReferences(spec, metadata?.name ?? "");
   if (spec.serviceAccountName) return `node ${quotedNode} can not create pods that reference a service account`;

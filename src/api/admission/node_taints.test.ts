@@ -17,8 +17,8 @@ test("a pod gets the configured default tolerationSeconds on both create and upd
   const spec = { tolerations: [toleration("not-ready", 30), toleration("unreachable", 0)] };
   expect(await cluster.create("pods", pod("web"))).toMatchObject({ spec });
   const replacement = pod("web");
-  const named = { ...replacement, spec: { ...replacement.spec, serviceAccountName: "default" } };
-  expect(await cluster.update("pods", "web", named)).toMatchObject({ spec });
+  const podWithServiceAccount = { ...replacement, spec: { ...replacement.spec, serviceAccountName: "default" } };
+  expect(await cluster.update("pods", "web", podWithServiceAccount)).toMatchObject({ spec });
   expect(await cluster.create("pods", pod("db", [toleration("unreachable", 900)]))).toMatchObject({
     spec: { tolerations: [toleration("unreachable", 900), toleration("not-ready", 30)] },
   });

@@ -3,7 +3,7 @@ import { isRecord } from "../../lib/record.ts";
 import type { AdmissionPlugin } from "./admission.ts";
 import { newPodSpec } from "./new_pod.ts";
 
-const notReady = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
+const notReadyTaint = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
 
 /**
  * Adds the default not-ready and unreachable tolerations to new pods, which limit how long a pod stays on a failed
@@ -26,8 +26,8 @@ export const taintNewNodes: AdmissionPlugin = {
     if (spec === undefined) return;
     const taints: unknown[] = Array.isArray(spec.taints) ? spec.taints : [];
     const hasTaint = taints.some(
-      (taint) => isRecord(taint) && taint.key === notReady.key && taint.effect === notReady.effect,
+      (taint) => isRecord(taint) && taint.key === notReadyTaint.key && taint.effect === notReadyTaint.effect,
     );
-    if (!hasTaint) spec.taints = [...taints, { ...notReady }];
+    if (!hasTaint) spec.taints = [...taints, { ...notReadyTaint }];
   },
 };

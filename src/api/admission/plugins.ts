@@ -22,7 +22,7 @@ import { WebhookClient } from "../webhook_client.ts";
 import type { AdmissionPlugin } from "./admission.ts";
 import { CustomResourceLifecycle } from "./custom_resource_lifecycle.ts";
 import { CustomResourceRules } from "./custom_resource_rules.ts";
-import { DefaultClass, ingressClassUse, storageClassUse } from "./default_class.ts";
+import { DefaultClass, defaultIngressClassConfig, defaultStorageClassConfig } from "./default_class.ts";
 import { ExpressionCheck } from "./expression_check.ts";
 import { LimitRanger } from "./limit_ranger.ts";
 import type { MatchConditions } from "./match_conditions.ts";
@@ -66,23 +66,23 @@ export function standardPlugins(
   const { storage, hub, authorizer } = options;
   const client = new WebhookClient({ ...options, services: new ServiceResolver(storage) });
   const webhooks = new Webhooks({ ...options, client, matchConditions: matchConditions(storage, authorizer) });
-  const watched = (resource: ResourceName) => new WatchedObjects(storage, hub, resource);
-  const storageClasses = watched(storageClassKind);
+  const watchObjects = (resource: ResourceName) => new WatchedObjects(storage, hub, resource);
+  const storageClasses = watchObjects(storageClassKind);
   return [
     new NamespaceLifecycle(storage),
     new CustomResourceLifecycle(storage),
     new CustomResourceRules(),
-    new LimitRanger(watched(limitRangeKind)),
+    new LimitRanger(watchObjects(limitRangeKind)),
     new ServiceAccountAdmission(storage, options.random),
-    new PodSecurity(storage, watched(namespaceKind)),
+    new PodSecurity(storage, watchObjects(namespaceKind)),
     taintNewNodes,
-    new Priority(watched(priorityClassKind)),
+    new Priority(watchObjects(priorityClassKind)),
     defaultTolerationSeconds(options.tolerationSeconds),
-    new DefaultClass(storageClassUse, storageClasses),
+    new DefaultClass(defaultStorageClassConfig, storageClasses),
     storageObjectInUseProtection,
     new ClaimResize(storageClasses),
-    new RuntimeClassAdmission(watched(runtimeClassKind)),
-    new DefaultClass(ingressClassUse, watched(ingressClassKind)),
+    new RuntimeClassAdmission(watchObjects(runtimeClassKind)),
+    new DefaultClass(defaultIngressClassConfig, watchObjects(ingressClassKind)),
     ...extraPlugins,
     new ExpressionCheck(options.kinds),
     new MutatingPolicies(options),

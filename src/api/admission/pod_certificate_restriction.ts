@@ -29,12 +29,12 @@ export class PodCertificateRestriction implements AdmissionPlugin {
   validate(request: AdmissionRequest): void | Promise<void> {
     const node = request.kind === podCertificateRequestKind ? nodeNameOf(request.identity) : undefined;
     if (node === undefined) return;
-    return this.#problem(node, request).then((problem) => {
+    return this.#findProblem(node, request).then((problem) => {
       if (problem !== undefined) throw admissionForbidden(request, problem);
     });
   }
 
-  async #problem(
+  async #findProblem(
     node: string,
     { operation, namespace = "", object, identity }: AdmissionRequest,
   ): Promise<string | undefined> {
@@ -45,8 +45,8 @@ export class PodCertificateRestriction implements AdmissionPlugin {
     const find = async (kind: AnyKind, name: string) =>
       (await this.#storage.get(objectKey(kind, kind.namespaced ? namespace : undefined, name)))?.object;
     const podName = `"${namespace}/${spec.podName}"`;
-    const stored = await find(podKind, spec.podName);
-    const pod = stored && checkObject(podKind, stored).object;
+    const storedPod = await find(podKind, spec.podName);
+    const pod = storedPod && checkObject(podKind, storedPod).object;
     // A missing pod and a pod on another node get the same message, so that a node cannot probe for other nodes' pods.
     if (pod?.spec?.nodeName !== node)
       return `pod ${podName} is not running on node "${node}" named in the PodCertificateRequest`;
@@ -55,7 +55,7 @@ export class PodCertificateRestriction implements AdmissionPlugin {
     if (spec.serviceAccountName !== account)
       return `PodCertificateRequest for pod ${podName} contains serviceAccountName ("${spec.serviceAccountName}") that differs from running pod ("${account}")`;
     const uids = [
-      ["pod", spec.podUID, stored],
+      ["pod", spec.podUID, storedPod],
       ["node", spec.nodeUID, await find(nodeKind, node)],
       ["service account", spec.serviceAccountUID, await find(serviceAccountKind, account)],
     ] as const;

@@ -20,7 +20,7 @@ beforeEach(async () => {
 const configMaps = { operations: ["*"], apiGroups: [""], apiVersions: ["v1"], resources: ["configmaps"] };
 const deployments = { operations: ["CREATE"], apiGroups: ["apps"], apiVersions: ["v1"], resources: ["deployments"] };
 
-async function policy(spec: object, binding: object = {}, name = "test"): Promise<void> {
+async function createPolicy(spec: object, binding: object = {}, name = "test"): Promise<void> {
   await cluster.create("validatingadmissionpolicies", {
     metadata: { name },
     spec: { matchConstraints: { resourceRules: [configMaps] }, ...spec },
@@ -39,31 +39,31 @@ const create = (name: string, data?: Record<string, string>) => cluster.create("
 
 describe("a validating policy", () => {
   test("denies with Kubernetes' message, code and reason", async () => {
-    await policy(rule("object.data.size() < 2"));
+    await createPolicy(rule("object.data.size() < 2"));
     await create("small", { a: "" });
     const error = await rejectionOf(create("large", { a: "", b: "" }));
-    const why =
+    const denial =
       "ValidatingAdmissionPolicy 'test' with binding 'test-binding' denied request: failed expression: object.data.size() < 2";
-    expect(error.message).toBe(`configmaps "large" is forbidden: ${why}`);
+    expect(error.message).toBe(`configmaps "large" is forbidden: ${denial}`);
     expect([error.code, error.reason]).toEqual([422, "Invalid"]);
-    expect(error.details?.causes).toEqual([{ message: why }]);
+    expect(error.details?.causes).toEqual([{ message: denial }]);
   });
 
   test("uses message, messageExpression and reason", async () => {
     const messageExpression = "'not ' + object.data.color";
-    await policy(
+    await createPolicy(
       rule("object.data.color == 'blue'", { message: "wrong color", messageExpression, reason: "Forbidden" }),
     );
     const error = await rejectionOf(create("a", { color: "red" }));
     expect(error.message).toEndWith("denied request: not red");
     expect([error.code, error.reason]).toEqual([403, "Forbidden"]);
     await cluster.delete("validatingadmissionpolicybindings", "test-binding");
-    await policy(rule("false", { message: "wrong color", messageExpression: "string(1 / 0)" }), {}, "next");
+    await createPolicy(rule("false", { message: "wrong color", messageExpression: "string(1 / 0)" }), {}, "next");
     expect((await rejectionOf(create("a"))).message).toEndWith("denied request: wrong color");
   });
 
   test("stops applying when its binding is deleted", async () => {
-    await policy(rule("false"));
+    await createPolicy(rule("false"));
     await rejectionOf(create("a"));
     await cluster.delete("validatingadmissionpolicybindings", "test-binding");
     await create("a");
@@ -81,7 +81,7 @@ describe("a validating policy", () => {
       { expression: isAdmin, message: "user" },
       { expression: "request.operation != 'UPDATE' || object.data == oldObject.data", message: "changed" },
     ];
-    await policy({ variables, validations });
+    await createPolicy({ variables, validations });
     await create("a", { x: "1" });
     expect(
       (await rejectionOf(cluster.create("configmaps", configMap("a", { x: "1" }), { namespace: "strict" }))).message,
@@ -96,13 +96,13 @@ describe("a validating policy", () => {
   });
 
   test("sees a deletion through oldObject", async () => {
-    await policy(rule("request.operation != 'DELETE' || (object == null && !('keep' in oldObject.data))"));
+    await createPolicy(rule("request.operation != 'DELETE' || (object == null && !('keep' in oldObject.data))"));
     await create("a", { keep: "" });
     expect((await rejectionOf(cluster.delete("configmaps", "a"))).code).toBe(422);
   });
 
   test("can warn or audit instead of denying", async () => {
-    await policy(rule("false", { message: "no" }), { validationActions: ["Warn", "Audit"] });
+    await createPolicy(rule("false", { message: "no" }), { validationActions: ["Warn", "Audit"] });
     const { warnings } = await cluster.send("create", "configmaps", {}, configMap("a"));
     expect(warnings).toEqual([
       "Validation failed for ValidatingAdmissionPolicy 'test' with binding 'test-binding': no",
@@ -125,18 +125,18 @@ describe("a validating policy", () => {
       { key: "size", valueExpression: "'has ' + string(object.data.size())" },
       { key: "nothing", valueExpression: "null" },
     ];
-    await policy({ auditAnnotations });
+    await createPolicy({ auditAnnotations });
     await create("a", { b: "" });
     expect([...auditAnnotationsOfLastRequest]).toEqual([["test/size", "has 1"]]);
   });
 
   test("denies on an evaluation error, unless its failurePolicy is Ignore", async () => {
-    await policy({ ...rule("object.missing.field == 1") });
+    await createPolicy({ ...rule("object.missing.field == 1") });
     expect((await rejectionOf(create("a"))).message).toEndWith(
       "denied request: expression 'object.missing.field == 1' resulted in error: no such key: missing",
     );
     await cluster.delete("validatingadmissionpolicies", "test");
-    await policy({ ...rule("object.missing.field == 1"), failurePolicy: "Ignore" }, {}, "open");
+    await createPolicy({ ...rule("object.missing.field == 1"), failurePolicy: "Ignore" }, {}, "open");
     await create("a");
   });
 
@@ -144,7 +144,7 @@ describe("a validating policy", () => {
     const matchConditions = [{ name: "not-skipped", expression: "!object.metadata.name.startsWith('skip')" }];
     const excludeResourceRules = [{ ...configMaps, resourceNames: ["except"] }];
     const objectSelector = { matchLabels: { checked: "yes" } };
-    await policy(
+    await createPolicy(
       { ...rule("false"), matchConditions, matchConstraints: { resourceRules: [configMaps], excludeResourceRules } },
       { matchResources: { objectSelector } },
     );
@@ -155,25 +155,25 @@ describe("a validating policy", () => {
   });
 
   test("can query the authorizer, also for a ServiceAccount", async () => {
-    const may = (verb: string) =>
+    const canExpression = (verb: string) =>
       `authorizer.group('').resource('pods').namespace('default').check('${verb}').allowed()`;
-    await policy(rule(`${may("create")} && authorizer.requestResource.check('create').allowed()`));
+    await createPolicy(rule(`${canExpression("create")} && authorizer.requestResource.check('create').allowed()`));
     await create("a");
     await cluster.delete("validatingadmissionpolicies", "test");
     const account = `authorizer.serviceAccount('default', 'nobody').group('').resource('pods').check('get')`;
-    await policy(rule(`${account}.allowed()`), {}, "account");
+    await createPolicy(rule(`${account}.allowed()`), {}, "account");
     expect((await rejectionOf(create("b"))).code).toBe(422);
   });
 
   test("denies the request if it exceeds the cost limit", async () => {
     const data = Object.fromEntries(Array.from({ length: 2_000 }, (_, index) => [`k${index}`, ""]));
-    await policy(rule("object.data.all(a, object.data.all(b, a != '' && b != ''))"));
+    await createPolicy(rule("object.data.all(a, object.data.all(b, a != '' && b != ''))"));
     expect((await rejectionOf(create("a", data))).message).toEndWith("operation cancelled: actual cost limit exceeded");
   });
 
   test("cannot block changes to policies and bindings", async () => {
     const all = { operations: ["*"], apiGroups: ["*"], apiVersions: ["*"], resources: ["*"] };
-    await policy({ ...rule("false"), matchConstraints: { resourceRules: [all] } });
+    await createPolicy({ ...rule("false"), matchConstraints: { resourceRules: [all] } });
     await rejectionOf(create("a"));
     await cluster.delete("validatingadmissionpolicybindings", "test-binding");
     await create("a");
@@ -182,9 +182,9 @@ describe("a validating policy", () => {
 
 describe("parameters of a policy", () => {
   const paramKind = { apiVersion: "v1", kind: "ConfigMap" };
-  const writes = { resourceRules: [{ ...configMaps, operations: ["CREATE", "UPDATE"] }] };
+  const writeConstraints = { resourceRules: [{ ...configMaps, operations: ["CREATE", "UPDATE"] }] };
   const sizeLimitPolicy = {
-    matchConstraints: writes,
+    matchConstraints: writeConstraints,
     paramKind,
     ...rule("!has(object.data.size) || int(object.data.size) <= int(params.data.limit)"),
   };
@@ -200,25 +200,27 @@ describe("parameters of a policy", () => {
   });
 
   test("come from the object that the binding names", async () => {
-    await policy(sizeLimitPolicy, { paramRef: { name: "small", ...inLimitsNamespace } });
+    await createPolicy(sizeLimitPolicy, { paramRef: { name: "small", ...inLimitsNamespace } });
     await create("a", { size: "3" });
     expect((await rejectionOf(create("b", { size: "4" }))).code).toBe(422);
   });
 
   test("come from all objects that the binding selects, and each must pass", async () => {
-    await policy(sizeLimitPolicy, { paramRef: { selector: { matchLabels: { use: "limits" } }, ...inLimitsNamespace } });
+    await createPolicy(sizeLimitPolicy, {
+      paramRef: { selector: { matchLabels: { use: "limits" } }, ...inLimitsNamespace },
+    });
     await rejectionOf(create("b", { size: "4" }));
     await cluster.delete("configmaps", "small", undefined, { namespace: "limits" });
     await create("b", { size: "4" });
   });
 
   test("follow parameterNotFoundAction if they are missing", async () => {
-    await policy(sizeLimitPolicy, { paramRef: { name: "gone", ...inLimitsNamespace } });
+    await createPolicy(sizeLimitPolicy, { paramRef: { name: "gone", ...inLimitsNamespace } });
     expect((await rejectionOf(create("a"))).message).toEndWith(
       "denied request: failed to configure binding: no params found for policy binding with `Deny` parameterNotFoundAction",
     );
     await cluster.delete("validatingadmissionpolicies", "test");
-    await policy(
+    await createPolicy(
       sizeLimitPolicy,
       { paramRef: { name: "gone", ...inLimitsNamespace, parameterNotFoundAction: "Allow" } },
       "open",
@@ -228,7 +230,7 @@ describe("parameters of a policy", () => {
 
   test("cause a policy configuration error if their kind is unknown", async () => {
     const unknown = { paramKind: { apiVersion: "example.com/v1", kind: "Limit" }, ...rule("params != null") };
-    await policy(unknown, { paramRef: { name: "a", parameterNotFoundAction: "Allow" } });
+    await createPolicy(unknown, { paramRef: { name: "a", parameterNotFoundAction: "Allow" } });
     expect((await rejectionOf(create("a"))).message).toEndWith(
       "ValidatingAdmissionPolicy 'test' denied request: failed to configure policy: failed to find resource referenced by paramKind: 'example.com/v1, Kind=Limit'",
     );
@@ -307,7 +309,7 @@ describe("expressions are checked when they are stored:", () => {
 describe("a mutating policy", () => {
   const apply = (expression: string) => ({ patchType: "ApplyConfiguration", applyConfiguration: { expression } });
   const patch = (expression: string) => ({ patchType: "JSONPatch", jsonPatch: { expression } });
-  async function mutating(mutations: object[], more: object = {}, name = "test"): Promise<void> {
+  async function createMutatingPolicy(mutations: object[], more: object = {}, name = "test"): Promise<void> {
     await cluster.create("mutatingadmissionpolicies", {
       metadata: { name },
       spec: {
@@ -324,7 +326,7 @@ describe("a mutating policy", () => {
   const pod = { metadata: { name: "web" }, spec: { containers: [{ name: "a", image: "a" }] } };
 
   test("merges an apply configuration (list items by key) and fills in defaults", async () => {
-    await mutating([
+    await createMutatingPolicy([
       apply(`Object{
         metadata: Object.metadata{labels: {'team': 'sea'}},
         spec: Object.spec{initContainers: [Object.spec.initContainers{name: 'init', image: 'init'}]}
@@ -334,7 +336,7 @@ describe("a mutating policy", () => {
     const created = await cluster.create("pods", pod).catch((error) => error);
     expect(created.message).toContain("may not mutate atomic arrays, maps or structs: .spec.containers[0].command");
     await cluster.delete("mutatingadmissionpolicies", "test");
-    await mutating(
+    await createMutatingPolicy(
       [
         apply(`Object{
         metadata: Object.metadata{labels: {'team': 'sea'}},
@@ -353,7 +355,7 @@ describe("a mutating policy", () => {
 
   test("applies a JSON patch, and skips the patch if its test operation fails", async () => {
     const key = "jsonpatch.escapeKey('example.com/a')";
-    await mutating([
+    await createMutatingPolicy([
       patch(`[JSONPatch{op: 'add', path: '/metadata/labels/' + ${key}, value: string(object.data.size())}]`),
       patch("[JSONPatch{op: 'test', path: '/data/x', value: 'y'}, JSONPatch{op: 'remove', path: '/data/x'}]"),
     ]);
@@ -362,10 +364,10 @@ describe("a mutating policy", () => {
   });
 
   test("runs in order, and again with reinvocationPolicy IfNeeded", async () => {
-    const count = (name: string) =>
+    const recordKeyCount = (name: string) =>
       patch(`[JSONPatch{op: 'add', path: '/data/${name}-saw-' + string(object.data.size()), value: ''}]`);
-    await mutating([count("first")], { reinvocationPolicy: "IfNeeded" }, "a-first");
-    await mutating([count("second")], {}, "b-second");
+    await createMutatingPolicy([recordKeyCount("first")], { reinvocationPolicy: "IfNeeded" }, "a-first");
+    await createMutatingPolicy([recordKeyCount("second")], {}, "b-second");
     expect(Object.keys(Object((await create("a", { own: "" })).data))).toEqual([
       "own",
       "first-saw-1",
@@ -375,23 +377,23 @@ describe("a mutating policy", () => {
   });
 
   test("denies on an error, unless its failurePolicy is Ignore", async () => {
-    const misplaced = apply("Object{data: Object.spec{x: '1'}}");
-    await mutating([misplaced]);
+    const mistypedMutation = apply("Object{data: Object.spec{x: '1'}}");
+    await createMutatingPolicy([mistypedMutation]);
     const error = await rejectionOf(create("a"));
     expect([error.code, error.message]).toEqual([
       403,
       `policy 'test' with binding 'test' denied request: type mismatch: unexpected type name "Object.spec", expected "Object.data", which matches field name path from root Object type`,
     ]);
     await cluster.delete("mutatingadmissionpolicies", "test");
-    await mutating([misplaced], { failurePolicy: "Ignore" }, "open");
+    await createMutatingPolicy([mistypedMutation], { failurePolicy: "Ignore" }, "open");
     await create("a");
   });
 
   test("must evaluate to the type that its patchType requires", async () => {
-    expect((await rejectionOf(mutating([apply("{'a': 1}")]))).message).toContain(
+    expect((await rejectionOf(createMutatingPolicy([apply("{'a': 1}")]))).message).toContain(
       "must evaluate to Object but got map(string, int)",
     );
-    expect((await rejectionOf(mutating([patch("Object{}")]))).message).toContain(
+    expect((await rejectionOf(createMutatingPolicy([patch("Object{}")]))).message).toContain(
       "must evaluate to list(JSONPatch) but got Object",
     );
   });

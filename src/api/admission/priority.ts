@@ -27,7 +27,7 @@ export class Priority implements AdmissionPlugin {
     if (kind.group !== priorityClassKind.group || kind.plural !== priorityClassKind.plural) return;
     if ((operation !== "CREATE" && operation !== "UPDATE") || object?.globalDefault !== true) return;
     const check = () => {
-      const other = this.#all().find((each) => each.globalDefault && each.metadata?.name !== name);
+      const other = this.#allClasses().find((each) => each.globalDefault && each.metadata?.name !== name);
       if (other === undefined) return;
       const message = `PriorityClass ${other.metadata?.name} is already marked as default. Only one default can exist`;
       throw admissionForbidden(request, message);
@@ -61,10 +61,10 @@ export class Priority implements AdmissionPlugin {
     // If there are several default classes, the lowest priority wins.
     const priorityClass =
       className === ""
-        ? this.#all()
+        ? this.#allClasses()
             .filter(({ globalDefault }) => globalDefault)
             .sort((a, b) => a.value - b.value)[0]
-        : this.#all().find(({ metadata }) => metadata?.name === className);
+        : this.#allClasses().find(({ metadata }) => metadata?.name === className);
     if (priorityClass === undefined && className !== "")
       throw admissionForbidden(request, `no PriorityClass with name ${className} was found`);
     if (priorityClass === undefined) return defaultPriority;
@@ -72,7 +72,7 @@ export class Priority implements AdmissionPlugin {
     return { name: metadata?.name ?? "", value, preemptionPolicy };
   }
 
-  #all(): PriorityClass[] {
+  #allClasses(): PriorityClass[] {
     return [...this.#classes.in().values()].map((object) => checkObject(priorityClassKind, object).object);
   }
 }

@@ -23,7 +23,7 @@ class Round<Caller> {
   readonly #reinvocable = new Set<Caller>();
   readonly #dueForReinvocation = new Set<Caller>();
   /** The object at the end of the previous round. */
-  #previous: unknown;
+  #previousObject: unknown;
 
   constructor(request: AdmissionRequest) {
     this.#request = request;
@@ -32,7 +32,7 @@ class Round<Caller> {
   begin(): void {
     const { reinvocation, object } = this.#request;
     // If another plugin changed the object after the first round, every IfNeeded webhook or policy runs again.
-    if (reinvocation.again && !equalJson(this.#previous, object))
+    if (reinvocation.again && !equalJson(this.#previousObject, object))
       for (const caller of this.#reinvocable) this.#dueForReinvocation.add(caller);
   }
 
@@ -51,6 +51,6 @@ class Round<Caller> {
   }
 
   end(): void {
-    this.#previous = copyJson(this.#request.object);
+    this.#previousObject = copyJson(this.#request.object);
   }
 }

@@ -1,6 +1,6 @@
 import { isRecord } from "../../lib/record.ts";
 import { type ApiObject, copyJson, equalJson } from "../registry/object.ts";
-import { checkedBody, ensureSpecAndStatus } from "../registry/verbs/incoming.ts";
+import { checkBody, ensureSpecAndStatus } from "../registry/verbs/incoming.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
 /**
@@ -13,7 +13,7 @@ export function replaceObject(request: AdmissionRequest, patched: unknown): bool
   if (object === undefined || !isRecord(patched)) throw new Error("the patch result is not an object");
   const result = objectKind
     ? patched
-    : withAllowedChanges(request, object, checkedBody(kind, patched, "Ignore", [], request.warnings));
+    : withAllowedChanges(request, object, checkBody(kind, patched, "Ignore", [], request.warnings));
   const before = copyJson(object);
   for (const key of Object.keys(object)) delete object[key];
   Object.assign(object, result);

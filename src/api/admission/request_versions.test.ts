@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { rejectionOf, type TestCluster, valueAt } from "../registry/cluster.test_support.ts";
-import { patchOf, WebhookServer } from "./webhook_server.test_support.ts";
+import { patchResponse, WebhookServer } from "./webhook_server.test_support.ts";
 
 let server: WebhookServer;
 let cluster: TestCluster;
@@ -61,7 +61,7 @@ describe("the object is converted to the matched version", () => {
         server.webhook("a", { rules: [rule], matchConditions: [{ name: "a", expression: "has(object.note)" }] }),
       ],
     });
-    server.respond = () => patchOf({ op: "replace", path: "/note", value: "bye" });
+    server.respond = () => patchResponse({ op: "replace", path: "/note", value: "bye" });
     const created = await createEvent("hello");
     expect(created).toMatchObject({ apiVersion: "v1", message: "bye" });
     expect(valueAt(created, "involvedObject.name")).toBe("web");

@@ -15,8 +15,11 @@ export async function convertRequest(request: AdmissionRequest, kind: AnyKind): 
   // Subresource kinds such as Scale do not depend on the parent's version.
   if (request.objectKind !== undefined) return versionedRequest;
   const { object, old } = request;
-  const [newer, older] = await Promise.all([object && inVersion(object, kind), old && inVersion(old, kind)]);
-  return { ...versionedRequest, object: newer, old: older as StoredObject | undefined };
+  const [convertedObject, convertedOld] = await Promise.all([
+    object && convertToVersion(object, kind),
+    old && convertToVersion(old, kind),
+  ]);
+  return { ...versionedRequest, object: convertedObject, old: convertedOld as StoredObject | undefined };
 }
 
 /**
@@ -32,13 +35,15 @@ export async function replaceConverted(
   if (changed && convertedRequest !== request && convertedRequest.object !== undefined)
     replaceObject(
       request,
-      convertedRequest.objectKind ? convertedRequest.object : await inVersion(convertedRequest.object, request.kind),
+      convertedRequest.objectKind
+        ? convertedRequest.object
+        : await convertToVersion(convertedRequest.object, request.kind),
     );
   return changed;
 }
 
 /** Returns a mutable copy in the version of `kind`. */
-async function inVersion(object: ApiObject | StoredObject, kind: AnyKind): Promise<ApiObject> {
+async function convertToVersion(object: ApiObject | StoredObject, kind: AnyKind): Promise<ApiObject> {
   const [result] = (await kind.versions?.convert([object], kind.apiVersion)) ?? [];
   if (result === undefined) throw new Error("a conversion returned no object");
   return copyJson(result) as ApiObject;

@@ -35,8 +35,8 @@ export class ServiceAccountAdmission implements AdmissionPlugin {
     if (kind.group !== "" || kind.plural !== "pods" || operation !== "CREATE" || subresource !== undefined) return;
     const spec = object?.spec;
     if (object === undefined || !isRecord(spec) || isMirrorPod(object)) return;
-    const requested = spec.serviceAccountName;
-    const account = typeof requested === "string" && requested !== "" ? requested : "default";
+    const requestedName = spec.serviceAccountName;
+    const account = typeof requestedName === "string" && requestedName !== "" ? requestedName : "default";
     // Set the name now, so that webhooks see it.
     spec.serviceAccountName = account;
     const entry = await this.#storage.get(objectKey(serviceAccounts, namespace, account));
@@ -47,8 +47,8 @@ export class ServiceAccountAdmission implements AdmissionPlugin {
         `${qualifiedResource(kind)} "${name}" is forbidden: error looking up service account ${namespace}/${account}: serviceaccount "${account}" not found`,
         { name, group: kind.group, kind: kind.plural },
       );
-    const stored: Readonly<Fields> = entry?.object ?? {};
-    const { imagePullSecrets, automountServiceAccountToken = true } = stored;
+    const accountObject: Readonly<Fields> = entry?.object ?? {};
+    const { imagePullSecrets, automountServiceAccountToken = true } = accountObject;
     if (Array.isArray(imagePullSecrets) && imagePullSecrets.length > 0 && spec.imagePullSecrets === undefined)
       spec.imagePullSecrets = structuredClone(imagePullSecrets);
     if (spec.automountServiceAccountToken ?? automountServiceAccountToken) this.#mountToken(spec);
@@ -56,21 +56,23 @@ export class ServiceAccountAdmission implements AdmissionPlugin {
 
   /** Mounts the token volume in every container that does not already have a mount at the token's path. */
   #mountToken(spec: Fields): void {
-    const volumes = fieldsIn(spec.volumes);
-    const present = volumes.find((volume) => typeof volume.name === "string" && volume.name.startsWith(volumePrefix));
-    const name = present?.name ?? volumePrefix + nameSuffix(this.#random);
+    const volumes = recordsIn(spec.volumes);
+    const existingVolume = volumes.find(
+      (volume) => typeof volume.name === "string" && volume.name.startsWith(volumePrefix),
+    );
+    const name = existingVolume?.name ?? volumePrefix + nameSuffix(this.#random);
     let isMounted = false;
-    for (const container of [...fieldsIn(spec.initContainers), ...fieldsIn(spec.containers)]) {
-      const mounts = fieldsIn(container.volumeMounts);
+    for (const container of [...recordsIn(spec.initContainers), ...recordsIn(spec.containers)]) {
+      const mounts = recordsIn(container.volumeMounts);
       if (mounts.some((mount) => mount.mountPath === mountPath)) continue;
       container.volumeMounts = [...mounts, { name, readOnly: true, mountPath }];
       isMounted = true;
     }
-    if (isMounted && present === undefined) spec.volumes = [...volumes, tokenVolume(name)];
+    if (isMounted && existingVolume === undefined) spec.volumes = [...volumes, tokenVolume(name)];
   }
 }
 
-function fieldsIn(list: unknown): Fields[] {
+function recordsIn(list: unknown): Fields[] {
   return Array.isArray(list) ? list.filter(isRecord) : [];
 }
 

@@ -8,7 +8,7 @@ import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from 
  * The finalizers that protect PVCs and PVs from deletion while they are in use. The storage protection controller
  * removes the finalizers.
  */
-const protections: ReadonlyMap<string, string> = new Map([
+const protectionFinalizers: ReadonlyMap<string, string> = new Map([
   ["persistentvolumeclaims.", "kubernetes.io/pvc-protection"],
   ["persistentvolumes.", "kubernetes.io/pv-protection"],
 ]);
@@ -17,7 +17,7 @@ const protections: ReadonlyMap<string, string> = new Map([
 export const storageObjectInUseProtection: AdmissionPlugin = {
   name: "StorageObjectInUseProtection",
   mutate({ kind, operation, subresource, object }) {
-    const finalizer = protections.get(`${kind.plural}.${kind.group}`);
+    const finalizer = protectionFinalizers.get(`${kind.plural}.${kind.group}`);
     if (finalizer === undefined || operation !== "CREATE" || subresource !== undefined || object === undefined) return;
     const { finalizers = [] } = object.metadata;
     if (!finalizers.includes(finalizer)) object.metadata.finalizers = [...finalizers, finalizer];
@@ -61,8 +61,8 @@ type Claim = Readonly<Fields> & {
 };
 
 function classOf({ metadata, spec }: Claim): string {
-  const annotated = metadata.annotations?.["volume.beta.kubernetes.io/storage-class"];
-  return annotated ?? (isRecord(spec) && typeof spec.storageClassName === "string" ? spec.storageClassName : "");
+  const annotatedClass = metadata.annotations?.["volume.beta.kubernetes.io/storage-class"];
+  return annotatedClass ?? (isRecord(spec) && typeof spec.storageClassName === "string" ? spec.storageClassName : "");
 }
 
 function sizeOf({ spec }: Claim): string | undefined {

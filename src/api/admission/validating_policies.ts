@@ -27,11 +27,11 @@ export class ValidatingPolicies implements AdmissionPlugin {
     if (isExempt(request)) return;
     const loading = this.#source.ready();
     if (loading) return loading.then(() => this.#enforce(request));
-    if (this.#source.hooks().length > 0) return this.#enforce(request);
+    if (this.#source.boundPolicies().length > 0) return this.#enforce(request);
   }
 
   async #enforce(request: AdmissionRequest): Promise<void> {
-    const hooks = this.#source.hooks();
+    const hooks = this.#source.boundPolicies();
     if (hooks.length === 0) return;
     this.#module ??= import("./policies/enforce.ts");
     const { enforce } = await this.#module;

@@ -35,16 +35,16 @@ export function requestOf(request: AdmissionRequest): object {
   const namespace = request.namespace ?? (isExistingNamespace ? request.name : undefined);
   const gvkOf = (resourceKind: AnyKind) =>
     objectKind ?? { group: resourceKind.group, version: resourceKind.version, kind: resourceKind.kind };
-  const resource = (resourceKind: AnyKind) => ({
+  const gvrOf = (resourceKind: AnyKind) => ({
     group: resourceKind.group,
     version: resourceKind.version,
     resource: resourceKind.plural,
   });
   return {
     kind: gvkOf(kind),
-    resource: resource(kind),
+    resource: gvrOf(kind),
     requestKind: gvkOf(requestKind),
-    requestResource: resource(requestKind),
+    requestResource: gvrOf(requestKind),
     ...(subresource === undefined ? {} : { subResource: subresource, requestSubResource: subresource }),
     name: request.name,
     ...(namespace === undefined ? {} : { namespace }),
@@ -58,7 +58,7 @@ export function requestOf(request: AdmissionRequest): object {
   };
 }
 
-const review = z.object({
+const reviewResponseSchema = z.object({
   apiVersion: z.string().optional(),
   kind: z.string().optional(),
   response: z
@@ -86,7 +86,7 @@ export interface Verdict {
 
 /** Parses a webhook's response. Throws an Error with Kubernetes' message if it is invalid. */
 export function verdictOf(body: unknown, uid: string, version: ReviewVersion, mutating: boolean): Verdict {
-  const parsed = review.safeParse(body);
+  const parsed = reviewResponseSchema.safeParse(body);
   if (!parsed.success) throw new Error(z.prettifyError(parsed.error).replaceAll("\n", " "));
   const { response, apiVersion = "", kind = "" } = parsed.data;
   if (!response) throw new Error("webhook response was absent");

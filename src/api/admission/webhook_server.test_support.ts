@@ -9,14 +9,14 @@ import { silentLog, TestCluster, valueAt } from "../registry/cluster.test_suppor
 import type { Fields } from "../registry/object.ts";
 
 /** Builds a webhook's response. The server adds the uid and the AdmissionReview envelope. */
-export type WebhookResponse = (request: Fields, path: string) => object | Promise<object>;
+export type WebhookResponder = (request: Fields, path: string) => object | Promise<object>;
 
 /** A webhook server for tests, with real TLS. It acts as the backend of the Service default/hook. */
 export class WebhookServer {
   readonly #listening: Listening;
   readonly caBundle: string;
   readonly requests: Fields[] = [];
-  respond: WebhookResponse = () => ({ allowed: true });
+  respond: WebhookResponder = () => ({ allowed: true });
   /** If set, replaces the entire HTTP response. */
   raw: ((review: Fields) => Response | Promise<Response>) | undefined;
 
@@ -79,7 +79,7 @@ export class WebhookServer {
    * Builds a webhook entry that matches creates and updates of pods and ConfigMaps, and calls the path /NAME on this
    * server.
    */
-  webhook(name: string, change: object = {}): object {
+  webhook(name: string, overrides: object = {}): object {
     return {
       name: `${name}.example.com`,
       admissionReviewVersions: ["v1"],
@@ -93,7 +93,7 @@ export class WebhookServer {
           resources: ["pods", "configmaps"],
         },
       ],
-      ...change,
+      ...overrides,
     };
   }
 
@@ -102,6 +102,6 @@ export class WebhookServer {
   }
 }
 
-export function patchOf(...operations: object[]): object {
+export function patchResponse(...operations: object[]): object {
   return { allowed: true, patchType: "JSONPatch", patch: btoa(JSON.stringify(operations)) };
 }

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { fastClock } from "../../env/real/real.test_support.ts";
 import { admin, rejectionOf, type TestCluster, valueAt } from "../registry/cluster.test_support.ts";
-import { patchOf, WebhookServer } from "./webhook_server.test_support.ts";
+import { patchResponse, WebhookServer } from "./webhook_server.test_support.ts";
 
 let server: WebhookServer;
 let cluster: TestCluster;
@@ -97,7 +97,7 @@ describe("a mutating webhook", () => {
   test("changes the object, which is then defaulted", async () => {
     await configure("mutating", server.webhook("sidecar"));
     server.respond = () =>
-      patchOf({ op: "add", path: "/spec/initContainers", value: [{ name: "init", image: "init" }] });
+      patchResponse({ op: "add", path: "/spec/initContainers", value: [{ name: "init", image: "init" }] });
     const pod = { metadata: { name: "web" }, spec: { containers: [{ name: "a", image: "a" }] } };
     const created = await cluster.create("pods", pod);
     expect(valueAt(created, "spec.initContainers.0")).toMatchObject({
@@ -110,8 +110,8 @@ describe("a mutating webhook", () => {
   test("sees earlier changes, and is called again with reinvocationPolicy IfNeeded", async () => {
     await configure("mutating", server.webhook("first", { reinvocationPolicy: "IfNeeded" }), server.webhook("second"));
     server.respond = ({ object }, path) => {
-      const seen = Object.keys(Object(valueAt(object, "data"))).length;
-      return patchOf({ op: "add", path: `/data/${path.slice(1)}-saw-${seen}`, value: "" });
+      const keyCount = Object.keys(Object(valueAt(object, "data"))).length;
+      return patchResponse({ op: "add", path: `/data/${path.slice(1)}-saw-${keyCount}`, value: "" });
     };
     const created = await create("a", { own: "" });
     expect(Object.keys(Object(created.data))).toEqual(["own", "first-saw-1", "second-saw-2", "first-saw-3"]);
@@ -120,7 +120,7 @@ describe("a mutating webhook", () => {
   test("records its annotations and its patch in the audit annotations", async () => {
     await configure("mutating", server.webhook("note"));
     const patch = [{ op: "add", path: "/data/b", value: "" }];
-    server.respond = () => ({ ...patchOf(...patch), auditAnnotations: { why: "it was missing" } });
+    server.respond = () => ({ ...patchResponse(...patch), auditAnnotations: { why: "it was missing" } });
     const auditAnnotations = new Map<string, string>();
     await cluster.create("configmaps", configMap("a", { a: "" }), { auditAnnotations });
     const hook = { configuration: "test-mutating", webhook: "note.example.com" };
@@ -133,13 +133,13 @@ describe("a mutating webhook", () => {
 
   test("cannot change the object's UID", async () => {
     await configure("mutating", server.webhook("rename"));
-    server.respond = () => patchOf({ op: "replace", path: "/metadata/uid", value: "mine" });
+    server.respond = () => patchResponse({ op: "replace", path: "/metadata/uid", value: "mine" });
     expect(valueAt(await create("a"), "metadata.uid")).not.toBe("mine");
   });
 
   test("causes a 500 if its patch cannot be applied", async () => {
     await configure("mutating", server.webhook("broken", { failurePolicy: "Ignore" }));
-    server.respond = () => patchOf({ op: "remove", path: "/spec/nothing" });
+    server.respond = () => patchResponse({ op: "remove", path: "/spec/nothing" });
     const error = await rejectionOf(create("a"));
     expect(error.code).toBe(500);
     expect(error.message).toStartWith("Internal error occurred: ");
@@ -256,9 +256,9 @@ describe("a webhook for a subresource", () => {
 
   test("receives PodExecOptions for exec", async () => {
     await configure("validating", server.webhook("exec", rulesFor("CONNECT", "pods/exec")));
-    const where = { resource: { group: "", version: "v1", plural: "pods" }, namespace: "default", name: "web" };
+    const target = { resource: { group: "", version: "v1", plural: "pods" }, namespace: "default", name: "web" };
     const options = { kind: "PodExecOptions", command: ["sh"], stdin: true };
-    const connected = cluster.core.connect({ ...where, identity: admin, subresource: "exec", options });
+    const connected = cluster.core.connect({ ...target, identity: admin, subresource: "exec", options });
     expect((await rejectionOf(connected)).message).toEndWith("denied the request: no");
     expect(server.requests[0]).toMatchObject({
       kind: { group: "", version: "v1", kind: "PodExecOptions" },
@@ -290,7 +290,7 @@ describe("a webhook for a subresource", () => {
     const resources = ["deployments/scale"];
     const rules = [{ operations: ["UPDATE"], apiGroups: ["apps"], apiVersions: ["v1"], resources }];
     await configure("mutating", server.webhook("scale", { rules }));
-    server.respond = () => patchOf({ op: "replace", path: "/spec/replicas", value: 2 });
+    server.respond = () => patchResponse({ op: "replace", path: "/spec/replicas", value: 2 });
     const scale = { kind: "Scale", apiVersion: "autoscaling/v1", metadata: { name: "web" }, spec: { replicas: 50 } };
     await cluster.update("deployments", "web", scale, { subresource: "scale" });
     expect(server.requests[0]).toMatchObject({
@@ -304,7 +304,7 @@ describe("a webhook for a subresource", () => {
   test("can change the status, but not the spec, through /status", async () => {
     await configure("mutating", server.webhook("status", rulesFor("UPDATE", "pods/status")));
     server.respond = () =>
-      patchOf(
+      patchResponse(
         { op: "add", path: "/status/reason", value: "Patched" },
         { op: "replace", path: "/spec/containers/0/image", value: "other" },
       );
@@ -318,7 +318,7 @@ describe("a webhook for a subresource", () => {
     await cluster.create("pods", { metadata: { name: "big" }, spec: { containers } });
     await configure("mutating", server.webhook("resize", rulesFor("UPDATE", "pods/resize")));
     server.respond = () =>
-      patchOf(
+      patchResponse(
         { op: "add", path: "/status/reason", value: "Patched" },
         { op: "replace", path: "/spec/containers/0/resources/requests/cpu", value: "300m" },
       );

@@ -55,22 +55,22 @@ export class Webhooks {
    * Calls the webhook. Throws StatusError if it denies the request or the call fails (500). Returns undefined if the
    * call fails and the failurePolicy is Ignore.
    */
-  async call({ webhook }: Hook, request: AdmissionRequest, mutating: boolean): Promise<Verdict | undefined> {
+  async call({ webhook }: Hook, request: AdmissionRequest, isMutating: boolean): Promise<Verdict | undefined> {
     const { name, sideEffects, timeoutSeconds = 10 } = webhook;
     if (request.dryRun && sideEffects !== "None" && sideEffects !== "NoneOnDryRun")
       throw badRequest(`admission webhook ${JSON.stringify(name)} does not support dry run`);
     let verdict: Verdict;
     try {
-      verdict = await this.#call(webhook, request, mutating, timeoutSeconds);
+      verdict = await this.#call(webhook, request, isMutating, timeoutSeconds);
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       const text = `failed calling webhook ${JSON.stringify(name)}: ${reason}`;
-      const ignored = webhook.failurePolicy === "Ignore";
+      const isIgnored = webhook.failurePolicy === "Ignore";
       this.#options.log.warn(
-        ignored ? "webhook call failed; allowing the request because failurePolicy is Ignore" : "webhook failed",
+        isIgnored ? "webhook call failed; allowing the request because failurePolicy is Ignore" : "webhook failed",
         { text },
       );
-      if (ignored) return undefined;
+      if (isIgnored) return undefined;
       const causes = [{ message: text }];
       throw new StatusError(500, "InternalError", `Internal error occurred: ${text}`, { causes }, error);
     }
@@ -84,7 +84,7 @@ export class Webhooks {
   async #call(
     webhook: Webhook,
     request: AdmissionRequest,
-    mutating: boolean,
+    isMutating: boolean,
     timeoutSeconds: number,
   ): Promise<Verdict> {
     const uid = uuid(this.#options.random);
@@ -102,7 +102,7 @@ export class Webhooks {
       });
     }
     try {
-      return verdictOf(body, uid, version, mutating);
+      return verdictOf(body, uid, version, isMutating);
     } catch (error) {
       throw new Error(`received invalid webhook response: ${error instanceof Error ? error.message : String(error)}`, {
         cause: error,

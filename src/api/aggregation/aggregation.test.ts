@@ -30,8 +30,8 @@ const openApi = {
   paths: { "apis/boats.example.com/v1": { serverRelativeURL: "/openapi/v3/apis/boats.example.com/v1?hash=1" } },
 };
 
-const boat = { group: "boats.example.com", version: "v1", kind: "Boat" };
-const meta = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
+const boatGvk = { group: "boats.example.com", version: "v1", kind: "Boat" };
+const objectMetaName = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 const swagger = {
   swagger: "2.0",
   paths: {
@@ -51,10 +51,10 @@ const swagger = {
       type: "object",
       description: "A boat.",
       readOnly: true,
-      properties: { metadata: { $ref: `#/definitions/${meta}` }, sails: { type: "integer" } },
-      "x-kubernetes-group-version-kind": [boat, { group: "apps", version: "v1", kind: "Deployment" }],
+      properties: { metadata: { $ref: `#/definitions/${objectMetaName}` }, sails: { type: "integer" } },
+      "x-kubernetes-group-version-kind": [boatGvk, { group: "apps", version: "v1", kind: "Deployment" }],
     },
-    [meta]: { type: "object", properties: { name: { type: "string" } } },
+    [objectMetaName]: { type: "object", properties: { name: { type: "string" } } },
     "com.example.Fake": { type: "object" },
   },
 };
@@ -203,17 +203,17 @@ test("OpenAPI v2 includes the extension's definitions without overriding built-i
   const {
     "com.example.Boat": boatDefinition,
     "com.example.BoatList": boats,
-    [`${meta}_v2`]: otherMeta,
+    [`${objectMetaName}_v2`]: otherMeta,
     ...rest
   } = definitions;
   expect(boatDefinition).toEqual({
     type: "object",
     description: "A boat.",
-    properties: { metadata: { $ref: `#/definitions/${meta}_v2` }, sails: { type: "integer" } },
-    "x-kubernetes-group-version-kind": [boat],
+    properties: { metadata: { $ref: `#/definitions/${objectMetaName}_v2` }, sails: { type: "integer" } },
+    "x-kubernetes-group-version-kind": [boatGvk],
   });
   expect(boats).toEqual(swagger.definitions["com.example.BoatList"]);
-  expect(otherMeta).toEqual(swagger.definitions[meta]);
+  expect(otherMeta).toEqual(swagger.definitions[objectMetaName]);
   expect(rest).toEqual(builtInDocument.definitions);
 
   const headers = { "if-none-match": response.headers.get("etag") ?? "" };

@@ -23,10 +23,10 @@ const cacheTtlMs = 10_000;
 interface CachedDocument {
   readonly fetchedAt: number;
   /** The Available condition's lastTransitionTime. If it changes, the document is fetched again immediately. */
-  readonly since: string | undefined;
+  readonly availableSince: string | undefined;
   readonly pending: Promise<unknown>;
   /** The last successfully fetched value. */
-  last: unknown;
+  lastValue: unknown;
 }
 
 export class Aggregator {
@@ -56,14 +56,14 @@ export class Aggregator {
    * aggregated discovery format.
    */
   async withGroups(local: Response): Promise<Response> {
-    const remote = this.#externalServices();
-    if (remote.length === 0 || local.status !== 200) return local;
+    const externalServices = this.#externalServices();
+    if (externalServices.length === 0 || local.status !== 200) return local;
     const object: unknown = await local.json();
     if (!isRecord(object)) return local;
     const contentType = local.headers.get("content-type") ?? "application/json";
     if (object.kind === "APIGroupDiscoveryList") {
       const items = [...arrayAt(object, "items")];
-      for (const [apiService, version] of await Promise.all(remote.map((one) => this.#discoveryEntry(one)))) {
+      for (const [apiService, version] of await Promise.all(externalServices.map((one) => this.#discoveryEntry(one)))) {
         const { group = "" } = apiService.spec;
         const itemIndex = items.findIndex((item) => stringAt(recordAt(item, "metadata"), "name") === group);
         const metadata = { name: group, creationTimestamp: null };
@@ -73,9 +73,9 @@ export class Aggregator {
       return jsonResponse(200, { ...object, items }, contentType);
     }
     const groups = [...arrayAt(object, "groups")];
-    for (const name of new Set(remote.map(({ spec }) => spec.group ?? ""))) {
+    for (const name of new Set(externalServices.map(({ spec }) => spec.group ?? ""))) {
       const groupIndex = groups.findIndex((group) => stringAt(group, "name") === name);
-      const merged = mergeGroup(name, groupIndex < 0 ? undefined : groups[groupIndex], remote);
+      const merged = mergeGroup(name, groupIndex < 0 ? undefined : groups[groupIndex], externalServices);
       if (groupIndex < 0) groups.push(merged);
       else groups[groupIndex] = merged;
     }
@@ -84,22 +84,22 @@ export class Aggregator {
 
   /** Adds the extension servers' versions to the local response to GET /apis/GROUP, which may be a 404. */
   async withVersions(name: string, local: Response): Promise<Response> {
-    const remote = this.#externalServices().filter(({ spec }) => spec.group === name);
-    if (remote.length === 0) return local;
+    const externalServices = this.#externalServices().filter(({ spec }) => spec.group === name);
+    if (externalServices.length === 0) return local;
     const group: unknown = local.status === 200 ? await local.json() : undefined;
-    return jsonResponse(200, { kind: "APIGroup", apiVersion: "v1", ...mergeGroup(name, group, remote) });
+    return jsonResponse(200, { kind: "APIGroup", apiVersion: "v1", ...mergeGroup(name, group, externalServices) });
   }
 
   /**
    * Adds the extension servers' documents to the index at /openapi/v3. Servers that have never responded are omitted.
    */
   async withOpenApi(local: Response): Promise<Response> {
-    const remote = this.#externalServices();
-    if (remote.length === 0) return local;
+    const externalServices = this.#externalServices();
+    if (externalServices.length === 0) return local;
     const index: unknown = await local.json();
     const paths: Record<string, unknown> = { ...recordAt(index, "paths") };
     await Promise.all(
-      remote.map(async (apiService) => {
+      externalServices.map(async (apiService) => {
         const path = `apis/${apiService.spec.group}/${apiService.spec.version}`;
         const found = recordAt((await this.#document(apiService, "/openapi/v3")).value, "paths")[path];
         if (found !== undefined) paths[path] = found;
@@ -154,34 +154,38 @@ export class Aggregator {
     let cached = this.#documents.get(key);
     const available = apiService.status.conditions?.find(({ type }) => type === "Available");
     // Do not wait for a server that control/extensions/api_service.ts has marked as unavailable.
-    if (available?.status === "False") return { value: cached?.last, isFresh: false };
-    const since = available?.lastTransitionTime;
-    if (cached === undefined || now - cached.fetchedAt > cacheTtlMs || cached.since !== since) {
+    if (available?.status === "False") return { value: cached?.lastValue, isFresh: false };
+    const availableSince = available?.lastTransitionTime;
+    if (cached === undefined || now - cached.fetchedAt > cacheTtlMs || cached.availableSince !== availableSince) {
       cached = {
         fetchedAt: now,
-        since,
+        availableSince,
         pending: readExtension(this.#options, apiService, path).then(read),
-        last: cached?.last,
+        lastValue: cached?.lastValue,
       };
       cached.pending.catch(() => undefined);
       this.#documents.set(key, cached);
     }
     try {
-      cached.last = await cached.pending;
-      return { value: cached.last, isFresh: true };
+      cached.lastValue = await cached.pending;
+      return { value: cached.lastValue, isFresh: true };
     } catch {
       // The APIService's Available condition reports the cause.
-      return { value: cached.last, isFresh: false };
+      return { value: cached.lastValue, isFresh: false };
     }
   }
 }
 
-function mergeGroup(name: string, local: unknown, remote: readonly Observed<APIService>[]): Record<string, unknown> {
-  const added = remote
+function mergeGroup(
+  name: string,
+  local: unknown,
+  externalServices: readonly Observed<APIService>[],
+): Record<string, unknown> {
+  const externalVersions = externalServices
     .filter(({ spec }) => spec.group === name)
     .sort((a, b) => b.spec.versionPriority - a.spec.versionPriority)
     .map(({ spec: { version = "" } }) => ({ groupVersion: `${name}/${version}`, version }));
-  const versions = [...arrayAt(local, "versions"), ...added];
+  const versions = [...arrayAt(local, "versions"), ...externalVersions];
   return { name, versions, preferredVersion: versions[0] };
 }
 
@@ -192,10 +196,10 @@ function aggregatedResources(group: string, version: string, resources: readonly
     version: stringAt(resource, "version") || version,
     kind: stringAt(resource, "kind"),
   });
-  const named = resources.map((resource) => ({ resource, path: stringAt(resource, "name").split("/") }));
-  return named.flatMap(({ resource, path }) => {
+  const resourcesWithPaths = resources.map((resource) => ({ resource, path: stringAt(resource, "name").split("/") }));
+  return resourcesWithPaths.flatMap(({ resource, path }) => {
     if (path.length !== 1 || !isRecord(resource)) return [];
-    const subresources = named
+    const subresources = resourcesWithPaths
       .filter((other) => other.path.length === 2 && other.path[0] === path[0])
       .map((other) => ({
         subresource: other.path[1],

@@ -17,7 +17,7 @@ import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import type { ApiCore, Identity } from "../core.ts";
 import { recordAt, stringAt } from "../http/codec/json_value.ts";
 import { reverseProxy } from "../http/proxy/reverse_proxy.ts";
-import { noEndpoints, ObjectReader, serviceEndpoints } from "../http/proxy/service_endpoints.ts";
+import { noEndpointsError, ObjectReader, serviceEndpoints } from "../http/proxy/service_endpoints.ts";
 
 export interface ExtensionOptions {
   readonly core: ApiCore;
@@ -85,16 +85,26 @@ export async function checkExtensionServer(
 ): Promise<Availability> {
   const { service, group, version } = apiService.spec;
   if (!service) return { status: "True", reason: "Local", message: "Local APIServices are always available" };
-  const where = `service/${service.name} in ${JSON.stringify(service.namespace)}`;
-  const unavailable = (reason: string, message: string): Availability => ({ status: "False", reason, message });
+  const serviceDescription = `service/${service.name} in ${JSON.stringify(service.namespace)}`;
+  const unavailableCondition = (reason: string, message: string): Availability => ({
+    status: "False",
+    reason,
+    message,
+  });
   try {
     await endpointOf(options, apiService);
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
-    if (error.code === 404) return unavailable("ServiceNotFound", `${where} is not present`);
+    if (error.code === 404) return unavailableCondition("ServiceNotFound", `${serviceDescription} is not present`);
     if (error.message.startsWith("no service port"))
-      return unavailable("ServicePortError", `${where} is not listening on port ${service.port ?? 443}`);
-    return unavailable("MissingEndpoints", `endpoints for ${where} have no addresses with port name ""`);
+      return unavailableCondition(
+        "ServicePortError",
+        `${serviceDescription} is not listening on port ${service.port ?? 443}`,
+      );
+    return unavailableCondition(
+      "MissingEndpoints",
+      `endpoints for ${serviceDescription} have no addresses with port name ""`,
+    );
   }
   const path = `/apis/${group}/${version}`;
   try {
@@ -102,13 +112,16 @@ export async function checkExtensionServer(
       await body?.cancel();
       // Only a 2xx response counts as available.
       if (status >= 200 && status < 300) return { status: "True", reason: "Passed", message: "all checks passed" };
-      return unavailable(
+      return unavailableCondition(
         "FailedDiscoveryCheck",
         `failing or missing response from ${url}: bad status from ${url}: ${status}`,
       );
     });
   } catch (error) {
-    return unavailable("FailedDiscoveryCheck", `failing or missing response from ${path}: ${describeError(error)}`);
+    return unavailableCondition(
+      "FailedDiscoveryCheck",
+      `failing or missing response from ${path}: ${describeError(error)}`,
+    );
   }
 }
 
@@ -158,7 +171,7 @@ async function endpointOf({ core, random }: ExtensionOptions, { spec: { service 
   const spec = recordAt(await reader.get("", "services", name), "spec");
   if (stringAt(spec, "type") === "ExternalName") return { address: stringAt(spec, "externalName"), port: String(port) };
   const [endpoint] = await serviceEndpoints(reader, name, String(port), random.fraction());
-  if (!endpoint) throw noEndpoints(name);
+  if (!endpoint) throw noEndpointsError(name);
   return endpoint;
 }
 

@@ -6,10 +6,10 @@ import { silentLog } from "../registry/cluster.test_support.ts";
 import { AuditFile } from "./audit_file.ts";
 
 const path = "/data/audit/audit.log";
-const text = async (disk: SimulatedDisk, at = path) => new TextDecoder().decode(await disk.readFile(at));
+const text = async (disk: SimulatedDisk, filePath = path) => new TextDecoder().decode(await disk.readFile(filePath));
 
-function open(disk: SimulatedDisk, clock: VirtualClock, more = {}) {
-  return new AuditFile({ disk, clock, log: silentLog, path, maxAgeDays: 0, maxBackup: 2, maxSizeMb: 1, ...more });
+function open(disk: SimulatedDisk, clock: VirtualClock, overrides = {}) {
+  return new AuditFile({ disk, clock, log: silentLog, path, maxAgeDays: 0, maxBackup: 2, maxSizeMb: 1, ...overrides });
 }
 
 test("appends across restarts, rotates a full file, and prunes old files", async () => {

@@ -19,14 +19,14 @@ export interface AuditFileOptions {
  * The maximum number of bytes to buffer while the disk is slow. Further lines are dropped and counted, and an error is
  * logged.
  */
-const maxWaitingBytes = 16 << 20;
+const maxBufferedBytes = 16 << 20;
 const dayMs = 86_400_000;
 
 export class AuditFile {
   readonly #options: AuditFileOptions;
-  #waiting: string[] = [];
-  #waitingBytes = 0;
-  #lost = 0;
+  #bufferedLines: string[] = [];
+  #bufferedBytes = 0;
+  #droppedLines = 0;
   #file: { readonly file: DiskFile; size: number } | undefined;
   #writing: Promise<void> | undefined;
 
@@ -36,19 +36,19 @@ export class AuditFile {
 
   /** The number of dropped lines. */
   get lost(): number {
-    return this.#lost;
+    return this.#droppedLines;
   }
 
   write(line: string): void {
-    if (this.#waitingBytes + line.length > maxWaitingBytes) {
-      if (this.#lost++ === 0)
+    if (this.#bufferedBytes + line.length > maxBufferedBytes) {
+      if (this.#droppedLines++ === 0)
         this.#options.log.error("audit events were dropped because the audit log's disk is too slow", {
           path: this.#options.path,
         });
       return;
     }
-    this.#waiting.push(line);
-    this.#waitingBytes += line.length;
+    this.#bufferedLines.push(line);
+    this.#bufferedBytes += line.length;
     this.#writing ??= this.#drain();
   }
 
@@ -61,33 +61,33 @@ export class AuditFile {
   async #drain(): Promise<void> {
     // Batch the lines of the current tick into one write.
     await Promise.resolve();
-    while (this.#waiting.length > 0) {
-      const bytes = new TextEncoder().encode(`${this.#waiting.join("\n")}\n`);
-      const lines = this.#waiting.length;
-      this.#waiting = [];
+    while (this.#bufferedLines.length > 0) {
+      const bytes = new TextEncoder().encode(`${this.#bufferedLines.join("\n")}\n`);
+      const lines = this.#bufferedLines.length;
+      this.#bufferedLines = [];
       try {
         await this.#append(bytes);
       } catch (error) {
-        this.#lost += lines;
+        this.#droppedLines += lines;
         this.#options.log.error("cannot write the audit log; audit events are being dropped", {
           path: this.#options.path,
           error: describeError(error),
         });
       }
-      this.#waitingBytes = this.#waiting.reduce((sum, line) => sum + line.length, 0);
+      this.#bufferedBytes = this.#bufferedLines.reduce((sum, line) => sum + line.length, 0);
     }
     this.#writing = undefined;
   }
 
   async #append(bytes: Uint8Array): Promise<void> {
     const { maxSizeMb } = this.#options;
-    let open = this.#file ?? (await this.#open());
-    if (open.size > 0 && open.size + bytes.length > maxSizeMb * 1_000_000) {
+    let current = this.#file ?? (await this.#open());
+    if (current.size > 0 && current.size + bytes.length > maxSizeMb * 1_000_000) {
       await this.#rotate();
-      open = await this.#open();
+      current = await this.#open();
     }
-    await open.file.write(open.size, bytes);
-    open.size += bytes.length;
+    await current.file.write(current.size, bytes);
+    current.size += bytes.length;
   }
 
   async #open(): Promise<{ readonly file: DiskFile; size: number }> {

@@ -8,18 +8,18 @@ export type Level = z.infer<typeof Level>;
 const Stage = z.enum(["RequestReceived", "ResponseStarted", "ResponseComplete", "Panic"]);
 export type Stage = z.infer<typeof Stage>;
 
-const strings = z.array(z.string()).default([]);
+const stringList = z.array(z.string()).default([]);
 
 const Rule = z.strictObject({
   level: Level,
-  users: strings,
-  userGroups: strings,
-  verbs: strings,
+  users: stringList,
+  userGroups: stringList,
+  verbs: stringList,
   resources: z
-    .array(z.strictObject({ group: z.string().default(""), resources: strings, resourceNames: strings }))
+    .array(z.strictObject({ group: z.string().default(""), resources: stringList, resourceNames: stringList }))
     .default([]),
-  namespaces: strings,
-  nonResourceURLs: strings,
+  namespaces: stringList,
+  nonResourceURLs: stringList,
   omitStages: z.array(Stage).default([]),
   omitManagedFields: z.boolean().optional(),
 });

@@ -1,6 +1,6 @@
 import type { Procedures } from "../registry/registry.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
-import { reviews } from "../reviews.ts";
+import { reviewProcedures } from "../reviews.ts";
 import { BearerTokens, type KnownToken, type TokenVerifier } from "./bearer_tokens.ts";
 import { BootstrapTokens } from "./bootstrap_tokens.ts";
 import { ObjectReader } from "./object_reader.ts";
@@ -54,7 +54,7 @@ export function createAuthentication(
     clock,
   });
   const procedures = new Map([
-    ...reviews(tokens),
+    ...reviewProcedures(tokens),
     ["serviceaccounts./token", requestToken({ tokens: accounts, objects, audiences })] as const,
   ]);
   return { issuer, tokens, accounts, keys, procedures, stop: () => keys.stop() };

@@ -24,9 +24,9 @@ test("the token's alg header cannot weaken verification", () => {
   const none = readJwt(`${encodePart({ alg: "none" })}.${body}.AA`);
   expect(none && isSignedBy(none, publicKey)).toBeFalse();
   // The algorithm confusion attack, which uses the public key as an HMAC secret.
-  const signed = `${encodePart({ alg: "HS256" })}.${body}`;
+  const signingInput = `${encodePart({ alg: "HS256" })}.${body}`;
   const secret = rsa.publicKey.export({ type: "spki", format: "pem" });
-  const confused = readJwt(`${signed}.${createHmac("sha256", secret).update(signed).digest("base64url")}`);
+  const confused = readJwt(`${signingInput}.${createHmac("sha256", secret).update(signingInput).digest("base64url")}`);
   expect(confused && isSignedBy(confused, rsa.publicKey)).toBeFalse();
   for (const alg of ["__proto__", "constructor", 7]) {
     const odd = readJwt(`${encodePart({ alg })}.${body}.AA`);
@@ -35,8 +35,10 @@ test("the token's alg header cannot weaken verification", () => {
 });
 
 test("RS256, which most issuers use, is accepted", () => {
-  const signed = `${encodePart({ alg: "RS256" })}.${encodePart({ sub: "ann" })}`;
-  const jwt = readJwt(`${signed}.${sign("sha256", Buffer.from(signed), rsa.privateKey).toString("base64url")}`);
+  const signingInput = `${encodePart({ alg: "RS256" })}.${encodePart({ sub: "ann" })}`;
+  const jwt = readJwt(
+    `${signingInput}.${sign("sha256", Buffer.from(signingInput), rsa.privateKey).toString("base64url")}`,
+  );
   expect(jwt && isSignedBy(jwt, createPublicKey(rsa.privateKey))).toBeTrue();
 });
 

@@ -10,7 +10,7 @@ export interface Jwt {
   readonly header: Readonly<Fields>;
   readonly claims: Readonly<Fields>;
   /** The signing input: the encoded header and claims. */
-  readonly signed: string;
+  readonly signingInput: string;
   readonly signature: Uint8Array;
 }
 
@@ -48,8 +48,8 @@ const decoder = new TextDecoder("utf-8", { fatal: true });
  */
 export function readJwt(token: string): Jwt | undefined {
   if (token.length > maxTokenLength) return undefined;
-  const [header = "", claims = "", signature = "", more] = token.split(".");
-  if (signature === "" || more !== undefined) return undefined;
+  const [header = "", claims = "", signature = "", extraPart] = token.split(".");
+  if (signature === "" || extraPart !== undefined) return undefined;
   try {
     const read = (part: string): unknown =>
       JSON.parse(decoder.decode(Uint8Array.fromBase64(part, { alphabet: "base64url" })));
@@ -58,13 +58,13 @@ export function readJwt(token: string): Jwt | undefined {
     // No critical extensions are supported (RFC 7515, 4.1.11).
     if (head.crit !== undefined) return undefined;
     const bytes = Uint8Array.fromBase64(signature, { alphabet: "base64url" });
-    return { header: head, claims: body, signed: `${header}.${claims}`, signature: bytes };
+    return { header: head, claims: body, signingInput: `${header}.${claims}`, signature: bytes };
   } catch {
     return undefined;
   }
 }
 
-export function isSignedBy({ header, signed, signature }: Jwt, key: KeyObject): boolean {
+export function isSignedBy({ header, signingInput, signature }: Jwt, key: KeyObject): boolean {
   const name = typeof header.alg === "string" && Object.hasOwn(algorithms, header.alg) ? header.alg : "";
   const algorithm = algorithms[name];
   if (algorithm === undefined || key.asymmetricKeyType !== algorithm.key) return false;
@@ -73,7 +73,7 @@ export function isSignedBy({ header, signed, signature }: Jwt, key: KeyObject): 
   try {
     return verify(
       algorithm.hash,
-      encoder.encode(signed),
+      encoder.encode(signingInput),
       { key, dsaEncoding: "ieee-p1363", ...(padding === undefined ? {} : { padding }) },
       signature,
     );
@@ -85,9 +85,9 @@ export function isSignedBy({ header, signed, signature }: Jwt, key: KeyObject): 
 /** Signs with ES256. `id` becomes the `kid` header. */
 export function signJwt(claims: Readonly<Fields>, key: KeyObject, id: string): string {
   const part = (value: unknown) => encoder.encode(JSON.stringify(value)).toBase64(base64url);
-  const signed = `${part({ alg: "ES256", kid: id })}.${part(claims)}`;
-  const signature = sign("sha256", encoder.encode(signed), { key, dsaEncoding: "ieee-p1363" });
-  return `${signed}.${new Uint8Array(signature).toBase64(base64url)}`;
+  const signingInput = `${part({ alg: "ES256", kid: id })}.${part(claims)}`;
+  const signature = sign("sha256", encoder.encode(signingInput), { key, dsaEncoding: "ieee-p1363" });
+  return `${signingInput}.${new Uint8Array(signature).toBase64(base64url)}`;
 }
 
 /** Returns an error message if the token is expired or not yet valid. `leewayMs` allows for clock skew. */

@@ -12,8 +12,8 @@ const encodePart = (value: unknown) => Buffer.from(JSON.stringify(value)).toStri
 
 function idToken(claims: object, kid = "k1", key = rsa.privateKey): string {
   const body = { iss: issuerUrl, aud: "wherry", exp: seconds() + 600, sub: "42", ...claims };
-  const signed = `${encodePart({ alg: "RS256", kid })}.${encodePart(body)}`;
-  return `${signed}.${sign("sha256", Buffer.from(signed), key).toString("base64url")}`;
+  const signingInput = `${encodePart({ alg: "RS256", kid })}.${encodePart(body)}`;
+  return `${signingInput}.${sign("sha256", Buffer.from(signingInput), key).toString("base64url")}`;
 }
 
 function createVerifier(changes: Partial<OidcSettings> = {}) {
@@ -61,8 +61,8 @@ test("rejects a token with an invalid audience, issuer, signature or expiry", as
   expect(identityOf({ exp: undefined })).rejects.toThrow("no expiry");
   expect(identityOf({ exp: seconds() - 60 })).rejects.toThrow("expired");
   expect(await verifier.verify(idToken({ iss: "https://else.example.com" }))).toBeUndefined();
-  const other = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey;
-  expect(identityOf({}, "k1", other)).rejects.toThrow("signature");
+  const otherKey = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey;
+  expect(identityOf({}, "k1", otherKey)).rejects.toThrow("signature");
   // An unknown key triggers a fetch, but at a limited rate.
   await identityOf({}, "k1");
   const before = fetched.length;

@@ -27,8 +27,8 @@ export interface OidcOptions {
   readonly log: Log;
 }
 
-const Discovery = z.object({ issuer: z.string(), jwks_uri: z.url({ protocol: /^https$/ }) });
-const Keys = z.object({ keys: z.array(z.record(z.string(), z.unknown())).max(100) });
+const DiscoveryDocument = z.object({ issuer: z.string(), jwks_uri: z.url({ protocol: /^https$/ }) });
+const Jwks = z.object({ keys: z.array(z.record(z.string(), z.unknown())).max(100) });
 const leewayMs = 10_000;
 /**
  * Limits for HTTP requests to the issuer. The timeout is short, because an API request may be waiting for the result.
@@ -70,9 +70,9 @@ export class OidcUsers implements TokenVerifier {
     if (claim === "email" && claims.email_verified !== undefined && claims.email_verified !== true)
       throw new InvalidToken("oidc: email not verified");
     const prefix = usernamePrefix ?? (claim === "email" ? "-" : `${issuerUrl}#`);
-    const full = (prefix === "-" ? "" : prefix) + name;
-    if (full.startsWith("system:")) throw new InvalidToken("oidc: usernames that start with system: are reserved");
-    return full;
+    const username = (prefix === "-" ? "" : prefix) + name;
+    if (username.startsWith("system:")) throw new InvalidToken("oidc: usernames that start with system: are reserved");
+    return username;
   }
 
   /**
@@ -114,11 +114,11 @@ export class OidcUsers implements TokenVerifier {
     const { settings, clock, log } = this.#options;
     this.#keysFetchedMs = clock.monotonicMs();
     try {
-      const { issuer, jwks_uri: keysUrl } = Discovery.parse(
+      const { issuer, jwks_uri: keysUrl } = DiscoveryDocument.parse(
         await this.#fetch(`${settings.issuerUrl.replace(/\/$/, "")}/.well-known/openid-configuration`),
       );
       if (issuer !== settings.issuerUrl) throw new Error(`the discovery document names a different issuer: ${issuer}`);
-      const { keys } = Keys.parse(await this.#fetch(keysUrl));
+      const { keys } = Jwks.parse(await this.#fetch(keysUrl));
       this.#keys = new Map(
         keys.flatMap((key, at) => {
           const publicKey = readKey(key);

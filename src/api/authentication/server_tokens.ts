@@ -14,12 +14,12 @@ const leewayMs = 60_000;
 export class ServerTokens implements TokenVerifier {
   readonly #keys: SigningKeys;
   readonly #clock: Clock;
-  readonly #isEarlierServer: (name: string) => Promise<boolean>;
+  readonly #runsOlderRelease: (name: string) => Promise<boolean>;
 
-  constructor(keys: SigningKeys, clock: Clock, isEarlierServer: (name: string) => Promise<boolean>) {
+  constructor(keys: SigningKeys, clock: Clock, runsOlderRelease: (name: string) => Promise<boolean>) {
     this.#keys = keys;
     this.#clock = clock;
-    this.#isEarlierServer = isEarlierServer;
+    this.#runsOlderRelease = runsOlderRelease;
   }
 
   async verify(token: string): Promise<VerifiedToken | undefined> {
@@ -33,7 +33,7 @@ export class ServerTokens implements TokenVerifier {
       throw new InvalidToken("the token was not issued by a server of this cluster");
     const problem = timeProblem(jwt, this.#clock.now(), leewayMs);
     if (problem !== undefined) throw new InvalidToken(problem);
-    if (!(await this.#isEarlierServer(sub)))
+    if (!(await this.#runsOlderRelease(sub)))
       throw new InvalidToken(`"${sub}" is not a server of a release that uses such tokens`);
     return { identity: { name: `system:wherry:server:${sub}`, groups: ["system:wherry:servers"] } };
   }

@@ -39,16 +39,16 @@ export interface TokenSpec {
   readonly node?: NameAndUid;
 }
 
-const named = z.object({ name: z.string().min(1), uid: z.string() });
+const NameAndUidClaim = z.object({ name: z.string().min(1), uid: z.string() });
 const Claims = z.object({
   sub: z.string(),
   jti: z.string().optional(),
   "kubernetes.io": z.object({
     namespace: z.string().min(1),
-    serviceaccount: named,
-    pod: named.optional(),
-    secret: named.optional(),
-    node: named.optional(),
+    serviceaccount: NameAndUidClaim,
+    pod: NameAndUidClaim.optional(),
+    secret: NameAndUidClaim.optional(),
+    node: NameAndUidClaim.optional(),
   }),
 });
 const LegacyClaims = z.object({
@@ -76,7 +76,14 @@ export class ServiceAccountTokens implements TokenVerifier {
     this.#options = options;
   }
 
-  async issue({ namespace, account, audiences, seconds, warnAfterSeconds, ...bound }: TokenSpec): Promise<string> {
+  async issue({
+    namespace,
+    account,
+    audiences,
+    seconds,
+    warnAfterSeconds,
+    ...boundObjects
+  }: TokenSpec): Promise<string> {
     const { issuer, clock, random } = this.#options;
     const now = Math.floor(clock.now() / 1000);
     return this.#sign({
@@ -87,7 +94,7 @@ export class ServiceAccountTokens implements TokenVerifier {
       jti: uuid(random),
       "kubernetes.io": {
         namespace,
-        ...bound,
+        ...boundObjects,
         serviceaccount: account,
         ...(warnAfterSeconds === undefined ? {} : { warnafter: now + warnAfterSeconds }),
       },
@@ -138,8 +145,8 @@ export class ServiceAccountTokens implements TokenVerifier {
   async #identityOf({ claims }: Jwt): Promise<Identity> {
     const parsed = Claims.safeParse(claims);
     if (!parsed.success) throw new InvalidToken("the token does not have valid ServiceAccount claims");
-    const { jti, "kubernetes.io": bound } = parsed.data;
-    const { namespace, serviceaccount: account, pod, secret, node } = bound;
+    const { jti, "kubernetes.io": kubernetesClaims } = parsed.data;
+    const { namespace, serviceaccount: account, pod, secret, node } = kubernetesClaims;
     await this.#requireBoundObject("serviceaccounts", namespace, account);
     if (secret) await this.#requireBoundObject("secrets", namespace, secret);
     if (pod) await this.#requireBoundObject("pods", namespace, pod);

@@ -18,18 +18,18 @@ const dayMs = 86_400_000;
  * How long a key is used for signing. Afterwards, the key is still used for verification for as long as it is in the
  * store.
  */
-const signsForMs = 365 * dayMs;
+const signingPeriodMs = 365 * dayMs;
 /**
  * How long a new key is published before it is used for signing, so that external verifiers have time to refresh their
  * cached key sets.
  */
-const publishedForMs = dayMs;
+const publicationLeadMs = dayMs;
 const retryMs = 500;
 
 /** The path in the store under which the signing keys are saved. */
 export const signingKeysStoreKey = "/wherry/service-account-keys";
 const storeKey = new TextEncoder().encode(signingKeysStoreKey);
-const text = z.string().max(100);
+const jwkField = z.string().max(100);
 const StoredKeys = z.object({
   version: z.literal(1),
   /** P-256 private keys as JWKs (RFC 7517), newest first. */
@@ -37,7 +37,7 @@ const StoredKeys = z.object({
     .array(
       z.object({
         signsFromMs: z.number(),
-        key: z.object({ kty: z.literal("EC"), crv: z.literal("P-256"), d: text, x: text, y: text }),
+        key: z.object({ kty: z.literal("EC"), crv: z.literal("P-256"), d: jwkField, x: jwkField, y: jwkField }),
       }),
     )
     .min(1)
@@ -121,11 +121,11 @@ export class SigningKeys {
     while (!this.#stopped)
       try {
         const { kvs, revision } = await store.range({ key: storeKey });
-        const [present] = kvs;
-        const stored = present && this.#parse(present);
+        const [entry] = kvs;
+        const stored = entry && this.#parse(entry);
         const [newest] = stored?.keys ?? [];
-        const isOld = newest === undefined || newest.signsFromMs + signsForMs < clock.now();
-        if (isOld) await this.#add(stored, present?.modRevision ?? 0);
+        const needsNewKey = newest === undefined || newest.signsFromMs + signingPeriodMs < clock.now();
+        if (needsNewKey) await this.#add(stored, entry?.modRevision ?? 0);
         else if (stored) {
           this.#keys = stored.keys.map(importKey);
           this.#watchKeys(revision);
@@ -144,7 +144,7 @@ export class SigningKeys {
    */
   async #add(stored: StoredKeys | undefined, expectedRevision: number): Promise<void> {
     const { store, clock, random } = this.#options;
-    const signsFromMs = clock.now() + (stored === undefined ? 0 : publishedForMs);
+    const signsFromMs = clock.now() + (stored === undefined ? 0 : publicationLeadMs);
     const keys: StoredKeys = {
       version: 1,
       keys: [{ signsFromMs, key: generateKey(random) }, ...(stored?.keys ?? [])].slice(0, 100),
@@ -174,9 +174,9 @@ export class SigningKeys {
         },
         ended: () => {
           if (this.#stopped) return;
-          const failed = (error: unknown) =>
+          const logFailure = (error: unknown) =>
             log.error("stopped watching the ServiceAccount signing keys", { error: describeError(error) });
-          clock.schedule(retryMs, () => void this.#load().catch(failed));
+          clock.schedule(retryMs, () => void this.#load().catch(logFailure));
         },
       },
     );

@@ -9,7 +9,7 @@ export class TokenFileError extends Error {
 }
 
 /** A quoted or unquoted CSV field, and the separator after it. */
-const field = /(?:"((?:[^"]|"")*)"|([^",]*))(,|$)/y;
+const fieldPattern = /(?:"((?:[^"]|"")*)"|([^",]*))(,|$)/y;
 
 /**
  * Parses kube-apiserver's --token-auth-file format: lines of `token,user,uid,"group1,group2"`, where the groups are
@@ -26,12 +26,12 @@ export function readTokenFile(text: string): KnownToken[] {
   });
 }
 
-function fieldsOf(line: string, number: number): string[] {
+function fieldsOf(line: string, lineNumber: number): string[] {
   const fields: string[] = [];
-  field.lastIndex = 0;
+  fieldPattern.lastIndex = 0;
   for (let more = true; more; ) {
-    const match = field.exec(line);
-    if (match === null) throw new TokenFileError(`line ${number}: expected token,user,uid,"group1,group2"`);
+    const match = fieldPattern.exec(line);
+    if (match === null) throw new TokenFileError(`line ${lineNumber}: expected token,user,uid,"group1,group2"`);
     fields.push((match[1]?.replaceAll('""', '"') ?? match[2] ?? "").trim());
     more = match[3] === ",";
   }

@@ -31,47 +31,47 @@ export interface TokenRequestOptions {
 /** Returns the handler for POST serviceaccounts/NAME/token. */
 export function requestToken({ tokens, objects, audiences: defaultAudiences }: TokenRequestOptions): Procedure {
   return async (registry, subject, request) => {
-    const { namespace = "", kind: accounts } = subject;
+    const { namespace = "", kind: serviceAccountKind } = subject;
     const { name = "" } = request;
-    const tokenSpec = parseTokenRequest(await admitSubresource(registry, subject, request, "CREATE", kind));
-    const { boundObjectRef } = tokenSpec.spec;
-    const expirationSeconds = Number(tokenSpec.spec.expirationSeconds ?? defaultSeconds);
+    const tokenRequest = parseTokenRequest(await admitSubresource(registry, subject, request, "CREATE", kind));
+    const { boundObjectRef } = tokenRequest.spec;
+    const expirationSeconds = Number(tokenRequest.spec.expirationSeconds ?? defaultSeconds);
     const errors: FieldError[] = [];
     const addError = (detail: string) => errors.push(invalidValue("spec.expirationSeconds", expirationSeconds, detail));
     if (expirationSeconds < minSeconds) addError("may not specify a duration less than 10 minutes");
     if (expirationSeconds > maxSeconds) addError("may not specify a duration larger than 2^32 seconds");
     // Kubernetes allows binding a token to a webhook configuration only behind a feature gate, which is off here.
     // `resolveBoundObjects` rejects such references below.
-    const { attestations } = tokenSpec.spec;
+    const { attestations } = tokenRequest.spec;
     const detail = "attestations may only be specified with a webhook bound object reference";
     if (attestations && !boundObjectRef?.kind?.endsWith("WebhookConfiguration"))
       errors.push(invalidValue("spec.attestations", attestations, detail));
     if (errors.length > 0) throw invalid(kind, name, errors);
 
     const account = await objects.get("serviceaccounts", namespace, name);
-    if (account === undefined) throw notFound(accounts, name);
-    const bound = boundObjectRef && (await resolveBoundObjects(objects, namespace, name, boundObjectRef));
-    const audiences = tokenSpec.spec.audiences.length === 0 ? defaultAudiences : tokenSpec.spec.audiences;
+    if (account === undefined) throw notFound(serviceAccountKind, name);
+    const boundObjects = boundObjectRef && (await resolveBoundObjects(objects, namespace, name, boundObjectRef));
+    const audiences = tokenRequest.spec.audiences.length === 0 ? defaultAudiences : tokenRequest.spec.audiences;
     // As in Kubernetes, a pod's default token stays valid for a year, because some clients never reload it. The
     // response still reports the requested lifetime.
-    const isForPod =
-      bound?.pod !== undefined &&
+    const shouldExtendLifetime =
+      boundObjects?.pod !== undefined &&
       expirationSeconds === podTokenSeconds &&
       audiences.every((audience) => defaultAudiences.includes(audience));
     const token = await tokens.issue({
       namespace,
       account: nameAndUidOf(account),
       audiences,
-      seconds: isForPod ? extendedSeconds : expirationSeconds,
-      ...(isForPod ? { warnAfterSeconds: expirationSeconds } : {}),
-      ...bound,
+      seconds: shouldExtendLifetime ? extendedSeconds : expirationSeconds,
+      ...(shouldExtendLifetime ? { warnAfterSeconds: expirationSeconds } : {}),
+      ...boundObjects,
     });
     const now = registry.clock.now();
     return {
       apiVersion: `${kind.group}/${kind.version}`,
       kind: kind.kind,
       metadata: { name, namespace, creationTimestamp: rfc3339(now) },
-      spec: { ...tokenSpec.spec, audiences, expirationSeconds },
+      spec: { ...tokenRequest.spec, audiences, expirationSeconds },
       status: { token, expirationTimestamp: rfc3339(now + expirationSeconds * 1000) },
     };
   };

@@ -114,18 +114,18 @@ describe("a ServiceAccount's token", () => {
     const cluster = await startCluster();
     const { keys } = cluster.core.authentication;
     await keys.load();
-    const first = keys.current().id;
+    const firstKeyId = keys.current().id;
     cluster.clock.advance(366 * 24 * hourMs);
     // Simulate a restart.
-    const later = new TestCluster({ store: cluster.store, clock: cluster.clock });
-    const renewed = later.core.authentication.keys;
-    await renewed.load();
-    expect(renewed.published().keys).toHaveLength(2);
-    expect(renewed.current().id).toBe(first);
-    expect(keys.published()).toEqual(renewed.published());
+    const restartedCluster = new TestCluster({ store: cluster.store, clock: cluster.clock });
+    const restartedKeys = restartedCluster.core.authentication.keys;
+    await restartedKeys.load();
+    expect(restartedKeys.published().keys).toHaveLength(2);
+    expect(restartedKeys.current().id).toBe(firstKeyId);
+    expect(keys.published()).toEqual(restartedKeys.published());
     cluster.clock.advance(25 * hourMs);
-    expect(keys.current().id).not.toBe(first);
-    expect(keys.find(first)).toBeDefined();
+    expect(keys.current().id).not.toBe(firstKeyId);
+    expect(keys.find(firstKeyId)).toBeDefined();
   });
 });
 
@@ -165,17 +165,17 @@ test("a bootstrap token authenticates as a bootstrapper only if it is enabled fo
   const cluster = await startCluster();
   await cluster.create("namespaces", { metadata: { name: "kube-system" } }, { namespace: undefined });
   const expiresAt = new Date(cluster.clock.now() + hourMs).toISOString();
-  const put = (id: string, more: Record<string, string>) => {
+  const createTokenSecret = (id: string, extraData: Record<string, string>) => {
     const secret = bootstrapTokenSecret(id, "0123456789abcdef", expiresAt, "");
-    const stringData = { ...secret.stringData, ...more };
+    const stringData = { ...secret.stringData, ...extraData };
     return cluster.create("secrets", { ...secret, stringData }, { namespace: "kube-system" });
   };
-  await put("abcdef", {
+  await createTokenSecret("abcdef", {
     "usage-bootstrap-authentication": "true",
     "auth-extra-groups": "system:bootstrappers:kubeadm:default-node-token,system:masters",
   });
   // A join token, which is not enabled for authentication.
-  await put("joiner", {});
+  await createTokenSecret("joiner", {});
   const { tokens } = cluster.core.authentication;
   expect(await tokens.identityOf("abcdef.0123456789abcdef")).toEqual({
     name: "system:bootstrap:abcdef",

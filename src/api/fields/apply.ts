@@ -1,6 +1,6 @@
 import { equalJson, type Fields } from "../registry/object.ts";
 import { changesOf } from "./changes.ts";
-import { fieldsOf, merged, withNamedFields, withoutFields } from "./configuration.ts";
+import { fieldsOf, mergeConfiguration, withNamedFields, withoutFields } from "./configuration.ts";
 import { difference, emptySet, type FieldSet, intersection, isEmptySet, union } from "./field_set.ts";
 import {
   changesByVersion,
@@ -46,18 +46,18 @@ export async function serverSideApply(
   { versions, by: applier, config, force, ignored, time }: ApplyRequest,
   /** The current object, in the version of the request. */
   live: Readonly<Fields>,
-  owned: readonly ManagerEntry[],
+  managerEntries: readonly ManagerEntry[],
 ): Promise<{ readonly object: Readonly<Fields>; readonly owned: readonly ManagerEntry[] }> {
   const schema = versions.schema(applier.apiVersion);
   if (schema === undefined) throw new Error(`no kind is registered for version ${applier.apiVersion}`);
-  const previousEntry = owned.find((entry) => isSameManager(entry, applier));
-  const otherEntries = owned.filter((entry) => entry !== previousEntry);
+  const previousEntry = managerEntries.find((entry) => isSameManager(entry, applier));
+  const otherEntries = managerEntries.filter((entry) => entry !== previousEntry);
   const applierEntry: ManagerEntry = {
     ...applier,
     set: difference(fieldsOf(schema, config), ignored, true),
     time: previousEntry?.time,
   };
-  const mergedObject = merged(schema, live, config);
+  const mergedObject = mergeConfiguration(schema, live, config);
   const object =
     previousEntry && !isEmptySet(previousEntry.set)
       ? await pruneOmittedFields(versions, mergedObject, [...otherEntries, applierEntry], previousEntry, applier)
@@ -78,17 +78,17 @@ export async function serverSideApply(
   if (!force && conflicts.length > 0) throw new ApplyConflict(conflicts);
 
   const set = withoutIdentity(applierEntry.set);
-  const isNoChange = equalJson(object, live);
+  const isObjectUnchanged = equalJson(object, live);
   if (!isEmptySet(set)) {
     const isEntryUnchanged =
       previousEntry !== undefined &&
-      isNoChange &&
+      isObjectUnchanged &&
       equalJson(previousEntry.set, set) &&
       previousEntry.apiVersion === applier.apiVersion;
     result.push(
       isEntryUnchanged
         ? previousEntry
-        : { ...applierEntry, set, time: isNoChange ? (previousEntry?.time ?? time) : time },
+        : { ...applierEntry, set, time: isObjectUnchanged ? (previousEntry?.time ?? time) : time },
     );
   }
   return { object, owned: result };
@@ -98,19 +98,19 @@ export async function serverSideApply(
 async function pruneOmittedFields(
   versions: Versions,
   unpruned: Readonly<Fields>,
-  owned: readonly ManagerEntry[],
+  managerEntries: readonly ManagerEntry[],
   lastEntry: ManagerEntry,
   manager: Manager,
 ): Promise<Readonly<Fields>> {
   const schema = versions.schema(lastEntry.apiVersion);
   if (schema === undefined) return unpruned;
-  const before = await inVersion(versions, unpruned, lastEntry.apiVersion);
+  const unprunedInLastVersion = await inVersion(versions, unpruned, lastEntry.apiVersion);
   const lastSet = withNamedFields(schema, lastEntry.set);
-  let prunedObject: Readonly<Fields> = withoutFields(schema, before, lastSet);
+  let prunedObject: Readonly<Fields> = withoutFields(schema, unprunedInLastVersion, lastSet);
 
   // Add back the fields that any manager owns, including those in this applier's new configuration.
   const ownedByVersion = new Map<string, FieldSet>();
-  for (const { apiVersion, set } of owned)
+  for (const { apiVersion, set } of managerEntries)
     ownedByVersion.set(apiVersion, union(ownedByVersion.get(apiVersion) ?? emptySet, set));
   const versionsInOrder = [...ownedByVersion.keys()].sort((a) => (a === lastEntry.apiVersion ? -1 : 0));
   for (const apiVersion of versionsInOrder) {
@@ -134,6 +134,10 @@ async function pruneOmittedFields(
     schema,
     fieldsOf(schema, await inVersion(versions, prunedObject, lastEntry.apiVersion)),
   );
-  const removedFields = difference(withNamedFields(schema, fieldsOf(schema, before)), remainingFields);
-  return inVersion(versions, withoutFields(schema, before, intersection(removedFields, lastSet)), manager.apiVersion);
+  const removedFields = difference(withNamedFields(schema, fieldsOf(schema, unprunedInLastVersion)), remainingFields);
+  return inVersion(
+    versions,
+    withoutFields(schema, unprunedInLastVersion, intersection(removedFields, lastSet)),
+    manager.apiVersion,
+  );
 }

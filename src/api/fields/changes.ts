@@ -1,8 +1,8 @@
 import type { Message } from "../../kinds/schema.ts";
 import { isRecord } from "../../lib/record.ts";
 import { equalJson, type Fields, ownField } from "../registry/object.ts";
-import { emptySet, type FieldSet, member } from "./field_set.ts";
-import { fieldStep, itemStep, KeyError, resolved, type Shape, shapeOfMessage, valueStep } from "./shape.ts";
+import { emptySet, type FieldSet, leafMember } from "./field_set.ts";
+import { fieldStep, itemStep, KeyError, resolveShape, type Shape, shapeOfMessage, valueStep } from "./shape.ts";
 
 /** The fields that a write changed. */
 export interface Changes {
@@ -21,7 +21,7 @@ export function changesOf(schema: Message, before: unknown, after: unknown): Cha
 /** Compares two values that both exist. Returns undefined if they are equal. */
 function compare(declaredShape: Shape, before: unknown, after: unknown): Changes | undefined {
   if (before === after) return undefined;
-  const shape = resolved(declaredShape, before, after);
+  const shape = resolveShape(declaredShape, before, after);
   switch (shape.how) {
     case "message":
     case "map":
@@ -30,7 +30,7 @@ function compare(declaredShape: Shape, before: unknown, after: unknown): Changes
     case "set":
       return compareItems(shape, Array.isArray(before) ? before : [], Array.isArray(after) ? after : []);
     default:
-      return equalJson(before, after) ? undefined : { changed: member, removed: emptySet };
+      return equalJson(before, after) ? undefined : { changed: leafMember, removed: emptySet };
   }
 }
 
@@ -39,7 +39,7 @@ class ChangeCollector {
   #changed: Record<string, FieldSet> | undefined;
   #removed: Record<string, FieldSet> | undefined;
 
-  added(step: string, set: FieldSet): void {
+  recordChanged(step: string, set: FieldSet): void {
     this.#changed ??= {};
     this.#changed[step] = set;
   }
@@ -53,7 +53,7 @@ class ChangeCollector {
    */
   recordChild(step: string, changes: Changes | undefined): void {
     if (changes === undefined) return;
-    if (changes.changed !== emptySet || changes.removed === emptySet) this.added(step, changes.changed);
+    if (changes.changed !== emptySet || changes.removed === emptySet) this.recordChanged(step, changes.changed);
     if (changes.removed !== emptySet) this.removed(step, changes.removed);
   }
   result(): Changes | undefined {
@@ -72,13 +72,13 @@ function compareFields(
     const newValue = after[name];
     const oldValue = ownField(before, name);
     if (newValue === oldValue || newValue === undefined) continue;
-    const inner = fieldShape(shape, name);
+    const childShape = fieldShape(shape, name);
     // Only an apply configuration contains null, which removes the value and takes ownership of the field.
     if (newValue === null) {
-      if (oldValue !== undefined) collector.added(fieldStep(name), member);
+      if (oldValue !== undefined) collector.recordChanged(fieldStep(name), leafMember);
     } else if (oldValue === undefined || oldValue === null)
-      collector.added(fieldStep(name), allFieldsOf(inner, newValue));
-    else collector.recordChild(fieldStep(name), compare(inner, oldValue, newValue));
+      collector.recordChanged(fieldStep(name), allFieldsOf(childShape, newValue));
+    else collector.recordChild(fieldStep(name), compare(childShape, oldValue, newValue));
   }
   for (const name of Object.keys(before)) {
     const previousValue = before[name];
@@ -116,12 +116,12 @@ function compareItems(
   for (const [step, newItem] of newItems) {
     const oldItem = oldItems.get(step);
     if (oldItem === undefined)
-      itemChanges.added(step, shape.how === "items" ? allFieldsOf(shape.item(), newItem) : member);
+      itemChanges.recordChanged(step, shape.how === "items" ? allFieldsOf(shape.item(), newItem) : leafMember);
     else if (shape.how === "items") itemChanges.recordChild(step, compare(shape.item(), oldItem, newItem));
   }
   for (const [step, oldItem] of oldItems)
     if (!newItems.has(step))
-      itemChanges.removed(step, shape.how === "items" ? allFieldsOf(shape.item(), oldItem) : member);
+      itemChanges.removed(step, shape.how === "items" ? allFieldsOf(shape.item(), oldItem) : leafMember);
   return itemChanges.result();
 }
 
@@ -134,12 +134,12 @@ function sameKeys(shape: Extract<Shape, { how: "items" }>, a: unknown, b: unknow
  * Validation rejects duplicates elsewhere.
  */
 function itemsByStep(shape: Extract<Shape, { how: "items" | "set" }>, list: readonly unknown[]): Map<string, unknown> {
-  const found = new Map<string, unknown>();
+  const items = new Map<string, unknown>();
   for (const item of list) {
     const step = shape.how === "set" ? valueStep(item) : stepOf(shape, item);
-    if (step !== undefined && !found.has(step)) found.set(step, item);
+    if (step !== undefined && !items.has(step)) items.set(step, item);
   }
-  return found;
+  return items;
 }
 
 function stepOf(shape: Extract<Shape, { how: "items" }>, item: unknown): string | undefined {
@@ -153,20 +153,20 @@ function stepOf(shape: Extract<Shape, { how: "items" }>, item: unknown): string 
 
 /** Returns the field set that contains an added or removed value and all its descendants. */
 function allFieldsOf(declaredShape: Shape, value: unknown): FieldSet {
-  const shape = resolved(declaredShape, value);
-  const set: Record<string, FieldSet> = { ".": member };
-  let empty = true;
+  const shape = resolveShape(declaredShape, value);
+  const set: Record<string, FieldSet> = { ".": leafMember };
+  let isEmpty = true;
   if ((shape.how === "message" || shape.how === "map") && isRecord(value)) {
     for (const name of Object.keys(value)) {
-      const inner = value[name];
-      if (inner === undefined || inner === null) continue;
-      empty = false;
-      set[fieldStep(name)] = allFieldsOf(fieldShape(shape, name), inner);
+      const child = value[name];
+      if (child === undefined || child === null) continue;
+      isEmpty = false;
+      set[fieldStep(name)] = allFieldsOf(fieldShape(shape, name), child);
     }
   } else if ((shape.how === "items" || shape.how === "set") && Array.isArray(value))
     for (const [step, item] of itemsByStep(shape, value)) {
-      empty = false;
-      set[step] = shape.how === "items" ? allFieldsOf(shape.item(), item) : member;
+      isEmpty = false;
+      set[step] = shape.how === "items" ? allFieldsOf(shape.item(), item) : leafMember;
     }
-  return empty ? member : set;
+  return isEmpty ? leafMember : set;
 }

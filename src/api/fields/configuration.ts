@@ -2,8 +2,8 @@ import { fieldType, type Message } from "../../kinds/schema.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import { isRecord } from "../../lib/record.ts";
 import { copyJson, type Fields, ownField, setField } from "../registry/object.ts";
-import { emptySet, type FieldSet, isEmptySet, isMember, member } from "./field_set.ts";
-import { fieldStep, itemStep, KeyError, resolved, type Shape, shapeOfMessage, valueStep } from "./shape.ts";
+import { emptySet, type FieldSet, isEmptySet, isMember, leafMember } from "./field_set.ts";
+import { fieldStep, itemStep, KeyError, resolveShape, type Shape, shapeOfMessage, valueStep } from "./shape.ts";
 
 /** An invalid apply configuration. The message includes the field path, as in Kubernetes. */
 export class ConfigurationError extends Error {
@@ -33,32 +33,32 @@ export function fieldsOf(schema: Message, value: unknown): FieldSet {
 
 /** Returns the fields that a value specifies, or undefined if there are none, as with an empty list. */
 function specifiedFields(declaredShape: Shape, value: unknown): FieldSet | undefined {
-  const shape = resolved(declaredShape, value);
+  const shape = resolveShape(declaredShape, value);
   const set: Record<string, FieldSet> = {};
   if (shape.how === "message" || shape.how === "map") {
-    if (!isRecord(value)) return member;
+    if (!isRecord(value)) return leafMember;
     for (const [name, inner] of Object.entries(value)) {
       if (inner === undefined) continue;
       const isNullOrEmpty = inner === null || (isRecord(inner) && Object.keys(inner).length === 0);
       const isSchemaField = shape.how === "message" && shape.field(name) !== undefined;
-      const childSet = isNullOrEmpty ? member : specifiedFields(fieldShape(shape, name), inner);
+      const childSet = isNullOrEmpty ? leafMember : specifiedFields(fieldShape(shape, name), inner);
       const fieldSet =
         childSet === undefined
           ? undefined
           : isSchemaField || isMember(childSet)
             ? childSet
-            : { ".": member, ...childSet };
+            : { ".": leafMember, ...childSet };
       if (fieldSet !== undefined) set[fieldStep(name)] = fieldSet;
-      else if (!isSchemaField) set[fieldStep(name)] = member;
+      else if (!isSchemaField) set[fieldStep(name)] = leafMember;
     }
   } else if (shape.how === "items" || shape.how === "set") {
     for (const item of Array.isArray(value) ? value : []) {
       const childSet = shape.how === "items" ? specifiedFields(shape.item(), item) : undefined;
-      const step = liveStep(shape, item);
+      const step = tryStepOf(shape, item);
       if (step !== undefined)
-        set[step] = childSet === undefined || isEmptySet(childSet) ? member : { ".": member, ...childSet };
+        set[step] = childSet === undefined || isEmptySet(childSet) ? leafMember : { ".": leafMember, ...childSet };
     }
-  } else return member;
+  } else return leafMember;
   return isEmptySet(set) ? undefined : set;
 }
 
@@ -66,20 +66,20 @@ function specifiedFields(declaredShape: Shape, value: unknown): FieldSet | undef
  * Merges `config` into `live`. Neither is modified, and the result may share values with both. Throws
  * ConfigurationError if a list item in the configuration has a missing or duplicate key.
  */
-export function merged(schema: Message, live: Readonly<Fields>, config: Readonly<Fields>): Fields {
+export function mergeConfiguration(schema: Message, live: Readonly<Fields>, config: Readonly<Fields>): Fields {
   const result = merge(shapeOfMessage(schema), live, config, "");
   return isRecord(result) ? result : {};
 }
 
 function merge(declaredShape: Shape, live: unknown, config: unknown, path: string): unknown {
-  const shape = resolved(declaredShape, live, config);
+  const shape = resolveShape(declaredShape, live, config);
   if ((shape.how === "message" || shape.how === "map") && isRecord(config)) {
     const result: Fields = { ...(isRecord(live) ? live : {}) };
     for (const [name, value] of Object.entries(config)) {
       if (value === undefined) continue;
-      const present = isRecord(live) ? ownField(live, name) : undefined;
-      if (present === undefined && isOmitted(shape, name, value)) continue;
-      setField(result, name, merge(fieldShape(shape, name), present, value, `${path}.${name}`));
+      const liveValue = isRecord(live) ? ownField(live, name) : undefined;
+      if (liveValue === undefined && isOmitted(shape, name, value)) continue;
+      setField(result, name, merge(fieldShape(shape, name), liveValue, value, `${path}.${name}`));
     }
     return result;
   }
@@ -107,33 +107,37 @@ function isOmitted(shape: ObjectShape, name: string, value: unknown): boolean {
 function mergeItems(shape: ListShape, live: readonly unknown[], config: readonly unknown[], path: string): unknown[] {
   const configItems = new Map<string, unknown>();
   for (const [at, item] of config.entries()) {
-    const step = configStep(shape, item, at, path);
+    const step = requireStepOf(shape, item, at, path);
     if (configItems.has(step)) throw new ConfigurationError(`${path}: duplicate entries for key [${keyText(step)}]`);
     configItems.set(step, item);
   }
-  const liveItems = live.map((item) => ({ item, step: liveStep(shape, item) }));
-  const order = [...configItems.keys()];
-  const shared = order.filter((step) => liveItems.some((other) => other.step === step));
+  const liveItems = live.map((item) => ({ item, step: tryStepOf(shape, item) }));
+  const remainingConfigSteps = [...configItems.keys()];
+  const stepsInBothLists = remainingConfigSteps.filter((step) => liveItems.some((other) => other.step === step));
   const result: unknown[] = [];
   const mergedSteps = new Set<string>();
-  for (let at = 0; at < liveItems.length || order.length > 0; ) {
+  for (let at = 0; at < liveItems.length || remainingConfigSteps.length > 0; ) {
     const liveEntry = liveItems[at];
     if (liveEntry && (liveEntry.step === undefined || !configItems.has(liveEntry.step))) {
       result.push(liveEntry.item);
       at++;
-    } else if (liveEntry?.step !== undefined && (mergedSteps.has(liveEntry.step) || liveEntry.step !== shared[0])) at++;
+    } else if (
+      liveEntry?.step !== undefined &&
+      (mergedSteps.has(liveEntry.step) || liveEntry.step !== stepsInBothLists[0])
+    )
+      at++;
     else {
-      const step = order.shift() ?? "";
+      const step = remainingConfigSteps.shift() ?? "";
       const liveMatch = liveItems.find((other) => other.step === step);
       result.push(merge(itemShape(shape), liveMatch?.item, configItems.get(step), `${path}[${keyText(step)}]`));
       mergedSteps.add(step);
-      if (step === shared[0]) shared.shift();
+      if (step === stepsInBothLists[0]) stepsInBothLists.shift();
     }
   }
   return result;
 }
 
-function configStep(shape: ListShape, item: unknown, at: number, path: string): string {
+function requireStepOf(shape: ListShape, item: unknown, at: number, path: string): string {
   try {
     return stepOf(shape, item);
   } catch (error) {
@@ -143,7 +147,7 @@ function configStep(shape: ListShape, item: unknown, at: number, path: string): 
 }
 
 /** Like `stepOf`, but returns undefined if the item lacks its key fields. No manager can own such an item. */
-function liveStep(shape: ListShape, item: unknown): string | undefined {
+function tryStepOf(shape: ListShape, item: unknown): string | undefined {
   try {
     return stepOf(shape, item);
   } catch (error) {
@@ -162,20 +166,20 @@ function keyText(step: string): string {
 
 /** Removes the members of `set` and their descendants from `value`. Containers that become empty are also removed. */
 export function withoutFields(schema: Message, value: Readonly<Fields>, set: FieldSet): Fields {
-  const rest = without(shapeOfMessage(schema), value, set);
+  const rest = removeFields(shapeOfMessage(schema), value, set);
   return isRecord(rest) ? rest : {};
 }
 
 /** Returns `value` without the fields in `set`, or undefined if nothing remains. */
-function without(declaredShape: Shape, value: unknown, set: FieldSet): unknown {
-  const shape = resolved(declaredShape, value);
+function removeFields(declaredShape: Shape, value: unknown, set: FieldSet): unknown {
+  const shape = resolveShape(declaredShape, value);
   if ((shape.how === "message" || shape.how === "map") && isRecord(value)) {
     const result: Fields = {};
     for (const [name, inner] of Object.entries(value)) {
       const fieldsToRemove = ownField(set, fieldStep(name));
       if (!isFieldSet(fieldsToRemove)) setField(result, name, inner);
       else if (!isMember(fieldsToRemove)) {
-        const remainingValue = without(fieldShape(shape, name), inner, fieldsToRemove);
+        const remainingValue = removeFields(fieldShape(shape, name), inner, fieldsToRemove);
         if (remainingValue !== undefined) setField(result, name, remainingValue);
       }
     }
@@ -183,11 +187,11 @@ function without(declaredShape: Shape, value: unknown, set: FieldSet): unknown {
   }
   if ((shape.how === "items" || shape.how === "set") && Array.isArray(value)) {
     const rest = value.flatMap((item: unknown): unknown[] => {
-      const step = liveStep(shape, item);
+      const step = tryStepOf(shape, item);
       const itemFieldsToRemove = step === undefined ? undefined : ownField(set, step);
       if (!isFieldSet(itemFieldsToRemove)) return [item];
       if (isMember(itemFieldsToRemove)) return [];
-      const remainingItem = without(itemShape(shape), item, itemFieldsToRemove);
+      const remainingItem = removeFields(itemShape(shape), item, itemFieldsToRemove);
       return remainingItem === undefined ? [] : [remainingItem];
     });
     return rest.length === 0 ? undefined : rest;
@@ -215,9 +219,9 @@ function addNamedFields(shape: Shape, set: FieldSet): FieldSet {
       result[step] = childSet;
       continue;
     }
-    const below = childShapeOf(shape, step);
-    const inner = below.of === undefined ? childSet : addNamedFields(below.of, childSet);
-    result[step] = below.isNamed && !isMember(inner) ? { ".": member, ...inner } : inner;
+    const child = childShapeOf(shape, step);
+    const inner = child.of === undefined ? childSet : addNamedFields(child.of, childSet);
+    result[step] = child.isNamed && !isMember(inner) ? { ".": leafMember, ...inner } : inner;
   }
   return result;
 }

@@ -18,10 +18,10 @@ const set: fc.Arbitrary<FieldSet> = fc
     node: fc.oneof({ maxDepth: 3 }, fc.constant<FieldSet>({}), tie("inner")),
     inner: fc
       .tuple(fc.dictionary(step, tie("node"), { minKeys: 1, maxKeys: 3 }), fc.boolean())
-      .map(([steps, own]) => (own ? { ".": {}, ...steps } : steps)),
+      .map(([steps, includesSelf]) => (includesSelf ? { ".": {}, ...steps } : steps)),
   }))
   .inner.map(({ ".": _, ...root }) => root);
-const paths = (of: FieldSet) => pathsOf(of).sort();
+const paths = (fieldSet: FieldSet) => pathsOf(fieldSet).sort();
 
 describe("field sets behave like sets of paths:", () => {
   test("union, difference and intersection", () => {

@@ -15,8 +15,8 @@ export interface FieldSet {
 
 export const emptySet: FieldSet = Object.freeze({});
 /** The value of a member that has no children. */
-export const member: FieldSet = emptySet;
-const selfOnly: FieldSet = Object.freeze({ ".": member });
+export const leafMember: FieldSet = emptySet;
+const selfOnly: FieldSet = Object.freeze({ ".": leafMember });
 
 export function isEmptySet(set: FieldSet): boolean {
   if (set === emptySet) return true;
@@ -35,7 +35,7 @@ function expandLeaf(node: FieldSet): FieldSet {
 
 function collapseLeaf(node: FieldSet): FieldSet {
   for (const step in node) if (step !== ".") return node;
-  return member;
+  return leafMember;
 }
 
 export function isMember(node: FieldSet): boolean {
@@ -47,7 +47,7 @@ export function union(a: FieldSet, b: FieldSet): FieldSet {
   if (isEmptySet(a)) return b;
   let result: Record<string, FieldSet> | undefined;
   for (const step in b) {
-    const childOfB = b[step] ?? member;
+    const childOfB = b[step] ?? leafMember;
     const childOfA = childAt(a, step);
     const combined = childOfA === undefined ? childOfB : step === "." ? childOfA : unionNode(childOfA, childOfB);
     if (combined === childOfA) continue;
@@ -71,7 +71,7 @@ export function difference(a: FieldSet, b: FieldSet, deep = false): FieldSet {
   for (const step in a) {
     const childOfB = childAt(b, step);
     if (childOfB === undefined) continue;
-    const childOfA = a[step] ?? member;
+    const childOfA = a[step] ?? leafMember;
     const rest = step === "." ? undefined : differenceNode(childOfA, childOfB, deep);
     if (rest === childOfA) continue;
     result ??= { ...a };
@@ -94,8 +94,8 @@ export function intersection(a: FieldSet, b: FieldSet): FieldSet {
   for (const step in a) {
     const childOfB = childAt(b, step);
     if (childOfB === undefined) continue;
-    const common = step === "." ? selfOnly : intersection(expandLeaf(a[step] ?? member), expandLeaf(childOfB));
-    if (!isEmptySet(common)) result[step] = step === "." ? member : collapseLeaf(common);
+    const common = step === "." ? selfOnly : intersection(expandLeaf(a[step] ?? leafMember), expandLeaf(childOfB));
+    if (!isEmptySet(common)) result[step] = step === "." ? leafMember : collapseLeaf(common);
   }
   return result;
 }
@@ -105,8 +105,8 @@ export function pathsOf(set: FieldSet, prefix = ""): string[] {
   const steps = Object.keys(set)
     .filter((step) => step !== ".")
     .sort();
-  const members = steps.filter((step) => isMember(set[step] ?? member)).map((step) => prefix + stepText(step));
-  const nested = steps.flatMap((step) => pathsOf(set[step] ?? member, prefix + stepText(step)));
+  const members = steps.filter((step) => isMember(set[step] ?? leafMember)).map((step) => prefix + stepText(step));
+  const nested = steps.flatMap((step) => pathsOf(set[step] ?? leafMember, prefix + stepText(step)));
   return [...members, ...nested];
 }
 
@@ -122,7 +122,7 @@ function stepText(step: string): string {
 
 /** A set of one member: `setOf("f:spec", "f:replicas")`. */
 export function setOf(...path: readonly string[]): FieldSet {
-  return path.reduceRight<FieldSet>((nested, step) => ({ [step]: nested }), member);
+  return path.reduceRight<FieldSet>((nested, step) => ({ [step]: nested }), leafMember);
 }
 
 /**
@@ -137,7 +137,7 @@ export function sortedSet(set: FieldSet): FieldSet {
   const steps = Object.keys(set);
   const isSorted = steps.every((step, at) => at === 0 || compareSteps(steps[at - 1] ?? "", step) < 0);
   if (!isSorted) steps.sort(compareSteps);
-  const entries = steps.map((step) => [step, sortedSet(set[step] ?? member)] as const);
+  const entries = steps.map((step) => [step, sortedSet(set[step] ?? leafMember)] as const);
   const result =
     isSorted && entries.every(([step, nested]) => nested === set[step]) ? set : Object.fromEntries(entries);
   sortedSets.add(result);

@@ -67,7 +67,7 @@ export function withoutIdentity(set: FieldSet): FieldSet {
  * Caches the field sets that have been validated. Revisions of an object share their sets, so each set is checked only
  * once.
  */
-const validated = new WeakSet<object>();
+const validatedSets = new WeakSet<object>();
 
 /** Parses metadata.managedFields. Returns undefined if any entry is invalid. */
 export function readEntries(entries: readonly ManagedFieldsEntry[] | undefined): ManagerEntry[] | undefined {
@@ -77,8 +77,8 @@ export function readEntries(entries: readonly ManagedFieldsEntry[] | undefined):
       return undefined;
     // Safe cast: `isFieldSet` checks the type on the next line.
     const set = (fieldsV1 ?? emptySet) as FieldSet;
-    if (!validated.has(set) && !isFieldSet(set)) return undefined;
-    validated.add(set);
+    if (!validatedSets.has(set) && !isFieldSet(set)) return undefined;
+    validatedSets.add(set);
     parsedEntries.push({ manager, operation, apiVersion, subresource: subresource || undefined, set, time });
   }
   return parsedEntries;
@@ -89,13 +89,13 @@ function isFieldSet(value: unknown, depth = 0): value is FieldSet {
   if (!isRecord(value) || depth > 100) return false;
   for (const step of Object.keys(value)) {
     if (step !== "." && !/^[fkvi]:/.test(step)) return false;
-    if (step.startsWith("k:") && !isJson(step.slice(2))) return false;
+    if (step.startsWith("k:") && !isJsonObject(step.slice(2))) return false;
     if (!isFieldSet(value[step], depth + 1)) return false;
   }
   return true;
 }
 
-function isJson(text: string): boolean {
+function isJsonObject(text: string): boolean {
   try {
     return isRecord(JSON.parse(text));
   } catch {
@@ -104,9 +104,9 @@ function isJson(text: string): boolean {
 }
 
 /** Builds metadata.managedFields, sorted as in Kubernetes: Apply before Update, then oldest first. */
-export function writeEntries(owned: readonly ManagerEntry[]): ManagedFieldsEntry[] | undefined {
-  if (owned.length === 0) return undefined;
-  const sorted = [...owned].sort(
+export function writeEntries(entries: readonly ManagerEntry[]): ManagedFieldsEntry[] | undefined {
+  if (entries.length === 0) return undefined;
+  const sorted = [...entries].sort(
     (a, b) =>
       compareText(a.operation, b.operation) ||
       compareText(a.time ?? "", b.time ?? "") ||
@@ -158,20 +158,20 @@ export async function changesByVersion(
   before: Readonly<Fields>,
   after: Readonly<Fields>,
   requestChanges: readonly [string, Changes],
-  owned: readonly ManagerEntry[],
+  entries: readonly ManagerEntry[],
 ): Promise<ChangesByVersion> {
   const changes = new Map<string, Changes>([requestChanges]);
-  for (const { apiVersion } of owned) {
+  for (const { apiVersion } of entries) {
     const schema = changes.has(apiVersion) ? undefined : versions.schema(apiVersion);
     if (schema === undefined) continue;
-    const was = await inVersion(versions, before, apiVersion);
-    changes.set(apiVersion, changesOf(schema, was, await inVersion(versions, after, apiVersion)));
+    const convertedBefore = await inVersion(versions, before, apiVersion);
+    changes.set(apiVersion, changesOf(schema, convertedBefore, await inVersion(versions, after, apiVersion)));
   }
   return changes;
 }
 
 /** Removes from the changes all fields that no field manager can own, such as the name and UID. */
-export function ownable({ changed, removed }: Changes): Changes {
+export function ownableChanges({ changed, removed }: Changes): Changes {
   return { changed: withoutIdentity(changed), removed: withoutIdentity(removed) };
 }
 
@@ -180,7 +180,7 @@ export function ownable({ changed, removed }: Changes): Changes {
  * removed fields are dropped from all entries.
  */
 export function afterUpdate(
-  owned: readonly ManagerEntry[],
+  entries: readonly ManagerEntry[],
   changes: ChangesByVersion,
   updater: Manager,
   time: string,
@@ -188,7 +188,7 @@ export function afterUpdate(
   const { changed, removed } = changes.get(updater.apiVersion) ?? { changed: emptySet, removed: emptySet };
   const result: ManagerEntry[] = [];
   let updaterEntry: ManagerEntry | undefined;
-  for (const entry of owned) {
+  for (const entry of entries) {
     const versionChanges = changes.get(entry.apiVersion);
     if (versionChanges === undefined) continue;
     if (isSameManager(entry, updater)) {
@@ -206,14 +206,14 @@ export function afterUpdate(
 }
 
 /** Merges the oldest Update entries into one per apiVersion, until the limit is met. */
-function limitUpdateEntries(owned: ManagerEntry[]): ManagerEntry[] {
-  const updates = owned.filter(({ operation }) => operation === "Update");
-  if (updates.length <= maxUpdateManagers) return owned;
+function limitUpdateEntries(entries: ManagerEntry[]): ManagerEntry[] {
+  const updates = entries.filter(({ operation }) => operation === "Update");
+  if (updates.length <= maxUpdateManagers) return entries;
   updates.sort((a, b) => compareText(a.time ?? "", b.time ?? "") || compareText(a.manager, b.manager));
   const merged = new Map<string, ManagerEntry>();
-  const mergedAway = new Set<ManagerEntry>();
+  const replacedEntries = new Set<ManagerEntry>();
   for (const entry of updates) {
-    if (updates.length - mergedAway.size + merged.size <= maxUpdateManagers) break;
+    if (updates.length - replacedEntries.size + merged.size <= maxUpdateManagers) break;
     const { apiVersion, time } = entry;
     const bucket = merged.get(apiVersion);
     const set = bucket ? union(bucket.set, entry.set) : entry.set;
@@ -225,7 +225,7 @@ function limitUpdateEntries(owned: ManagerEntry[]): ManagerEntry[] {
       set,
       time,
     });
-    mergedAway.add(entry);
+    replacedEntries.add(entry);
   }
-  return [...owned.filter((entry) => !mergedAway.has(entry)), ...merged.values()];
+  return [...entries.filter((entry) => !replacedEntries.has(entry)), ...merged.values()];
 }

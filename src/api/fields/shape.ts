@@ -16,9 +16,9 @@ export type Shape =
   /** The value has no schema. An object is treated as a map, and any other value is atomic. */
   | { readonly how: "unknown" };
 
-const whole: Shape = { how: "whole" };
-const unknown: Shape = { how: "unknown" };
-const set: Shape = { how: "set" };
+const wholeShape: Shape = { how: "whole" };
+const unknownShape: Shape = { how: "unknown" };
+const setShape: Shape = { how: "set" };
 
 // Shapes are computed on first use and cached.
 const shapesByMessage = new WeakMap<Message, Shape>();
@@ -50,16 +50,16 @@ function shapeOfField(field: Field): Shape {
 function makeShape(type: Type, options: Field["options"]): Shape {
   switch (type.type) {
     case "message":
-      return type.mapType === "atomic" || options.mapType === "atomic" ? whole : shapeOfMessage(type);
+      return type.mapType === "atomic" || options.mapType === "atomic" ? wholeShape : shapeOfMessage(type);
     case "map": {
-      if (options.mapType === "atomic") return whole;
+      if (options.mapType === "atomic") return wholeShape;
       let value: Shape | undefined;
       return { how: "map", value: () => (value ??= makeShape(type.value, {})) };
     }
     case "list": {
-      if (options.listType === "set") return set;
+      if (options.listType === "set") return setShape;
       const keys = options.listMapKeys ?? [];
-      if (options.listType !== "map" || keys.length === 0) return whole;
+      if (options.listType !== "map" || keys.length === 0) return wholeShape;
       const { item } = type;
       let shape: Shape | undefined;
       return {
@@ -70,9 +70,9 @@ function makeShape(type: Type, options: Field["options"]): Shape {
       };
     }
     case "any":
-      return unknown;
+      return unknownShape;
     default:
-      return whole;
+      return wholeShape;
   }
 }
 
@@ -127,9 +127,9 @@ export function fieldStep(name: string): string {
 }
 
 /** Infers the shape from the actual values if the schema does not specify it. Any other shape is returned unchanged. */
-export function resolved(shape: Shape, ...values: readonly unknown[]): Shape {
+export function resolveShape(shape: Shape, ...values: readonly unknown[]): Shape {
   if (shape.how !== "unknown") return shape;
-  return values.every((value) => value === undefined || value === null || isRecord(value)) ? unknownMap : whole;
+  return values.every((value) => value === undefined || value === null || isRecord(value)) ? unknownMap : wholeShape;
 }
 
-const unknownMap: Shape = { how: "map", value: () => unknown };
+const unknownMap: Shape = { how: "map", value: () => unknownShape };

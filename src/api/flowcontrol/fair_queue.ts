@@ -30,8 +30,8 @@ export class FairQueue {
   readonly #clock: Clock;
   readonly #flows = new Map<string, Flow>();
   limits: FairQueueLimits;
-  #seated = 0;
-  #waiting = 0;
+  #seatedCount = 0;
+  #waitingCount = 0;
 
   constructor(clock: Clock, limits: FairQueueLimits) {
     this.#clock = clock;
@@ -39,48 +39,48 @@ export class FairQueue {
   }
 
   get seated(): number {
-    return this.#seated;
+    return this.#seatedCount;
   }
 
   get waiting(): number {
-    return this.#waiting;
+    return this.#waitingCount;
   }
 
   /**
    * Takes a free seat immediately, or waits up to `waitMs`. After "entered", call `leave` when the request finishes.
    */
-  enter(name: string, waitMs: number): AdmitResult | Promise<AdmitResult> {
-    let flow = this.#flows.get(name);
+  enter(flowName: string, waitMs: number): AdmitResult | Promise<AdmitResult> {
+    let flow = this.#flows.get(flowName);
     if (flow === undefined) {
       flow = { seated: 0, waiting: new Set() };
-      this.#flows.set(name, flow);
+      this.#flows.set(flowName, flow);
     }
     const { waitingPerFlow, waiting } = this.limits;
     // Taking a seat at once does not jump the queue. If a seat is free, every waiting flow is at its per-flow limit and
     // could not use it.
     if (this.#hasSeatFor(flow)) {
       flow.seated++;
-      this.#seated++;
+      this.#seatedCount++;
       return "entered";
     }
-    if (flow.waiting.size >= waitingPerFlow || this.#waiting >= waiting) {
-      this.#deleteFlowIfIdle(name, flow);
+    if (flow.waiting.size >= waitingPerFlow || this.#waitingCount >= waiting) {
+      this.#deleteFlowIfIdle(flowName, flow);
       return "full";
     }
-    return this.#wait(name, flow, waitMs);
+    return this.#wait(flowName, flow, waitMs);
   }
 
   #hasSeatFor({ seated }: Flow): boolean {
     const { seats } = this.limits;
-    return this.#seated < seats && seated < Math.max(1, Math.floor(seats * maxSharePerFlow));
+    return this.#seatedCount < seats && seated < Math.max(1, Math.floor(seats * maxSharePerFlow));
   }
 
-  leave(name: string): void {
-    const flow = this.#flows.get(name);
+  leave(flowName: string): void {
+    const flow = this.#flows.get(flowName);
     if (flow === undefined) return;
     flow.seated--;
-    this.#seated--;
-    this.#deleteFlowIfIdle(name, flow);
+    this.#seatedCount--;
+    this.#deleteFlowIfIdle(flowName, flow);
     this.#seatNext();
   }
 
@@ -89,31 +89,31 @@ export class FairQueue {
       const finishWaiting = (result: AdmitResult) => {
         timer.cancel();
         flow.waiting.delete(finishWaiting);
-        this.#waiting--;
+        this.#waitingCount--;
         if (result !== "entered") this.#deleteFlowIfIdle(name, flow);
         resolve(result);
       };
       const timer = this.#clock.schedule(waitMs, () => finishWaiting("late"));
       flow.waiting.add(finishWaiting);
-      this.#waiting++;
+      this.#waitingCount++;
     });
   }
 
   #seatNext(): void {
-    if (this.#waiting === 0) return;
+    if (this.#waitingCount === 0) return;
     let next: Flow | undefined;
     let nextName = "";
     for (const [name, flow] of this.#flows)
       if (flow.waiting.size > 0 && this.#hasSeatFor(flow) && (next === undefined || flow.seated < next.seated))
         [next, nextName] = [flow, name];
-    const [first] = next?.waiting ?? [];
-    if (next === undefined || first === undefined) return;
+    const [admitFirstWaiter] = next?.waiting ?? [];
+    if (next === undefined || admitFirstWaiter === undefined) return;
     next.seated++;
-    this.#seated++;
+    this.#seatedCount++;
     // Move the flow to the end, so that ties go to the flow that was served least recently.
     this.#flows.delete(nextName);
     this.#flows.set(nextName, next);
-    first("entered");
+    admitFirstWaiter("entered");
   }
 
   #deleteFlowIfIdle(name: string, flow: Flow): void {

@@ -24,7 +24,7 @@ export interface FlowControlOptions {
 }
 
 /** An admitted request. */
-export interface Admitted {
+export interface AdmissionTicket {
   /** The UIDs of the FlowSchema and its priority level, for the response headers. */
   readonly flowSchema: string;
   readonly priorityLevel: string;
@@ -53,7 +53,7 @@ interface Schema {
 }
 
 /** The maximum time in a queue. As in Kubernetes, it is a quarter of the request timeout. */
-const waitMs = 15_000;
+const maxWaitMs = 15_000;
 
 export class FlowControl {
   readonly #options: FlowControlOptions;
@@ -67,7 +67,7 @@ export class FlowControl {
   }
 
   /** Call this when a FlowSchema or a priority level has changed. */
-  changed(): void {
+  invalidateSchemas(): void {
     this.#schemas = undefined;
   }
 
@@ -75,7 +75,7 @@ export class FlowControl {
    * Admits a request, queuing it if necessary. Throws StatusError 429 if the flow has too many queued requests or open
    * streams.
    */
-  admit(attributes: Attributes, isStream: boolean): Admitted | Promise<Admitted> {
+  admit(attributes: Attributes, isStream: boolean): AdmissionTicket | Promise<AdmissionTicket> {
     this.#schemas ??= this.#loadSchemas();
     const schema = this.#schemas.find(({ object }) => matches(object, attributes));
     // This happens only if the catch-all FlowSchema was changed.
@@ -86,12 +86,12 @@ export class FlowControl {
     if (queue === undefined) return { ...uids, leave: () => undefined };
     const flow = `${object.metadata?.name}/${distinguisher(object, attributes)}`;
     if (isStream) return { ...uids, leave: this.#openStream(flow) };
-    const admitted = (result: string): Admitted => {
-      if (result !== "entered") throw tooMany();
+    const toTicket = (result: string): AdmissionTicket => {
+      if (result !== "entered") throw tooManyRequestsError();
       return { ...uids, leave: () => queue.leave(flow) };
     };
-    const result = queue.enter(flow, waitMs);
-    return result instanceof Promise ? result.then(admitted) : admitted(result);
+    const result = queue.enter(flow, maxWaitMs);
+    return result instanceof Promise ? result.then(toTicket) : toTicket(result);
   }
 
   /** The metrics of each non-exempt level, for /metrics. */
@@ -110,24 +110,24 @@ export class FlowControl {
    * have a separate limit.
    */
   #openStream(flow: string): () => void {
-    const open = this.#streams.get(flow) ?? 0;
-    if (open >= (this.#options.streamsPerFlow ?? 5000)) throw tooMany();
-    this.#streams.set(flow, open + 1);
+    const openCount = this.#streams.get(flow) ?? 0;
+    if (openCount >= (this.#options.streamsPerFlow ?? 5000)) throw tooManyRequestsError();
+    this.#streams.set(flow, openCount + 1);
     return () => {
-      const left = (this.#streams.get(flow) ?? 1) - 1;
-      if (left > 0) this.#streams.set(flow, left);
+      const remainingCount = (this.#streams.get(flow) ?? 1) - 1;
+      if (remainingCount > 0) this.#streams.set(flow, remainingCount);
       else this.#streams.delete(flow);
     };
   }
 
   #loadSchemas(): readonly Schema[] {
     const { flowSchemas, priorityLevels } = this.#options;
-    const [inStore, levelsInStore] = [flowSchemas(), priorityLevels()];
+    const [storedSchemas, storedLevels] = [flowSchemas(), priorityLevels()];
     // Use the stored objects only if both kinds exist, because a FlowSchema may refer to a level that is not stored
     // yet.
-    const complete = inStore.length > 0 && levelsInStore.length > 0;
-    const levels = this.#levels(complete ? levelsInStore : defaultPriorityLevels);
-    return [...(complete ? inStore : defaultFlowSchemas)]
+    const hasBothKinds = storedSchemas.length > 0 && storedLevels.length > 0;
+    const levels = this.#buildLevels(hasBothKinds ? storedLevels : defaultPriorityLevels);
+    return [...(hasBothKinds ? storedSchemas : defaultFlowSchemas)]
       .sort((a, b) => precedence(a) - precedence(b) || (nameOf(a) < nameOf(b) ? -1 : 1))
       .flatMap((object) => {
         const level = levels.get(object.spec?.priorityLevelConfiguration.name ?? "");
@@ -138,7 +138,7 @@ export class FlowControl {
   /**
    * Builds the priority levels by name. Existing queues are reused, so that queued requests survive a change of limits.
    */
-  #levels(objects: readonly DeepReadonly<PriorityLevelConfiguration>[]): ReadonlyMap<string, Level> {
+  #buildLevels(objects: readonly DeepReadonly<PriorityLevelConfiguration>[]): ReadonlyMap<string, Level> {
     const shares = objects.reduce((sum, { spec }) => sum + (spec?.limited?.nominalConcurrencyShares ?? 0), 0);
     const total = this.#options.seats ?? 600;
     const levels = new Map<string, Level>();
@@ -192,6 +192,6 @@ function nameOf({ metadata }: DeepReadonly<FlowSchema | PriorityLevelConfigurati
   return metadata?.name ?? "";
 }
 
-function tooMany(): StatusError {
+function tooManyRequestsError(): StatusError {
   return new StatusError(429, "TooManyRequests", "too many requests, please try again later", { retryAfterSeconds: 1 });
 }

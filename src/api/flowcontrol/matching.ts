@@ -14,21 +14,22 @@ function ruleMatches(rule: DeepReadonly<PolicyRulesWithSubjects>, attributes: At
   if ("path" in attributes) {
     const { path } = attributes;
     return (rule.nonResourceRules ?? []).some(
-      ({ verbs, nonResourceURLs }) => has(verbs, verb) && nonResourceURLs.some((pattern) => pathMatches(pattern, path)),
+      ({ verbs, nonResourceURLs }) =>
+        matchesAny(verbs, verb) && nonResourceURLs.some((pattern) => pathMatches(pattern, path)),
     );
   }
   const { group, resource, subresource, namespace } = attributes;
   const name = subresource === undefined || subresource === "" ? resource : `${resource}/${subresource}`;
   return (rule.resourceRules ?? []).some(
     ({ verbs, apiGroups, resources, namespaces = [], clusterScope = false }) =>
-      has(verbs, verb) &&
-      has(apiGroups, group) &&
-      has(resources, name) &&
-      (namespace === undefined || namespace === "" ? clusterScope : has(namespaces, namespace)),
+      matchesAny(verbs, verb) &&
+      matchesAny(apiGroups, group) &&
+      matchesAny(resources, name) &&
+      (namespace === undefined || namespace === "" ? clusterScope : matchesAny(namespaces, namespace)),
   );
 }
 
-function has(values: readonly string[], value: string): boolean {
+function matchesAny(values: readonly string[], value: string): boolean {
   return values.includes("*") || values.includes(value);
 }
 

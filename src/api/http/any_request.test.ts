@@ -155,7 +155,7 @@ const query = fc.array(
   ),
   { maxLength: 3 },
 );
-const types = fc.constantFrom(
+const contentTypes = fc.constantFrom(
   ..."application/json application/yaml application/merge-patch+json application/strategic-merge-patch+json application/json-patch+json application/apply-patch+yaml application/vnd.kubernetes.protobuf text/plain ;;=".split(
     " ",
   ),
@@ -181,7 +181,7 @@ const request = fc.constantFrom("GET", "POST", "PUT", "PUT", "PATCH", "PATCH", "
     query: mostly<[string, string][]>([], query),
     type: fc
       .constantFrom(...(bodyTypes[method] ?? ["json"]).map((type) => `application/${type}`))
-      .chain((type) => mostly(type, types)),
+      .chain((type) => mostly(type, contentTypes)),
     accept: mostly(json, accept),
     edits,
     newName: fc.constantFrom("a", "b", "c", "d"),

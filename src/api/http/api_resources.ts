@@ -18,7 +18,7 @@ export const everyVerb: readonly string[] = [
   "update",
   "watch",
 ];
-const objectVerbs: readonly string[] = ["get", "patch", "update"];
+const subresourceVerbs: readonly string[] = ["get", "patch", "update"];
 
 export function verbsOf(kind: AnyKind): readonly string[] {
   return kind.verbs ?? everyVerb;
@@ -36,8 +36,10 @@ export function subresourcesOf(kind: AnyKind): ApiSubresource[] {
   const { group, version } = kind;
   return [
     ...(kind.subresources ?? []),
-    ...(kind.scale ? [{ name: "scale", group: "autoscaling", version: "v1", kind: "Scale", verbs: objectVerbs }] : []),
-    ...(kind.status ? [{ name: "status", group, version, kind: kind.kind, verbs: objectVerbs }] : []),
+    ...(kind.scale
+      ? [{ name: "scale", group: "autoscaling", version: "v1", kind: "Scale", verbs: subresourceVerbs }]
+      : []),
+    ...(kind.status ? [{ name: "status", group, version, kind: kind.kind, verbs: subresourceVerbs }] : []),
   ].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
@@ -58,7 +60,10 @@ export function groupsOf(kinds: KindRegistry): ApiGroup[] {
       name,
       versions: [...versions]
         .sort(([a], [b]) => compareVersions(b, a))
-        .map(([version, of]) => ({ version, kinds: [...of].sort((a, b) => (a.plural < b.plural ? -1 : 1)) })),
+        .map(([version, versionKinds]) => ({
+          version,
+          kinds: [...versionKinds].sort((a, b) => (a.plural < b.plural ? -1 : 1)),
+        })),
     }));
 }
 

@@ -7,16 +7,16 @@ import { silentLog } from "../registry/cluster.test_support.ts";
 import { createJsonBytes } from "../registry/storage/json_bytes.ts";
 import { pod, testServer, token, until } from "./http.test_support.ts";
 
-const pods = "/api/v1/namespaces/default/pods";
-const json = { "content-type": "application/json" };
-const table = { accept: "application/json;as=Table;v=v1;g=meta.k8s.io,application/json" };
+const podsPath = "/api/v1/namespaces/default/pods";
+const jsonHeaders = { "content-type": "application/json" };
+const tableHeaders = { accept: "application/json;as=Table;v=v1;g=meta.k8s.io,application/json" };
 
 describe("authentication", () => {
   test("anonymous clients can read only health and version", async () => {
     const server = testServer();
     for (const path of ["/livez", "/readyz", "/healthz", "/version"])
       expect((await server.fetchPlain(path)).status).toBe(200);
-    for (const path of ["/api", "/apis", pods, "/metrics", "/openapi/v2", "/openapi/v3", "/nothing"]) {
+    for (const path of ["/api", "/apis", podsPath, "/metrics", "/openapi/v2", "/openapi/v3", "/nothing"]) {
       const response = await server.fetchPlain(path);
       expect(response.status).toBe(401);
       expect(await response.json()).toMatchObject({ kind: "Status", reason: "Unauthorized", code: 401 });
@@ -33,24 +33,24 @@ describe("authentication", () => {
   test("a client certificate specifies the user and its groups", async () => {
     const server = testServer();
     const peer = { address: "::1", certificate: { commonName: "ann", organizations: ["devs"] } };
-    await server.handler.fetch(new Request(`https://localhost${pods}`), peer);
+    await server.handler.fetch(new Request(`https://localhost${podsPath}`), peer);
     expect(server.core.last.identity).toEqual({ name: "ann", groups: ["devs", "system:authenticated"] });
   });
 });
 
 describe("verbs", () => {
   test.each([
-    ["GET", pods, "list", undefined],
-    ["GET", `${pods}/a`, "get", undefined],
-    ["POST", pods, "create", undefined],
-    ["PUT", `${pods}/a`, "update", undefined],
-    ["DELETE", `${pods}/a`, "delete", undefined],
-    ["DELETE", pods, "deletecollection", undefined],
-    ["GET", `${pods}/a/status`, "get", "status"],
-    ["POST", `${pods}/a/binding`, "create", "binding"],
+    ["GET", podsPath, "list", undefined],
+    ["GET", `${podsPath}/a`, "get", undefined],
+    ["POST", podsPath, "create", undefined],
+    ["PUT", `${podsPath}/a`, "update", undefined],
+    ["DELETE", `${podsPath}/a`, "delete", undefined],
+    ["DELETE", podsPath, "deletecollection", undefined],
+    ["GET", `${podsPath}/a/status`, "get", "status"],
+    ["POST", `${podsPath}/a/binding`, "create", "binding"],
   ])("%s %s maps to the verb %s", async (method, path, verb, subresource) => {
     const server = testServer();
-    const init = method === "POST" || method === "PUT" ? { method, body: "{}", headers: json } : { method };
+    const init = method === "POST" || method === "PUT" ? { method, body: "{}", headers: jsonHeaders } : { method };
     expect((await server.fetch(path, init)).status).toBe(200);
     expect(server.core.last).toMatchObject({
       verb,
@@ -62,7 +62,7 @@ describe("verbs", () => {
 
   test("a patch passes its type, query and user agent to the core", async () => {
     const server = testServer();
-    await server.fetch(`${pods}/a?dryRun=All&fieldManager=me`, {
+    await server.fetch(`${podsPath}/a?dryRun=All&fieldManager=me`, {
       method: "PATCH",
       body: '{"spec":null}',
       headers: { "content-type": "application/merge-patch+json", "user-agent": "kubectl/v1.35.2 (linux/amd64)" },
@@ -79,8 +79,10 @@ describe("verbs", () => {
   test("an unsupported method gets 405, and an unknown path gets a plain-text 404", async () => {
     const server = testServer();
     expect((await server.fetch("/api/v1/namespaces/default/bindings")).status).toBe(405);
-    expect((await server.fetch(`${pods}/a`, { method: "POST", body: "{}", headers: json })).status).toBe(405);
-    for (const path of ["/api/v1/nothing", "/api/v2/pods", "/api/v1/pods/a", `${pods}/a/nothing`, "/else"]) {
+    expect((await server.fetch(`${podsPath}/a`, { method: "POST", body: "{}", headers: jsonHeaders })).status).toBe(
+      405,
+    );
+    for (const path of ["/api/v1/nothing", "/api/v2/pods", "/api/v1/pods/a", `${podsPath}/a/nothing`, "/else"]) {
       const response = await server.fetch(path);
       expect(response.status).toBe(404);
       expect(await response.text()).toBe("404 page not found\n");
@@ -89,11 +91,11 @@ describe("verbs", () => {
 
   test("a delete takes its options from the body, or otherwise from the query", async () => {
     const server = testServer();
-    await server.fetch(`${pods}/a?gracePeriodSeconds=0&propagationPolicy=Orphan`, { method: "DELETE" });
+    await server.fetch(`${podsPath}/a?gracePeriodSeconds=0&propagationPolicy=Orphan`, { method: "DELETE" });
     expect(server.core.last.body).toEqual({ gracePeriodSeconds: 0, propagationPolicy: "Orphan" });
-    await server.fetch(`${pods}/a?gracePeriodSeconds=5`, {
+    await server.fetch(`${podsPath}/a?gracePeriodSeconds=5`, {
       method: "DELETE",
-      headers: json,
+      headers: jsonHeaders,
       body: '{"propagationPolicy":"Background"}',
     });
     expect(server.core.last.body).toEqual({ propagationPolicy: "Background" });
@@ -102,7 +104,7 @@ describe("verbs", () => {
 
 describe("bodies", () => {
   const post = (body: BodyInit, contentType = "application/json", query = "") =>
-    [`${pods}${query}`, { method: "POST", body, headers: { "content-type": contentType } }] as const;
+    [`${podsPath}${query}`, { method: "POST", body, headers: { "content-type": contentType } }] as const;
 
   test("malformed JSON, YAML and protobuf are rejected with Kubernetes' messages", async () => {
     const server = testServer();
@@ -123,13 +125,13 @@ describe("bodies", () => {
 
   test("bodies nested deeply enough to overflow the stack are rejected", async () => {
     const server = testServer();
-    const deep = "[".repeat(100_000);
-    const closed = deep + "]".repeat(100_000);
+    const unclosedNesting = "[".repeat(100_000);
+    const closedNesting = unclosedNesting + "]".repeat(100_000);
     for (const request of [
-      post(deep),
-      post(closed, "application/json", "?fieldValidation=Ignore"),
-      post(deep, "application/yaml"),
-      post(closed, "application/yaml"),
+      post(unclosedNesting),
+      post(closedNesting, "application/json", "?fieldValidation=Ignore"),
+      post(unclosedNesting, "application/yaml"),
+      post(closedNesting, "application/yaml"),
     ])
       expect((await server.fetch(...request)).status).toBe(400);
     expect(server.core.calls).toEqual([]);
@@ -154,7 +156,12 @@ describe("bodies", () => {
         controller.enqueue(new Uint8Array(100_000));
       },
     });
-    const chunked: RequestInit & { duplex: "half" } = { method: "POST", body: stream, headers: json, duplex: "half" };
+    const chunked: RequestInit & { duplex: "half" } = {
+      method: "POST",
+      body: stream,
+      headers: jsonHeaders,
+      duplex: "half",
+    };
     expect((await server.fetch(path, chunked)).status).toBe(413);
     expect(server.core.calls).toEqual([]);
   });
@@ -163,7 +170,7 @@ describe("bodies", () => {
     const server = testServer();
     expect((await server.fetch(...post("x", "text/plain"))).status).toBe(415);
     const patch = { method: "PATCH", body: "{}", headers: { "content-type": "application/json" } };
-    const response = await server.fetch(`${pods}/a`, patch);
+    const response = await server.fetch(`${podsPath}/a`, patch);
     expect(response.status).toBe(415);
     expect((await response.json()).message).toContain("application/strategic-merge-patch+json");
   });
@@ -188,7 +195,7 @@ describe("responses", () => {
     server.core.respond = () => {
       throw notFound({ group: "", plural: "pods" }, "a");
     };
-    const response = await server.fetch(`${pods}/a`);
+    const response = await server.fetch(`${podsPath}/a`);
     expect(response.status).toBe(404);
     expect(await response.json()).toEqual({
       kind: "Status",
@@ -203,7 +210,7 @@ describe("responses", () => {
     server.core.respond = () => {
       throw new StatusError(429, "TooManyRequests", "later", { retryAfterSeconds: 3 });
     };
-    expect((await server.fetch(`${pods}/a`)).headers.get("retry-after")).toBe("3");
+    expect((await server.fetch(`${podsPath}/a`)).headers.get("retry-after")).toBe("3");
   });
 
   test("an unexpected error becomes a 500 that reveals no details", async () => {
@@ -211,7 +218,7 @@ describe("responses", () => {
     server.core.respond = () => {
       throw new TypeError("undefined is not a secret");
     };
-    const response = await server.fetch(`${pods}/a`);
+    const response = await server.fetch(`${podsPath}/a`);
     expect(response.status).toBe(500);
     expect(await response.text()).not.toContain("secret");
   });
@@ -219,7 +226,7 @@ describe("responses", () => {
   test("the core's code and warnings are passed on", async () => {
     const server = testServer();
     server.core.respond = () => ({ code: 201, object: pod("a"), warnings: ['unknown field "x"', "second\nline"] });
-    const response = await server.fetch(pods, { method: "POST", body: "{}", headers: json });
+    const response = await server.fetch(podsPath, { method: "POST", body: "{}", headers: jsonHeaders });
     expect(response.status).toBe(201);
     expect(response.headers.get("warning")).toBe('299 - "unknown field \\"x\\"", 299 - "second line"');
   });
@@ -231,11 +238,20 @@ describe("responses", () => {
         if (name === "none") throw new StatusError(404, "NotFound", "gone");
         return { code: 200, object: verb === "list" ? list : pod("a"), warnings: [] };
       };
-      for (const path of [pods, `${pods}/a`, `${pods}/none`, "/api", "/apis", "/apis/apps", "/apis/apps/v1", "/"]) {
+      for (const path of [
+        podsPath,
+        `${podsPath}/a`,
+        `${podsPath}/none`,
+        "/api",
+        "/apis",
+        "/apis/apps",
+        "/apis/apps/v1",
+        "/",
+      ]) {
         const text = await (await server.fetch(path, { headers: { "user-agent": "curl/8.5.0" } })).text();
         expect(text, path).toBe(`${JSON.stringify(JSON.parse(text))}\n`);
-        const read = await (await server.fetch(`${path}?pretty=true`)).text();
-        expect(read, path).toBe(JSON.stringify(JSON.parse(text), null, 2));
+        const prettyText = await (await server.fetch(`${path}?pretty=true`)).text();
+        expect(prettyText, path).toBe(JSON.stringify(JSON.parse(text), null, 2));
       }
       expect(await (await server.fetch("/version")).text()).toContain('\n  "gitVersion": "v1.');
     }
@@ -250,7 +266,7 @@ describe("responses", () => {
       items: [pod("a")],
     };
     server.core.respond = () => ({ code: 200, object: list, warnings: [] });
-    const defaultTable = await (await server.fetch(pods, { headers: table })).json();
+    const defaultTable = await (await server.fetch(podsPath, { headers: tableHeaders })).json();
     expect(defaultTable).toMatchObject({
       kind: "Table",
       apiVersion: "meta.k8s.io/v1",
@@ -265,11 +281,15 @@ describe("responses", () => {
     });
     expect(defaultTable.rows[0].cells).toHaveLength(defaultTable.columnDefinitions.length);
     expect(defaultTable.rows[0].object.spec).toBeUndefined();
-    const whole = await (await server.fetch(`${pods}?includeObject=Object`, { headers: table })).json();
-    expect(whole.rows[0].object.spec).toBeDefined();
-    const bare = await (await server.fetch(`${pods}?includeObject=None`, { headers: table })).json();
-    expect(bare.rows[0].object).toBeUndefined();
-    expect((await server.fetch(`${pods}?includeObject=All`, { headers: table })).status).toBe(400);
+    const withObjects = await (
+      await server.fetch(`${podsPath}?includeObject=Object`, { headers: tableHeaders })
+    ).json();
+    expect(withObjects.rows[0].object.spec).toBeDefined();
+    const withoutObjects = await (
+      await server.fetch(`${podsPath}?includeObject=None`, { headers: tableHeaders })
+    ).json();
+    expect(withoutObjects.rows[0].object).toBeUndefined();
+    expect((await server.fetch(`${podsPath}?includeObject=All`, { headers: tableHeaders })).status).toBe(400);
   });
 
   test("a Scale has different table columns than its parent resource", async () => {
@@ -277,7 +297,7 @@ describe("responses", () => {
     const scale = { kind: "Scale", metadata: { name: "web" }, spec: { replicas: 3 }, status: { replicas: 2 } };
     server.core.respond = () => ({ code: 200, object: scale, warnings: [] });
     const path = "/apis/apps/v1/namespaces/default/deployments/web/scale";
-    const { columnDefinitions, rows } = await (await server.fetch(path, { headers: table })).json();
+    const { columnDefinitions, rows } = await (await server.fetch(path, { headers: tableHeaders })).json();
     expect(columnDefinitions.map(({ name }: { name: string }) => name)).toEqual([
       "Name",
       "Desired",
@@ -290,28 +310,28 @@ describe("responses", () => {
   test("an unsupported Accept header gets 406, but only after authorization", async () => {
     const path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
     const accept = "application/json;as=Table;v=v1;g=meta.k8s.io";
-    const init = { method: "POST", body: "{}", headers: { ...json, accept } };
+    const init = { method: "POST", body: "{}", headers: { ...jsonHeaders, accept } };
     const review = await testServer().fetch(path, init);
     expect([review.status, (await review.json()).reason]).toEqual([406, "NotAcceptable"]);
     const authorizer = { decide: () => ({ allowed: false }), rulesOf: () => ({ rules: [], problems: [] }) };
-    const rejected = testServer({ authorizer, authenticate: () => ({ name: "ann", groups: [] }) });
-    expect((await rejected.fetch(path, init)).status).toBe(403);
+    const denyingServer = testServer({ authorizer, authenticate: () => ({ name: "ann", groups: [] }) });
+    expect((await denyingServer.fetch(path, init)).status).toBe(403);
   });
 
   test("partial objects and YAML are served on request", async () => {
     const server = testServer();
     server.core.respond = () => ({ code: 200, object: pod("yes"), warnings: [] });
     const accept = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1";
-    const partial = await (await server.fetch(`${pods}/yes`, { headers: { accept } })).json();
+    const partial = await (await server.fetch(`${podsPath}/yes`, { headers: { accept } })).json();
     expect(Object.keys(partial)).toEqual(["kind", "apiVersion", "metadata"]);
-    const yaml = await server.fetch(`${pods}/yes`, { headers: { accept: "application/yaml" } });
+    const yaml = await server.fetch(`${podsPath}/yes`, { headers: { accept: "application/yaml" } });
     expect(yaml.headers.get("content-type")).toBe("application/yaml");
     expect(await yaml.text()).toContain('name: "yes"');
   });
 });
 
 describe("watches", () => {
-  const lines = async (response: Response) =>
+  const readEvents = async (response: Response) =>
     (await response.text())
       .trim()
       .split("\n")
@@ -323,9 +343,9 @@ describe("watches", () => {
       yield { type: "ADDED", object: pod("a") };
       throw new StatusError(410, "Expired", "too old resource version: 1 (9)");
     };
-    const response = await server.fetch(`${pods}?watch=true&resourceVersion=1`);
+    const response = await server.fetch(`${podsPath}?watch=true&resourceVersion=1`);
     expect(response.status).toBe(200);
-    expect(await lines(response)).toMatchObject([
+    expect(await readEvents(response)).toMatchObject([
       { type: "ADDED", object: { metadata: { name: "a" } } },
       { type: "ERROR", object: { kind: "Status", code: 410, reason: "Expired" } },
     ]);
@@ -337,11 +357,11 @@ describe("watches", () => {
     server.core.events = async function* () {
       throw badRequest("field label not supported: x");
     };
-    expect((await server.fetch(`${pods}?watch=1&fieldSelector=x=y`)).status).toBe(400);
+    expect((await server.fetch(`${podsPath}?watch=1&fieldSelector=x=y`)).status).toBe(400);
     server.core.events = () => {
       throw badRequest("at once");
     };
-    expect((await server.fetch(`${pods}?watch=1`)).status).toBe(400);
+    expect((await server.fetch(`${podsPath}?watch=1`)).status).toBe(400);
   });
 
   test("an expired resourceVersion is reported as an event, even as the first one", async () => {
@@ -350,9 +370,9 @@ describe("watches", () => {
     server.core.events = async function* () {
       throw new StatusError(410, "Expired", "too old resource version: 1 (9)");
     };
-    const response = await server.fetch(`${pods}?watch=true&resourceVersion=1`);
+    const response = await server.fetch(`${podsPath}?watch=true&resourceVersion=1`);
     expect(response.status).toBe(200);
-    expect(await lines(response)).toMatchObject([{ type: "ERROR", object: { code: 410, reason: "Expired" } }]);
+    expect(await readEvents(response)).toMatchObject([{ type: "ERROR", object: { code: 410, reason: "Expired" } }]);
   });
 
   test("over WebSocket, each event is a text frame, and a rejection is an HTTP response", async () => {
@@ -363,7 +383,7 @@ describe("watches", () => {
     };
     // Dashboards request this subprotocol. It has no effect on a watch, but the server echoes it.
     const protocol = "base64.binary.k8s.io";
-    const result = await server.upgrade(`${pods}?watch=1`, { "sec-websocket-protocol": protocol });
+    const result = await server.upgrade(`${podsPath}?watch=1`, { "sec-websocket-protocol": protocol });
     if (!("protocol" in result)) throw new Error("the upgrade was rejected");
     const frames: { type: string; object: { kind: string } }[] = [];
     const send = async (frame: Uint8Array) => void frames.push(JSON.parse(new TextDecoder().decode(frame)));
@@ -373,7 +393,7 @@ describe("watches", () => {
     expect([result.protocol, result.sendsText]).toEqual([protocol, true]);
     expect(frames.map(({ type, object }) => `${type} ${object.kind}`)).toEqual(["ADDED Pod", "DELETED Pod"]);
     expect(await closed.promise).toBe(1000);
-    const rejected = await server.upgrade(`${pods}/a/status?watch=1`);
+    const rejected = await server.upgrade(`${podsPath}/a/status?watch=1`);
     expect(rejected instanceof Response && rejected.status).toBe(400);
   });
 
@@ -387,7 +407,7 @@ describe("watches", () => {
     });
     let disconnects = 0;
     const watch = async () => {
-      const response = await clock.complete(server.fetch(`${pods}?watch=true`), 1000);
+      const response = await clock.complete(server.fetch(`${podsPath}?watch=true`), 1000);
       setResponseAborter(response, () => disconnects++);
       return response;
     };
@@ -399,9 +419,9 @@ describe("watches", () => {
     expect(disconnects).toBe(0);
     await clock.advance(2000);
     expect(disconnects).toBe(1);
-    const quick = await watch();
+    const quickWatch = await watch();
     server.core.watches[1]?.request.dropped?.();
-    notifyWritten(quick);
+    notifyWritten(quickWatch);
     await clock.advance(60_000);
     expect(disconnects).toBe(1);
   });
@@ -414,7 +434,7 @@ describe("watches", () => {
       ended = true;
       yield* [];
     };
-    const response = await server.fetch(`${pods}?watch=true`);
+    const response = await server.fetch(`${podsPath}?watch=true`);
     expect(response.status).toBe(200);
     await response.body?.cancel();
     await until(() => ended, "the watch ends");
@@ -430,10 +450,10 @@ describe("watches", () => {
       ended = true;
       yield* [];
     };
-    const reader = (await server.fetch(`${pods}?watch=true`)).body?.getReader();
-    const waiting = reader?.read();
+    const reader = (await server.fetch(`${podsPath}?watch=true`)).body?.getReader();
+    const pendingRead = reader?.read();
     await reader?.cancel();
-    expect((await waiting)?.done).toBe(true);
+    expect((await pendingRead)?.done).toBe(true);
     await until(() => ended, "the watch ends");
     // The watch's cleanup finishes within a few microtasks.
     for (let turn = 0; turn < 10; turn++) await Promise.resolve();
@@ -449,7 +469,7 @@ describe("watches", () => {
         yield { type: "ADDED" as const, object: pod(`p${produced}`) };
       }
     };
-    const response = await server.fetch(`${pods}?watch=true`);
+    const response = await server.fetch(`${podsPath}?watch=true`);
     const reader = response.body?.getReader();
     await reader?.read();
     await reader?.read();
@@ -463,7 +483,7 @@ describe("watches", () => {
       await new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
       yield* [];
     };
-    const response = await server.fetch(`${pods}?watch=true&timeoutSeconds=1`);
+    const response = await server.fetch(`${podsPath}?watch=true&timeoutSeconds=1`);
     expect(await response.text()).toBe("");
   });
 
@@ -473,7 +493,7 @@ describe("watches", () => {
       yield { type: "ADDED", object: pod("a") };
       yield { type: "MODIFIED", object: pod("a") };
     };
-    const [first, second] = await lines(await server.fetch(`${pods}?watch=true`, { headers: table }));
+    const [first, second] = await readEvents(await server.fetch(`${podsPath}?watch=true`, { headers: tableHeaders }));
     expect(first.object.columnDefinitions.length).toBeGreaterThan(1);
     expect(second.object.columnDefinitions).toBeNull();
     expect(second.object.rows).toHaveLength(1);

@@ -5,7 +5,7 @@ import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { authorize } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import { WorkThrottle } from "../work_throttle.ts";
-import { unauthorized } from "./authentication.ts";
+import { unauthorizedError } from "./authentication.ts";
 import { negotiate } from "./codec/negotiate.ts";
 import { prettyPrinted } from "./codec/pretty_json.ts";
 import { Discovery } from "./discovery.ts";
@@ -32,10 +32,11 @@ export interface ApiHandler extends HttpHandler {
 }
 
 /** Indents the response if the client requested it. */
-const pretty = ({ env }: Context<Bindings>, response: Response | Promise<Response>) => prettyPrinted(env.url, response);
+const prettyPrint = ({ env }: Context<Bindings>, response: Response | Promise<Response>) =>
+  prettyPrinted(env.url, response);
 
 /** Subresources that upgrade a GET or POST to a stream to a node (see streams/pod_upgrade.ts). */
-const streams = new Set(["exec", "attach", "portforward"]);
+const streamSubresources = new Set(["exec", "attach", "portforward"]);
 
 /**
  * Creates the API server's HTTP handler. The handler routes Kubernetes' paths and chooses the response format (Table,
@@ -50,7 +51,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   const openApi = new OpenApiRoutes(options.kinds, discovery, version, options.clock);
   const app = new Hono<Bindings>({ strict: false });
 
-  app.onError((error, context) => pretty(context, toErrorResponse(error, options, context.req.header("accept"))));
+  app.onError((error, context) => prettyPrint(context, toErrorResponse(error, options, context.req.header("accept"))));
 
   const serveUser = (
     { env, req: { raw } }: Context<Bindings>,
@@ -81,7 +82,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
     });
   const authenticated = (handle: AuthenticatedRoute): Route =>
     withIdentity((context, caller) => {
-      if (!caller) throw unauthorized();
+      if (!caller) throw unauthorizedError();
       return serveUser(context, caller, (identity) => handle(context, identity));
     });
   /** Authorizes a non-resource URL by its path. */
@@ -133,7 +134,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
     Promise.resolve(response).then((resolved) =>
       resolved.headers.get("content-type")?.includes("as=")
         ? withEtag(context.req.raw, resolved)
-        : pretty(context, resolved),
+        : prettyPrint(context, resolved),
     );
   getWithFreshKinds("/api", (context) =>
     discoveryResponse(context, discovery.core(accept(context), context.env.url.host)),
@@ -146,13 +147,14 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   getWithFreshKinds("/apis/:group", (context) => {
     const name = context.req.param("group") ?? "";
     const local = discovery.group(name);
-    return pretty(context, aggregator?.withVersions(name, local) ?? local);
+    return prettyPrint(context, aggregator?.withVersions(name, local) ?? local);
   });
-  get("/api/:version", (context) => pretty(context, discovery.resources("", context.req.param("version") ?? "")));
+  get("/api/:version", (context) => prettyPrint(context, discovery.resources("", context.req.param("version") ?? "")));
   getWithFreshKinds("/apis/:group/:version", async (context, identity) => {
     const [group = "", version = ""] = [context.req.param("group"), context.req.param("version")];
     const extension = aggregator?.find(group, version);
-    if (!extension || discovery.kindsOf(group, version)) return pretty(context, discovery.resources(group, version));
+    if (!extension || discovery.kindsOf(group, version))
+      return prettyPrint(context, discovery.resources(group, version));
     return expectResponse(await aggregator?.proxy(extension, context.req.raw, identity, context.env.peer));
   });
   getWithFreshKinds("/openapi/v2", async (context) => openApi.v2(context.req.raw, await aggregator?.definitions()));
@@ -164,8 +166,8 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
     if (!extension) return local;
     return expectResponse(await aggregator?.proxy(extension, context.req.raw, identity, context.env.peer));
   });
-  get("/", (context) => pretty(context, jsonResponse(200, { paths: rootPaths(discovery) })));
-  const resources = authenticated(async (context, identity) => {
+  get("/", (context) => prettyPrint(context, jsonResponse(200, { paths: rootPaths(discovery) })));
+  const resourceRoute = authenticated(async (context, identity) => {
     const { env, req } = context;
     let resource = resourceRequest(options, req.raw, env, identity);
     if (!resource) {
@@ -177,14 +179,14 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
     env.path = resource.path;
     return serveResourceRequest(env.core ? { ...options, core: env.core } : options, resource, env.peer);
   });
-  app.all("/api/*", resources);
-  app.all("/apis/*", resources);
+  app.all("/api/*", resourceRoute);
+  app.all("/apis/*", resourceRoute);
   app.notFound(authenticated(authorizedByPath(pathNotFound)));
 
   const upgrade = async (request: Request, ctx: RequestContext) => {
     const { peer } = ctx;
     const caller = await options.authenticate(request, peer);
-    if (caller === undefined) throw unauthorized();
+    if (caller === undefined) throw unauthorizedError();
     const effective = effectiveUser(options, request, caller);
     const { identity } = effective;
     return control.serveUpgrade(
@@ -193,15 +195,15 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
       identity,
       async () => {
         if ("rejection" in effective) throw effective.rejection;
-        const found = resourceRequest(options, request, ctx, identity);
-        if (!found) {
+        const resource = resourceRequest(options, request, ctx, identity);
+        if (!resource) {
           authorizeUnknown(options, request, ctx, identity);
           return forwardToAggregator(options, request, ctx, identity);
         }
-        ctx.path = found.path;
-        if (isProxyPath(found.path)) return serveProxy(options, found, peer);
-        const isWatchRequest = isWatch(request.method, found.path, queryOf(ctx.url));
-        return isWatchRequest ? upgradeWatch(options, found) : upgradePod(options, found);
+        ctx.path = resource.path;
+        if (isProxyPath(resource.path)) return serveProxy(options, resource, peer);
+        const isWatchRequest = isWatch(request.method, resource.path, queryOf(ctx.url));
+        return isWatchRequest ? upgradeWatch(options, resource) : upgradePod(options, resource);
       },
       caller,
     );
@@ -299,19 +301,19 @@ function expectResponse(response: Response | ProtocolSwitch | undefined): Respon
   );
 }
 
-async function serveResourceRequest(options: HttpContext, found: ResourceRequest, peer: Peer): Promise<Response> {
-  const { plural, group, subresource } = found.path;
-  if (isProxyPath(found.path)) return expectResponse(await serveProxy(options, found, peer));
+async function serveResourceRequest(options: HttpContext, resource: ResourceRequest, peer: Peer): Promise<Response> {
+  const { plural, group, subresource } = resource.path;
+  if (isProxyPath(resource.path)) return expectResponse(await serveProxy(options, resource, peer));
   if (group === "" && plural === "pods" && subresource !== undefined) {
-    const { request, path, identity } = found;
-    if (subresource === "log" && request.method === "GET") return serveLog(options, found);
-    if (subresource === "log" || streams.has(subresource)) {
+    const { request, path, identity } = resource;
+    if (subresource === "log" && request.method === "GET") return serveLog(options, resource);
+    if (subresource === "log" || streamSubresources.has(subresource)) {
       authorize(options.authorizer, attributesOf(path, request.method, {}, identity));
       if (subresource === "log") throw methodNotAllowed();
       throw badRequest("Upgrade request required: this is a stream, open it as a WebSocket");
     }
   }
-  return serveResource(options, found);
+  return serveResource(options, resource);
 }
 
 function toErrorResponse(error: unknown, { log, kinds }: HttpOptions, accept?: string): Response {

@@ -33,11 +33,11 @@ export function createAuthenticator(tokens: Pick<BearerTokens, "identityOf">): A
 }
 
 function requireIdentity(identity: Identity | undefined): Identity {
-  if (identity === undefined) throw unauthorized();
+  if (identity === undefined) throw unauthorizedError();
   return identity;
 }
 
-export function unauthorized(): StatusError {
+export function unauthorizedError(): StatusError {
   return new StatusError(401, "Unauthorized", "Unauthorized");
 }
 
@@ -45,15 +45,17 @@ function bearerToken(request: Request): string | undefined {
   const header = request.headers.get("authorization");
   if (header !== null) {
     const match = /^Bearer +(\S+) *$/i.exec(header);
-    if (!match) throw unauthorized();
+    if (!match) throw unauthorizedError();
     return match[1];
   }
-  const offered = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((offer) => offer.trim());
-  const encoded = offered.find((offer) => offer.startsWith(webSocketTokenPrefix))?.slice(webSocketTokenPrefix.length);
-  if (encoded === undefined) return undefined;
+  const subprotocols = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((offer) => offer.trim());
+  const encodedToken = subprotocols
+    .find((offer) => offer.startsWith(webSocketTokenPrefix))
+    ?.slice(webSocketTokenPrefix.length);
+  if (encodedToken === undefined) return undefined;
   try {
-    return atob(encoded.replaceAll("-", "+").replaceAll("_", "/"));
+    return atob(encodedToken.replaceAll("-", "+").replaceAll("_", "/"));
   } catch {
-    throw unauthorized();
+    throw unauthorizedError();
   }
 }

@@ -105,9 +105,9 @@ test("OpenAPI v2 includes a custom resource and its fields", async () => {
 
   const fetchV2 = (etag: string | null) => fetch("/openapi/v2", { headers: { "if-none-match": etag ?? "" } });
   expect((await fetchV2(first.headers.get("etag"))).status).toBe(304);
-  const unserved = [{ op: "replace", path: "/spec/versions/0/served", value: false }];
-  const where = { name: "boats.example.com", patchType: "application/json-patch+json" };
-  await cluster.send("patch", "customresourcedefinitions", where, unserved);
+  const stopServingPatch = [{ op: "replace", path: "/spec/versions/0/served", value: false }];
+  const patchTarget = { name: "boats.example.com", patchType: "application/json-patch+json" };
+  await cluster.send("patch", "customresourcedefinitions", patchTarget, stopServingPatch);
   const later = await (await fetchV2(first.headers.get("etag"))).json();
   const removedDefinitions = Object.keys(definitions).filter((name) => !(name in later.definitions));
   expect(removedDefinitions).toEqual(["com.example.v1beta1.Boat", "com.example.v1beta1.BoatList"]);
@@ -118,8 +118,8 @@ test("OpenAPI v2 includes a custom resource and its fields", async () => {
 test("an integer above 2^53 is preserved in the store, in patches and in every response format", async () => {
   const { fetch } = await serverWithBoats();
   const path = "/apis/example.com/v1/namespaces/default/boats";
-  const send = async (method: string, at: string, type: string, body: string) =>
-    (await fetch(at, { method, body, headers: { "content-type": type } })).text();
+  const send = async (method: string, url: string, type: string, body: string) =>
+    (await fetch(url, { method, body, headers: { "content-type": type } })).text();
   const boat = (oars: string) =>
     `{"apiVersion":"example.com/v1","kind":"Boat","metadata":{"name":"ark"},"spec":{"oars":${oars}}}`;
   expect(await send("POST", path, "application/json", boat("9007199254740993"))).toContain('"oars":9007199254740993}');

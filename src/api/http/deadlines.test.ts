@@ -5,7 +5,7 @@ import { Deadlines } from "./deadlines.ts";
 test("an expired deadline fires once, and the clock is not read while there are no deadlines", async () => {
   const clock = new VirtualClock();
   let clockReads = 0;
-  const counting = {
+  const countingClock = {
     now: () => clock.now(),
     schedule: clock.schedule.bind(clock),
     monotonicMs: () => {
@@ -13,7 +13,7 @@ test("an expired deadline fires once, and the clock is not read while there are 
       return clock.monotonicMs();
     },
   };
-  const deadlines = new Deadlines(counting);
+  const deadlines = new Deadlines(countingClock);
   deadlines.add(1000, () => expect.unreachable()).cancel();
   await clock.advance(5000);
   expect(clockReads).toBe(0);

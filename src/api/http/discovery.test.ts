@@ -1,12 +1,15 @@
 import { expect, test } from "bun:test";
 import { testServer } from "./http.test_support.ts";
 
-const aggregated = (version: string) => `application/json;g=apidiscovery.k8s.io;v=${version};as=APIGroupDiscoveryList`;
+const aggregatedMediaType = (version: string) =>
+  `application/json;g=apidiscovery.k8s.io;v=${version};as=APIGroupDiscoveryList`;
 
 test.each(["v2", "v2beta1"])("aggregated discovery responds in the requested version: %s", async (version) => {
   const server = testServer();
-  const response = await server.fetch("/apis", { headers: { accept: `${aggregated(version)},application/json` } });
-  expect(response.headers.get("content-type")).toBe(aggregated(version));
+  const response = await server.fetch("/apis", {
+    headers: { accept: `${aggregatedMediaType(version)},application/json` },
+  });
+  expect(response.headers.get("content-type")).toBe(aggregatedMediaType(version));
   const body = await response.json();
   expect(body).toMatchObject({ kind: "APIGroupDiscoveryList", apiVersion: `apidiscovery.k8s.io/${version}` });
   const apps = body.items.find((group: { metadata: { name: string } }) => group.metadata.name === "apps");
@@ -27,8 +30,10 @@ test.each(["v2", "v2beta1"])("aggregated discovery responds in the requested ver
 
 test("discovery uses the first supported Accept type, and plain JSON selects legacy discovery", async () => {
   const server = testServer();
-  const both = await server.fetch("/api", { headers: { accept: `${aggregated("v2")},${aggregated("v2beta1")}` } });
-  expect(both.headers.get("content-type")).toBe(aggregated("v2"));
+  const both = await server.fetch("/api", {
+    headers: { accept: `${aggregatedMediaType("v2")},${aggregatedMediaType("v2beta1")}` },
+  });
+  expect(both.headers.get("content-type")).toBe(aggregatedMediaType("v2"));
   expect(await (await server.fetch("/api")).json()).toMatchObject({ kind: "APIVersions", versions: ["v1"] });
   const groups = await (await server.fetch("/apis", { headers: { accept: "application/json" } })).json();
   expect(groups.groups.map((group: { name: string }) => group.name)).toContain("apps");
@@ -79,7 +84,7 @@ test("storageVersionHash is the same for every version of a resource", async () 
 
 test("aggregated discovery returns 304 only for a matching ETag", async () => {
   const server = testServer();
-  const accept = aggregated("v2");
+  const accept = aggregatedMediaType("v2");
   const first = await server.fetch("/apis", { headers: { accept } });
   const etag = first.headers.get("etag") ?? "";
   expect([first.headers.get("vary"), etag.length]).toEqual(["Accept", 66]);

@@ -5,10 +5,10 @@ import { type ApiGroup, groupsOf, subresourcesOf, verbsOf } from "./api_resource
 import { notAcceptable, parseAccept } from "./codec/negotiate.ts";
 import { jsonResponse, pathNotFound } from "./respond.ts";
 
-type Aggregated = "v2" | "v2beta1";
+type AggregatedVersion = "v2" | "v2beta1";
 
 /** The client's preferred discovery format. Plain JSON selects legacy discovery. */
-function negotiateFormat(accept: string | null): Aggregated | "legacy" {
+function negotiateFormat(accept: string | null): AggregatedVersion | "legacy" {
   for (const { type, parameters } of parseAccept(accept)) {
     if (type !== "application/json" && type !== "*/*" && type !== "application/*") continue;
     const { as, g, v } = parameters;
@@ -40,7 +40,7 @@ export class Discovery {
   /** GET /api. `serverAddress` is the host that the client used. */
   core(accept: string | null, serverAddress: string): Response {
     const format = negotiateFormat(accept);
-    if (format !== "legacy") return this.#aggregated(format, (group) => group.name === "");
+    if (format !== "legacy") return this.#aggregatedResponse(format, (group) => group.name === "");
     const versions = this.#groups.find((group) => group.name === "")?.versions.map(({ version }) => version) ?? [];
     return jsonResponse(200, {
       kind: "APIVersions",
@@ -52,7 +52,7 @@ export class Discovery {
   /** GET /apis. */
   groups(accept: string | null): Response {
     const format = negotiateFormat(accept);
-    if (format !== "legacy") return this.#aggregated(format, (group) => group.name !== "");
+    if (format !== "legacy") return this.#aggregatedResponse(format, (group) => group.name !== "");
     const groups = this.#groups.filter(({ name }) => name !== "").map(apiGroup);
     return jsonResponse(200, { kind: "APIGroupList", apiVersion: "v1", groups });
   }
@@ -88,7 +88,7 @@ export class Discovery {
     return this.#groups.flatMap(({ name, versions }) => versions.map((version) => ({ group: name, ...version })));
   }
 
-  #aggregated(format: Aggregated, isIncluded: (group: ApiGroup) => boolean): Response {
+  #aggregatedResponse(format: AggregatedVersion, isIncluded: (group: ApiGroup) => boolean): Response {
     const items = this.#groups.filter(isIncluded).map(({ name, versions }) => ({
       metadata: name === "" ? { creationTimestamp: null } : { name, creationTimestamp: null },
       versions: versions.map(({ version, kinds }) => ({

@@ -20,7 +20,7 @@ const pairs = [
   ["/apis/apps/v1/deployments", "/apis/appz/v1/deployments"],
 ] as const;
 /** Matches the path segments that differ within a pair. They are masked before the responses are compared. */
-const names = /\b(secret[sz]|exe[ck]|lo[gk]|app[sz]|default|absent)\b/g;
+const differingSegments = /\b(secret[sz]|exe[ck]|lo[gk]|app[sz]|default|absent)\b/g;
 
 const requests: readonly (readonly [string, RequestInit])[] = [
   ["", {}],
@@ -40,7 +40,7 @@ test.each(pairs)("%s is rejected in the same way as %s", async (present, absent)
     const [existing, missing] = await Promise.all(
       [present, absent].map(async (path) => {
         const response = await server.fetch(path + query, init);
-        return [response.status, (await response.text()).replace(names, "*")];
+        return [response.status, (await response.text()).replace(differingSegments, "*")];
       }),
     );
     expect(existing).toEqual(missing);

@@ -32,29 +32,29 @@ test("without impersonation headers, the identity is unchanged", () => {
 });
 
 test("each impersonated attribute requires a separate permission", () => {
-  const all = authorizer("*");
+  const allowAll = authorizer("*");
   const headers = {
     "Impersonate-User": "jane",
     "Impersonate-Group": joinHeaderValues(["clerks", "cn=night, o=shop"]),
     "Impersonate-Uid": "7",
     "Impersonate-Extra-Example.com%2fReason": "audit",
   };
-  expect(impersonate(headers, all)).toEqual({
+  expect(impersonate(headers, allowAll)).toEqual({
     name: "jane",
     groups: ["clerks", "cn=night, o=shop", "system:authenticated"],
     uid: "7",
     extra: { "example.com/reason": ["audit"] },
   });
-  expect(all.checked).toEqual([
+  expect(allowAll.checked).toEqual([
     "users/jane",
     "groups/clerks",
     "groups/cn=night, o=shop",
     "userextras/example.com/reason/audit",
     "uids/7",
   ]);
-  for (const missing of all.checked) {
-    const rest = authorizer(...all.checked.filter((permission) => permission !== missing));
-    expect(() => impersonate(headers, rest)).toThrow(StatusError);
+  for (const missing of allowAll.checked) {
+    const allowAllButOne = authorizer(...allowAll.checked.filter((permission) => permission !== missing));
+    expect(() => impersonate(headers, allowAllButOne)).toThrow(StatusError);
   }
   expect(() => impersonate({ "impersonate-user": "jane" }, authorizer())).toThrow(
     'users "jane" is forbidden: User "ann" cannot impersonate resource "users" in API group "" at the cluster scope',

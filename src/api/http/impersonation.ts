@@ -15,34 +15,36 @@ const serviceAccountName = /^system:serviceaccount:([^:]+):([^:]+)$/;
  */
 export function impersonatedIdentity({ headers }: Request, identity: Identity, authorizer: Authorizer): Identity {
   const user = headers.get("impersonate-user") ?? "";
-  const group = headers.get("impersonate-group");
+  const groupHeader = headers.get("impersonate-group");
   const uid = headers.get("impersonate-uid");
   if (user === "") {
-    if (group !== null || uid !== null || [...headers.keys()].some((header) => header.startsWith(extraPrefix)))
+    if (groupHeader !== null || uid !== null || [...headers.keys()].some((header) => header.startsWith(extraPrefix)))
       throw badRequest("requested a group, a uid or extra without impersonating a user: set Impersonate-User too");
     return identity;
   }
-  const check = (
+  const authorizeImpersonation = (
     resource: string,
     name: string,
     rest: { group?: string; subresource?: string; namespace?: string } = {},
   ) => authorize(authorizer, { identity, verb: "impersonate", group: "", resource, name, ...rest });
   const [, namespace, account] = serviceAccountName.exec(user) ?? [];
-  if (namespace !== undefined && account !== undefined) check("serviceaccounts", account, { namespace });
-  else check("users", user);
-  const groups = splitHeaderValues(group);
-  for (const each of groups) check("groups", each);
+  if (namespace !== undefined && account !== undefined)
+    authorizeImpersonation("serviceaccounts", account, { namespace });
+  else authorizeImpersonation("users", user);
+  const groups = splitHeaderValues(groupHeader);
+  for (const each of groups) authorizeImpersonation("groups", each);
   const authenticationGroup = "authentication.k8s.io";
   const extra: Record<string, string[]> = {};
   for (const [header, value] of headers) {
     if (!header.startsWith(extraPrefix)) continue;
-    const key = decoded(header.slice(extraPrefix.length));
+    const key = decodeKey(header.slice(extraPrefix.length));
     extra[key] = [...splitHeaderValues(value)];
-    for (const each of extra[key]) check("userextras", each, { group: authenticationGroup, subresource: key });
+    for (const each of extra[key])
+      authorizeImpersonation("userextras", each, { group: authenticationGroup, subresource: key });
   }
-  if (uid !== null) check("uids", uid, { group: authenticationGroup });
+  if (uid !== null) authorizeImpersonation("uids", uid, { group: authenticationGroup });
 
-  const effectiveGroups = group === null && namespace !== undefined ? serviceAccountGroups(namespace) : groups;
+  const effectiveGroups = groupHeader === null && namespace !== undefined ? serviceAccountGroups(namespace) : groups;
   const impersonated: Identity = {
     name: user,
     groups: effectiveGroups,
@@ -54,7 +56,7 @@ export function impersonatedIdentity({ headers }: Request, identity: Identity, a
   return effectiveGroups.includes("system:unauthenticated") ? impersonated : withAuthenticated(impersonated);
 }
 
-function decoded(key: string): string {
+function decodeKey(key: string): string {
   try {
     return decodeURIComponent(key);
   } catch {

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Authorizer } from "../authorization.ts";
 import type { Identity } from "../core.ts";
-import { unauthorized } from "./authentication.ts";
+import { unauthorizedError } from "./authentication.ts";
 import { createKubeletHandler } from "./kubelet_handler.ts";
 
 /**
@@ -12,7 +12,7 @@ const handler = createKubeletHandler({
   nodeName: "boat",
   authenticate: (request) => {
     const name = request.headers.get("authorization")?.replace("Bearer ", "");
-    if (name === "wrong") throw unauthorized();
+    if (name === "wrong") throw unauthorizedError();
     return name === undefined ? undefined : ({ name, groups: [] } satisfies Identity);
   },
   authorizer: {

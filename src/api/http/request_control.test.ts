@@ -38,8 +38,11 @@ test("a slow request gets 504 after 60 seconds, or after the client's shorter ti
   expect(await statusAfter("?timeout=1m30s", 59_000)).toBe(0);
   expect(await statusAfter("?timeout=1500ms", 2000)).toBe(504);
   for (const path of [`${pods}/web`, "/version"]) {
-    const wrong = await fetch(`${path}?timeout=soon`);
-    expect([wrong.status, (await wrong.json()).message]).toEqual([400, "invalid timeout specified in the request URL"]);
+    const response = await fetch(`${path}?timeout=soon`);
+    expect([response.status, (await response.json()).message]).toEqual([
+      400,
+      "invalid timeout specified in the request URL",
+    ]);
   }
 });
 
@@ -122,9 +125,9 @@ test("the audit log contains only what its policy specifies", async () => {
     data: { word: "c2VzYW1l" },
   });
   const created = await fetch("/api/v1/namespaces/default/secrets", { method: "POST", headers: json, body });
-  const [secret] = events();
-  expect(JSON.stringify(secret)).not.toContain("c2VzYW1l");
-  expect(secret).toMatchObject({
+  const [secretEvent] = events();
+  expect(JSON.stringify(secretEvent)).not.toContain("c2VzYW1l");
+  expect(secretEvent).toMatchObject({
     kind: "Event",
     apiVersion: "audit.k8s.io/v1",
     level: "Metadata",
@@ -142,9 +145,9 @@ test("the audit log contains only what its policy specifies", async () => {
   expect(server.events()).toMatchObject([{ user: { username: "system:anonymous" }, responseStatus: { code: 401 } }]);
 
   await fetch(`${pods}/web`, { method: "PUT", headers: json, body: JSON.stringify(pod("web", { metadata })) });
-  const [changed] = events();
-  expect(changed.requestObject.metadata).toEqual({ name: "web" });
-  expect(changed.responseObject.metadata).toEqual({ name: "web" });
+  const [updateEvent] = events();
+  expect(updateEvent.requestObject.metadata).toEqual({ name: "web" });
+  expect(updateEvent.responseObject.metadata).toEqual({ name: "web" });
 });
 
 test("a forbidden impersonation is audited under the real user's name", async () => {
@@ -167,9 +170,9 @@ test("Secrets and tokens are never written to the audit log, whatever the policy
     "/apis/authentication.k8s.io/v1/tokenreviews",
   ]) {
     expect((await fetch(path, { method: "POST", headers: json, body })).status).toBe(200);
-    const written = events();
-    expect(written.map(({ level }) => level)).toEqual(["Metadata", "Metadata"]);
-    expect(JSON.stringify(written)).not.toContain("c2VzYW1l");
+    const auditEvents = events();
+    expect(auditEvents.map(({ level }) => level)).toEqual(["Metadata", "Metadata"]);
+    expect(JSON.stringify(auditEvents)).not.toContain("c2VzYW1l");
   }
   await fetch("/api/v1/namespaces/default/configmaps", { method: "POST", headers: json, body });
   expect(JSON.stringify(events())).toContain("c2VzYW1l");

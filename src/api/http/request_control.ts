@@ -5,8 +5,8 @@ import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { durationMs } from "../../kinds/meta/timestamp.ts";
 import { type Attributes, isMaster } from "../authorization.ts";
 import type { Identity } from "../core.ts";
-import type { Admitted, FlowControl, PriorityLevelMetrics } from "../flowcontrol/flow_control.ts";
-import { anonymous, unauthorized } from "./authentication.ts";
+import type { AdmissionTicket, FlowControl, PriorityLevelMetrics } from "../flowcontrol/flow_control.ts";
+import { anonymous, unauthorizedError } from "./authentication.ts";
 import { Deadlines } from "./deadlines.ts";
 import type { HttpOptions } from "./options.ts";
 import type { RequestContext } from "./request_context.ts";
@@ -15,25 +15,25 @@ import { RequestMetrics } from "./request_metrics.ts";
 import { attributesOf, isTrue, queryOf } from "./resource_routes.ts";
 import { errorResponse } from "./respond.ts";
 
-type Upgraded = WebSocketAccept | ProtocolSwitch | Response;
+type UpgradeResult = WebSocketAccept | ProtocolSwitch | Response;
 
 /** The default of kube-apiserver's --request-timeout. */
 const maxTimeoutMs = 60_000;
 /** Requests that take longer are logged. */
 const slowMs = 1000;
-const streams = new Set(["attach", "exec", "log", "portforward", "proxy"]);
+const streamingSubresources = new Set(["attach", "exec", "log", "portforward", "proxy"]);
 
 export class RequestControl {
   readonly metrics = new RequestMetrics();
   readonly #options: HttpOptions;
   readonly #deadlines: Deadlines;
-  readonly #idStart: string;
-  #ids = 0;
+  readonly #idPrefix: string;
+  #idCounter = 0;
 
   constructor(options: HttpOptions) {
     this.#options = options;
     this.#deadlines = new Deadlines(options.clock);
-    this.#idStart = uuid(options.random).slice(0, -12);
+    this.#idPrefix = uuid(options.random).slice(0, -12);
   }
 
   /**
@@ -41,8 +41,8 @@ export class RequestControl {
    * would cost more than authenticating the request.
    */
   #nextId(): string {
-    this.#ids++;
-    return this.#idStart + this.#ids.toString(16).padStart(12, "0");
+    this.#idCounter++;
+    return this.#idPrefix + this.#idCounter.toString(16).padStart(12, "0");
   }
 
   begin(request: Request, peer: RequestContext["peer"]): RequestContext {
@@ -82,7 +82,7 @@ export class RequestControl {
     return new Promise((resolve, reject) => {
       const onTimeout = () => {
         ctx.isTimedOut = true;
-        resolve(this.finish(ctx, request, errorResponse(timedOut())));
+        resolve(this.finish(ctx, request, errorResponse(timeoutError())));
       };
       const deadline = ctx.isStream ? undefined : this.#deadlines.add(ctx.receivedMs + timeoutOf(ctx), onTimeout);
       Promise.resolve(pending).then((response) => {
@@ -126,29 +126,29 @@ export class RequestControl {
     const { audit } = this.#options;
     const { isStream } = ctx;
     const attributes = requestAttributes(request.method, ctx, identity);
-    let admitted: Admitted | undefined;
+    let admitted: AdmissionTicket | undefined;
     if (flowControl) {
       const admission = flowControl.admit(attributes, isStream);
       admitted = admission instanceof Promise ? await admission : admission;
       ctx.admittedMs = this.#options.clock.monotonicMs();
       ctx.flow = admitted;
     }
-    const record = audit?.begin(ctx, request, attributes, caller);
+    const auditRecord = audit?.begin(ctx, request, attributes, caller);
     try {
       const response = await handle();
-      if (ctx.isTimedOut) throw timedOut();
-      if (isStream || record) {
-        record?.responded(response.status, isStream);
+      if (ctx.isTimedOut) throw timeoutError();
+      if (isStream || auditRecord) {
+        auditRecord?.responded(response.status, isStream);
         const { leave } = admitted ?? {};
         admitted = undefined;
         whenWritten(response, () => {
           leave?.();
-          record?.written();
+          auditRecord?.written();
         });
       }
       return response;
     } catch (error) {
-      record?.failed(error);
+      auditRecord?.failed(error);
       throw error;
     } finally {
       admitted?.leave();
@@ -160,24 +160,24 @@ export class RequestControl {
     ctx: RequestContext,
     request: Request,
     identity: Identity,
-    handle: () => Promise<Upgraded>,
+    handle: () => Promise<UpgradeResult>,
     caller = identity,
-  ): Promise<Upgraded> {
+  ): Promise<UpgradeResult> {
     const { flowControl, audit } = this.#options;
     const attributes = requestAttributes(request.method, ctx, identity);
     const admitted = flowControl && !isMaster(identity) ? await flowControl.admit(attributes, true) : undefined;
-    const record = audit?.begin(ctx, request, attributes, caller);
-    let response: Upgraded;
+    const auditRecord = audit?.begin(ctx, request, attributes, caller);
+    let response: UpgradeResult;
     try {
       response = await handle();
     } catch (error) {
-      record?.failed(error);
+      auditRecord?.failed(error);
       admitted?.leave();
       throw error;
     }
-    record?.responded(response instanceof Response ? response.status : 101, !(response instanceof Response));
+    auditRecord?.responded(response instanceof Response ? response.status : 101, !(response instanceof Response));
     const complete = () => {
-      record?.written();
+      auditRecord?.written();
       admitted?.leave();
     };
     if (response instanceof Response) complete();
@@ -191,7 +191,7 @@ export class RequestControl {
     return response;
   }
 
-  finish<Result extends Upgraded>(ctx: RequestContext, request: Request, response: Result): Result {
+  finish<Result extends UpgradeResult>(ctx: RequestContext, request: Request, response: Result): Result {
     const isSwitch = !(response instanceof Response);
     if (!isSwitch) {
       response.headers.set("audit-id", ctx.id);
@@ -205,7 +205,7 @@ export class RequestControl {
     // A request that failed authentication never reached `serve`, so audit it here.
     if (code === 401 && ctx.identity === undefined && this.#options.audit) {
       const attributes = requestAttributes(request.method, ctx, anonymous);
-      this.#options.audit.begin(ctx, request, attributes, anonymous)?.failed(unauthorized());
+      this.#options.audit.begin(ctx, request, attributes, anonymous)?.failed(unauthorizedError());
     }
     const { path, url, receivedMs } = ctx;
     const isStream = isSwitch || ctx.isStream;
@@ -242,7 +242,7 @@ function stepDurations(
 
 function isLongRunning(method: string, url: URL, path: ResourcePath | undefined): boolean {
   if (path === undefined) return false;
-  if (path.subresource !== undefined) return streams.has(path.subresource);
+  if (path.subresource !== undefined) return streamingSubresources.has(path.subresource);
   const hasWatchParameter =
     method === "GET" && url.search.includes("watch=") && isTrue(url.searchParams.get("watch") ?? "");
   return path.watch || hasWatchParameter;
@@ -270,7 +270,7 @@ export function validateTimeout({ url }: RequestContext): void {
     throw badRequest("invalid timeout specified in the request URL");
 }
 
-function timedOut(): StatusError {
+function timeoutError(): StatusError {
   return new StatusError(504, "Timeout", "Timeout: request did not complete within the allotted timeout", {});
 }
 

@@ -9,7 +9,7 @@ const methods: ReadonlySet<string> = new Set(["GET", "HEAD", "POST", "PUT", "PAT
 /** Histogram buckets in seconds, based on kube-apiserver's. */
 const buckets = [0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60];
 
-const terminations: ReadonlySet<number> = new Set([429, 504]);
+const terminationCodes: ReadonlySet<number> = new Set([429, 504]);
 
 interface RequestCounters {
   /** Response counts by status code. */
@@ -68,7 +68,7 @@ export class RequestMetrics {
       "# TYPE apiserver_request_terminations_total counter",
       ...[...this.#requests].flatMap(([labels, { codes }]) =>
         [...codes].flatMap(([code, count]) =>
-          terminations.has(code) ? [`apiserver_request_terminations_total{${labels},code="${code}"} ${count}`] : [],
+          terminationCodes.has(code) ? [`apiserver_request_terminations_total{${labels},code="${code}"} ${count}`] : [],
         ),
       ),
       ...this.#histogram("apiserver_request_duration_seconds", "Time until the response started, excluding streams."),

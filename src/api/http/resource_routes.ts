@@ -8,7 +8,7 @@ import { authorize, type ResourceAttributes } from "../authorization.ts";
 import type { CoreEvent, CoreRequest, Identity } from "../core.ts";
 import { subresourcesOf, verbsOf } from "./api_resources.ts";
 import { decodeObject, decodePatch, readBody } from "./codec/body.ts";
-import { compressed } from "./codec/compression.ts";
+import { compressResponse } from "./codec/compression.ts";
 import { negotiate, notAcceptable, protobufType, type Representation } from "./codec/negotiate.ts";
 import { prettyPrinted } from "./codec/pretty_json.ts";
 import { encodeWatchFrame } from "./codec/protobuf_encoder.ts";
@@ -49,13 +49,17 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
   const { request, url, path, kind, identity } = resource;
   const query = queryOf(url);
   const checkAccess = () => authorize(options.authorizer, attributesOf(path, request.method, query, identity));
-  const allowed =
+  const supportedVerbs =
     path.subresource === undefined
       ? verbsOf(kind)
       : (subresourcesOf(kind).find(({ name }) => name === path.subresource)?.verbs ?? []);
   // Offer tables only for resources that support "get". Reviews and evictions are never stored, so they have no table
   // columns.
-  const representation = negotiate(request.headers.get("accept"), allowed.includes("get"), kind.custom !== undefined);
+  const representation = negotiate(
+    request.headers.get("accept"),
+    supportedVerbs.includes("get"),
+    kind.custom !== undefined,
+  );
   if (!representation) {
     checkAccess();
     throw notAcceptable(["application/json", "application/yaml", ...(kind.custom ? [] : [protobufType])]);
@@ -63,7 +67,7 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
   if (isWatch(request.method, path, query)) return serveWatch(options, resource, query, representation);
 
   const verb = verbOf(request.method, path);
-  const isServed = verb !== undefined && allowed.includes(verb);
+  const isServed = verb !== undefined && supportedVerbs.includes(verb);
   // The ApiCore authorizes every call anyway. Checking here too rejects an unauthorized client before its body is read,
   // and before a 405 could reveal the supported verbs.
   if (!isServed || (verb !== "get" && verb !== "list")) checkAccess();
@@ -88,7 +92,7 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
     const { object, rest } = result;
     const listOptions = { includesKinds: kind.custom !== undefined };
     if (isLongList(object, rest !== undefined))
-      return compressed(
+      return compressResponse(
         request,
         await prettyPrinted(
           url,
@@ -104,12 +108,12 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
       bytes,
       warnings: result.warnings,
     });
-    return compressed(request, await prettyPrinted(url, response));
+    return compressResponse(request, await prettyPrinted(url, response));
   }
-  const represented = represent(result.object, resource, options, query, representation);
+  const responseObject = represent(result.object, resource, options, query, representation);
   if (format === "protobuf")
-    return compressed(request, protobufResponse(options.kinds, result.code, represented, result.warnings));
-  return prettyPrinted(url, objectResponse(result.code, represented, format, result.warnings));
+    return compressResponse(request, protobufResponse(options.kinds, result.code, responseObject, result.warnings));
+  return prettyPrinted(url, objectResponse(result.code, responseObject, format, result.warnings));
 }
 
 /**
@@ -126,14 +130,14 @@ async function bodyOf(
 ): Promise<Pick<CoreRequest, "body" | "decodeProblems" | "patchType">> {
   if (verb === "get" || verb === "list") return {};
   const body = await readBody(request);
-  const deletion = verb === "delete" || verb === "deletecollection";
-  if (deletion && body.length === 0) return { body: deleteOptionsOf(query) };
-  const expected = subresourcesOf(kind).find(({ name }) => name === path.subresource)?.kind ?? kind.kind;
+  const isDeletion = verb === "delete" || verb === "deletecollection";
+  if (isDeletion && body.length === 0) return { body: deleteOptionsOf(query) };
+  const objectKind = subresourcesOf(kind).find(({ name }) => name === path.subresource)?.kind ?? kind.kind;
   const context = {
     kinds: options.kinds,
     contentType: request.headers.get("content-type"),
-    expectedKind: deletion ? "DeleteOptions" : expected,
-    findDuplicates: query.fieldValidation !== "Ignore" && !deletion,
+    expectedKind: isDeletion ? "DeleteOptions" : objectKind,
+    findDuplicates: query.fieldValidation !== "Ignore" && !isDeletion,
   };
   if (body.length > throttledBodyBytes) await options.throttle.next(identity.name);
   if (verb === "patch") {
@@ -172,8 +176,8 @@ function represent(
 }
 
 function withoutItemKinds(list: ItemList): unknown {
-  const bare = ({ apiVersion: _, kind: __, ...item }: Readonly<Record<string, unknown>>) => item;
-  return { ...list, items: list.items.map((item) => (isRecord(item) ? bare(item) : item)) };
+  const withoutKind = ({ apiVersion: _, kind: __, ...item }: Readonly<Record<string, unknown>>) => item;
+  return { ...list, items: list.items.map((item) => (isRecord(item) ? withoutKind(item) : item)) };
 }
 
 export function isWatch(method: string, path: ResourcePath, query: Readonly<Record<string, string>>): boolean {
@@ -193,7 +197,7 @@ function serveWatch(
     .filter((part) => part !== undefined && part !== "")
     .join(",");
   const includeObject = parseIncludeObject(query.includeObject);
-  let first = true;
+  let isFirstEvent = true;
   const frame = (type: string, object: unknown) => encodeWatchFrame(options.kinds, type, object);
   const encode = (event: CoreEvent): Uint8Array => {
     if (format === "protobuf")
@@ -203,8 +207,8 @@ function serveWatch(
     if (as === "partial") object = toPartial(object, metaVersion);
     if (as === "table") {
       const nowMs = options.clock.now();
-      object = toTable(object, kind.columns, { includeObject, metaVersion, nowMs, columnDefinitions: first });
-      first = false;
+      object = toTable(object, kind.columns, { includeObject, metaVersion, nowMs, columnDefinitions: isFirstEvent });
+      isFirstEvent = false;
     }
     return encoder.encode(`${stringifyJson({ type: event.type, object })}\n`);
   };
@@ -256,19 +260,19 @@ export function attributesOf(
 }
 
 function verbOf(method: string, { name, subresource }: ResourcePath): CoreRequest["verb"] | undefined {
-  const named = name !== undefined;
+  const hasName = name !== undefined;
   switch (method) {
     case "GET":
     case "HEAD":
-      return named ? "get" : "list";
+      return hasName ? "get" : "list";
     case "POST":
-      return named && subresource === undefined ? undefined : "create";
+      return hasName && subresource === undefined ? undefined : "create";
     case "PUT":
-      return named ? "update" : undefined;
+      return hasName ? "update" : undefined;
     case "PATCH":
-      return named ? "patch" : undefined;
+      return hasName ? "patch" : undefined;
     case "DELETE":
-      return named ? "delete" : "deletecollection";
+      return hasName ? "delete" : "deletecollection";
     default:
       return undefined;
   }

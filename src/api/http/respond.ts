@@ -16,14 +16,14 @@ export interface ResponseOptions {
 }
 
 export function buildResponse({ code, contentType, bytes, headers, warnings = [] }: ResponseOptions): Response {
-  const all = new Headers({
+  const allHeaders = new Headers({
     "cache-control": "no-cache, private",
     ...headers,
     "content-type": contentType,
     "content-length": String(bytes.length),
   });
-  for (const warning of warningHeaders(warnings)) all.append("warning", warning);
-  return new Response(bytes, { status: code, headers: all });
+  for (const warning of warningHeaders(warnings)) allHeaders.append("warning", warning);
+  return new Response(bytes, { status: code, headers: allHeaders });
 }
 
 /**
@@ -103,14 +103,14 @@ export function protobufResponse(
  * otherwise.
  */
 export function errorResponse(error: StatusError, protobufKinds?: KindRegistry): Response {
-  const retry = error.details?.retryAfterSeconds;
+  const retryAfterSeconds = error.details?.retryAfterSeconds;
   return buildResponse({
     code: error.code,
     contentType: protobufKinds ? protobufType : "application/json",
     bytes: protobufKinds
       ? encodeObject(protobufKinds, error.toStatus())
       : encoder.encode(`${JSON.stringify(error.toStatus())}\n`),
-    headers: retry === undefined ? {} : { "retry-after": String(retry) },
+    headers: retryAfterSeconds === undefined ? {} : { "retry-after": String(retryAfterSeconds) },
   });
 }
 

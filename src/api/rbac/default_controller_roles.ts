@@ -12,7 +12,7 @@ const storageGroup = "storage.k8s.io";
 const certificatesGroup = "certificates.k8s.io";
 const resourceGroup = "resource.k8s.io";
 const appsAndExtensions = "apps extensions";
-const changePods = "list watch create delete patch";
+const podManagementVerbs = "list watch create delete patch";
 const kubernetesSigners = [
   "legacy-unknown",
   "kube-apiserver-client",
@@ -58,7 +58,7 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on("update", appsAndExtensions, "daemonsets/status"),
     on("update", appsAndExtensions, "daemonsets/finalizers"),
     on("list watch", "", "nodes"),
-    on(changePods, "", "pods"),
+    on(podManagementVerbs, "", "pods"),
     on("create", "", "pods/binding"),
     on(`${read} create delete update patch`, "apps", "controllerrevisions"),
     eventsRule,
@@ -135,7 +135,7 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on(`${read} update patch`, "batch", "jobs"),
     on("update", "batch", "jobs/status"),
     on("update", "batch", "jobs/finalizers"),
-    on(changePods, "", "pods"),
+    on(podManagementVerbs, "", "pods"),
     eventsRule,
   ],
   "legacy-service-account-token-cleaner": [
@@ -178,14 +178,14 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on(`${read} update`, appsAndExtensions, "replicasets"),
     on("update", appsAndExtensions, "replicasets/status"),
     on("update", appsAndExtensions, "replicasets/finalizers"),
-    on(changePods, "", "pods"),
+    on(podManagementVerbs, "", "pods"),
     eventsRule,
   ],
   "replication-controller": [
     on(`${read} update`, "", "replicationcontrollers"),
     on("update", "", "replicationcontrollers/status"),
     on("update", "", "replicationcontrollers/finalizers"),
-    on(changePods, "", "pods"),
+    on(podManagementVerbs, "", "pods"),
     eventsRule,
   ],
   "resource-claim-controller": [

@@ -93,22 +93,22 @@ const schedulerRules: readonly RuleSpec[] = [
 
 const leaderLockRules = [on(`${read} create update`, "coordination.k8s.io", "leases leasecandidates")];
 
-const health = "/livez /readyz /healthz";
+const healthPaths = "/livez /readyz /healthz";
 const issuerPaths =
   "/.well-known/openid-configuration /.well-known/openid-configuration/ /openid/v1/jwks /openid/v1/jwks/";
 
 const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
   "cluster-admin": [on(allVerbs, "*", "*"), paths(allVerbs, "*")],
-  "system:discovery": [paths("get", `${health} /version /version/ /openapi /openapi/* /api /api/* /apis /apis/*`)],
+  "system:discovery": [paths("get", `${healthPaths} /version /version/ /openapi /openapi/* /api /api/* /apis /apis/*`)],
   "system:monitoring": [
-    paths("get", `/metrics /metrics/slis ${health} /livez/* /readyz/* /healthz/* /flagz /statusz`),
+    paths("get", `/metrics /metrics/slis ${healthPaths} /livez/* /readyz/* /healthz/* /flagz /statusz`),
     on("get", "", "nodes/metrics"),
   ],
   "system:basic-user": [
     on("create", "authorization.k8s.io", "selfsubjectaccessreviews selfsubjectrulesreviews"),
     on("create", "authentication.k8s.io", "selfsubjectreviews"),
   ],
-  "system:public-info-viewer": [paths("get", `${health} /version /version/`)],
+  "system:public-info-viewer": [paths("get", `${healthPaths} /version /version/`)],
   "system:heapster": [on(read, "", "events pods nodes namespaces"), on(read, "extensions", "deployments")],
   "system:node": nodeRules,
   "system:node-problem-detector": [on("get", "", "nodes"), on("patch", "", "nodes/status"), eventsRule],
@@ -216,7 +216,7 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
  */
 const aggregatedRoles: readonly {
   readonly name: string;
-  readonly into?: string;
+  readonly aggregatedInto?: string;
   readonly rules: readonly RuleSpec[];
 }[] = [
   {
@@ -226,11 +226,11 @@ const aggregatedRoles: readonly {
       on(readWrite, rbacGroup, "roles rolebindings"),
     ],
   },
-  { name: "edit", into: "admin", rules: editRules },
-  { name: "view", into: "edit", rules: viewRules },
+  { name: "edit", aggregatedInto: "admin", rules: editRules },
+  { name: "view", aggregatedInto: "edit", rules: viewRules },
 ];
 
-const label = (role: string) => `rbac.authorization.k8s.io/aggregate-to-${role}`;
+const aggregationLabel = (role: string) => `rbac.authorization.k8s.io/aggregate-to-${role}`;
 
 function metadataOf(name: string, labels: Record<string, string> = {}, namespace?: string) {
   return {
@@ -255,27 +255,27 @@ const gatewayRules: Readonly<Record<string, RuleSpec>> = {
 };
 
 export function defaultClusterRoles(): ClusterRole[] {
-  const plain = Object.entries({ ...clusterRules, ...controllerRules() });
+  const plainRoles = Object.entries({ ...clusterRules, ...controllerRules() });
   return [
-    ...plain.map(([name, rules]) => ({ metadata: metadataOf(name), rules: rules.map((rule) => rule()) })),
+    ...plainRoles.map(([name, rules]) => ({ metadata: metadataOf(name), rules: rules.map((rule) => rule()) })),
     ...Object.entries(gatewayRules).map(([role, rule]) => ({
-      metadata: metadataOf(`wherry:gateway-api:aggregate-to-${role}`, { [label(role)]: "true" }),
+      metadata: metadataOf(`wherry:gateway-api:aggregate-to-${role}`, { [aggregationLabel(role)]: "true" }),
       rules: [rule()],
     })),
-    ...aggregatedRoles.flatMap(({ name, into, rules }): ClusterRole[] => [
+    ...aggregatedRoles.flatMap(({ name, aggregatedInto, rules }): ClusterRole[] => [
       {
-        metadata: metadataOf(name, into === undefined ? {} : { [label(into)]: "true" }),
-        aggregationRule: { clusterRoleSelectors: [{ matchLabels: { [label(name)]: "true" } }] },
+        metadata: metadataOf(name, aggregatedInto === undefined ? {} : { [aggregationLabel(aggregatedInto)]: "true" }),
+        aggregationRule: { clusterRoleSelectors: [{ matchLabels: { [aggregationLabel(name)]: "true" } }] },
       },
       {
-        metadata: metadataOf(`system:aggregate-to-${name}`, { [label(name)]: "true" }),
+        metadata: metadataOf(`system:aggregate-to-${name}`, { [aggregationLabel(name)]: "true" }),
         rules: rules.map((rule) => rule()),
       },
     ]),
     // metrics-server usually installs an equivalent role. Wherry uses a different name, to avoid a conflict with the
     // metrics-server chart.
     {
-      metadata: metadataOf("wherry:metrics-reader", { [label("view")]: "true" }),
+      metadata: metadataOf("wherry:metrics-reader", { [aggregationLabel("view")]: "true" }),
       rules: [on(read, "metrics.k8s.io", "pods nodes")()],
     },
   ];
@@ -283,7 +283,7 @@ export function defaultClusterRoles(): ClusterRole[] {
 
 const user = (name: string): Subject => ({ kind: "User", apiGroup: rbacGroup, name });
 const group = (name: string): Subject => ({ kind: "Group", apiGroup: rbacGroup, name });
-const account = (name: string): Subject => ({ kind: "ServiceAccount", name, namespace: "kube-system" });
+const systemServiceAccount = (name: string): Subject => ({ kind: "ServiceAccount", name, namespace: "kube-system" });
 const roleRef = (kind: "Role" | "ClusterRole", name: string): RoleRef => ({ apiGroup: rbacGroup, kind, name });
 
 export function defaultClusterRoleBindings(): ClusterRoleBinding[] {
@@ -296,7 +296,7 @@ export function defaultClusterRoleBindings(): ClusterRoleBinding[] {
     ["system:public-info-viewer", [everyone, group("system:unauthenticated")]],
     ["system:node-proxier", [user("system:kube-proxy")]],
     ["system:kube-controller-manager", [user("system:kube-controller-manager")]],
-    ["system:kube-dns", [account("kube-dns")]],
+    ["system:kube-dns", [systemServiceAccount("kube-dns")]],
     ["system:kube-scheduler", [user("system:kube-scheduler")]],
     ["system:volume-scheduler", [user("system:kube-scheduler")]],
     // node_authorizer.ts authorizes nodes, so this binding has no subjects.
@@ -306,7 +306,9 @@ export function defaultClusterRoleBindings(): ClusterRoleBinding[] {
     ["wherry:servers", [group("system:wherry:servers")]],
     ["wherry:local-path", [user("system:wherry:local-path")]],
     ["wherry:controllers", [user("system:kube-controller-manager")]],
-    ...Object.keys(controllerRules()).map((name) => [name, [account(name.replace("system:controller:", ""))]] as const),
+    ...Object.keys(controllerRules()).map(
+      (name) => [name, [systemServiceAccount(name.replace("system:controller:", ""))]] as const,
+    ),
   ];
   return bindings.map(([name, subjects]) => ({
     metadata: metadataOf(name),
@@ -337,39 +339,39 @@ const namespacedRoles: readonly {
     rules: leaderLockRules,
     subjects: [
       user("system:kube-controller-manager"),
-      account("kube-controller-manager"),
-      account("leader-election-controller"),
+      systemServiceAccount("kube-controller-manager"),
+      systemServiceAccount("leader-election-controller"),
     ],
   },
   {
     namespace: "kube-system",
     name: "system::leader-locking-kube-scheduler",
     rules: leaderLockRules,
-    subjects: [user("system:kube-scheduler"), account("kube-scheduler")],
+    subjects: [user("system:kube-scheduler"), systemServiceAccount("kube-scheduler")],
   },
   {
     namespace: "kube-system",
     name: "system:controller:bootstrap-signer",
     rules: [on(read, "", "secrets")],
-    subjects: [account("bootstrap-signer")],
+    subjects: [systemServiceAccount("bootstrap-signer")],
   },
   {
     namespace: "kube-system",
     name: "system:controller:cloud-provider",
     rules: [on(`create ${read}`, "", "configmaps")],
-    subjects: [account("cloud-provider")],
+    subjects: [systemServiceAccount("cloud-provider")],
   },
   {
     namespace: "kube-system",
     name: "system:controller:token-cleaner",
     rules: [on(`${read} delete`, "", "secrets"), eventsRule],
-    subjects: [account("token-cleaner")],
+    subjects: [systemServiceAccount("token-cleaner")],
   },
   {
     namespace: "kube-public",
     name: "system:controller:bootstrap-signer",
     rules: [on(read, "", "configmaps"), onNamed("update", "", "configmaps", "cluster-info"), eventsRule],
-    subjects: [account("bootstrap-signer")],
+    subjects: [systemServiceAccount("bootstrap-signer")],
   },
 ];
 

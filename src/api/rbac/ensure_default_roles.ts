@@ -12,7 +12,7 @@ import { copyJson, equalJson } from "../registry/object.ts";
 import { defaultClusterRoleBindings, defaultClusterRoles, defaultRoleBindings, defaultRoles } from "./default_roles.ts";
 
 const identity: Identity = { name: "system:apiserver", groups: ["system:masters"] };
-const autoupdate = "rbac.authorization.kubernetes.io/autoupdate";
+const autoupdateAnnotation = "rbac.authorization.kubernetes.io/autoupdate";
 
 interface RbacObject extends KubeObject {
   rules?: PolicyRule[] | undefined;
@@ -66,13 +66,13 @@ async function ensure(
     api.call({ identity, verb, resource, namespace, query: {}, ...(verb === "create" ? {} : { name }), body });
   try {
     if (existing === undefined) await call("create", desired);
-    else if (existing.metadata?.annotations?.[autoupdate] === "false") return;
+    else if (existing.metadata?.annotations?.[autoupdateAnnotation] === "false") return;
     else if (desired.roleRef !== undefined && !equalJson(desired.roleRef, existing.roleRef)) {
       // Delete and re-create the binding, because its roleRef cannot be changed.
       await call("delete");
       await call("create", { ...desired, subjects: union(existing.subjects, desired.subjects) });
     } else {
-      const merged = withMissing(existing, desired);
+      const merged = mergeMissingParts(existing, desired);
       if (!equalJson(merged, existing)) await call("update", copyJson(merged));
     }
   } catch (error) {
@@ -82,7 +82,7 @@ async function ensure(
 }
 
 /** Adds the missing parts of `desired` to `existing`. Existing labels and annotations take precedence. */
-export function withMissing(existing: RbacObject, desired: RbacObject): RbacObject {
+export function mergeMissingParts(existing: RbacObject, desired: RbacObject): RbacObject {
   const merged: RbacObject = {
     ...existing,
     metadata: {

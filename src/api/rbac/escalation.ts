@@ -52,13 +52,13 @@ export class RoleEscalation implements AdmissionPlugin {
       );
   }
 
-  #checkRole(request: AdmissionRequest, rules: readonly Rule[], aggregates: boolean): void {
+  #checkRole(request: AdmissionRequest, rules: readonly Rule[], hasAggregationRule: boolean): void {
     const { kind, identity, namespace, name } = request;
     const resource = { group: kind.group, resource: kind.plural };
     if (this.#authorizer.decide({ identity, verb: "escalate", ...resource, namespace, name }).allowed) return;
     this.#requireRulesHeld(request, rules);
     // An aggregationRule can collect the rules of any role.
-    if (aggregates && missingGrants(this.#rulesHeldByUser(request), clusterAdminRules).length > 0)
+    if (hasAggregationRule && missingGrants(this.#rulesHeldByUser(request), clusterAdminRules).length > 0)
       throw forbiddenObject(resource, name, "must have cluster-admin privileges to use the aggregationRule");
   }
 

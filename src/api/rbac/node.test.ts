@@ -2,9 +2,9 @@ import { beforeAll, describe, expect, test } from "bun:test";
 import type { Identity } from "../core.ts";
 import { rejectionOf, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 
-const boat: Identity = { name: "system:node:boat", groups: ["system:nodes", "system:authenticated"] };
+const nodeIdentity: Identity = { name: "system:node:boat", groups: ["system:nodes", "system:authenticated"] };
 const clusterScope = { namespace: undefined };
-const asNode = { identity: boat };
+const asNode = { identity: nodeIdentity };
 
 describe("a node", () => {
   let cluster: TestCluster;
@@ -78,9 +78,9 @@ describe("a node", () => {
     const where = { ...asNode, ...clusterScope };
     const labels = { "kubernetes.io/hostname": "boat", tier: "a" };
     expect(await rejectionCode(cluster.create("nodes", { metadata: { name: "ship" } }, where))).toBe(403);
-    const restricted = { ...labels, "node-restriction.kubernetes.io/vault": "1" };
+    const restrictedLabels = { ...labels, "node-restriction.kubernetes.io/vault": "1" };
     expect(
-      await rejectionCode(cluster.create("nodes", { metadata: { name: "boat", labels: restricted } }, where)),
+      await rejectionCode(cluster.create("nodes", { metadata: { name: "boat", labels: restrictedLabels } }, where)),
     ).toBe(403);
     const node = await cluster.create("nodes", { metadata: { name: "boat", labels } }, where);
     const tainted = { ...node, spec: { taints: [{ key: "a", effect: "NoSchedule" }] } };
@@ -88,12 +88,12 @@ describe("a node", () => {
       "not allowed to modify taints",
     );
     const missingOwners = [{ apiVersion: "v1", kind: "Namespace", name: "gone", uid: "1" }];
-    const owned = { metadata: { ownerReferences: missingOwners } };
+    const ownerPatch = { metadata: { ownerReferences: missingOwners } };
     expect(
-      (await rejectionOf(cluster.patch("nodes", "boat", "application/merge-patch+json", owned, where))).message,
+      (await rejectionOf(cluster.patch("nodes", "boat", "application/merge-patch+json", ownerPatch, where))).message,
     ).toContain("not allowed to modify ownerReferences");
-    const relabelled = { metadata: { labels: { "node-role.kubernetes.io/control-plane": "" } } };
-    expect(await rejectionCode(cluster.patch("nodes", "boat", "application/merge-patch+json", relabelled, where))).toBe(
+    const labelPatch = { metadata: { labels: { "node-role.kubernetes.io/control-plane": "" } } };
+    expect(await rejectionCode(cluster.patch("nodes", "boat", "application/merge-patch+json", labelPatch, where))).toBe(
       403,
     );
 
@@ -114,14 +114,16 @@ describe("a node", () => {
     const pod = { metadata: { name: "new" }, spec: { nodeName: "boat", containers: [{ name: "a", image: "x" }] } };
     expect((await rejectionOf(cluster.create("pods", pod, asNode))).message).toContain("can only create mirror pods");
     // A mirror pod gets no token volume, which would let the node read more.
-    const boat = await cluster.get("nodes", "boat", { ...asNode, ...clusterScope });
-    const ownerReferences = [{ apiVersion: "v1", kind: "Node", name: "boat", uid: valueAt(boat, "metadata.uid") }];
+    const nodeObject = await cluster.get("nodes", "boat", { ...asNode, ...clusterScope });
+    const ownerReferences = [
+      { apiVersion: "v1", kind: "Node", name: "boat", uid: valueAt(nodeObject, "metadata.uid") },
+    ];
     const annotations = { "kubernetes.io/config.mirror": "1" };
-    const copy = { ...pod, metadata: { name: "copy", annotations, ownerReferences } };
-    expect(valueAt(await cluster.create("pods", copy, asNode), "spec.volumes")).toBeUndefined();
+    const mirrorPod = { ...pod, metadata: { name: "copy", annotations, ownerReferences } };
+    expect(valueAt(await cluster.create("pods", mirrorPod, asNode), "spec.volumes")).toBeUndefined();
     const specWithForeignSecret = { ...pod.spec, volumes: [{ name: "a", secret: { secretName: "theirs" } }] };
     expect(
-      (await rejectionOf(cluster.create("pods", { ...copy, spec: specWithForeignSecret }, asNode))).message,
+      (await rejectionOf(cluster.create("pods", { ...mirrorPod, spec: specWithForeignSecret }, asNode))).message,
     ).toContain("can not create pods that reference secrets");
     await cluster.delete("pods", "mine", { gracePeriodSeconds: 0 }, asNode);
     // Deleting the pod revokes access to its Secret.
@@ -135,8 +137,8 @@ describe("a node", () => {
       const spec = { signerName: "kubernetes.io/kube-apiserver-client-kubelet", request: pem, usages };
       return cluster.create("certificatesigningrequests", { metadata: { name }, spec }, { ...asNode, ...clusterScope });
     };
-    await createRequest("own", requests.boat);
-    expect((await rejectionOf(createRequest("theirs", requests.ship))).message).toEndWith(
+    await createRequest("own", csrs.boat);
+    expect((await rejectionOf(createRequest("theirs", csrs.ship))).message).toEndWith(
       "can only create a node CSR with CN=system:node:boat",
     );
   });
@@ -180,7 +182,7 @@ test("a node can read the Secrets and request the tokens that its pods' CSI volu
 });
 
 /** Base64-encoded DER certificate requests for O=system:nodes, CN=system:node:NAME. */
-const requests = {
+const csrs = {
   boat: "MIHtMIGUAgEAMDIxFTATBgNVBAoMDHN5c3RlbTpub2RlczEZMBcGA1UEAwwQc3lzdGVtOm5vZGU6Ym9hdDBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABM8Crx0LUZ77dvQzaWDqufWJ104mvAvTmXmV5IAjDLhTtsUPUY6cWM/P5JcxdS3SeziwCtnuyIWu9/CH0HJaR7mgADAKBggqhkjOPQQDAgNIADBFAiEAjfxToUolqIACE4h70UoGtVxZvT6JLirXqDUCDLVwO3wCIDQn/r8HXEwFr8BTZB0xgejsa9K0fIxeUWs3w+VR8bQL",
   ship: "MIHsMIGUAgEAMDIxFTATBgNVBAoMDHN5c3RlbTpub2RlczEZMBcGA1UEAwwQc3lzdGVtOm5vZGU6c2hpcDBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABBAdKmf3AREX7yxWZoe62NOQQO86hqK9EpaYVlnP2/bKYBQSWTayOWwBJty7M2m0THSJ1lcXEw2VF0a6AyKnX7WgADAKBggqhkjOPQQDAgNHADBEAiBe95Wv+lGEHZCmtLyiqKM2A4gnpcUnAQBL/5Q0Cs+QFwIgPI8X4goaO02FQavJvX2oGa4NwE0NEj5n9R/CVUGip4c=",
 };

@@ -8,14 +8,16 @@ import type { NodeIndex } from "./node_index.ts";
 import { nodeRules } from "./node_rules.ts";
 import { ruleAllows } from "./rules.ts";
 
-const prefix = "system:node:";
+const nodeUserPrefix = "system:node:";
 const allowed: Decision = { allowed: true };
 const denied: Decision = { allowed: false };
 const deny = (reason: string): Decision => ({ allowed: false, reason });
 
 /** The identity's node name, or undefined if the identity is not a node. */
 export function nodeNameOf({ name, groups }: Identity): string | undefined {
-  return name.startsWith(prefix) && groups.includes("system:nodes") ? name.slice(prefix.length) : undefined;
+  return name.startsWith(nodeUserPrefix) && groups.includes("system:nodes")
+    ? name.slice(nodeUserPrefix.length)
+    : undefined;
 }
 
 /** The group of Wherry agents (worker nodes). Their additional permissions are defined in server/agent_hub/. */
@@ -62,7 +64,7 @@ export class NodeAuthorizer implements Authorizer {
       case "/persistentvolumeclaims":
         return this.#allowIfPodUses(node, attributes, ({ claims }) => claims.has(name));
       case "/persistentvolumes":
-        return this.#index.needsVolume(node, name) ? allowed : unrelated(node);
+        return this.#index.needsVolume(node, name) ? allowed : denyUnrelated(node);
       case "/serviceaccounts":
         return this.#allowIfPodUses(node, attributes, ({ serviceAccount }) => serviceAccount === name);
       case "/nodes":
@@ -86,20 +88,20 @@ export class NodeAuthorizer implements Authorizer {
           : deny("can only access CSINode with the same name as the requesting node");
       case "storage.k8s.io/volumeattachments":
         // Also allow a VolumeAttachment that does not exist yet, because the kubelet polls for it and expects 404.
-        return (this.#index.nodeOfAttachment(name) ?? node) === node ? allowed : unrelated(node);
+        return (this.#index.nodeOfAttachment(name) ?? node) === node ? allowed : denyUnrelated(node);
       case "certificates.k8s.io/podcertificaterequests":
         // The PodCertificateRestriction admission plugin checks the contents of a new request.
         if (verb === "create") return allowed;
         if (verb === "get")
           return this.#index.nodeOfCertificateRequest(attributes.namespace ?? "", name) === node
             ? allowed
-            : unrelated(node);
+            : denyUnrelated(node);
         return selectsNode(attributes.fieldSelector ?? "", node)
           ? allowed
           : deny("can only list/watch podcertificaterequests with nodeName field selector");
       case "resource.k8s.io/resourceclaims":
         // Wherry's kubelet does not prepare ResourceClaims.
-        return unrelated(node);
+        return denyUnrelated(node);
       case "resource.k8s.io/resourceslices":
         return selectsNode(attributes.fieldSelector ?? "", node)
           ? allowed
@@ -124,13 +126,13 @@ export class NodeAuthorizer implements Authorizer {
   ): Decision {
     if (namespace === "") return deny("can only read namespaced object of this type");
     if (name === "") return deny("No Object name found");
-    return isNeeded(namespace) ? allowed : unrelated(node);
+    return isNeeded(namespace) ? allowed : denyUnrelated(node);
   }
 
   #decidePodRead(node: string, { verb, namespace = "", name = "", fieldSelector = "" }: ResourceAttributes): Decision {
     if (verb !== "get" && selectsNode(fieldSelector, node)) return allowed;
     if (name === "") return deny("can only list/watch pods with spec.nodeName field selector");
-    return this.#index.nodeOf(namespace, name) === node ? allowed : unrelated(node);
+    return this.#index.nodeOf(namespace, name) === node ? allowed : denyUnrelated(node);
   }
 
   rulesOf(identity: Identity): EffectiveRules {
@@ -139,7 +141,7 @@ export class NodeAuthorizer implements Authorizer {
   }
 }
 
-function unrelated(node: string): Decision {
+function denyUnrelated(node: string): Decision {
   return deny(`no relationship found between node '${node}' and this object`);
 }
 

@@ -21,7 +21,7 @@ interface KnownPod {
   readonly composeService: string | undefined;
 }
 
-const text = (fields: unknown, key: string): string => {
+const stringField = (fields: unknown, key: string): string => {
   const value = isRecord(fields) ? fields[key] : undefined;
   return typeof value === "string" ? value : "";
 };
@@ -37,19 +37,19 @@ interface KnownVolume {
   readonly secrets: ReadonlySet<string>;
 }
 
-const driverSecrets = ["nodeStageSecretRef", "nodePublishSecretRef", "nodeExpandSecretRef"];
+const driverSecretFields = ["nodeStageSecretRef", "nodePublishSecretRef", "nodeExpandSecretRef"];
 
 function volumeOf(spec: unknown): KnownVolume {
   const claim = isRecord(spec) ? spec.claimRef : undefined;
   const csi = isRecord(spec) && isRecord(spec.csi) ? spec.csi : {};
-  const secrets = driverSecrets.flatMap((field) => {
+  const secrets = driverSecretFields.flatMap((field) => {
     const reference = csi[field];
-    return isRecord(reference) ? [`${text(reference, "namespace")}/${text(reference, "name")}`] : [];
+    return isRecord(reference) ? [`${stringField(reference, "namespace")}/${stringField(reference, "name")}`] : [];
   });
   return {
-    namespace: text(claim, "namespace"),
-    claim: text(claim, "name"),
-    driver: text(csi, "driver"),
+    namespace: stringField(claim, "namespace"),
+    claim: stringField(claim, "name"),
+    driver: stringField(csi, "driver"),
     secrets: new Set(secrets),
   };
 }
@@ -78,16 +78,16 @@ export class NodeIndex implements Follower {
       return;
     }
     if (kind === "VolumeAttachment") {
-      this.#attachments.set(name, text(spec, "nodeName"));
+      this.#attachments.set(name, stringField(spec, "nodeName"));
       return;
     }
     if (kind === "CSIDriver") {
       const requests = isRecord(spec) && Array.isArray(spec.tokenRequests) ? spec.tokenRequests : [];
-      this.#audiences.set(name, new Set(requests.map((request) => text(request, "audience"))));
+      this.#audiences.set(name, new Set(requests.map((request) => stringField(request, "audience"))));
       return;
     }
     const key = `${namespace}/${name}`;
-    const node = text(spec, "nodeName");
+    const node = stringField(spec, "nodeName");
     if (kind === "PodCertificateRequest") {
       this.#certificateRequests.set(key, node);
       return;
@@ -152,7 +152,7 @@ export class NodeIndex implements Follower {
    * Whether the pod needs a token for `audience`, either for a projected volume or for the CSI driver of one of its
    * volumes.
    */
-  hasToken(namespace: string, pod: string, audience: string): boolean {
+  needsToken(namespace: string, pod: string, audience: string): boolean {
     const references = this.#pods.get(`${namespace}/${pod}`)?.references;
     if (references === undefined) return false;
     if (references.audiences.has(audience)) return true;
@@ -211,6 +211,6 @@ export function watchNodes(options: FollowOptions): WatchedNodes {
     { group: "storage.k8s.io", plural: "volumeattachments" },
     { group: "certificates.k8s.io", plural: "podcertificaterequests" },
   ];
-  const followed = new ObjectFollower(options, resources, index);
-  return { index, loaded: followed.loaded, stop: () => followed.stop() };
+  const follower = new ObjectFollower(options, resources, index);
+  return { index, loaded: follower.loaded, stop: () => follower.stop() };
 }

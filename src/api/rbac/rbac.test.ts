@@ -45,7 +45,7 @@ const readPods = { verbs: ["get", "list"], apiGroups: [""], resources: ["pods"] 
 describe("a permission", () => {
   test("applies only in its binding's namespace, and only while the binding exists", async () => {
     const cluster = await startCluster();
-    const list = (where: object) => cluster.list("pods", {}, { identity: jane, ...where });
+    const list = (scope: object) => cluster.list("pods", {}, { identity: jane, ...scope });
     await cluster.create("roles", role("reader", readPods), { namespace: "shop" });
     expect((await rejection(list({ namespace: "shop" }))).code).toBe(403);
     await cluster.create("rolebindings", binding("jane", "Role", "reader", user("jane")), { namespace: "shop" });
@@ -58,19 +58,19 @@ describe("a permission", () => {
 
   test("to patch is not enough to create an object through server-side apply", async () => {
     const cluster = await startCluster();
-    const where = { namespace: "shop" };
+    const scope = { namespace: "shop" };
     const grant = (...verbs: string[]) =>
-      cluster.create("roles", role(verbs.join("-"), { verbs, apiGroups: [""], resources: ["configmaps"] }), where);
+      cluster.create("roles", role(verbs.join("-"), { verbs, apiGroups: [""], resources: ["configmaps"] }), scope);
     await grant("patch");
-    await cluster.create("rolebindings", binding("jane", "Role", "patch", user("jane")), where);
+    await cluster.create("rolebindings", binding("jane", "Role", "patch", user("jane")), scope);
     const apply = () => {
-      const how = { name: "a", patchType: "application/apply-patch+yaml", query: { fieldManager: "x" } };
+      const applyOptions = { name: "a", patchType: "application/apply-patch+yaml", query: { fieldManager: "x" } };
       const body = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "a" } };
-      return cluster.send("patch", "configmaps", { ...how, identity: jane, ...where }, body);
+      return cluster.send("patch", "configmaps", { ...applyOptions, identity: jane, ...scope }, body);
     };
     expect((await rejection(apply())).message).toContain('cannot create resource "configmaps"');
     await grant("create");
-    await cluster.create("rolebindings", binding("jane-too", "Role", "create", user("jane")), where);
+    await cluster.create("rolebindings", binding("jane-too", "Role", "create", user("jane")), scope);
     expect((await apply()).code).toBe(201);
   });
 
@@ -178,9 +178,9 @@ describe("a user who grants permissions", () => {
   });
 
   test("cannot cause an unbounded rule comparison", async () => {
-    const many = Array.from({ length: 300 }, (_, at) => `r${at}`);
+    const manyNames = Array.from({ length: 300 }, (_, at) => `r${at}`);
     const error = await rejection(
-      cluster.create("roles", role("huge", { verbs: many, apiGroups: many, resources: many }), asClerk),
+      cluster.create("roles", role("huge", { verbs: manyNames, apiGroups: manyNames, resources: manyNames }), asClerk),
     );
     expect([error.code, error.message]).toEqual([403, expect.stringContaining("cannot be compared")]);
   });
@@ -218,9 +218,14 @@ describe("the default roles", () => {
   test("let authenticated users use discovery, and administrators do everything", async () => {
     const { core } = await startCluster();
     await core.authorizer.loading;
-    const may = (identity: Identity, path: string) => core.authorizer.decide({ identity, verb: "get", path }).allowed;
-    expect([may(jane, "/apis/apps/v1"), may(jane, "/openapi/v3"), may(jane, "/metrics")]).toEqual([true, true, false]);
-    expect(may({ name: "x", groups: ["system:masters"] }, "/metrics")).toBeTrue();
+    const canGet = (identity: Identity, path: string) =>
+      core.authorizer.decide({ identity, verb: "get", path }).allowed;
+    expect([canGet(jane, "/apis/apps/v1"), canGet(jane, "/openapi/v3"), canGet(jane, "/metrics")]).toEqual([
+      true,
+      true,
+      false,
+    ]);
+    expect(canGet({ name: "x", groups: ["system:masters"] }, "/metrics")).toBeTrue();
   });
 });
 

@@ -54,8 +54,8 @@ export class RoleIndex implements Authorizer {
       const [index, key] = this.#indexAndKeyOf(grant);
       const byNamespace = index.get(key) ?? new Map<string, Grant[]>();
       index.set(key, byNamespace);
-      const present = byNamespace.get(namespace);
-      if (present) present.push(grant);
+      const existingGrants = byNamespace.get(namespace);
+      if (existingGrants) existingGrants.push(grant);
       else byNamespace.set(namespace, [grant]);
     }
   }
@@ -103,7 +103,7 @@ export class RoleIndex implements Authorizer {
     for (const { roleRef, namespace: roleNamespace } of this.#grantsOf(identity, namespace)) {
       const found = this.rulesOfRole(roleRef, roleNamespace);
       if (found) rules.push(...found);
-      else problems.add(missingRole(roleRef));
+      else problems.add(missingRoleMessage(roleRef));
     }
     return { rules, problems: [...problems] };
   }
@@ -123,12 +123,12 @@ const noGrants: readonly Grant[] = [];
 
 function grantsIn(byNamespace: Map<string, Grant[]> | undefined, namespace: string): readonly Grant[] {
   if (byNamespace === undefined) return noGrants;
-  const everywhere = byNamespace.get("") ?? noGrants;
+  const clusterGrants = byNamespace.get("") ?? noGrants;
   const inNamespace = namespace === "" ? undefined : byNamespace.get(namespace);
-  return inNamespace === undefined ? everywhere : [...everywhere, ...inNamespace];
+  return inNamespace === undefined ? clusterGrants : [...clusterGrants, ...inNamespace];
 }
 
-export function missingRole({ kind, name }: DeepReadonly<RoleRef>): string {
+export function missingRoleMessage({ kind, name }: DeepReadonly<RoleRef>): string {
   return `${kind.toLowerCase()}.${rbacGroup} ${JSON.stringify(name)} not found`;
 }
 
@@ -144,8 +144,8 @@ class Allowed implements Decision {
   get reason(): string {
     const { binding, namespace, roleRef, subject } = this.#grant;
     const source = namespace === "" ? `ClusterRoleBinding "${binding}"` : `RoleBinding "${binding}/${namespace}"`;
-    const account = subject.kind === "ServiceAccount" ? `/${subject.namespace || namespace}` : "";
-    return `RBAC: allowed by ${source} of ${roleRef.kind} "${roleRef.name}" to ${subject.kind} "${subject.name}${account}"`;
+    const namespaceSuffix = subject.kind === "ServiceAccount" ? `/${subject.namespace || namespace}` : "";
+    return `RBAC: allowed by ${source} of ${roleRef.kind} "${roleRef.name}" to ${subject.kind} "${subject.name}${namespaceSuffix}"`;
   }
 }
 

@@ -9,11 +9,11 @@ export const read = "get list watch";
 export const write = "create update patch delete deletecollection";
 export const readWrite = `${read} ${write}`;
 
-const sorted = (text: string) => text.split(" ").sort();
+const sortedWords = (text: string) => text.split(" ").sort();
 
 /** Builds a rule that allows `verbs` on `resources`. `group` is "" for the core group, and may list several groups. */
 export function on(verbs: string, group: string, resources: string): RuleSpec {
-  return () => ({ verbs: sorted(verbs), apiGroups: sorted(group), resources: sorted(resources) });
+  return () => ({ verbs: sortedWords(verbs), apiGroups: sortedWords(group), resources: sortedWords(resources) });
 }
 
 export function onNamed(verbs: string, group: string, resource: string, name: string): RuleSpec {
@@ -21,7 +21,7 @@ export function onNamed(verbs: string, group: string, resource: string, name: st
 }
 
 export function paths(verbs: string, urls: string): RuleSpec {
-  return () => ({ verbs: sorted(verbs), nonResourceURLs: sorted(urls) });
+  return () => ({ verbs: sortedWords(verbs), nonResourceURLs: sortedWords(urls) });
 }
 
 /** Allows recording events through either API group. */

@@ -8,10 +8,10 @@ export function ruleAllows(rule: Rule, attributes: Attributes): boolean {
   if (!includesOrWildcard(rule.verbs, attributes.verb)) return false;
   if ("path" in attributes) return coversPath(rule.nonResourceURLs ?? none, attributes.path);
   const { group, resource, subresource, name = "" } = attributes;
-  const full = subresource === undefined || subresource === "" ? resource : `${resource}/${subresource}`;
+  const resourcePath = subresource === undefined || subresource === "" ? resource : `${resource}/${subresource}`;
   return (
     includesOrWildcard(rule.apiGroups ?? none, group) &&
-    coversResource(rule.resources ?? none, full) &&
+    coversResource(rule.resources ?? none, resourcePath) &&
     (!rule.resourceNames?.length || rule.resourceNames.includes(name))
   );
 }

@@ -19,7 +19,7 @@ export interface WatchedRoles {
 export function watchRoles(options: FollowOptions): WatchedRoles {
   const index = new RoleIndex();
   const resources = ["roles", "clusterroles", "rolebindings", "clusterrolebindings"];
-  const followed = new ObjectFollower(
+  const follower = new ObjectFollower(
     options,
     resources.map((plural) => ({ group: rbacGroup, plural })),
     {
@@ -36,5 +36,5 @@ export function watchRoles(options: FollowOptions): WatchedRoles {
       },
     },
   );
-  return { index, loaded: followed.loaded, stop: () => followed.stop() };
+  return { index, loaded: follower.loaded, stop: () => follower.stop() };
 }

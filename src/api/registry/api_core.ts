@@ -50,7 +50,7 @@ import { StoredValueError } from "./storage/stored_value.ts";
 import { TtlLeases } from "./storage/ttl_leases.ts";
 import { admitSubresource } from "./verbs/admit.ts";
 import { dispatch, methodNotAllowed, unknownResource } from "./verbs/dispatch.ts";
-import { expired } from "./watch/change_feed.ts";
+import { expiredError } from "./watch/change_feed.ts";
 import { WatchHub } from "./watch/hub.ts";
 import { ObjectWatch, watchPlan } from "./watch/watch.ts";
 import { WatchFilters } from "./watch/watch_filter.ts";
@@ -184,9 +184,11 @@ class Core implements RunningApiCore {
 
   async call(request: CoreRequest): Promise<CoreResponse> {
     try {
-      const shared = this.#registry;
+      const baseRegistry = this.#registry;
       const registry =
-        request.term === undefined ? shared : { ...shared, storage: shared.storage.fenced(request.term) };
+        request.term === undefined
+          ? baseRegistry
+          : { ...baseRegistry, storage: baseRegistry.storage.fenced(request.term) };
       const { authorizer } = registry;
       if (authorizer.loading) await authorizer.loading;
       // Authorize first, so that an unauthorized client cannot even learn which resources exist.
@@ -199,7 +201,7 @@ class Core implements RunningApiCore {
       const response = await dispatch(registry, { kind, namespace, identity, auditAnnotations }, request);
       return response.rest ? { ...response, rest: this.#withStatusErrors(response.rest, request) } : response;
     } catch (error) {
-      throw this.#statusOf(error, request);
+      throw this.#toStatusError(error, request);
     }
   }
 
@@ -207,7 +209,7 @@ class Core implements RunningApiCore {
     try {
       yield* pages;
     } catch (error) {
-      throw this.#statusOf(error, request);
+      throw this.#toStatusError(error, request);
     }
   }
 
@@ -230,9 +232,9 @@ class Core implements RunningApiCore {
         return new ObjectWatch(registry, subject, plan, signal, request.dropped);
       };
       const watch = authorizer.loading ? authorizer.loading.then(start) : start();
-      return new GuardedWatch(watch, (error) => this.#statusOf(error, request));
+      return new GuardedWatch(watch, (error) => this.#toStatusError(error, request));
     } catch (error) {
-      throw this.#statusOf(error, request);
+      throw this.#toStatusError(error, request);
     }
   }
 
@@ -245,7 +247,7 @@ class Core implements RunningApiCore {
       const objectKind = { group: "", version: "v1", kind: options.kind };
       await admitSubresource(registry, subject, { ...request, body: options }, "CONNECT", objectKind, warnings);
     } catch (error) {
-      throw this.#statusOf(error, request);
+      throw this.#toStatusError(error, request);
     }
     return warnings;
   }
@@ -261,7 +263,7 @@ class Core implements RunningApiCore {
     this.#registry.hub.close();
   }
 
-  #statusOf(error: unknown, request: CoreTarget): StatusError {
+  #toStatusError(error: unknown, request: CoreTarget): StatusError {
     if (error instanceof StatusError) return error;
     if (error instanceof StoreError) return storeStatus(error);
     const { resource, namespace, name } = request;
@@ -280,7 +282,7 @@ class Core implements RunningApiCore {
 function storeStatus(error: StoreError): StatusError {
   switch (error.code) {
     case "Compacted":
-      return expired(
+      return expiredError(
         "The provided continue parameter or resourceVersion is too old to display a consistent list result. You must start a new list without it.",
         error,
       );
@@ -325,13 +327,13 @@ function attributesOf(
 
 /** Wraps a watch and converts its errors to StatusError. */
 class GuardedWatch implements AsyncIterableIterator<CoreEvent> {
-  readonly #statusOf: (error: unknown) => StatusError;
+  readonly #toStatusError: (error: unknown) => StatusError;
   /** The wrapped watch. It is a promise until the RBAC roles are loaded. */
   #watch: ObjectWatch | Promise<ObjectWatch>;
 
-  constructor(watch: ObjectWatch | Promise<ObjectWatch>, statusOf: (error: unknown) => StatusError) {
+  constructor(watch: ObjectWatch | Promise<ObjectWatch>, toStatusError: (error: unknown) => StatusError) {
     this.#watch = watch;
-    this.#statusOf = statusOf;
+    this.#toStatusError = toStatusError;
     // Suppress an unhandled rejection here, because `next` reports the error.
     if (watch instanceof Promise) watch.catch(() => undefined);
   }
@@ -350,7 +352,7 @@ class GuardedWatch implements AsyncIterableIterator<CoreEvent> {
     try {
       return watch.next();
     } catch (error) {
-      return Promise.reject(this.#statusOf(error));
+      return Promise.reject(this.#toStatusError(error));
     }
   }
 
@@ -359,7 +361,7 @@ class GuardedWatch implements AsyncIterableIterator<CoreEvent> {
       if (this.#watch instanceof Promise) this.#watch = await this.#watch;
       return await this.#watch.next();
     } catch (error) {
-      throw this.#statusOf(error);
+      throw this.#toStatusError(error);
     }
   }
 

@@ -2,14 +2,14 @@ import { describe, expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 import { ensureSystemObjects } from "./system_objects.ts";
 
-async function withLease(): Promise<TestCluster> {
+async function clusterWithLease(): Promise<TestCluster> {
   const cluster = new TestCluster();
   await ensureSystemObjects(cluster.core, { serviceCidr: "10.43.0.0/16", addresses: ["192.0.2.1"], port: 6443 });
-  await cluster.create("leases", lease(0), nodeLeases);
+  await cluster.create("leases", lease(0), inLeaseNamespace);
   return cluster;
 }
 
-const nodeLeases = { namespace: "kube-node-lease" };
+const inLeaseNamespace = { namespace: "kube-node-lease" };
 const lease = (second: number, holderIdentity = "n1") => ({
   metadata: { name: "n1" },
   spec: {
@@ -21,50 +21,50 @@ const lease = (second: number, holderIdentity = "n1") => ({
 
 describe("a node's lease", () => {
   test("is renewed in memory without a new resourceVersion, and reads return the renewal", async () => {
-    const cluster = await withLease();
-    const first = await cluster.get("leases", "n1", nodeLeases);
+    const cluster = await clusterWithLease();
+    const first = await cluster.get("leases", "n1", inLeaseNamespace);
     const { writes } = cluster.store;
-    const renewed = await cluster.update("leases", "n1", lease(10), nodeLeases);
+    const renewed = await cluster.update("leases", "n1", lease(10), inLeaseNamespace);
     expect(cluster.store.writes).toBe(writes);
     expect(valueAt(renewed, "metadata.resourceVersion")).toBe(valueAt(first, "metadata.resourceVersion"));
     const patch = { spec: { renewTime: "2026-01-02T03:04:20.000000Z" } };
-    await cluster.patch("leases", "n1", "application/merge-patch+json", patch, nodeLeases);
-    const read = await cluster.get("leases", "n1", nodeLeases);
+    await cluster.patch("leases", "n1", "application/merge-patch+json", patch, inLeaseNamespace);
+    const read = await cluster.get("leases", "n1", inLeaseNamespace);
     expect(valueAt(read, "spec.renewTime")).toBe("2026-01-02T03:04:20.000000Z");
-    expect(valueAt((await cluster.list("leases", {}, nodeLeases))[0], "spec.renewTime")).toBe(
+    expect(valueAt((await cluster.list("leases", {}, inLeaseNamespace))[0], "spec.renewTime")).toBe(
       "2026-01-02T03:04:20.000000Z",
     );
     // The client's next renewal uses the resourceVersion that it last received.
-    await cluster.update("leases", "n1", { ...renewed, spec: lease(30).spec }, nodeLeases);
+    await cluster.update("leases", "n1", { ...renewed, spec: lease(30).spec }, inLeaseNamespace);
     expect(cluster.store.writes).toBe(writes);
   });
 
   test("is persisted every ten minutes", async () => {
-    const cluster = await withLease();
+    const cluster = await clusterWithLease();
     const { writes } = cluster.store;
     for (let second = 10; second <= 1200; second += 10) {
       cluster.clock.advance(10_000);
-      await cluster.update("leases", "n1", lease((second / 10) % 60), nodeLeases);
+      await cluster.update("leases", "n1", lease((second / 10) % 60), inLeaseNamespace);
     }
     expect(cluster.store.writes - writes).toBe(2);
   });
 
   test("is persisted if its holder changes, or on the first renewal that a server receives", async () => {
-    const cluster = await withLease();
+    const cluster = await clusterWithLease();
     const { writes } = cluster.store;
-    await cluster.update("leases", "n1", lease(1), nodeLeases);
-    await cluster.update("leases", "n1", lease(2, "n2"), nodeLeases);
+    await cluster.update("leases", "n1", lease(1), inLeaseNamespace);
+    await cluster.update("leases", "n1", lease(2, "n2"), inLeaseNamespace);
     expect(cluster.store.writes).toBe(writes + 1);
-    expect(valueAt(await cluster.get("leases", "n1", nodeLeases), "spec.renewTime")).toBe(
+    expect(valueAt(await cluster.get("leases", "n1", inLeaseNamespace), "spec.renewTime")).toBe(
       "2026-01-02T03:04:02.000000Z",
     );
     const restartedServer = new TestCluster({ store: cluster.store });
-    await restartedServer.update("leases", "n1", lease(3, "n2"), nodeLeases);
+    await restartedServer.update("leases", "n1", lease(3, "n2"), inLeaseNamespace);
     expect(cluster.store.writes).toBe(writes + 2);
   });
 
   test("is always persisted in other namespaces, where a Lease may be used as a lock", async () => {
-    const cluster = await withLease();
+    const cluster = await clusterWithLease();
     await cluster.create("leases", lease(0));
     const { writes } = cluster.store;
     await cluster.update("leases", "n1", lease(1));

@@ -85,7 +85,7 @@ export class QuotaLedger {
         compare: [...(charge.compare ?? []), quotasUnchangedComparison(namespace, quotas)],
         also: [...(charge.also ?? []), ...puts],
       });
-      if (outcome.done || (outcome.present?.modRevision ?? 0) !== charge.basis || attempt === maxAttempts)
+      if (outcome.done || (outcome.present?.modRevision ?? 0) !== charge.expectedModRevision || attempt === maxAttempts)
         return outcome;
       const currentQuotas = await this.#read(namespace);
       // The quotas are unchanged, so a different comparison failed.
@@ -108,20 +108,20 @@ export class QuotaLedger {
     // counting such a pod, and recounts when the pod is deleted.
     if (old && isOverdue(kind, old, this.#clock.now())) return [];
     const operations: Operation[] = [];
-    for (const stored of quotas) {
-      const quotaKey = objectKey(resourceQuotaKind, stored.metadata.namespace, stored.metadata.name);
+    for (const storedQuota of quotas) {
+      const quotaKey = objectKey(resourceQuotaKind, storedQuota.metadata.namespace, storedQuota.metadata.name);
       if (quotaKey === key) continue;
-      const quota = checkObject(resourceQuotaKind, stored).object;
+      const quota = checkObject(resourceQuotaKind, storedQuota).object;
       const delta = usageDelta(kind, quota, put, old);
       const { hard = {}, used = {} } = quota.status ?? {};
       if (put && old === undefined) checkRequiredResources(kind, quota, put);
       if (![...Object.keys(hard), ...Object.keys(quota.spec?.hard ?? {})].some((name) => delta.has(name))) continue;
       if (put) this.#checkLimits(kind, quota, put, delta);
-      const draft = draftOf(stored);
-      const after = Object.entries(used).map(([name, text]) => [name, sum(text, delta.get(name))] as const);
+      const draft = draftOf(storedQuota);
+      const newUsage = Object.entries(used).map(([name, text]) => [name, addToUsage(text, delta.get(name))] as const);
       // Write the quota even if its usage is not known yet. A concurrent recount by the quota controller then gets a
       // conflict, and starts again.
-      draft.status = { ...quota.status, ...(after.length > 0 ? { used: Object.fromEntries(after) } : {}) };
+      draft.status = { ...quota.status, ...(newUsage.length > 0 ? { used: Object.fromEntries(newUsage) } : {}) };
       operations.push({ type: "put", key: keyBytes(quotaKey), value: encodeStored(draft) });
     }
     return operations;
@@ -131,22 +131,24 @@ export class QuotaLedger {
   #checkLimits(kind: AnyKind, quota: ResourceQuota, put: ApiObject, delta: Quantities): void {
     const { hard = {}, used = {} } = quota.status ?? {};
     const name = quota.metadata?.name ?? "";
-    const forbidden = forbiddenFor(kind, put);
-    const limited = Object.keys(hard)
+    const forbidden = forbiddenErrorFactory(kind, put);
+    const limitedResources = Object.keys(hard)
       .filter((each) => delta.has(each))
       .sort();
-    const unknown = limited.filter((each) => used[each] === undefined);
-    if (unknown.length > 0) throw forbidden(`status unknown for quota: ${name}, resources: ${unknown.join(",")}`);
+    const resourcesWithoutUsage = limitedResources.filter((each) => used[each] === undefined);
+    if (resourcesWithoutUsage.length > 0)
+      throw forbidden(`status unknown for quota: ${name}, resources: ${resourcesWithoutUsage.join(",")}`);
     const limits = quantitiesOf(hard);
-    const exceeded = limited.filter((each) => {
+    const exceededResources = limitedResources.filter((each) => {
       const increase = delta.get(each) ?? zero;
       const total = addQuantities(quantitiesOf(used).get(each) ?? zero, increase);
       return increase.nanos > 0n && compareQuantities(total, limits.get(each) ?? zero) > 0;
     });
-    if (exceeded.length === 0) return;
-    const list = (of: (name: string) => string) => exceeded.map((each) => `${each}=${of(each)}`).join(",");
+    if (exceededResources.length === 0) return;
+    const formatExceeded = (amountOf: (name: string) => string) =>
+      exceededResources.map((each) => `${each}=${amountOf(each)}`).join(",");
     throw forbidden(
-      `exceeded quota: ${name}, requested: ${list((each) => formatQuantity(delta.get(each) ?? zero))}, used: ${list((each) => used[each] ?? "0")}, limited: ${list((each) => hard[each] ?? "0")}`,
+      `exceeded quota: ${name}, requested: ${formatExceeded((each) => formatQuantity(delta.get(each) ?? zero))}, used: ${formatExceeded((each) => used[each] ?? "0")}, limited: ${formatExceeded((each) => hard[each] ?? "0")}`,
     );
   }
 
@@ -165,7 +167,7 @@ export class QuotaLedger {
   }
 }
 
-function forbiddenFor(kind: AnyKind, put: ApiObject) {
+function forbiddenErrorFactory(kind: AnyKind, put: ApiObject) {
   return (why: string) => admissionForbidden({ kind, name: put.metadata.name ?? "", object: put }, why);
 }
 
@@ -176,7 +178,8 @@ function checkRequiredResources(kind: AnyKind, { metadata, spec = {}, status }: 
     Object.keys(status?.hard ?? {}),
     checkMessage(Pod, put).object.spec ?? { containers: [] },
   );
-  if (missing !== undefined) throw forbiddenFor(kind, put)(`failed quota: ${metadata?.name ?? ""}: ${missing}`);
+  if (missing !== undefined)
+    throw forbiddenErrorFactory(kind, put)(`failed quota: ${metadata?.name ?? ""}: ${missing}`);
 }
 
 function isCounted({ group, plural }: AnyKind, { put, old }: Pick<Charge, "put" | "old">): boolean {
@@ -201,9 +204,9 @@ function isOverdue(kind: AnyKind, { metadata }: StoredObject, nowMs: number): bo
   return kind.plural === "pods" && deletionTimestamp !== undefined && Date.parse(deletionTimestamp) <= nowMs;
 }
 
-function sum(text: string, more: Quantity | undefined): string {
-  if (more === undefined) return text;
-  const total = addQuantities(quantitiesOf({ text }).get("text") ?? zero, more);
+function addToUsage(text: string, delta: Quantity | undefined): string {
+  if (delta === undefined) return text;
+  const total = addQuantities(quantitiesOf({ text }).get("text") ?? zero, delta);
   return formatQuantity(total.nanos < 0n ? zero : total);
 }
 

@@ -16,7 +16,7 @@ async function initializeUsage(cluster: TestCluster, hard: Record<string, string
   await cluster.update("resourcequotas", "q", { ...quota, status: { hard, used } }, { subresource: "status" });
 }
 
-const used = async (cluster: TestCluster) => valueAt(await cluster.get("resourcequotas", "q"), "status.used");
+const quotaUsage = async (cluster: TestCluster) => valueAt(await cluster.get("resourcequotas", "q"), "status.used");
 const pod = (name: string, requests?: object, spec: object = {}): Fields => ({
   metadata: { name },
   spec: { containers: [{ name: "a", image: "a", ...(requests ? { resources: { requests } } : {}) }], ...spec },
@@ -28,9 +28,9 @@ describe("a quota", () => {
     await cluster.create("pods", pod("a", { memory: "300Mi" }));
     await cluster.create("pods", pod("b", { memory: "100Mi" }));
     await cluster.create("configmaps", { metadata: { name: "c" } });
-    expect(await used(cluster)).toEqual({ pods: "2", "requests.memory": "400Mi", "count/configmaps": "1" });
+    expect(await quotaUsage(cluster)).toEqual({ pods: "2", "requests.memory": "400Mi", "count/configmaps": "1" });
     await cluster.delete("pods", "a");
-    expect(await used(cluster)).toEqual({ pods: "1", "requests.memory": "100Mi", "count/configmaps": "1" });
+    expect(await quotaUsage(cluster)).toEqual({ pods: "1", "requests.memory": "100Mi", "count/configmaps": "1" });
   });
 
   test("rejects excess usage with Kubernetes' message", async () => {
@@ -39,26 +39,26 @@ describe("a quota", () => {
     expect((await rejectionOf(cluster.create("pods", pod("a", requests)))).message).toBe(
       'pods "a" is forbidden: exceeded quota: q, requested: requests.cpu=1, used: requests.cpu=0, limited: requests.cpu=500m',
     );
-    const dry = cluster.create("pods", pod("a", requests), { query: { dryRun: "All" } });
-    expect((await rejectionOf(dry)).code).toBe(403);
+    const dryRun = cluster.create("pods", pod("a", requests), { query: { dryRun: "All" } });
+    expect((await rejectionOf(dryRun)).code).toBe(403);
     expect((await rejectionOf(cluster.create("pods", pod("a")))).message).toBe(
       'pods "a" is forbidden: failed quota: q: must specify requests.cpu for: a',
     );
-    expect(await used(cluster)).toEqual({ pods: "0", "requests.cpu": "0" });
+    expect(await quotaUsage(cluster)).toEqual({ pods: "0", "requests.cpu": "0" });
   });
 
   test("rejects a pod in its scope that omits a constrained request or limit", async () => {
-    for (const limited of ["cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"]) {
-      const cluster = await withQuota({ [limited]: "1" });
+    for (const limitedResource of ["cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"]) {
+      const cluster = await withQuota({ [limitedResource]: "1" });
       expect((await rejectionOf(cluster.create("pods", pod("p")))).message).toBe(
-        `pods "p" is forbidden: failed quota: q: must specify ${limited} for: a`,
+        `pods "p" is forbidden: failed quota: q: must specify ${limitedResource} for: a`,
       );
-      const dry = cluster.create("pods", pod("p"), { query: { dryRun: "All" } });
-      expect((await rejectionOf(dry)).code).toBe(403);
+      const dryRun = cluster.create("pods", pod("p"), { query: { dryRun: "All" } });
+      expect((await rejectionOf(dryRun)).code).toBe(403);
       await cluster.create("configmaps", { metadata: { name: "c" } });
     }
-    const elsewhere = await withQuota({ "requests.cpu": "1" }, { scopes: ["Terminating"] });
-    await elsewhere.create("pods", pod("p"));
+    const scopedCluster = await withQuota({ "requests.cpu": "1" }, { scopes: ["Terminating"] });
+    await scopedCluster.create("pods", pod("p"));
   });
 
   test("rejects writes while the usage of a limited resource is unknown", async () => {
@@ -75,7 +75,7 @@ describe("a quota", () => {
     const cluster = await withQuota({ pods: "1" }, { scopes: ["BestEffort"] });
     await cluster.create("pods", pod("a", { cpu: "1" }));
     await cluster.create("pods", pod("b"));
-    expect(await used(cluster)).toEqual({ pods: "1" });
+    expect(await quotaUsage(cluster)).toEqual({ pods: "1" });
     await rejectionOf(cluster.create("pods", pod("c")));
   });
 
@@ -83,9 +83,9 @@ describe("a quota", () => {
     const cluster = await withQuota({ pods: "1", "count/pods": "9" });
     const created = await cluster.create("pods", pod("a"));
     await cluster.update("pods", "a", { ...created, status: { phase: "Succeeded" } }, { subresource: "status" });
-    expect(await used(cluster)).toEqual({ pods: "0", "count/pods": "1" });
+    expect(await quotaUsage(cluster)).toEqual({ pods: "0", "count/pods": "1" });
     await cluster.delete("pods", "a");
-    expect(await used(cluster)).toEqual({ pods: "0", "count/pods": "0" });
+    expect(await quotaUsage(cluster)).toEqual({ pods: "0", "count/pods": "0" });
   });
 
   test("charges a ResourceClaim for the most devices that it could get from each class", async () => {
@@ -93,17 +93,17 @@ describe("a quota", () => {
     const cluster = await withQuota({ [devices("gpu")]: "40", [devices("disk")]: "9" });
     const claim = (name: string, ...requests: object[]) =>
       cluster.create("resourceclaims", { metadata: { name }, spec: { devices: { requests } } });
-    const either = [
+    const alternatives = [
       { name: "many", deviceClassName: "gpu", count: 3 },
       { name: "few", deviceClassName: "gpu", count: 2 },
       { name: "else", deviceClassName: "disk", count: 4 },
     ];
-    await claim("a", { name: "a", exactly: { deviceClassName: "gpu" } }, { name: "b", firstAvailable: either });
-    expect(await used(cluster)).toEqual({ [devices("gpu")]: "4", [devices("disk")]: "4" });
-    const all = { name: "a", exactly: { deviceClassName: "gpu", allocationMode: "All" } };
-    await claim("b", all);
-    expect(await used(cluster)).toEqual({ [devices("gpu")]: "36", [devices("disk")]: "4" });
-    expect((await rejectionOf(claim("c", all))).message).toContain(`requested: ${devices("gpu")}=32`);
+    await claim("a", { name: "a", exactly: { deviceClassName: "gpu" } }, { name: "b", firstAvailable: alternatives });
+    expect(await quotaUsage(cluster)).toEqual({ [devices("gpu")]: "4", [devices("disk")]: "4" });
+    const allDevicesRequest = { name: "a", exactly: { deviceClassName: "gpu", allocationMode: "All" } };
+    await claim("b", allDevicesRequest);
+    expect(await quotaUsage(cluster)).toEqual({ [devices("gpu")]: "36", [devices("disk")]: "4" });
+    expect((await rejectionOf(claim("c", allDevicesRequest))).message).toContain(`requested: ${devices("gpu")}=32`);
   });
 
   test("limits the additional usage of an update", async () => {
@@ -116,7 +116,7 @@ describe("a quota", () => {
     const error = await rejectionOf(cluster.update("services", "s", service("NodePort", 80, 81)));
     expect(error.message).toContain("requested: services.nodeports=2, used: services.nodeports=0");
     await cluster.update("services", "s", service("NodePort", 80));
-    expect(await used(cluster)).toEqual({ "services.nodeports": "1" });
+    expect(await quotaUsage(cluster)).toEqual({ "services.nodeports": "1" });
   });
 
   test("is charged when a pod is resized", async () => {
@@ -127,11 +127,11 @@ describe("a quota", () => {
         subresource: "resize",
       });
     await resize("500Mi");
-    expect(await used(cluster)).toEqual({ "requests.memory": "500Mi" });
+    expect(await quotaUsage(cluster)).toEqual({ "requests.memory": "500Mi" });
     expect((await rejectionOf(resize("2Gi"))).message).toContain(
       "exceeded quota: q, requested: requests.memory=1548Mi",
     );
-    expect(await used(cluster)).toEqual({ "requests.memory": "500Mi" });
+    expect(await quotaUsage(cluster)).toEqual({ "requests.memory": "500Mi" });
   });
 
   test("rejects the controller's first usage report with a conflict if an object was created while it was counting", async () => {

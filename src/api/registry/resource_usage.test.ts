@@ -31,9 +31,9 @@ const fakeKubelet = (report: UsageReport | undefined): KubeletLink => {
  * Creates the nodes "near" and "far" with one pod each. `farReport` is the usage report of the node "far", or undefined
  * if that node is unreachable. The returned `read` function queries metrics.k8s.io.
  */
-async function clusterWith(far: UsageReport | undefined) {
+async function clusterWith(farReport: UsageReport | undefined) {
   const kinds = new KindRegistry([...allKinds, ...fallbackKinds]);
-  const kubelets = (nodeName: string) => fakeKubelet(nodeName === "near" ? report("web-near") : far);
+  const kubelets = (nodeName: string) => fakeKubelet(nodeName === "near" ? report("web-near") : farReport);
   const cluster = await TestCluster.started({ kinds, kubelets });
   for (const name of ["near", "far"]) {
     const metadata = { labels: { place: name } };
@@ -79,18 +79,18 @@ test("serves metrics for the pods and nodes of all servers, in metrics-server's 
 test("an unresponsive node does not affect the metrics of other nodes", async () => {
   const { read } = await clusterWith(undefined);
   expect(namesOf(await read("nodes"))).toEqual(["near"]);
-  const unknown = await rejectionOf(read("pods", {}, "web-far"));
-  expect(unknown.message).toBe('pods.metrics.k8s.io "default/web-far" not found');
+  const error = await rejectionOf(read("pods", {}, "web-far"));
+  expect(error.message).toBe('pods.metrics.k8s.io "default/web-far" not found');
   expect((await rejectionOf(read("pods", {}, "nobody"))).message).toBe('pods "nobody" not found');
 });
 
 test("the built-in metrics stay available in-process if an aggregated API replaces metrics.k8s.io", async () => {
   const { kinds, read } = await clusterWith(report("web-far"));
   expect(kinds.byResource("metrics.k8s.io", "v1beta1", "pods")).toBeDefined();
-  kinds.setReplaced(new Set(["metrics.k8s.io/v1beta1"]));
+  kinds.setExtensionApiVersions(new Set(["metrics.k8s.io/v1beta1"]));
   expect(kinds.byResource("metrics.k8s.io", "v1beta1", "pods")).toBeUndefined();
   expect(kinds.kinds.some(({ group }) => group === "metrics.k8s.io")).toBe(false);
   expect(namesOf(await read("pods"))).toHaveLength(2);
-  kinds.setReplaced(new Set());
+  kinds.setExtensionApiVersions(new Set());
   expect(kinds.byResource("metrics.k8s.io", "v1beta1", "pods")).toBeDefined();
 });

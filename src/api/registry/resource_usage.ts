@@ -34,10 +34,10 @@ export async function readResourceUsage(registry: Registry, subject: Subject, re
       ? (await listObjects(registry, target, { labelSelector, fieldSelector })).items
       : [await getObject(registry, target, name, {})];
   // Safe cast: the store holds objects of the requested kind.
-  const found = isPods
+  const metrics = isPods
     ? await podUsage(registry, objects as readonly Observed<Pod>[])
     : await nodeUsage(registry, objects as readonly Observed<Node>[]);
-  const items = found.map((item) => ({ kind: kind.kind, apiVersion: kind.apiVersion, ...item }));
+  const items = metrics.map((item) => ({ kind: kind.kind, apiVersion: kind.apiVersion, ...item }));
   if (name === undefined)
     return deepFreeze({ kind: listKindOf(kind), apiVersion: kind.apiVersion, metadata: {}, items });
   const [item] = items;
@@ -46,12 +46,12 @@ export async function readResourceUsage(registry: Registry, subject: Subject, re
 }
 
 async function podUsage(registry: Registry, pods: readonly Observed<Pod>[]): Promise<object[]> {
-  const running = pods.filter(({ status }) => status.phase === "Running");
-  const reports = await reportsOf(registry, new Set(running.flatMap(({ spec }) => spec.nodeName ?? [])));
+  const runningPods = pods.filter(({ status }) => status.phase === "Running");
+  const reports = await fetchReports(registry, new Set(runningPods.flatMap(({ spec }) => spec.nodeName ?? [])));
   const usageByPod = new Map(
     [...reports.values()].flatMap((report) => report.pods.map((pod) => [`${pod.namespace}/${pod.name}`, pod] as const)),
   );
-  return running.flatMap(({ metadata }) => {
+  return runningPods.flatMap(({ metadata }) => {
     const pod = usageByPod.get(`${metadata.namespace}/${metadata.name}`);
     if (pod === undefined) return [];
     const containers = pod.containers.map((container) => ({ name: container.name, usage: usageOf(container) }));
@@ -60,7 +60,7 @@ async function podUsage(registry: Registry, pods: readonly Observed<Pod>[]): Pro
 }
 
 async function nodeUsage(registry: Registry, nodes: readonly Observed<Node>[]): Promise<object[]> {
-  const reports = await reportsOf(registry, new Set(nodes.map(({ metadata }) => metadata.name)));
+  const reports = await fetchReports(registry, new Set(nodes.map(({ metadata }) => metadata.name)));
   return nodes.flatMap(({ metadata }) => {
     const node = reports.get(metadata.name)?.node;
     return node === undefined
@@ -70,7 +70,7 @@ async function nodeUsage(registry: Registry, nodes: readonly Observed<Node>[]): 
 }
 
 /** Fetches the nodes' usage reports, keyed by node name. */
-async function reportsOf(registry: Registry, nodeNames: ReadonlySet<string>): Promise<Map<string, UsageReport>> {
+async function fetchReports(registry: Registry, nodeNames: ReadonlySet<string>): Promise<Map<string, UsageReport>> {
   const { clock, kubelets, log } = registry;
   const timeout = abortAfter(clock, requestTimeoutMs);
   const fetchReport = async (nodeName: string) => {

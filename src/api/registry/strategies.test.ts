@@ -6,11 +6,11 @@ import { expect, test } from "bun:test";
 import { toTable } from "../http/codec/table.ts";
 import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 
-const merge = "application/merge-patch+json";
-const strategic = "application/strategic-merge-patch+json";
+const mergePatch = "application/merge-patch+json";
+const strategicMergePatch = "application/strategic-merge-patch+json";
 const metadata = { name: "a" };
 const main = { name: "main", image: "nginx" };
-const messageOf = async (request: Promise<unknown>) => (await rejectionOf(request)).message;
+const errorMessageOf = async (request: Promise<unknown>) => (await rejectionOf(request)).message;
 
 test("a Service's name can start with a digit, and externalIPs are deprecated", async () => {
   const cluster = await TestCluster.started();
@@ -24,17 +24,17 @@ test("a Job's resources can change while it is suspended and has no active pods"
   const template = { spec: { restartPolicy: "Never", containers: [main] } };
   await cluster.create("jobs", { metadata, spec: { suspend: true, template } });
   const change = (container: object) =>
-    cluster.patch("jobs", "a", strategic, {
+    cluster.patch("jobs", "a", strategicMergePatch, {
       spec: { template: { spec: { containers: [{ ...main, ...container }] } } },
     });
-  const setStatus = (status: object) => cluster.patch("jobs", "a", merge, { status }, { subresource: "status" });
+  const setStatus = (status: object) => cluster.patch("jobs", "a", mergePatch, { status }, { subresource: "status" });
   const cpu = (amount: string) => ({ resources: { requests: { cpu: amount } } });
 
   await change(cpu("1"));
-  expect(await messageOf(change({ image: "other" }))).toContain("field is immutable");
+  expect(await errorMessageOf(change({ image: "other" }))).toContain("field is immutable");
   const conditions = [{ type: "Suspended", status: "True" }];
   await setStatus({ startTime: "2026-01-02T03:04:05Z", active: 1, conditions });
-  expect(await messageOf(change(cpu("2")))).toContain("field is immutable");
+  expect(await errorMessageOf(change(cpu("2")))).toContain("field is immutable");
   await setStatus({ active: 0 });
   expect(valueAt(await change(cpu("2")), "spec.template.spec.containers.0.resources.requests.cpu")).toBe("2");
 });
@@ -44,7 +44,7 @@ test("an init container can be resized", async () => {
   const init = (cpu: string) => [{ name: "init", image: "a", resources: { requests: { cpu } } }];
   await cluster.create("pods", { metadata, spec: { containers: [main], initContainers: init("1") } });
   const patch = { spec: { initContainers: init("2") } };
-  const resized = await cluster.patch("pods", "a", strategic, patch, { subresource: "resize" });
+  const resized = await cluster.patch("pods", "a", strategicMergePatch, patch, { subresource: "resize" });
   expect(valueAt(resized, "spec.initContainers.0.resources.requests.cpu")).toBe("2");
 });
 
@@ -67,7 +67,7 @@ test("missing pod-level resources are computed from the containers, on create an
   expect(valueAt(await cluster.create("pods", pod), "spec.resources")).toEqual(expected);
   expect(valueAt(await cluster.update("pods", "a", pod), "spec.resources")).toEqual(expected);
   const changed = { spec: { resources: { requests: { cpu: "3" } } } };
-  expect(await messageOf(cluster.patch("pods", "a", merge, changed))).toContain("pod updates may not change");
+  expect(await errorMessageOf(cluster.patch("pods", "a", mergePatch, changed))).toContain("pod updates may not change");
 });
 
 test("a pod's negative grace period becomes one second", async () => {
@@ -83,12 +83,12 @@ test("an HPA tracks its generation in v1 and v2, and needs an Object or External
   const cluster = await TestCluster.started();
   const plural = "horizontalpodautoscalers";
   const spec = { maxReplicas: 2, scaleTargetRef: { apiVersion: "apps/v1", kind: "Deployment", name: "a" } };
-  expect(await messageOf(cluster.create(plural, { metadata, spec: { ...spec, minReplicas: 0 } }))).toContain(
+  expect(await errorMessageOf(cluster.create(plural, { metadata, spec: { ...spec, minReplicas: 0 } }))).toContain(
     "spec.metrics: Forbidden: must specify at least one Object or External metric",
   );
   expect(valueAt(await cluster.create(plural, { metadata, spec }), "metadata.generation")).toBe(1);
   const generationAfter = async (version: string, body: object) => {
-    const request = cluster.request("patch", plural, { name: "a", patchType: merge }, body);
+    const request = cluster.request("patch", plural, { name: "a", patchType: mergePatch }, body);
     const { object } = await cluster.core.call({ ...request, resource: { ...request.resource, version } });
     return valueAt(object, "metadata.generation");
   };
@@ -101,12 +101,12 @@ test("validates a Binding's node name and labels, and the length of a device hea
   const cluster = await TestCluster.started();
   await cluster.create("pods", { metadata, spec: { containers: [main] } });
   const binding = { metadata: { ...metadata, labels: { "a b": "c" } }, target: { name: "No Node" } };
-  expect(await messageOf(cluster.create("pods", binding, { name: "a", subresource: "binding" }))).toMatch(
+  expect(await errorMessageOf(cluster.create("pods", binding, { name: "a", subresource: "binding" }))).toMatch(
     /target\.name: Invalid value.*metadata\.labels: Invalid value/,
   );
   const allocatedResourcesStatus = [{ name: "gpu", resources: [{ resourceID: "1", message: "x".repeat(1025) }] }];
   const status = { containerStatuses: [{ name: "main", allocatedResourcesStatus }] };
-  expect(await messageOf(cluster.patch("pods", "a", merge, { status }, { subresource: "status" }))).toContain(
+  expect(await errorMessageOf(cluster.patch("pods", "a", mergePatch, { status }, { subresource: "status" }))).toContain(
     "resources[0].message: Too long",
   );
 });

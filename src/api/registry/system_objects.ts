@@ -9,7 +9,7 @@ import { formatIpv4 } from "../../lib/ipv4.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { ApiCore, CoreRequest, Identity } from "../core.ts";
 import { serviceAddresses } from "./services/address_range.ts";
-import { addressOf } from "./services/allocator.ts";
+import { ipAddressFieldsOf } from "./services/allocator.ts";
 
 export interface SystemObjectOptions {
   readonly serviceCidr: string;
@@ -38,7 +38,7 @@ export async function ensureSystemObjects(api: ApiCore, options: SystemObjectOpt
     );
   const { serviceCidr, addresses, port } = options;
   await ensureServiceCidr(api, serviceCidr);
-  await ensureAddresses(api);
+  await ensureIpAddressObjects(api);
   const labels = { component: "apiserver", provider: "kubernetes" };
   await ensure(api, { ...core, plural: "services" }, "default", "kubernetes", {
     metadata: { labels },
@@ -98,7 +98,7 @@ async function ensureServiceCidr(api: ApiCore, serviceCidr: string): Promise<voi
 }
 
 /** Creates missing IPAddress objects. Older versions allocated ClusterIPs without them. */
-async function ensureAddresses(api: ApiCore): Promise<void> {
+async function ensureIpAddressObjects(api: ApiCore): Promise<void> {
   const list = async <T extends KubeObject>(kind: Kind<T>): Promise<T[]> => {
     const { group, version, plural } = kind;
     const { object } = await api.call({ identity, verb: "list", resource: { group, version, plural }, query: {} });
@@ -111,7 +111,13 @@ async function ensureAddresses(api: ApiCore): Promise<void> {
     const { namespace = "", name = "" } = metadata;
     for (const address of spec?.clusterIPs ?? [])
       if (address !== "None" && !known.has(address))
-        await ensure(api, { ...networking, plural: "ipaddresses" }, undefined, address, addressOf({ namespace, name }));
+        await ensure(
+          api,
+          { ...networking, plural: "ipaddresses" },
+          undefined,
+          address,
+          ipAddressFieldsOf({ namespace, name }),
+        );
   }
 }
 

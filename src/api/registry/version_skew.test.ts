@@ -8,11 +8,11 @@ import type { ApiObject } from "./object.ts";
 import { decodeStored, encodeStored } from "./storage/stored_value.ts";
 import { patchedObject } from "./verbs/patch.ts";
 
-const merge = "application/merge-patch+json";
+const mergePatchType = "application/merge-patch+json";
 const metadata = { name: "a" };
 const containers = [{ name: "main", image: "nginx" }];
-const strict = { query: { fieldValidation: "Strict" } };
-const restored = { query: { restored: "true" } };
+const strictOptions = { query: { fieldValidation: "Strict" } };
+const restoreOptions = { query: { restored: "true" } };
 const messageOf = async (request: Promise<unknown>) => (await rejectionOf(request)).message;
 
 describe("a field behind a disabled feature gate", () => {
@@ -26,8 +26,13 @@ describe("a field behind a disabled feature gate", () => {
     const cluster = await TestCluster.started();
     const apply = { name: "a", patchType: "application/apply-patch+yaml", query: { fieldManager: "test" } };
     for (const { object, warnings } of [
-      await cluster.send("create", "pods", strict, pod),
-      await cluster.send("patch", "pods", { ...strict, name: "a", patchType: merge }, { spec: { volumes } }),
+      await cluster.send("create", "pods", strictOptions, pod),
+      await cluster.send(
+        "patch",
+        "pods",
+        { ...strictOptions, name: "a", patchType: mergePatchType },
+        { spec: { volumes } },
+      ),
       await cluster.send("patch", "pods", apply, pod),
     ]) {
       expect(valueAt(object, "spec.volumes.0.emptyDir")).toEqual({});
@@ -49,7 +54,10 @@ describe("a validation rule that is newer than stored objects", () => {
     spec: { podSelector: {}, ingress: [{ from: cidrs.map((cidr) => ({ ipBlock: { cidr } })) }] },
   });
   const resizePolicy = [{ resourceName: "cpu", restartPolicy: "RestartContainer" }];
-  const projecting = (source: object) => ({ containers, volumes: [{ name: "v", projected: { sources: [source] } }] });
+  const podSpecWithProjection = (source: object) => ({
+    containers,
+    volumes: [{ name: "v", projected: { sources: [source] } }],
+  });
   const cases = [
     ["networkpolicies", policy("10.0.0.1/8").spec, "must not have bits set beyond the prefix length"],
     ["services", { ports: [{ port: 80 }], externalIPs: ["::ffff:192.0.2.1"] }, "must not be an IPv4-mapped"],
@@ -64,8 +72,12 @@ describe("a validation rule that is newer than stored objects", () => {
       { template: { spec: { containers, restartPolicy: "Never", volumes: [{ name: "v", image: {} }] } } },
       "image.reference: Required value",
     ],
-    ["pods", projecting({ podCertificate: { signerName: "mesh", keyType: "ED25519", keyPath: "k" } }), "signerName"],
-    ["pods", projecting({ clusterTrustBundle: { path: "ca" } }), "either name or signerName"],
+    [
+      "pods",
+      podSpecWithProjection({ podCertificate: { signerName: "mesh", keyType: "ED25519", keyPath: "k" } }),
+      "signerName",
+    ],
+    ["pods", podSpecWithProjection({ clusterTrustBundle: { path: "ca" } }), "either name or signerName"],
   ] as const;
 
   test.each(cases)(
@@ -73,15 +85,15 @@ describe("a validation rule that is newer than stored objects", () => {
     async (plural, spec, message) => {
       const cluster = await TestCluster.started();
       expect(await messageOf(cluster.create(plural, { metadata, spec }))).toContain(message);
-      await cluster.create(plural, { metadata, spec }, restored);
-      const patched = await cluster.patch(plural, "a", merge, { metadata: { labels: { a: "b" } } });
+      await cluster.create(plural, { metadata, spec }, restoreOptions);
+      const patched = await cluster.patch(plural, "a", mergePatchType, { metadata: { labels: { a: "b" } } });
       expect(valueAt(patched, "metadata.labels.a")).toBe("b");
     },
   );
 
   test("allows an existing invalid value to move within a list, but rejects a new one", async () => {
     const cluster = await TestCluster.started();
-    await cluster.create("networkpolicies", policy("10.0.0.1/8"), restored);
+    await cluster.create("networkpolicies", policy("10.0.0.1/8"), restoreOptions);
     await cluster.update("networkpolicies", "a", policy("192.0.2.0/24", "10.0.0.1/8"));
     const message = await messageOf(cluster.update("networkpolicies", "a", policy("10.0.0.1/8", "10.0.0.2/8")));
     expect([message.includes("10.0.0.1/8"), message.includes("10.0.0.2/8")]).toEqual([false, true]);
@@ -89,15 +101,17 @@ describe("a validation rule that is newer than stored objects", () => {
 
   test("rejects a file path outside its volume, even in a restore", async () => {
     const cluster = await TestCluster.started();
-    const spec = projecting({ clusterTrustBundle: { name: "a", path: "../ca" } });
-    expect(await messageOf(cluster.create("pods", { metadata, spec }, restored))).toContain("must not contain '..'");
+    const spec = podSpecWithProjection({ clusterTrustBundle: { name: "a", path: "../ca" } });
+    expect(await messageOf(cluster.create("pods", { metadata, spec }, restoreOptions))).toContain(
+      "must not contain '..'",
+    );
   });
 
   test("does not apply to pods that a controller creates, and a restore must still pass older rules", async () => {
     const cluster = await TestCluster.started();
     const ownerReferences = [{ apiVersion: "apps/v1", kind: "ReplicaSet", name: "a", uid: "u", controller: true }];
     await cluster.create("pods", { metadata: { ...metadata, ownerReferences }, spec: cases[3][1] });
-    expect(await messageOf(cluster.create("networkpolicies", policy("ten"), restored))).toContain("valid CIDR");
+    expect(await messageOf(cluster.create("networkpolicies", policy("ten"), restoreOptions))).toContain("valid CIDR");
   });
 });
 
@@ -128,7 +142,7 @@ test("a strict patch rejects the client's unknown fields, but not those that a n
   if (kind === undefined) throw new Error("ConfigMaps are not served");
   const old = decodeStored("key", encodeStored({ apiVersion: "v1", kind: "ConfigMap", metadata, future: 1 }), 1);
   const patch = (body: unknown) =>
-    patchedObject(kind, old, { type: merge, body, fieldValidation: "Strict", decodeProblems: [] }, []);
+    patchedObject(kind, old, { type: mergePatchType, body, fieldValidation: "Strict", decodeProblems: [] }, []);
   expect(patch({ data: { a: "b" } })).toEqual({ apiVersion: "v1", kind: "ConfigMap", metadata, data: { a: "b" } });
   expect(() => patch({ typo: 1 })).toThrow(/unknown field \\?"typo/);
 });

@@ -6,8 +6,8 @@ import { KindRegistry } from "../../kinds/registry.ts";
 import { type Infer, message, optional, string } from "../../kinds/schema.ts";
 import { admin, rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 
-const core = { resource: { group: "", version: "v1", plural: "events" } };
-const eventsGroup = { resource: { group: "events.k8s.io", version: "v1", plural: "events" } };
+const viaCoreGroup = { resource: { group: "", version: "v1", plural: "events" } };
+const viaEventsGroup = { resource: { group: "events.k8s.io", version: "v1", plural: "events" } };
 const newEvent = {
   metadata: { name: "web.1" },
   regarding: { kind: "Pod", name: "web", namespace: "default" },
@@ -40,52 +40,55 @@ async function startVersionedCluster(
 describe("an Event served by two groups", () => {
   test("can be written through one group and read through the other", async () => {
     const cluster = await startVersionedCluster();
-    const created = await cluster.create("events", newEvent, eventsGroup);
+    const created = await cluster.create("events", newEvent, viaEventsGroup);
     expect(created).toMatchObject({ apiVersion: "events.k8s.io/v1", note: "hello" });
-    const seen = await cluster.get("events", "web.1", core);
+    const seen = await cluster.get("events", "web.1", viaCoreGroup);
     expect(seen).toMatchObject({ apiVersion: "v1", message: "hello", involvedObject: { name: "web" } });
     expect(seen.metadata).toEqual(created.metadata);
 
     const patch = { series: { count: 2, lastObservedTime: "2026-11-23T21:01:00.000000Z" } };
-    const patched = await cluster.patch("events", "web.1", "application/merge-patch+json", patch, eventsGroup);
-    const again = await cluster.get("events", "web.1", core);
+    const patched = await cluster.patch("events", "web.1", "application/merge-patch+json", patch, viaEventsGroup);
+    const again = await cluster.get("events", "web.1", viaCoreGroup);
     expect(again).toMatchObject(patch);
     expect(valueAt(again, "metadata.resourceVersion")).toBe(valueAt(patched, "metadata.resourceVersion"));
-    expect(await cluster.list("events", { fieldSelector: "regarding.name=web" }, eventsGroup)).toHaveLength(1);
-    expect(await cluster.list("events", { fieldSelector: "involvedObject.name=web" }, core)).toHaveLength(1);
+    expect(await cluster.list("events", { fieldSelector: "regarding.name=web" }, viaEventsGroup)).toHaveLength(1);
+    expect(await cluster.list("events", { fieldSelector: "involvedObject.name=web" }, viaCoreGroup)).toHaveLength(1);
 
-    await cluster.delete("events", "web.1", undefined, core);
-    const gone = await rejectionOf(cluster.get("events", "web.1", eventsGroup));
-    expect(gone.message).toBe('events "web.1" not found');
+    await cluster.delete("events", "web.1", undefined, viaCoreGroup);
+    const notFoundError = await rejectionOf(cluster.get("events", "web.1", viaEventsGroup));
+    expect(notFoundError.message).toBe('events "web.1" not found');
   });
 
   test("is delivered to watches of both groups, each in its own version", async () => {
     const cluster = await startVersionedCluster();
-    const watches = [core, eventsGroup].map((where) => cluster.watch("events", {}, where));
+    const watches = [viaCoreGroup, viaEventsGroup].map((via) => cluster.watch("events", {}, via));
     const first = watches.map((watch) => watch.next());
-    await cluster.create("events", newEvent, eventsGroup);
-    const [old, recent] = await Promise.all(first);
-    expect(old).toMatchObject({ type: "ADDED", object: { apiVersion: "v1", message: "hello" } });
-    expect(recent).toMatchObject({ type: "ADDED", object: { apiVersion: "events.k8s.io/v1", note: "hello" } });
+    await cluster.create("events", newEvent, viaEventsGroup);
+    const [coreEvent, eventsGroupEvent] = await Promise.all(first);
+    expect(coreEvent).toMatchObject({ type: "ADDED", object: { apiVersion: "v1", message: "hello" } });
+    expect(eventsGroupEvent).toMatchObject({
+      type: "ADDED",
+      object: { apiVersion: "events.k8s.io/v1", note: "hello" },
+    });
     const last = watches.map((watch) => watch.next());
-    await cluster.delete("events", "web.1", undefined, core);
+    await cluster.delete("events", "web.1", undefined, viaCoreGroup);
     for (const event of await Promise.all(last)) expect(event?.type).toBe("DELETED");
     for (const watch of watches) watch.abort();
   });
 
   test("is validated by the rules of the API group that the client uses", async () => {
     const cluster = await startVersionedCluster();
-    const plain = { metadata: { name: "old" }, involvedObject: { kind: "Pod", namespace: "default" } };
-    await cluster.create("events", plain, core);
+    const minimalEvent = { metadata: { name: "old" }, involvedObject: { kind: "Pod", namespace: "default" } };
+    await cluster.create("events", minimalEvent, viaCoreGroup);
     const error = await rejectionOf(
-      cluster.create("events", { ...newEvent, eventTime: undefined, type: "Odd" }, eventsGroup),
+      cluster.create("events", { ...newEvent, eventTime: undefined, type: "Odd" }, viaEventsGroup),
     );
     expect(error.details?.causes?.map(({ field }) => field)).toEqual(["eventTime", "type"]);
   });
 });
 
 describe("an autoscaler served in two versions", () => {
-  const at = (version: string) => ({
+  const viaVersion = (version: string) => ({
     resource: { group: "autoscaling", version, plural: "horizontalpodautoscalers" },
   });
   const plural = "horizontalpodautoscalers";
@@ -103,39 +106,39 @@ describe("an autoscaler served in two versions", () => {
   test("keeps its status and metrics when a v1 client omits the round-trip annotations", async () => {
     const cluster = await startVersionedCluster();
     const spec = { scaleTargetRef, maxReplicas: 5, metrics };
-    const created = await cluster.create(plural, { metadata: { name: "web" }, spec }, at("v2"));
+    const created = await cluster.create(plural, { metadata: { name: "web" }, spec }, viaVersion("v2"));
     await cluster.update(
       plural,
       "web",
       { ...created, metadata: { name: "web" }, status },
-      { ...at("v2"), subresource: "status" },
+      { ...viaVersion("v2"), subresource: "status" },
     );
 
-    const bare = { metadata: { name: "web" }, status: { currentReplicas: 2, desiredReplicas: 2 } };
+    const withoutAnnotations = { metadata: { name: "web" }, status: { currentReplicas: 2, desiredReplicas: 2 } };
     await cluster.update(
       plural,
       "web",
-      { ...bare, spec: { scaleTargetRef, maxReplicas: 5 } },
-      { ...at("v1"), subresource: "status" },
+      { ...withoutAnnotations, spec: { scaleTargetRef, maxReplicas: 5 } },
+      { ...viaVersion("v1"), subresource: "status" },
     );
-    const stored = await cluster.get(plural, "web", at("v2"));
+    const stored = await cluster.get(plural, "web", viaVersion("v2"));
     expect(stored).toMatchObject({ spec: { metrics }, status: { currentReplicas: 2 } });
 
-    await cluster.update(plural, "web", { metadata: { name: "web" }, status, spec }, at("v2"));
+    await cluster.update(plural, "web", { metadata: { name: "web" }, status, spec }, viaVersion("v2"));
     await cluster.update(
       plural,
       "web",
       { ...created, metadata: { name: "web" }, status },
-      { ...at("v2"), subresource: "status" },
+      { ...viaVersion("v2"), subresource: "status" },
     );
     const changed = {
       metadata: { name: "web" },
       spec: { scaleTargetRef, maxReplicas: 9, targetCPUUtilizationPercentage: 50 },
     };
-    await cluster.update(plural, "web", changed, at("v1"));
-    const now = await cluster.get(plural, "web", at("v2"));
-    expect(now).toMatchObject({ spec: { maxReplicas: 9 }, status });
-    expect(valueAt(now, "spec.metrics")).toHaveLength(1);
+    await cluster.update(plural, "web", changed, viaVersion("v1"));
+    const updated = await cluster.get(plural, "web", viaVersion("v2"));
+    expect(updated).toMatchObject({ spec: { maxReplicas: 9 }, status });
+    expect(valueAt(updated, "spec.metrics")).toHaveLength(1);
   });
 });
 
@@ -183,7 +186,7 @@ const Boat = message("example.com.Boat", {
  * Boats have `colour` in v1 and `hull` in v2. Conversion is asynchronous, as with a webhook. The tests below pass
  * "events" as a placeholder for the resource, and override it with the boats resource.
  */
-function boats(storedVersion: string, convert: () => Promise<void>): KindRegistry {
+function registryWithBoats(storedVersion: string, convert: () => Promise<void>): KindRegistry {
   const versions: Versions = {
     group: "example.com",
     plural: "boats",
@@ -215,26 +218,28 @@ function boats(storedVersion: string, convert: () => Promise<void>): KindRegistr
   return new KindRegistry([...new TestCluster().kinds.kinds, ...kinds]);
 }
 
-const at = (version: string) => ({
+const viaVersion = (version: string) => ({
   resource: { group: "example.com", version, plural: "boats" },
   namespace: undefined,
 });
 
 describe("a kind with asynchronous conversion", () => {
   test("delivers watch events in order, and never lets a bookmark overtake them", async () => {
-    const waiting: (() => void)[] = [];
-    let slow = false;
-    const kinds = boats("example.com/v2", () =>
-      slow ? new Promise((resolve) => waiting.push(resolve)) : Promise.resolve(),
+    const pendingConversions: (() => void)[] = [];
+    let defersConversion = false;
+    const kinds = registryWithBoats("example.com/v2", () =>
+      defersConversion ? new Promise((resolve) => pendingConversions.push(resolve)) : Promise.resolve(),
     );
     const cluster = await startVersionedCluster({ kinds });
-    const watch = cluster.watch("events", { allowWatchBookmarks: "true" }, at("v1"));
+    const watch = cluster.watch("events", { allowWatchBookmarks: "true" }, viaVersion("v1"));
     const first = watch.next();
-    await cluster.create("events", { metadata: { name: "a" }, colour: "red" }, at("v1"));
+    await cluster.create("events", { metadata: { name: "a" }, colour: "red" }, viaVersion("v1"));
     expect(await first).toMatchObject({ type: "ADDED", object: { colour: "red" } });
 
-    slow = true;
-    const written = ["b", "c"].map((name) => cluster.create("events", { metadata: { name }, hull: name }, at("v2")));
+    defersConversion = true;
+    const written = ["b", "c"].map((name) =>
+      cluster.create("events", { metadata: { name }, hull: name }, viaVersion("v2")),
+    );
     const next = watch.next();
     let done = false;
     const all = Promise.all(written).then(() => {
@@ -242,13 +247,13 @@ describe("a kind with asynchronous conversion", () => {
     });
     while (!done) {
       // Complete the newest first, because conversions can finish in any order.
-      waiting.pop()?.();
+      pendingConversions.pop()?.();
       await Promise.resolve();
     }
     await all;
     cluster.clock.advance(61_000);
     for (let tick = 0; tick < 100; tick++) {
-      waiting.pop()?.();
+      pendingConversions.pop()?.();
       await Promise.resolve();
     }
     const seen = [await next, await watch.next(), await watch.next()];
@@ -259,30 +264,32 @@ describe("a kind with asynchronous conversion", () => {
   });
 
   test("returns the converter's error, and retries the conversion on the next request", async () => {
-    let fails = false;
+    let shouldFail = false;
     const failure = new StatusError(500, "InternalError", "conversion webhook failed");
-    const kinds = boats("example.com/v2", () => (fails ? Promise.reject(failure) : Promise.resolve()));
+    const kinds = registryWithBoats("example.com/v2", () => (shouldFail ? Promise.reject(failure) : Promise.resolve()));
     const cluster = await startVersionedCluster({ kinds });
-    await cluster.create("events", { metadata: { name: "a" }, colour: "red" }, at("v2"));
-    fails = true;
-    expect((await rejectionOf(cluster.get("events", "a", at("v1")))).message).toBe("conversion webhook failed");
-    fails = false;
-    expect(await cluster.get("events", "a", at("v1"))).toMatchObject({ apiVersion: "example.com/v1" });
+    await cluster.create("events", { metadata: { name: "a" }, colour: "red" }, viaVersion("v2"));
+    shouldFail = true;
+    expect((await rejectionOf(cluster.get("events", "a", viaVersion("v1")))).message).toBe("conversion webhook failed");
+    shouldFail = false;
+    expect(await cluster.get("events", "a", viaVersion("v1"))).toMatchObject({ apiVersion: "example.com/v1" });
   });
 
   test("is rewritten in the new storage version by a no-op update", async () => {
-    const before = await startVersionedCluster({ kinds: boats("example.com/v1", () => Promise.resolve()) });
-    await before.create("events", { metadata: { name: "a" }, colour: "red" }, at("v1"));
-    const after = new VersionedCluster({
-      store: before.store,
-      kinds: boats("example.com/v2", () => Promise.resolve()),
+    const oldCluster = await startVersionedCluster({
+      kinds: registryWithBoats("example.com/v1", () => Promise.resolve()),
     });
-    const object = await after.get("events", "a", at("v1"));
-    const { writes } = before.store;
-    await after.update("events", "a", object, at("v1"));
-    expect(before.store.writes).toBe(writes + 1);
-    await after.update("events", "a", await after.get("events", "a", at("v1")), at("v1"));
-    expect(before.store.writes).toBe(writes + 1);
+    await oldCluster.create("events", { metadata: { name: "a" }, colour: "red" }, viaVersion("v1"));
+    const newCluster = new VersionedCluster({
+      store: oldCluster.store,
+      kinds: registryWithBoats("example.com/v2", () => Promise.resolve()),
+    });
+    const object = await newCluster.get("events", "a", viaVersion("v1"));
+    const { writes } = oldCluster.store;
+    await newCluster.update("events", "a", object, viaVersion("v1"));
+    expect(oldCluster.store.writes).toBe(writes + 1);
+    await newCluster.update("events", "a", await newCluster.get("events", "a", viaVersion("v1")), viaVersion("v1"));
+    expect(oldCluster.store.writes).toBe(writes + 1);
   });
 });
 

@@ -13,7 +13,7 @@ const conversions = new WeakMap<AnyKind, WeakMap<StoredObject, MaybePromise<Stor
  * Converts stored objects to the version of `kind`. Each object is converted once, and the result is shared. If the
  * kind has only one version, the objects are returned unchanged.
  */
-export function converted(kind: AnyKind, objects: readonly StoredObject[]): MaybePromise<readonly StoredObject[]> {
+export function convertObjects(kind: AnyKind, objects: readonly StoredObject[]): MaybePromise<readonly StoredObject[]> {
   if (kind.versions === undefined) return objects;
   const cache = conversions.get(kind) ?? new WeakMap<StoredObject, MaybePromise<StoredObject>>();
   conversions.set(kind, cache);
@@ -34,13 +34,13 @@ export function converted(kind: AnyKind, objects: readonly StoredObject[]): Mayb
       );
     }
   }
-  const found: StoredObject[] = [];
+  const resolvedObjects: StoredObject[] = [];
   const all = objects.map((object) => cache.get(object) ?? object);
   for (const object of all) {
     if (object instanceof Promise) return Promise.all(all);
-    found.push(object);
+    resolvedObjects.push(object);
   }
-  return found;
+  return resolvedObjects;
 }
 
 function frozenResultAt(results: Converted, index: number): StoredObject {
@@ -52,7 +52,7 @@ function frozenResultAt(results: Converted, index: number): StoredObject {
 }
 
 /** Converts `object` to the storage version. The result may share values with `object`. */
-export async function storedForm(kind: AnyKind, object: ApiObject): Promise<ApiObject> {
+export async function convertToStorageVersion(kind: AnyKind, object: ApiObject): Promise<ApiObject> {
   if (kind.versions === undefined) return object;
   const [result] = await kind.versions.convert([object], kind.versions.storedVersion);
   if (result === undefined) throw new Error("a conversion returned no object");
@@ -61,7 +61,7 @@ export async function storedForm(kind: AnyKind, object: ApiObject): Promise<ApiO
 }
 
 /** Converts an object to any version of its resource, such as the version of a managedFields entry. */
-export async function inVersionOf(
+export async function convertToVersion(
   kind: AnyKind,
   object: Readonly<Fields>,
   apiVersion: string,
@@ -72,11 +72,11 @@ export async function inVersionOf(
 }
 
 /** Converts the objects of store entries to the version of `kind`. */
-export async function convertedEntries(kind: AnyKind, entries: readonly Entry[]): Promise<readonly Entry[]> {
+export async function convertEntries(kind: AnyKind, entries: readonly Entry[]): Promise<readonly Entry[]> {
   const { versions } = kind;
   if (versions === undefined) return entries;
   const stored = entries.map(({ object }) => object);
-  const objects = await converted(kind, stored);
+  const objects = await convertObjects(kind, stored);
   return entries.map((entry, index) => ({
     ...entry,
     object: objects[index] ?? entry.object,
@@ -84,8 +84,8 @@ export async function convertedEntries(kind: AnyKind, entries: readonly Entry[])
   }));
 }
 
-export async function convertedEntry(kind: AnyKind, entry: Entry): Promise<Entry> {
-  return (await convertedEntries(kind, [entry]))[0] ?? entry;
+export async function convertEntry(kind: AnyKind, entry: Entry): Promise<Entry> {
+  return (await convertEntries(kind, [entry]))[0] ?? entry;
 }
 
 interface EventListener {
@@ -94,7 +94,7 @@ interface EventListener {
 }
 
 /** Converts events to the version of `kind`, and preserves their order if conversion is asynchronous. */
-export class ConvertedEvents {
+export class EventConverter {
   readonly #kind: AnyKind;
   readonly #listener: EventListener;
   /** Events that are waiting for their own conversion or for an earlier event. */
@@ -107,22 +107,22 @@ export class ConvertedEvents {
 
   event(event: HubEvent): void {
     const { object, previous, revision } = event;
-    let both: MaybePromise<readonly StoredObject[]>;
+    let objectAndPrevious: MaybePromise<readonly StoredObject[]>;
     try {
-      both = converted(this.#kind, previous === undefined ? [object] : [object, previous]);
+      objectAndPrevious = convertObjects(this.#kind, previous === undefined ? [object] : [object, previous]);
     } catch (error) {
       // Do not throw, because the caller also delivers to other watches.
       this.#listener.failed(error);
       return;
     }
-    if (!(both instanceof Promise) && this.#waiting.length === 0) {
-      this.#listener.event(inVersion(event, both));
+    if (!(objectAndPrevious instanceof Promise) && this.#waiting.length === 0) {
+      this.#listener.event(withConvertedObjects(event, objectAndPrevious));
       return;
     }
-    const later = Promise.resolve(both).then((all) => inVersion(event, all));
+    const pendingEvent = Promise.resolve(objectAndPrevious).then((all) => withConvertedObjects(event, all));
     // The error is handled when this event reaches the head of the queue.
-    later.catch(() => undefined);
-    this.#waiting.push({ revision, event: later });
+    pendingEvent.catch(() => undefined);
+    this.#waiting.push({ revision, event: pendingEvent });
     if (this.#waiting.length === 1) this.#forward().catch((error: unknown) => this.#listener.failed(error));
   }
 
@@ -135,9 +135,9 @@ export class ConvertedEvents {
    * Returns the revision up to which all events have been converted and forwarded. `receivedRevision` is the revision
    * up to which events have been received.
    */
-  revision(delivered: number): number {
+  revision(receivedRevision: number): number {
     const first = this.#waiting[0];
-    return first === undefined ? delivered : Math.min(delivered, first.revision - 1);
+    return first === undefined ? receivedRevision : Math.min(receivedRevision, first.revision - 1);
   }
 
   async #forward(): Promise<void> {
@@ -148,6 +148,6 @@ export class ConvertedEvents {
   }
 }
 
-function inVersion(event: HubEvent, [object = event.object, previous]: readonly StoredObject[]): HubEvent {
+function withConvertedObjects(event: HubEvent, [object = event.object, previous]: readonly StoredObject[]): HubEvent {
   return { ...event, object, previous };
 }

@@ -1,4 +1,4 @@
-import { fixed } from "../cost.ts";
+import { fixedCost } from "../cost.ts";
 import { type AccessDecision, Library, type Run } from "../functions.ts";
 import { CelError, ObjectValue } from "../values.ts";
 
@@ -60,8 +60,8 @@ function check({ authorizer, attributes }: AuthorizerValue, verb: string, run: R
 }
 
 /** Kubernetes' cost of a check, which limits an expression to two checks. */
-const checkCost = fixed(350_000);
-const resource = `${prefix}ResourceCheck`;
+const checkCost = fixedCost(350_000);
+const resourceCheckType = `${prefix}ResourceCheck`;
 const builderMethod =
   (type: "PathCheck" | "GroupCheck" | "ResourceCheck", field: keyof AccessCheck) =>
   ({ authorizer, attributes }: AuthorizerValue, value: string) =>
@@ -77,14 +77,26 @@ export const authorizerLibrary = new Library()
         ? new CelError("invalid service account: namespace and name must not be empty")
         : new AuthorizerValue("Authorizer", authorizer, { serviceAccount: `${namespace}:${name}` }),
   )
-  .add(`${prefix}GroupCheck.resource(string) -> ${resource}`, builderMethod("ResourceCheck", "resource"))
-  .add(`${resource}.subresource(string) -> ${resource}`, builderMethod("ResourceCheck", "subresource"))
-  .add(`${resource}.namespace(string) -> ${resource}`, builderMethod("ResourceCheck", "namespace"))
-  .add(`${resource}.name(string) -> ${resource}`, builderMethod("ResourceCheck", "name"))
-  .add(`${resource}.fieldSelector(string) -> ${resource}`, builderMethod("ResourceCheck", "fieldSelector"))
-  .add(`${resource}.labelSelector(string) -> ${resource}`, builderMethod("ResourceCheck", "labelSelector"))
+  .add(`${prefix}GroupCheck.resource(string) -> ${resourceCheckType}`, builderMethod("ResourceCheck", "resource"))
   .add(
-    [`${prefix}PathCheck.check(string) -> ${prefix}Decision`, `${resource}.check(string) -> ${prefix}Decision`],
+    `${resourceCheckType}.subresource(string) -> ${resourceCheckType}`,
+    builderMethod("ResourceCheck", "subresource"),
+  )
+  .add(`${resourceCheckType}.namespace(string) -> ${resourceCheckType}`, builderMethod("ResourceCheck", "namespace"))
+  .add(`${resourceCheckType}.name(string) -> ${resourceCheckType}`, builderMethod("ResourceCheck", "name"))
+  .add(
+    `${resourceCheckType}.fieldSelector(string) -> ${resourceCheckType}`,
+    builderMethod("ResourceCheck", "fieldSelector"),
+  )
+  .add(
+    `${resourceCheckType}.labelSelector(string) -> ${resourceCheckType}`,
+    builderMethod("ResourceCheck", "labelSelector"),
+  )
+  .add(
+    [
+      `${prefix}PathCheck.check(string) -> ${prefix}Decision`,
+      `${resourceCheckType}.check(string) -> ${prefix}Decision`,
+    ],
     check,
     checkCost,
   )

@@ -29,9 +29,9 @@ class FormatValue extends ObjectValue {
 }
 
 const checkWith =
-  (valid: (text: string) => boolean, problem: string): NameCheck =>
+  (isValid: (text: string) => boolean, problem: string): NameCheck =>
   (text) =>
-    valid(text) ? [] : [problem];
+    isValid(text) ? [] : [problem];
 
 const isDate = (text: string) => /^\d{4}-\d\d-\d\d$/.test(text) && parseTimestamp(`${text}T00:00:00Z`) !== undefined;
 
@@ -60,7 +60,7 @@ const formats: Readonly<Record<string, NameCheck>> = {
   datetime: checkWith((text) => parseTimestamp(text) !== undefined, "invalid datetime"),
 };
 
-const values = new Map(Object.entries(formats).map(([name, check]) => [name, new FormatValue(name, check)]));
+const formatValues = new Map(Object.entries(formats).map(([name, check]) => [name, new FormatValue(name, check)]));
 
 /** The cost of matching the longest of the formats' patterns. */
 const patternCost = 128 * costs.pattern;
@@ -72,7 +72,7 @@ const validateCost: CostRule = {
 export const formatLibrary = new Library()
   .add(
     "global format.named(string) -> optional_type(kubernetes.NamedFormat)",
-    (name: string) => new Optional(values.get(name)),
+    (name: string) => new Optional(formatValues.get(name)),
   )
   .add(
     "kubernetes.NamedFormat.validate(string) -> optional_type(list(string))",
@@ -82,4 +82,5 @@ export const formatLibrary = new Library()
     },
     validateCost,
   );
-for (const [name, value] of values) formatLibrary.add(`global format.${name}() -> kubernetes.NamedFormat`, () => value);
+for (const [name, value] of formatValues)
+  formatLibrary.add(`global format.${name}() -> kubernetes.NamedFormat`, () => value);

@@ -61,17 +61,17 @@ function parseOctets(text: string): Uint8Array | undefined {
   const family = text.length > 50 ? undefined : ipFamily(text);
   if (family === undefined) return undefined;
   if (family === "IPv4") return Uint8Array.from(text.split("."), Number);
-  const plain = text.replace(/\d+(\.\d+){3}$/, (tail) => {
+  const withoutDottedQuad = text.replace(/\d+(\.\d+){3}$/, (tail) => {
     const [a = 0, b = 0, c = 0, d = 0] = tail.split(".").map(Number);
     return `${((a << 8) | b).toString(16)}:${((c << 8) | d).toString(16)}`;
   });
-  const [head = "", tail] = plain.split("::");
+  const [head = "", tail] = withoutDottedQuad.split("::");
   const groupsOf = (part: string) => (part === "" ? [] : part.split(":").map((group) => Number.parseInt(group, 16)));
   const [before, after] = [groupsOf(head), groupsOf(tail ?? "")];
   const groups = [...before, ...new Array<number>(8 - before.length - after.length).fill(0), ...after];
   const octets = Uint8Array.from(groups.flatMap((group) => [group >> 8, group & 255]));
-  const mapped = groups.slice(0, 5).every((group) => group === 0) && groups[5] === 0xffff;
-  return mapped ? undefined : octets;
+  const isIpv4Mapped = groups.slice(0, 5).every((group) => group === 0) && groups[5] === 0xffff;
+  return isIpv4Mapped ? undefined : octets;
 }
 
 function ipOf(text: string): IpValue | CelError {
@@ -83,11 +83,11 @@ function ipOf(text: string): IpValue | CelError {
 }
 
 function cidrOf(text: string): CidrValue | CelError {
-  const [address = "", length = "", ...more] = text.split("/");
+  const [address = "", length = "", ...extraParts] = text.split("/");
   const octets = parseOctets(address);
   if (
     octets !== undefined &&
-    more.length === 0 &&
+    extraParts.length === 0 &&
     /^(0|[1-9]\d{0,2})$/.test(length) &&
     Number(length) <= octets.length * 8
   )
@@ -136,12 +136,12 @@ const isGlobalUnicast = (ip: IpValue) =>
  * The cost of containsIP and containsCIDR in Kubernetes: two traversals of at most 16 bytes. `maskCount` is 1 for
  * containsCIDR, which also masks its argument, and 0 for containsIP. A string argument adds the cost of parsing it.
  */
-function containmentCost(more: number, parsed: boolean): CostRule {
+function containmentCost(maskCount: number, isStringArgument: boolean): CostRule {
   return {
     estimate: ([, text = exactly(0)]) => ({
-      cost: { min: 1 + more, max: 4 + more * 3 + (parsed ? Math.ceil(text.max * costs.text) : 0) },
+      cost: { min: 1 + maskCount, max: 4 + maskCount * 3 + (isStringArgument ? Math.ceil(text.max * costs.text) : 0) },
     }),
-    actual: ([, text]) => 1 + more * 2 + (typeof text === "string" ? Math.ceil(text.length * costs.text) : 0),
+    actual: ([, text]) => 1 + maskCount * 2 + (typeof text === "string" ? Math.ceil(text.length * costs.text) : 0),
   };
 }
 

@@ -32,7 +32,7 @@ import {
 
 /** Implements Kubernetes' lists library, and cel-go's lists (version 3) and sets extensions. */
 
-const comparable = ["int", "uint", "double", "bool", "duration", "timestamp", "string", "bytes"];
+const comparableTypes = ["int", "uint", "double", "bool", "duration", "timestamp", "string", "bytes"];
 
 function itemsOf(list: ListValue, run: Meter): Value[] {
   run.work(list.size);
@@ -73,7 +73,7 @@ const sum = (zero: Value) => (list: ListValue, run: Meter) => {
 };
 
 /** A stable sort by `keys`. Returns an error if two keys are not comparable. */
-function sorted(list: ListValue, keys: ListValue, run: Meter): Value {
+function sortByKeys(list: ListValue, keys: ListValue, run: Meter): Value {
   if (list.size !== keys.size)
     return new CelError(
       `@sortByAssociatedKeys() expected a list of the same size as the associated keys list, but got ${list.size} and ${keys.size} elements respectively`,
@@ -146,7 +146,7 @@ const sortCost = (index: number): CostRule => ({
   },
   actual: ([list]) => 1 + costSize(list ?? null),
 });
-const part: CostRule = {
+const sliceCost: CostRule = {
   estimate: ([list = unknownSize, from, to]) =>
     allocationEstimate(exactly(Math.max(0, (to?.literal ?? list.max) - (from?.literal ?? 0)))),
   actual: copyCost.actual,
@@ -166,9 +166,9 @@ const signaturesFor = (types: readonly string[], template: string) =>
   types.map((type) => template.replaceAll("T", type));
 
 export const listLibrary = new Library()
-  .add(signaturesFor(comparable, "list(T).isSorted() -> bool"), isSorted, listTraversalCost)
-  .add(signaturesFor(comparable, "list(T).min() -> T"), minOrMax("min"), listTraversalCost)
-  .add(signaturesFor(comparable, "list(T).max() -> T"), minOrMax("max"), listTraversalCost)
+  .add(signaturesFor(comparableTypes, "list(T).isSorted() -> bool"), isSorted, listTraversalCost)
+  .add(signaturesFor(comparableTypes, "list(T).min() -> T"), minOrMax("min"), listTraversalCost)
+  .add(signaturesFor(comparableTypes, "list(T).max() -> T"), minOrMax("max"), listTraversalCost)
   .add("list(int).sum() -> int", sum(0n), listTraversalCost)
   .add("list(uint).sum() -> uint", sum(new Uint(0n)), listTraversalCost)
   .add("list(double).sum() -> double", sum(0), listTraversalCost)
@@ -176,12 +176,12 @@ export const listLibrary = new Library()
   .add("list(A).indexOf(A) -> int", findIndex("first"), listTraversalCost)
   .add("list(A).lastIndexOf(A) -> int", findIndex("last"), listTraversalCost)
   .add(
-    signaturesFor(comparable, "list(T).sort() -> list(T)"),
-    (list: ListValue, run: Meter) => sorted(list, list, run),
+    signaturesFor(comparableTypes, "list(T).sort() -> list(T)"),
+    (list: ListValue, run: Meter) => sortByKeys(list, list, run),
     sortCost(0),
   )
-  .add(signaturesFor(comparable, "list(A).@sortByAssociatedKeys(list(T)) -> list(A)"), sorted, sortCost(1))
-  .add("list(A).slice(int, int) -> list(A)", slice, part)
+  .add(signaturesFor(comparableTypes, "list(A).@sortByAssociatedKeys(list(T)) -> list(A)"), sortByKeys, sortCost(1))
+  .add("list(A).slice(int, int) -> list(A)", slice, sliceCost)
   .add("list(list(A)).flatten() -> list(A)", (list: ListValue, run: Meter) => flatten(list, 1n, run), flattenCost)
   .add("list(dyn).flatten(int) -> list(dyn)", flatten, flattenCost)
   .add(
@@ -209,8 +209,8 @@ export const listLibrary = new Library()
     (list: ListValue) => new Optional(list.size === 0 ? undefined : list.at(list.size - 1)),
   );
 
-const containsAll = (whole: ListValue, part: ListValue, run: Meter) =>
-  itemsOf(part, run).every((item) => includes(whole, item, run));
+const containsAll = (superset: ListValue, subset: ListValue, run: Meter) =>
+  itemsOf(subset, run).every((item) => includes(superset, item, run));
 
 export const setLibrary = new Library()
   .add("global sets.contains(list(A), list(A)) -> bool", containsAll, pairwiseCost(1))

@@ -24,9 +24,9 @@ function isZero(value: Value): boolean {
   return false;
 }
 
-function unwrap(list: ListValue, run: Meter): Value {
+function unwrap(list: ListValue, meter: Meter): Value {
   const present: Value[] = [];
-  run.work(list.size);
+  meter.work(list.size);
   for (let at = 0; at < list.size; at++) {
     const item = list.at(at);
     if (!(item instanceof Optional)) return noSuchOverload;

@@ -6,11 +6,11 @@ import { CelError, ObjectValue } from "../values.ts";
 export class VersionValue extends ObjectValue {
   readonly typeName = "kubernetes.Semver";
   readonly numbers: readonly [bigint, bigint, bigint];
-  readonly pre: readonly string[];
+  readonly prerelease: readonly string[];
   constructor(numbers: readonly [bigint, bigint, bigint], pre: readonly string[]) {
     super();
     this.numbers = numbers;
-    this.pre = pre;
+    this.prerelease = pre;
   }
   equals(other: ObjectValue): boolean {
     return other instanceof VersionValue && compareVersions(this, other) === 0;
@@ -21,7 +21,7 @@ const semverPattern =
   /^(0|[1-9]\d{0,18})\.(0|[1-9]\d{0,18})\.(0|[1-9]\d{0,18})(?:-((?:0|[1-9]\d*|\d*[A-Za-z-][0-9A-Za-z-]*)(?:\.(?:0|[1-9]\d*|\d*[A-Za-z-][0-9A-Za-z-]*))*))?(?:\+[0-9A-Za-z-]+(?:\.[0-9A-Za-z-]+)*)?$/;
 
 /** Normalizes a loosely written version. For example, "v1.02" becomes "1.2.0". */
-function normalized(text: string): string {
+function normalizeVersion(text: string): string {
   const match = /^v?(\d+)(?:\.(\d+))?(?:\.(\d+))?([-+][\s\S]*)?$/.exec(text);
   if (match === null) return text;
   const [, major = "0", minor = "0", patch = "0", rest = ""] = match;
@@ -29,7 +29,7 @@ function normalized(text: string): string {
 }
 
 function versionOf(text: string, normalize: boolean): VersionValue | CelError {
-  const match = semverPattern.exec(text.length > 1_000 ? "" : normalize ? normalized(text) : text);
+  const match = semverPattern.exec(text.length > 1_000 ? "" : normalize ? normalizeVersion(text) : text);
   if (match === null)
     return new CelError(
       `Semver ${JSON.stringify(text)} parse error during conversion from string: ${/^[^.]*\.[^.]*\./.test(text) ? "not a semantic version" : "No Major.Minor.Patch elements found"}`,
@@ -44,9 +44,10 @@ function compareVersions(a: VersionValue, b: VersionValue): number {
     const other = b.numbers[at] ?? 0n;
     if (number !== other) return number < other ? -1 : 1;
   }
-  if (a.pre.length === 0 || b.pre.length === 0) return Math.sign(b.pre.length - a.pre.length);
-  for (const [at, part] of a.pre.entries()) {
-    const other = b.pre[at];
+  if (a.prerelease.length === 0 || b.prerelease.length === 0)
+    return Math.sign(b.prerelease.length - a.prerelease.length);
+  for (const [at, part] of a.prerelease.entries()) {
+    const other = b.prerelease[at];
     if (other === undefined) return 1;
     if (part === other) continue;
     const [isLeftNumeric, isRightNumeric] = [/^\d+$/.test(part), /^\d+$/.test(other)];
@@ -54,7 +55,7 @@ function compareVersions(a: VersionValue, b: VersionValue): number {
     if (isLeftNumeric !== isRightNumeric) return isLeftNumeric ? -1 : 1;
     return part < other ? -1 : 1;
   }
-  return a.pre.length < b.pre.length ? -1 : 0;
+  return a.prerelease.length < b.prerelease.length ? -1 : 0;
 }
 
 export const versionLibrary = new Library()

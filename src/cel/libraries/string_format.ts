@@ -21,17 +21,17 @@ class FormatProblem extends Error {
 /**
  * Implements '%s has %d'.format(['x', 3]). Supports the verbs s, d, f, e, b, x, X and o, with a precision for f and e.
  */
-export function formatText(template: string, args: ListValue, run: Meter): string | CelError {
-  let next = 0;
+export function formatText(template: string, args: ListValue, meter: Meter): string | CelError {
+  let nextArg = 0;
   try {
     return template.replace(/%(?:%|(?:\.(\d*))?([\s\S]?))/g, (match, precision: string | undefined, verb: string) => {
       if (match === "%%") return "%";
       if (verb === "") throw new FormatProblem("could not parse formatting clause: unexpected end of string");
-      if (next >= args.size) throw new FormatProblem(`index ${next} out of range`);
+      if (nextArg >= args.size) throw new FormatProblem(`index ${nextArg} out of range`);
       const digits = precision === undefined ? 6 : Number(precision || "0");
       if (digits > 100) throw new FormatProblem(`could not parse formatting clause: precision ${digits} is too large`);
-      const text = clause(verb, args.at(next++), digits, run);
-      run.work(1 + text.length);
+      const text = formatClause(verb, args.at(nextArg++), digits, meter);
+      meter.work(1 + text.length);
       return text;
     });
   } catch (error) {
@@ -43,13 +43,13 @@ export function formatText(template: string, args: ListValue, run: Meter): strin
 const integerOf = (value: Value) =>
   typeof value === "bigint" ? value : value instanceof Uint ? value.value : undefined;
 
-function clause(verb: string, value: Value, digits: number, run: Meter): string {
+function formatClause(verb: string, value: Value, digits: number, meter: Meter): string {
   const integer = integerOf(value);
   const formatError = (what: string) =>
     new FormatProblem(`error during formatting: ${what}, was given ${typeName(value)}`);
   switch (verb) {
     case "s":
-      return textOf(value, run);
+      return textOf(value, meter);
     case "d":
       if (integer !== undefined) return String(integer);
       if (typeof value === "number" && !Number.isFinite(value)) return nonFiniteText(value);
@@ -60,7 +60,7 @@ function clause(verb: string, value: Value, digits: number, run: Meter): string 
       if (number === undefined)
         throw formatError(`${verb === "f" ? "fixed-point" : "scientific"} clause can only be used on doubles`);
       if (!Number.isFinite(number)) return nonFiniteText(number);
-      if (verb === "f") return fixed(number, digits);
+      if (verb === "f") return toFixedPoint(number, digits);
       return number.toExponential(digits).replace(/e([+-])(\d)$/, "e$10$2");
     }
     case "b":
@@ -82,7 +82,7 @@ function clause(verb: string, value: Value, digits: number, run: Meter): string 
 }
 
 /** Like toFixed, but never uses exponent notation (toFixed does from 1e21 upwards). */
-function fixed(value: number, digits: number): string {
+function toFixedPoint(value: number, digits: number): string {
   if (Math.abs(value) < 1e21) return value.toFixed(digits);
   return `${BigInt(value)}${digits === 0 ? "" : `.${"0".repeat(digits)}`}`;
 }
@@ -95,8 +95,8 @@ function hex(value: Value): string | undefined {
   return Array.from(data, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
-function textOf(value: Value, run: Meter): string {
-  run.work(1);
+function textOf(value: Value, meter: Meter): string {
+  meter.work(1);
   if (value === null) return "null";
   if (typeof value === "number") return Number.isFinite(value) ? formatGoFloat(value) : nonFiniteText(value);
   if (typeof value !== "object") return String(value);
@@ -107,12 +107,12 @@ function textOf(value: Value, run: Meter): string {
   if (value instanceof TypeValue) return value.name;
   if (value instanceof ListValue) {
     const items: string[] = [];
-    for (let at = 0; at < value.size; at++) items.push(textOf(value.at(at), run));
+    for (let at = 0; at < value.size; at++) items.push(textOf(value.at(at), meter));
     return `[${items.join(", ")}]`;
   }
   if (value instanceof MapValue) {
     const entries: string[] = [];
-    for (const key of value.keys()) entries.push(`${textOf(key, run)}: ${textOf(value.get(key) ?? null, run)}`);
+    for (const key of value.keys()) entries.push(`${textOf(key, meter)}: ${textOf(value.get(key) ?? null, meter)}`);
     return `{${entries.sort().join(", ")}}`;
   }
   throw new FormatProblem(

@@ -66,8 +66,8 @@ function split(text: string, separator: string, limit: bigint, run: Meter): Plai
   const pieces = separator === "" ? [...text] : text.split(separator);
   if (limit < 0n || limit >= pieces.length) return new PlainList(pieces);
   if (limit === 0n) return new PlainList([]);
-  const kept = Number(limit) - 1;
-  return new PlainList([...pieces.slice(0, kept), pieces.slice(kept).join(separator)]);
+  const splitCount = Number(limit) - 1;
+  return new PlainList([...pieces.slice(0, splitCount), pieces.slice(splitCount).join(separator)]);
 }
 
 function join(list: ListValue, separator: string, run: Meter): string | CelError {
@@ -85,17 +85,18 @@ function join(list: ListValue, separator: string, run: Meter): string | CelError
 const space = /[\s\x85]/;
 
 /** Trims whitespace. Uses loops, because a regex for trailing spaces takes quadratic time on long strings. */
-function trimmed(text: string): string {
+function trimSpace(text: string): string {
   let [from, to] = [0, text.length];
   while (from < to && space.test(text.charAt(from))) from++;
   while (to > from && space.test(text.charAt(to - 1))) to--;
   return text.slice(from, to);
 }
 
-const convertAsciiCase = (text: string, from: RegExp, convert: (char: string) => string) => text.replace(from, convert);
+const convertAsciiCase = (text: string, pattern: RegExp, convert: (char: string) => string) =>
+  text.replace(pattern, convert);
 
 /** The cost of a function that traverses a string once and returns a string that is no longer than the input. */
-const kept: CostRule = traversalCost(0, costs.text, ([text = unknownSize]) => text);
+const singlePassCost: CostRule = traversalCost(0, costs.text, ([text = unknownSize]) => text);
 const twoPassFactor = 2 * costs.text;
 
 const splitCost: CostRule = traversalCost(0, twoPassFactor, ([text = unknownSize, , limit]) => ({
@@ -123,11 +124,16 @@ const replaceCost: CostRule = {
   actual: ([text]) => Math.ceil(costSize(text ?? null) * twoPassFactor),
 };
 
-function replacedSize(text: number, old: number, replacement: number, bound: "shortest" | "longest"): number {
+function replacedSize(
+  textSize: number,
+  oldSize: number,
+  replacementSize: number,
+  bound: "shortest" | "longest",
+): number {
   // The empty string matches before and after every character.
-  if (old === 0) return times(exactly(text + 1), exactly(replacement)).max + text;
-  if (bound === "longest" ? replacement <= old : old <= replacement) return text;
-  return times(exactly(Math.ceil(text / old)), exactly(replacement)).max;
+  if (oldSize === 0) return times(exactly(textSize + 1), exactly(replacementSize)).max + textSize;
+  if (bound === "longest" ? replacementSize <= oldSize : oldSize <= replacementSize) return textSize;
+  return times(exactly(Math.ceil(textSize / oldSize)), exactly(replacementSize)).max;
 }
 
 const searchCost: CostRule = traversalCost(0);
@@ -152,20 +158,20 @@ export const textLibrary = new Library()
   .add(
     "string.lowerAscii() -> string",
     (text: string) => convertAsciiCase(text, /[A-Z]+/g, (part) => part.toLowerCase()),
-    kept,
+    singlePassCost,
   )
   .add(
     "string.upperAscii() -> string",
     (text: string) => convertAsciiCase(text, /[a-z]+/g, (part) => part.toUpperCase()),
-    kept,
+    singlePassCost,
   )
-  .add("string.trim() -> string", trimmed, kept)
+  .add("string.trim() -> string", trimSpace, singlePassCost)
   .add(
     "string.substring(int) -> string",
     (text: string, from: bigint, run: Meter) => substring(text, from, undefined, run),
-    kept,
+    singlePassCost,
   )
-  .add("string.substring(int, int) -> string", substring, kept)
+  .add("string.substring(int, int) -> string", substring, singlePassCost)
   .add(
     "string.replace(string, string) -> string",
     (text: string, old: string, replacement: string, run: Meter) => replace(text, old, replacement, -1n, run),
@@ -174,7 +180,7 @@ export const textLibrary = new Library()
   .add("string.replace(string, string, int) -> string", replace, replaceCost)
   .add(
     "string.split(string) -> list(string)",
-    (text: string, by: string, run: Meter) => split(text, by, -1n, run),
+    (text: string, separator: string, run: Meter) => split(text, separator, -1n, run),
     splitCost,
   )
   .add("string.split(string, int) -> list(string)", split, splitCost)

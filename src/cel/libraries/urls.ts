@@ -34,26 +34,26 @@ const urlPattern = /^(?:([A-Za-z][A-Za-z0-9+.-]*):)?(?:\/\/(?:([^/?]*)@)?([^/?@]
 const hostPattern = /^(?:\[[0-9A-Fa-f:.%\w]+\]|(?:[^\s:[\]<>"%^`{|}\\]|%[0-9A-Fa-f]{2})*)(?::\d*)?$/;
 
 export function urlOf(text: string): UrlValue | CelError {
-  const problem = (reason: string) =>
+  const parseError = (reason: string) =>
     new CelError(`URL parse error during conversion from string: parse ${JSON.stringify(text)}: ${reason}`);
-  if (text === "") return problem("empty url");
+  if (text === "") return parseError("empty url");
   // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters must be rejected.
-  if (/[\x00-\x1f\x7f]/.test(text)) return problem("net/url: invalid control character in URL");
+  if (/[\x00-\x1f\x7f]/.test(text)) return parseError("net/url: invalid control character in URL");
   const match = urlPattern.exec(text);
   const [, scheme = "", , host = "", path = "", query = ""] = match ?? [];
-  if (match === null || (scheme === "" && !text.startsWith("/"))) return problem("invalid URI for request");
-  if (!hostPattern.test(host)) return problem(`invalid character in host name or port`);
+  if (match === null || (scheme === "" && !text.startsWith("/"))) return parseError("invalid URI for request");
+  if (!hostPattern.test(host)) return parseError(`invalid character in host name or port`);
   const invalidEscape = /%(?![0-9A-Fa-f]{2})[\s\S]{0,2}/.exec(path);
-  if (invalidEscape) return problem(`invalid URL escape ${JSON.stringify(invalidEscape[0])}`);
-  if (scheme !== "" && host === "" && !path.startsWith("/")) return problem("invalid URI for request");
+  if (invalidEscape) return parseError(`invalid URL escape ${JSON.stringify(invalidEscape[0])}`);
+  if (scheme !== "" && host === "" && !path.startsWith("/")) return parseError("invalid URI for request");
   return new UrlValue(text, scheme.toLowerCase(), host, path, query);
 }
 
 /** Percent-encodes the characters that are not allowed in a path. Existing escapes are preserved. */
-const escapedPath = (path: string) =>
+const escapePath = (path: string) =>
   path.replace(/[^A-Za-z0-9\-_.~$&+,/:;=@!'()*%]+/gu, (part) => encodeURIComponent(part));
 
-function decoded(text: string): string | undefined {
+function decodeQueryPart(text: string): string | undefined {
   try {
     return decodeURIComponent(text.replaceAll("+", " "));
   } catch (error) {
@@ -67,18 +67,18 @@ function decoded(text: string): string | undefined {
  */
 function queryMap({ query }: UrlValue, run: Meter): Value {
   run.work(query.length);
-  const found = new Map<string, [Value, string[]]>();
+  const entries = new Map<string, [Value, string[]]>();
   for (const pair of query.split("&")) {
     const at = pair.indexOf("=");
-    const key = decoded(at < 0 ? pair : pair.slice(0, at));
-    const value = decoded(at < 0 ? "" : pair.slice(at + 1));
+    const key = decodeQueryPart(at < 0 ? pair : pair.slice(0, at));
+    const value = decodeQueryPart(at < 0 ? "" : pair.slice(at + 1));
     if (pair === "" || pair.includes(";") || key === undefined || value === undefined) continue;
     // The "s" prefix marks a string key in a PlainMap.
-    const existing = found.get(`s${key}`);
+    const existing = entries.get(`s${key}`);
     if (existing) existing[1].push(value);
-    else found.set(`s${key}`, [key, [value]]);
+    else entries.set(`s${key}`, [key, [value]]);
   }
-  return new PlainMap(new Map([...found].map(([text, [key, values]]) => [text, [key, new PlainList(values)]])));
+  return new PlainMap(new Map([...entries].map(([text, [key, values]]) => [text, [key, new PlainList(values)]])));
 }
 
 export const urlLibrary = new Library()
@@ -92,5 +92,5 @@ export const urlLibrary = new Library()
   .add("kubernetes.URL.getHost() -> string", ({ host }: UrlValue) => host)
   .add("kubernetes.URL.getHostname() -> string", ({ hostname }: UrlValue) => hostname)
   .add("kubernetes.URL.getPort() -> string", ({ port }: UrlValue) => port)
-  .add("kubernetes.URL.getEscapedPath() -> string", ({ path }: UrlValue) => escapedPath(path))
+  .add("kubernetes.URL.getEscapedPath() -> string", ({ path }: UrlValue) => escapePath(path))
   .add("kubernetes.URL.getQuery() -> map(string, list(string))", queryMap);

@@ -67,17 +67,17 @@ async function setApprovalCondition(
 ): Promise<unknown> {
   const { api } = await cli.session();
   for (let attempt = 1; ; attempt++) {
-    const request = await readObject(api, certificateSigningRequestKind, undefined, name);
-    const conditions = request.status.conditions ?? [];
+    const csr = await readObject(api, certificateSigningRequestKind, undefined, name);
+    const conditions = csr.status.conditions ?? [];
     if (conditions.some((condition) => condition.type === oppositeType))
       throw new Error(`certificate signing request "${name}" is already ${oppositeType}`);
     const existing = conditions.find((condition) => condition.type === type);
-    if (existing !== undefined && !force) return request;
+    if (existing !== undefined && !force) return csr;
     const now = rfc3339(cli.env.clock.now());
-    const decided: Observed<CertificateSigningRequest> = {
-      ...request,
+    const updatedCsr: Observed<CertificateSigningRequest> = {
+      ...csr,
       status: {
-        ...request.status,
+        ...csr.status,
         conditions: [
           ...conditions.filter((condition) => condition !== existing),
           {
@@ -93,7 +93,7 @@ async function setApprovalCondition(
     };
     try {
       const path = resourcePath(certificateSigningRequestKind, undefined, name, "approval");
-      return await api.json({ method: "PUT", path, body: decided });
+      return await api.json({ method: "PUT", path, body: updatedCsr });
     } catch (error) {
       if (!isConflict(error) || attempt >= maxAttempts) throw error;
     }

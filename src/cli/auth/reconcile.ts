@@ -12,7 +12,7 @@ import type { PolicyRule } from "../../kinds/rbac/policy_rule.ts";
 import type { Subject } from "../../kinds/rbac/subject.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 
-const autoupdate = "rbac.authorization.kubernetes.io/autoupdate";
+const autoupdateAnnotation = "rbac.authorization.kubernetes.io/autoupdate";
 
 export interface Reconciliation {
   readonly object: AnyObject;
@@ -41,7 +41,7 @@ export function reconcile(desired: AnyObject, existing: AnyObject | undefined, r
   return {
     object,
     operation,
-    isProtected: existing?.metadata?.annotations?.[autoupdate] === "false",
+    isProtected: existing?.metadata?.annotations?.[autoupdateAnnotation] === "false",
     notes: [...section(`missing ${noun} added`, missing), ...section(`extra ${noun} removed`, extra)],
   };
 }

@@ -12,9 +12,9 @@ interface Access {
 }
 
 /** The allowed actions, as `auth can-i --list` shows them. */
-export function rulesTable(rules: SubjectRulesReviewStatus, headers: boolean): string {
+export function rulesTable(rules: SubjectRulesReviewStatus, withHeaders: boolean): string {
   const rows = ruleRows(rules);
-  return alignTabs([...(headers ? [ruleHeaders] : []), ...rows].join("\n"), tableStops);
+  return alignTabs([...(withHeaders ? [ruleHeaders] : []), ...rows].join("\n"), tableStops);
 }
 
 export const ruleHeaders = ["Resources", "Non-Resource URLs", "Resource Names", "Verbs"].join("\t");

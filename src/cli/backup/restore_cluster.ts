@@ -175,13 +175,13 @@ async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise
     cli.env.environment.WHERRY_DEFAULT_LOCAL_STORAGE_PATH ||
     (await findLocalNode(cli.env, { dataDir })).settings["default-local-storage-path"] ||
     `${dataDir}/storage`;
-  const local = plan.volumes.filter(
+  const localVolumes = plan.volumes.filter(
     ({ volume, oldNode }) =>
       !isReplicated(volume) && imageVolumeOf(volume) === undefined && isRestoredHere(plan, oldNode),
   );
   // If this host still has volume directories, they are kept instead of restored, so skip the check.
   if ((await files.list(storage)).some((name) => name.startsWith("pvc-"))) return;
-  await check("the volumes need", storage, totalBytes(local));
+  await check("the volumes need", storage, totalBytes(localVolumes));
   for (const { title, path, oldNode, bytes = 0 } of plan.paths)
     if (isRestoredHere(plan, oldNode) && !(await hasData(cli, path))) await check(`the ${title} needs`, path, bytes);
 }
@@ -212,7 +212,7 @@ async function warnAboutMissingData(cli: Cli, { repository, volumes, paths }: Cl
 }
 
 /** Warns about host paths that already contain files, are missing from the backup, or collide between nodes. */
-async function warnAboutHostPaths(cli: Cli, plan: ClusterPlan, unsaved: readonly UnsavedPath[], dataDir: string) {
+async function warnAboutHostPaths(cli: Cli, plan: ClusterPlan, unsavedPaths: readonly UnsavedPath[], dataDir: string) {
   const files = cli.env.restoreFiles;
   // A path that cannot be read counts as missing.
   const exists = async (path: string) => (await files?.kindOf(path).catch(() => undefined)) !== undefined;
@@ -221,15 +221,15 @@ async function warnAboutHostPaths(cli: Cli, plan: ClusterPlan, unsaved: readonly
       await cli.warn(
         `WARNING: ${title}: this host already has files there, so they are KEPT and the backup's are not restored. If other data of its workload is missing, the workload waits for your decision. To use the backup, move ${path} away`,
       );
-  const absent = new Set<string>();
-  for (const { path, node, description } of unsaved)
+  const missingPaths = new Set<string>();
+  for (const { path, node, description } of unsavedPaths)
     if (!isRestoredHere(plan, node) || !(await exists(path)))
-      absent.add(
+      missingPaths.add(
         isRestoredHere(plan, node) ? description : `${description} on ${mappedNode(plan.nodeMap, node ?? "")}`,
       );
-  if (absent.size > 0)
+  if (missingPaths.size > 0)
     await cli.warn(
-      `WARNING: workloads mount these host paths, which are NOT IN BACKUPS and may be missing: ${[...absent].join(", ")}. Put them in place. Until then, a pod waits for a missing file, and gets an empty directory for a missing directory`,
+      `WARNING: workloads mount these host paths, which are NOT IN BACKUPS and may be missing: ${[...missingPaths].join(", ")}. Put them in place. Until then, a pod waits for a missing file, and gets an empty directory for a missing directory`,
     );
   // If this host was already a node, it does not replace the other nodes, so their paths cannot collide here.
   if (await exists(`${dataDir}/kubelet`)) return;

@@ -18,15 +18,15 @@ export async function restoreContext(cli: Cli): Promise<RestoreContext> {
     warn: cli.warn,
     formatError,
     progress(label) {
-      let [printedMs, isShown] = [0, false];
+      let [lastPrintedMs, isShown] = [0, false];
       return {
         show(progress) {
           const line = `${label}: ${describeProgress(progress)}`;
           if (terminal.outputIsTerminal) {
             isShown = true;
             void write(`\r\u001b[K${line}`);
-          } else if (progress.elapsedMs - printedMs >= lineIntervalMs) {
-            printedMs = progress.elapsedMs;
+          } else if (progress.elapsedMs - lastPrintedMs >= lineIntervalMs) {
+            lastPrintedMs = progress.elapsedMs;
             void write(`${line}\n`);
           }
         },

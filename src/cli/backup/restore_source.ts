@@ -60,7 +60,7 @@ export async function openSource(
     { source: location, files, atMs: flags.at, clusterUid },
     archives,
   );
-  await archives.checkForeign(locked, name);
+  await archives.rejectLockedFromSameCluster(locked, name);
   if (foreign.length > 0) await cli.warn(`Ignoring newer backups of another cluster: ${foreign.join(", ")}`);
   if (locked.length > 0)
     await cli.warn(`WARNING: ignoring newer backups that this key does not open: ${locked.join(", ")}`);
@@ -79,7 +79,7 @@ class Archives implements ArchiveReader {
   readonly #flags: SourceFlags;
   #decryption: Decryption | undefined;
   /** Caches the first and the most recent archive read, because the chosen archive is usually one of these two. */
-  readonly #recent: { readonly name: string; readonly backup: Backup }[] = [];
+  readonly #cache: { readonly name: string; readonly backup: Backup }[] = [];
 
   private constructor(cli: Cli, to: string, destination: Destination, flags: SourceFlags) {
     this.#cli = cli;
@@ -97,7 +97,7 @@ class Archives implements ArchiveReader {
       ({ backup }) => backup.manifest.clusterUid,
       (error: unknown) => {
         // Skip an archive if the key does not decrypt it. Also skip a damaged archive if a newer archive was readable.
-        if (error instanceof WrongKeyError || (error instanceof BackupError && this.#recent.length > 0))
+        if (error instanceof WrongKeyError || (error instanceof BackupError && this.#cache.length > 0))
           return undefined;
         throw error;
       },
@@ -109,7 +109,7 @@ class Archives implements ArchiveReader {
    * the user's key cannot decrypt. Two backups belong to the same cluster if the restic password in one opens the
    * other's manifest.
    */
-  async checkForeign(locked: readonly string[], chosen: string): Promise<void> {
+  async rejectLockedFromSameCluster(locked: readonly string[], chosen: string): Promise<void> {
     if (locked.length === 0) return;
     const password = passwordIn((await this.#read(chosen)).backup, this.#cli.env.random);
     for (const name of locked) {
@@ -138,10 +138,10 @@ class Archives implements ArchiveReader {
     if (this.#decryption === undefined) for await (const _ of this.#destination.read(name)) break;
     this.#decryption ??= await readDecryptionKey(this.#cli, this.#flags);
     const decryption = this.#decryption;
-    const cached = this.#recent.find((each) => each.name === name);
+    const cached = this.#cache.find((each) => each.name === name);
     if (cached !== undefined) return { backup: cached.backup, decryption };
     const backup = await readArchive(path, await decryptBackup(path, this.#destination.read(name), decryption));
-    this.#recent.splice(1, 1, { name, backup });
+    this.#cache.splice(1, 1, { name, backup });
     return { backup, decryption };
   }
 }

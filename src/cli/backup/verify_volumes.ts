@@ -33,7 +33,7 @@ export async function verifyVolumes(
   memoryLimitBytes?: number,
 ): Promise<Verification> {
   if (hasVolumeData === false)
-    return withoutData(cli, "note: this backup has only the cluster's objects, and no volume data");
+    return reportNoVolumeData(cli, "note: this backup has only the cluster's objects, and no volume data");
   const path = resolveLocation(cli, file);
   const [to, backup] = [directoryOf(path), baseName(path)];
   const destination = await openDestination(cli, to);
@@ -44,7 +44,7 @@ export async function verifyVolumes(
   const password = await readKeyFile(destination, backup, decryption);
   if (password === undefined) {
     if (hasVolumeData === undefined && !(await destination.contains(manifestFileName(backup))))
-      return withoutData(cli, "note: there is no key file beside this backup, so it has no volume data");
+      return reportNoVolumeData(cli, "note: there is no key file beside this backup, so it has no volume data");
     throw missingFileError(
       keyFileName(backup),
       "Copy the key file of another backup with the same key to that name, or use another backup",
@@ -63,15 +63,17 @@ export async function verifyVolumes(
   try {
     if (cli.env.restic === undefined) throw new ResticError("NotInstalled", "restic cannot run here");
     const repository = cli.env.restic.open(access, new AbortController().signal);
-    const all = await repository.snapshots();
-    const tagged = snapshotsOfBackup(all, backup);
-    if (manifest === undefined && tagged.length === 0)
+    const allSnapshots = await repository.snapshots();
+    const taggedSnapshots = snapshotsOfBackup(allSnapshots, backup);
+    if (manifest === undefined && taggedSnapshots.length === 0)
       throw new BackupError(
         `${location} has no data of this backup, which failed or was interrupted: use another backup`,
       );
     await cli.warn(`Reading back all data in ${location}`);
     await repository.check({ part: 1, parts: 1 });
-    return manifest === undefined ? listTagged(tagged) : checkManifestItems(manifest.items, all);
+    return manifest === undefined
+      ? listTaggedSnapshots(taggedSnapshots)
+      : checkManifestItems(manifest.items, allSnapshots);
   } catch (error) {
     if (!(error instanceof ResticError && error.code === "NotInstalled")) throw error;
     await cli.warn(`WARNING: the volume data was NOT verified, because ${error.message}`);
@@ -82,7 +84,7 @@ export async function verifyVolumes(
   }
 }
 
-async function withoutData(cli: Cli, note: string): Promise<Verification> {
+async function reportNoVolumeData(cli: Cli, note: string): Promise<Verification> {
   await cli.warn(note);
   return { isComplete: true, lines: [] };
 }
@@ -119,7 +121,7 @@ function checkManifestItems(items: readonly ManifestItem[], snapshots: readonly 
 /**
  * Lists the snapshots that are tagged with a backup. Used for backups from earlier releases, which have no manifest.
  */
-function listTagged(snapshots: readonly LabelledSnapshot[]): Verification {
+function listTaggedSnapshots(snapshots: readonly LabelledSnapshot[]): Verification {
   const lines = snapshots.map(
     (snapshot) =>
       `${titleOf(snapshot)} (snapshot ${snapshot.id.slice(0, 8)}${isConsistent(snapshot) ? "" : ", INCONSISTENT"})`,

@@ -21,7 +21,7 @@ function nameOf({ volume, title }: Item): string {
 }
 
 /** Builds the table. Returns undefined if the cluster has no volumes. */
-export async function volumeAges(client: Client, nowMs: number): Promise<string | undefined> {
+export async function volumeAgeTable(client: Client, nowMs: number): Promise<string | undefined> {
   const statuses = await readItemStatuses(client);
   const items = takeInventory(await readInventoryInput(client)).filter(({ coverage }) => coverage.action !== "system");
   const rows = items.map((item) => {

@@ -58,17 +58,17 @@ export async function prepareVolumeData(
 ): Promise<{ readonly hasVolumeData: boolean; save(backup: string): Promise<Verdict> }> {
   const output = new ProgressOutput(cli);
   const cluster = await volumeCluster(cli);
-  const prepared = prepareVolumeBackup({
+  const preparation = prepareVolumeBackup({
     ...cluster,
     ...options,
     random: cli.env.random,
     signal: new AbortController().signal,
     onProgress: (progress) => output.show(progress),
   });
-  const { hasVolumeData = false } = (await prepared.catch(() => undefined)) ?? {};
+  const { hasVolumeData = false } = (await preparation.catch(() => undefined)) ?? {};
   const save = async (backup: string): Promise<Verdict> => {
     try {
-      const report = await (await prepared).save(backup);
+      const report = await (await preparation).save(backup);
       for (const { severity, text } of describeGaps(report))
         await output.line(severity === "error" ? text : `${severity}: ${text}`);
       const verdict = verdictOf(report);

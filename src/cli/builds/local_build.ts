@@ -25,7 +25,7 @@ export async function readLocalBuild(cli: Cli, contextPath: string, flags: Build
   const { workingDirectory, environment, disk } = cli.env;
   const directory = await existingDirectory(cli, contextPath);
   const dockerfilePath = absolutePath(workingDirectory, flags.file ?? `${directory}/Dockerfile`);
-  const additional = (flags.buildContext ?? []).map(parseContext);
+  const additionalContexts = (flags.buildContext ?? []).map(parseContext);
   const parsed = BuildSpec.safeParse({
     name: flags.name ?? defaultName(directory),
     dockerfile: Buffer.from(await readNamedFile(disk, dockerfilePath)).toString(),
@@ -38,7 +38,7 @@ export async function readLocalBuild(cli: Cli, contextPath: string, flags: Build
     ),
     target: flags.target,
     secrets: Object.fromEntries(await Promise.all((flags.secret ?? []).map((text) => readSecret(cli, text)))),
-    contexts: additional.map(({ name, image }) => ({ name, image })),
+    contexts: additionalContexts.map(({ name, image }) => ({ name, image })),
   });
   if (!parsed.success) {
     const problems = parsed.error.issues.map((issue) => {
@@ -48,7 +48,7 @@ export async function readLocalBuild(cli: Cli, contextPath: string, flags: Build
     throw new UsageError(`invalid build: ${problems.join("; ")}`);
   }
   const contexts = [await contextFiles(cli, directory, `${dockerfilePath}.dockerignore`)];
-  for (const [index, { path }] of additional.entries())
+  for (const [index, { path }] of additionalContexts.entries())
     if (path !== undefined) contexts.push({ index, ...(await contextFiles(cli, await existingDirectory(cli, path))) });
   return { spec: parsed.data, context: await packContext(contexts) };
 }

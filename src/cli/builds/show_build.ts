@@ -16,10 +16,10 @@ export async function showBuild(cli: Cli, { spec, context }: LocalBuild): Promis
       if (event.type === "log") await cli.env.terminal.writeError(event.text);
       else if (event.type === "warning") await cli.warn(`Warning: ${event.message}`);
       else if (event.type === "upload")
-        await cli.warn(`Uploading ${counted(context.fileCount, "file")} (${formatBytes(context.sizeBytes)})`);
-      else if (event.ahead > 0) await cli.warn(`Waiting for ${counted(event.ahead, "build")} on ${event.node}`);
+        await cli.warn(`Uploading ${formatCount(context.fileCount, "file")} (${formatBytes(context.sizeBytes)})`);
+      else if (event.ahead > 0) await cli.warn(`Waiting for ${formatCount(event.ahead, "build")} on ${event.node}`);
     },
   });
 }
 
-const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
+const formatCount = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;

@@ -1,5 +1,5 @@
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
-import { splice, wantsUpgrade, withoutHopByHop } from "../../env/hop_by_hop.ts";
+import { removeHopByHopHeaders, splice, wantsUpgrade } from "../../env/hop_by_hop.ts";
 import type { HttpHandler, ProtocolSwitch } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 
@@ -34,7 +34,7 @@ export function apiProxyHandler(api: ApiConnection, rules: ApiProxyRules): HttpH
     if (!pathname.startsWith(rules.apiPrefix)) return errorResponse(404, "404 page not found");
     const headers = new Headers(request.headers);
     const upgrade = wantsUpgrade(request) ? headers.get("upgrade") : null;
-    withoutHopByHop(headers);
+    removeHopByHopHeaders(headers);
     headers.delete("host");
     if (upgrade !== null) {
       headers.set("connection", "Upgrade");
@@ -46,7 +46,7 @@ export function apiProxyHandler(api: ApiConnection, rules: ApiProxyRules): HttpH
       const upstream = await api.relay({ path, method, headers, body, signal });
       const { switched, status } = upstream;
       if (switched) return { switchTo: upstream.headers, serveRaw: (connection) => splice(connection, switched) };
-      withoutHopByHop(upstream.headers);
+      removeHopByHopHeaders(upstream.headers);
       const isEmpty = status === 204 || status === 205 || status === 304;
       return new Response(isEmpty ? null : upstream.body, { status, headers: upstream.headers });
     } catch (error) {

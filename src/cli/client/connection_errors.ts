@@ -79,13 +79,13 @@ export function connectionFailure({ server, tls }: ClusterAccess, error: unknown
   return new ConnectionFailed(`Unable to connect to the server ${host}: ${explanation ?? withoutRuntimeAdvice(error)}`);
 }
 
-export function connectionLost({ server }: ClusterAccess): ConnectionFailed {
+export function connectionLostError({ server }: ClusterAccess): ConnectionFailed {
   return new ConnectionFailed(
     `error: the connection to the server ${server} was lost before its response was complete; try again`,
   );
 }
 
-export function notAnApiServer({ server }: ClusterAccess, symptom: string): Error {
+export function notAnApiServerError({ server }: ClusterAccess, symptom: string): Error {
   return new Error(`${server} does not look like a Kubernetes API server: ${symptom}. Check the server's URL and port`);
 }
 

@@ -53,9 +53,9 @@ const timeoutMessage = "error: the server https://boat:6443 did not finish respo
 describe("--request-timeout", () => {
   test("aborts a request that gets no response, and cancels the timer after a response", async () => {
     const { clock, timers, fireTimers } = manualClock();
-    const silent = connection((_url, init) => rejectOnAbort(init?.signal), clock).json(request);
+    const unansweredRequest = connection((_url, init) => rejectOnAbort(init?.signal), clock).json(request);
     fireTimers();
-    await expect(silent).rejects.toThrow(timeoutMessage);
+    await expect(unansweredRequest).rejects.toThrow(timeoutMessage);
     expect(await connection(async () => Response.json({ items: [] }), clock).json(request)).toEqual({ items: [] });
     expect(timers.size).toBe(0);
   });
@@ -96,19 +96,22 @@ describe("--request-timeout", () => {
 });
 
 test("sends impersonation headers, with percent-encoded extra keys", async () => {
-  let sent = new Headers();
+  let sentHeaders = new Headers();
   const extra = { "example.com/ship (old)": ["Wherry", "a,b"] };
   const as = { user: "joe", groups: ["crew", "cn=night,o=shop"], uid: "7", extra };
   await connection(
     async (_url, init) => {
-      sent = new Headers(init?.headers);
+      sentHeaders = new Headers(init?.headers);
       return Response.json({});
     },
     manualClock().clock,
     as,
   ).json(request);
-  expect(sent.get("impersonate-user")).toBe("joe");
-  expect(sent.get("impersonate-uid")).toBe("7");
-  expect(splitHeaderValues(sent.get("impersonate-group"))).toEqual(["crew", "cn=night,o=shop"]);
-  expect(splitHeaderValues(sent.get("impersonate-extra-example.com%2Fship%20%28old%29"))).toEqual(["Wherry", "a,b"]);
+  expect(sentHeaders.get("impersonate-user")).toBe("joe");
+  expect(sentHeaders.get("impersonate-uid")).toBe("7");
+  expect(splitHeaderValues(sentHeaders.get("impersonate-group"))).toEqual(["crew", "cn=night,o=shop"]);
+  expect(splitHeaderValues(sentHeaders.get("impersonate-extra-example.com%2Fship%20%28old%29"))).toEqual([
+    "Wherry",
+    "a,b",
+  ]);
 });

@@ -15,7 +15,7 @@ import { readStatus } from "../../kinds/meta/read_status.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import type { Impersonation } from "../cli.ts";
 import type { ClusterAccess } from "../kubeconfig/parse.ts";
-import { connectionFailure, connectionLost, notAnApiServer } from "./connection_errors.ts";
+import { connectionFailure, connectionLostError, notAnApiServerError } from "./connection_errors.ts";
 
 export interface HttpConnectionOptions {
   readonly access: ClusterAccess;
@@ -75,7 +75,7 @@ export function httpConnection({
     return response;
   };
   const streamError = (error: unknown, signal: AbortSignal | undefined) =>
-    signal?.aborted ? error : connectionLost(access);
+    signal?.aborted ? error : connectionLostError(access);
   const textOf = (response: Response, signal: AbortSignal | undefined) =>
     response.text().catch((error: unknown) => Promise.reject(streamError(error, signal)));
   /**
@@ -84,25 +84,27 @@ export function httpConnection({
    */
   const errorFromResponse = (path: string, status: number, body: string): Error =>
     /^\s*<(!doctype|html)/i.test(body) && status < 500 && !path.includes("/proxy")
-      ? notAnApiServer(access, `it responded with a web page and HTTP status ${status}`)
+      ? notAnApiServerError(access, `it responded with a web page and HTTP status ${status}`)
       : readStatus(status, body);
 
   /** Combines a request's signal with the timeout. `mapError` returns RequestTimedOut if the timeout fired first. */
   const withTimeout = (signal: AbortSignal | undefined) => {
     if (requestTimeoutMs === 0) return { signal, mapError: (error: unknown) => error, done: () => undefined };
-    const limit = abortAfter(clock, requestTimeoutMs);
+    const timeout = abortAfter(clock, requestTimeoutMs);
     return {
-      signal: signal === undefined ? limit.signal : AbortSignal.any([signal, limit.signal]),
+      signal: signal === undefined ? timeout.signal : AbortSignal.any([signal, timeout.signal]),
       mapError: (error: unknown) =>
-        limit.signal.aborted && signal?.aborted !== true ? new RequestTimedOut(access.server, requestTimeoutMs) : error,
-      done: limit.cancel,
+        timeout.signal.aborted && signal?.aborted !== true
+          ? new RequestTimedOut(access.server, requestTimeoutMs)
+          : error,
+      done: timeout.cancel,
     };
   };
 
   return {
     server: access.server,
-    json: async (request, fromCaller) => {
-      const { signal, mapError, done } = withTimeout(fromCaller);
+    json: async (request, callerSignal) => {
+      const { signal, mapError, done } = withTimeout(callerSignal);
       let text: string;
       try {
         text = await textOf(await send(request, signal), signal);
@@ -114,28 +116,28 @@ export function httpConnection({
       try {
         return parseJson(text);
       } catch {
-        throw notAnApiServer(access, `its response to ${request.method} ${request.path} is not JSON`);
+        throw notAnApiServerError(access, `its response to ${request.method} ${request.path} is not JSON`);
       }
     },
-    stream: async (request, fromCaller) => {
-      const { signal, mapError, done } = withTimeout(fromCaller);
-      const failed = (error: unknown): never => {
+    stream: async (request, callerSignal) => {
+      const { signal, mapError, done } = withTimeout(callerSignal);
+      const fail = (error: unknown): never => {
         done();
         throw mapError(error);
       };
-      const { body } = await send(request, signal).catch(failed);
+      const { body } = await send(request, signal).catch(fail);
       return (async function* () {
         try {
           yield* bodyChunks(body);
         } catch (error) {
-          failed(streamError(error, signal));
+          fail(streamError(error, signal));
         } finally {
           done();
         }
       })();
     },
-    relay: ({ path, headers: fromCaller, ...request }) => {
-      const merged = new Headers(fromCaller);
+    relay: ({ path, headers: callerHeaders, ...request }) => {
+      const merged = new Headers(callerHeaders);
       const repeated: Record<string, readonly string[]> = {};
       for (const name of [...merged.keys()]) if (/^(authorization|impersonate-.*)$/.test(name)) merged.delete(name);
       for (const [name, value] of Object.entries(headers))

@@ -5,9 +5,9 @@
 import { refOf } from "../../additions/deploy/manifest.ts";
 import type { RemovalRequest } from "../../additions/deploy/plan/plan.ts";
 import type { Cli } from "../cli.ts";
-import type { Deployment } from "./deployment.ts";
+import type { ComposeDeployment } from "./deployment.ts";
 import { withHazardHints } from "./hazards.ts";
-import { checkRemoval, deletedBy, isClaim } from "./take_down.ts";
+import { checkRemoval, deletedObjectsOf, isClaim } from "./take_down.ts";
 import { listObjects, workloadKinds } from "./target.ts";
 
 /**
@@ -16,26 +16,30 @@ import { listObjects, workloadKinds } from "./target.ts";
  */
 export async function planAnonymousVolumeRenewal(
   cli: Cli,
-  { target, composed, workloads }: Deployment,
+  { target, composed, workloads }: ComposeDeployment,
   names: readonly string[],
   allow: readonly string[] | undefined,
 ): Promise<RemovalRequest | undefined> {
-  const present = await listObjects(cli, target, workloadKinds);
-  const requestFor = (chosen: readonly string[]): RemovalRequest => ({
+  const existingWorkloads = await listObjects(cli, target, workloadKinds);
+  const requestFor = (workloadNames: readonly string[]): RemovalRequest => ({
     ...{ namespace: target.namespace, project: target.name, volumes: true, onlyToTrash: true, allow },
     keepsAttached: true,
-    workloads: [...present, ...workloads].filter(({ name }) => chosen.includes(name)).map(refOf),
+    workloads: [...existingWorkloads, ...workloads].filter(({ name }) => workloadNames.includes(name)).map(refOf),
     declaredMounts: composed.services
-      .filter(({ workload }) => chosen.includes(workload))
+      .filter(({ workload }) => workloadNames.includes(workload))
       .flatMap(({ mounts }) => mounts.filter(({ identity }) => identity?.type === "anonymous")),
   });
   const affected: string[] = [];
   for (const name of names) {
     const preview = await withHazardHints(checkRemoval(cli, requestFor([name])));
-    const kept = preview.kept.find(({ object, reason }) => isClaim(object) && !/Compose file|external/.test(reason));
-    if (kept !== undefined)
-      throw new Error(`nothing was changed: -V cannot replace the volume ${kept.object.name}, because ${kept.reason}`);
-    if (deletedBy(preview).some(isClaim)) affected.push(name);
+    const keptClaim = preview.kept.find(
+      ({ object, reason }) => isClaim(object) && !/Compose file|external/.test(reason),
+    );
+    if (keptClaim !== undefined)
+      throw new Error(
+        `nothing was changed: -V cannot replace the volume ${keptClaim.object.name}, because ${keptClaim.reason}`,
+      );
+    if (deletedObjectsOf(preview).some(isClaim)) affected.push(name);
   }
   return affected.length === 0 ? undefined : requestFor(affected);
 }

@@ -11,7 +11,7 @@ import { deployContext } from "../deploy_context.ts";
 import type { PushResult } from "../images/push_image.ts";
 import { buildImages } from "./build.ts";
 import { listContainers, specOf } from "./containers.ts";
-import { checkHost, type Deployment, manifestFilter } from "./deployment.ts";
+import { type ComposeDeployment, checkHost, manifestFilter } from "./deployment.ts";
 import { checkPreview, reportConfirmed, unconfirmedHazards, withHazardHints } from "./hazards.ts";
 import { releaseHeldPorts } from "./held_ports.ts";
 import { workloadOf } from "./lifecycle.ts";
@@ -34,7 +34,11 @@ export interface ProjectApplyOptions {
 }
 
 /** Applies a Compose project. Prints any failures, and returns false if an object or a service failed. */
-export async function applyProject(cli: Cli, deployment: Deployment, options: ProjectApplyOptions): Promise<boolean> {
+export async function applyProject(
+  cli: Cli,
+  deployment: ComposeDeployment,
+  options: ProjectApplyOptions,
+): Promise<boolean> {
   const { allow, isDry, others } = options;
   const { target, composed, bundle } = deployment;
   const context = await deployContext(cli);
@@ -54,22 +58,22 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     if (others.length === 0 || hasBlockingHazard) checkPreview(result, allow);
     return result;
   };
-  const checked = isDry || others.length > 0 ? await withHazardHints(check(), 2) : undefined;
+  const earlyPreview = isDry || others.length > 0 ? await withHazardHints(check(), 2) : undefined;
   await options.applyOthers();
   if (isDry) {
-    for (const text of checked?.notes ?? []) await cli.warn(`note: ${text}`);
+    for (const text of earlyPreview?.notes ?? []) await cli.warn(`note: ${text}`);
     for (const manifest of bundle.manifests.filter(isSelected)) {
-      const action = checked?.changes.find(({ object }) => keyOf(object) === keyOf(refOf(manifest)))?.action;
+      const action = earlyPreview?.changes.find(({ object }) => keyOf(object) === keyOf(refOf(manifest)))?.action;
       if (action === "replace") await options.show({ object: manifest.object, operation: "configured" });
       else await options.show(await options.write(manifest));
     }
     return true;
   }
-  let built: ReadonlyMap<string, PushResult> = new Map();
-  const outdated = new Set<string | undefined>();
+  let builtImages: ReadonlyMap<string, PushResult> = new Map();
+  const outdatedWorkloads = new Set<string | undefined>();
   const onPreviewed = async (result: Preview) => {
     await reportConfirmed(cli, result, allow);
-    if (options.builds) built = await buildImages(cli, composed.builds);
+    if (options.builds) builtImages = await buildImages(cli, composed.builds);
     else
       for (const { image } of composed.builds)
         await cli.warn(
@@ -78,13 +82,16 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     // If this apply starts any pod, that pod may use a newly pulled image. So also re-create every service that runs an
     // outdated image, as `up` does.
     const startsPods = result.changes.some(({ object, action }) => isWorkload(object) && action !== "unchanged");
-    const checksAll = startsPods && (await cli.env.runningNode()) !== undefined;
+    const shouldCheckAllImages = startsPods && (await cli.env.runningNode()) !== undefined;
     // Compare the running containers' images too. If the node's own Docker built the image, nothing is pushed, so the
     // push result does not show that the image changed.
-    const hosts = checksAll || built.size > 0 ? await reachableHosts(cli) : [];
+    const hosts = shouldCheckAllImages || builtImages.size > 0 ? await reachableHosts(cli) : [];
     const containers = hosts.length === 0 ? [] : await listContainers(cli, target);
-    const checked = containers.filter((container) => checksAll || built.has(specOf(container)?.image ?? ""));
-    for (const { container } of await outdatedContainers(hosts, checked)) outdated.add(workloadOf(container));
+    const containersToCheck = containers.filter(
+      (container) => shouldCheckAllImages || builtImages.has(specOf(container)?.image ?? ""),
+    );
+    for (const { container } of await outdatedContainers(hosts, containersToCheck))
+      outdatedWorkloads.add(workloadOf(container));
     await releaseHeldPorts(cli, bundle.manifests.filter(isSelected));
   };
   const appliedByKey = new Map<string, Applied>();
@@ -100,7 +107,7 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     const applied = appliedByKey.get(keyOf(event.object));
     return applied && event.action !== "deleted" ? options.show({ ...applied, operation: event.action }) : undefined;
   };
-  const mustRecreate = (manifest: Manifest) => outdated.has(manifest.name) || isRebuilt(built, manifest);
+  const mustRecreate = (manifest: Manifest) => outdatedWorkloads.has(manifest.name) || isRebuilt(builtImages, manifest);
   const result = await withHazardHints(
     applyBundle({ ...context, report }, bundle, {
       only: isSelected,

@@ -48,20 +48,20 @@ export async function runAttached(
     { ...attachment.logs, sinceMs: cli.env.clock.now() },
   );
   printer.ignore(previouslyStoppedIds);
-  const exits = new Map<string, number>();
-  let cause: Container | undefined;
+  const exitCodes = new Map<string, number>();
+  let abortingContainer: Container | undefined;
   let isStarted = false;
   const shouldStop = async (containers: readonly Container[]) => {
     const exited = containers.filter(
       ({ state, id }) => /^(exited|restarting)$/.test(state) && !previouslyStoppedIds.includes(id),
     );
     for (const { name, exitCode = 0 } of exited.filter(({ pod }) => !pod.metadata.deletionTimestamp))
-      exits.set(name, exitCode);
+      exitCodes.set(name, exitCode);
     if (abortOn !== undefined)
-      cause = exited.find(
+      abortingContainer = exited.find(
         ({ pod, exitCode }) => !pod.metadata.deletionTimestamp && (abortOn === "exit" || exitCode !== 0),
       );
-    if (interrupt.signal.aborted || cause !== undefined) return true;
+    if (interrupt.signal.aborted || abortingContainer !== undefined) return true;
     return isStarted && selected.size > 0 && haveAllExited(cli, target, selected, containers);
   };
   const starting = start(AbortSignal.any([interrupt.signal, cancellation.signal])).then(() => {
@@ -78,14 +78,16 @@ export async function runAttached(
   }
   // Wait for `start` to finish before stopping the services. Otherwise it could start a service after the stop.
   await starting.catch(() => undefined);
-  if (!interrupt.signal.aborted && cause === undefined) return;
+  if (!interrupt.signal.aborted && abortingContainer === undefined) return;
   await cli.warn(
-    cause ? "Aborting on container exit..." : "Gracefully stopping... press Ctrl+C again to exit without waiting",
+    abortingContainer
+      ? "Aborting on container exit..."
+      : "Gracefully stopping... press Ctrl+C again to exit without waiting",
   );
   const { workloads } = await findServices(cli, target, []);
-  const running = workloads.filter(({ name }) => services.includes(name));
-  await changeServices(cli, target, { action: "stop", workloads: running });
-  if (cause === undefined) throw new ExitError(interruptedCode);
+  const workloadsToStop = workloads.filter(({ name }) => services.includes(name));
+  await changeServices(cli, target, { action: "stop", workloads: workloadsToStop });
+  if (abortingContainer === undefined) throw new ExitError(interruptedCode);
   // If the service did not exit by itself, report 143, the exit code for SIGTERM.
-  throw new ExitError(exits.get(exitCodeFrom ?? cause.name) ?? 143);
+  throw new ExitError(exitCodes.get(exitCodeFrom ?? abortingContainer.name) ?? 143);
 }

@@ -20,19 +20,22 @@ export async function environmentOf(project: Project, files: ProjectFiles, spec:
     ...Object.fromEntries(inlineVariables.map(([name, value]) => [name, value ?? undefined])),
     ...project.environment,
   };
-  let earlier: Record<string, string> = {};
+  let fileVariables: Record<string, string> = {};
   for (const { path, format } of spec.env_file ?? []) {
     const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
-    earlier = { ...earlier, ...parse((await files.readText(path)) ?? "", path, interpolationVariables, { earlier }) };
+    fileVariables = {
+      ...fileVariables,
+      ...parse((await files.readText(path)) ?? "", path, interpolationVariables, { earlier: fileVariables }),
+    };
   }
-  const all: Record<string, string | null> = { ...earlier, ...Object.fromEntries(inlineVariables) };
+  const all: Record<string, string | null> = { ...fileVariables, ...Object.fromEntries(inlineVariables) };
   return all;
 }
 
 /** Returns the name that Docker Compose gives to one of the project's volumes or networks. */
 export function dockerName({ name }: Project, key: string, entry: Tree): string {
-  const external = isRecord(entry.external) ? entry.external.name : undefined;
-  return String(entry.name ?? external ?? (entry.external ? key : `${name}_${key}`));
+  const externalName = isRecord(entry.external) ? entry.external.name : undefined;
+  return String(entry.name ?? externalName ?? (entry.external ? key : `${name}_${key}`));
 }
 
 const mapValues = <T>(tree: Readonly<Record<string, T>>, change: (value: T, key: string) => unknown) =>
@@ -57,7 +60,7 @@ async function canonicalService(project: Project, files: ProjectFiles, name: str
       required: true,
       ...(isRecord(dependency) ? dependency : {}),
     })),
-    environment: sorted(await environmentOf(project, files, spec)),
+    environment: sortByKey(await environmentOf(project, files, spec)),
     networks: isRecord(networks)
       ? mapValues(networks, (value) => (isEmpty(value) ? null : value))
       : definition.network_mode
@@ -74,10 +77,10 @@ async function canonicalService(project: Project, files: ProjectFiles, name: str
   // Drop empty fields, except `command` and `entrypoint`, where an empty value overrides the image's default.
   const isKept = ([key, value]: [string, unknown]) =>
     !isEmpty(value) || (value !== null && /^(command|entrypoint)$/.test(key));
-  return sorted(Object.fromEntries(Object.entries(service).filter(isKept)));
+  return sortByKey(Object.fromEntries(Object.entries(service).filter(isKept)));
 }
 
-const sorted = (tree: Tree): Tree => Object.fromEntries(Object.entries(tree).sort(([a], [b]) => (a < b ? -1 : 1)));
+const sortByKey = (tree: Tree): Tree => Object.fromEntries(Object.entries(tree).sort(([a], [b]) => (a < b ? -1 : 1)));
 
 export interface CanonicalForm {
   readonly name: string;
@@ -103,8 +106,11 @@ export async function canonicalForm(
     );
     const declared: Record<string, Tree> = { ...(section === "networks" ? { default: {} } : {}), ...project[section] };
     const usedEntries = Object.fromEntries(Object.entries(declared).filter(([key]) => used.includes(key)));
-    const named = mapValues(usedEntries, (entry, key) => ({ name: dockerName(project, key, entry), ...entry }));
-    return isEmpty(named) ? [] : [[section, sorted(named)]];
+    const entriesWithNames = mapValues(usedEntries, (entry, key) => ({
+      name: dockerName(project, key, entry),
+      ...entry,
+    }));
+    return isEmpty(entriesWithNames) ? [] : [[section, sortByKey(entriesWithNames)]];
   });
   return { name: project.name, services, ...Object.fromEntries(sections) };
 }

@@ -63,13 +63,13 @@ export function publishersOf({ published }: Pick<RowContext, "published">, conta
   return container.state === "running" ? [...loadBalancerPorts, ...hostPorts] : [];
 }
 
-export function containerRow(view: RowContext, container: Container) {
-  const { target, services, nowMs, isShortened } = view;
+export function containerRow(context: RowContext, container: Container) {
+  const { target, services, nowMs, isShortened } = context;
   const { pod, name, id, state } = container;
   const spec = specOf(container);
   const command = [...(spec?.command ?? []), ...(spec?.args ?? [])].join(" ").replaceAll(/\s/g, " ");
   const health = healthOf(container, nowMs, startPeriodMs(target, name));
-  const publishers = publishersOf(view, container);
+  const publishers = publishersOf(context, container);
   const createdAt = pod.metadata.creationTimestamp ?? "";
   return {
     Command: JSON.stringify(isShortened && command.length > 20 ? `${command.slice(0, 19)}…` : command),
@@ -95,7 +95,10 @@ export function containerRow(view: RowContext, container: Container) {
 }
 
 /** Returns a row for each service that has no pod, because it is stopped or its pod cannot be created. */
-export function stoppedRows({ target, services, nowMs }: RowContext, containers: readonly Container[]): Row[] {
+export function rowsForServicesWithoutPods(
+  { target, services, nowMs }: RowContext,
+  containers: readonly Container[],
+): Row[] {
   return services.workloads
     .filter(({ name }) => !containers.some((entry) => workloadOf(entry) === name))
     .flatMap((workload) => {

@@ -40,9 +40,10 @@ export interface Container {
 }
 
 export function containersOf(pods: readonly Observed<Pod>[]): Container[] {
-  const isTerminating = ({ metadata, status }: Observed<Pod>) =>
+  const terminatingRank = ({ metadata, status }: Observed<Pod>) =>
     Number(metadata.deletionTimestamp !== undefined || status.phase === "Failed");
-  const ageKey = (pod: Observed<Pod>) => `${isTerminating(pod)} ${pod.metadata.creationTimestamp} ${pod.metadata.name}`;
+  const ageKey = (pod: Observed<Pod>) =>
+    `${terminatingRank(pod)} ${pod.metadata.creationTimestamp} ${pod.metadata.name}`;
   const counts = new Map<string, number>();
   return pods
     .filter(({ metadata }) => metadata.labels?.[oneOffLabel] === undefined)
@@ -168,17 +169,18 @@ export async function findServices(
   const { definition } = target;
   const objects = await listObjects(cli, target, [...workloadKinds, serviceKind]);
   const workloads = objects.filter(({ kind }) => kind !== serviceKind);
-  const present = workloads.flatMap(({ object }) => serviceNamesIn(object));
+  const deployedNames = workloads.flatMap(({ object }) => serviceNamesIn(object));
   // If there is no Compose file, the original name (my_db) is recovered from the DNS aliases of the Service (my-db).
   const aliases = objects.flatMap(({ object }) =>
     dnsAliasesOf({ metadata: object.metadata ?? {} }).filter((alias) => /[a-z\d]/.test(alias)),
   );
-  const declared = Object.keys(definition?.fullProject.services ?? {});
+  const declaredNames = Object.keys(definition?.fullProject.services ?? {});
   const nameOf = (name: string) =>
-    [...declared, ...aliases].find((candidate) => objectName(candidate) === name) ?? name;
-  checkServices(wanted, [...declared, ...present, ...present.map(nameOf)]);
-  const all = isLimitedToFile && definition ? Object.keys((await definition.enabled()).services) : present;
-  const selected = new Set((wanted.length > 0 ? wanted : all).map(objectName));
+    [...declaredNames, ...aliases].find((candidate) => objectName(candidate) === name) ?? name;
+  checkServices(wanted, [...declaredNames, ...deployedNames, ...deployedNames.map(nameOf)]);
+  const defaultNames =
+    isLimitedToFile && definition ? Object.keys((await definition.enabled()).services) : deployedNames;
+  const selected = new Set((wanted.length > 0 ? wanted : defaultNames).map(objectName));
   const selectedWorkloads = workloads.filter(({ object }) =>
     serviceNamesIn(object).some((candidate) => selected.has(candidate)),
   );

@@ -55,21 +55,23 @@ export async function findDefinition(cli: Cli, flags: ProjectFlags): Promise<Def
   const files = projectFiles(cli);
   const envFiles = (flags.envFile ?? (shell.COMPOSE_ENV_FILES || undefined)?.split(","))?.map(absolute);
   const directory = flags.projectDirectory === undefined ? undefined : absolute(flags.projectDirectory);
-  const start = directory ?? workingDirectory;
+  const searchDirectory = directory ?? workingDirectory;
   // Read the env files before the project directory is known, because they may set COMPOSE_FILE.
   const earlyVariables: Record<string, string> = {};
   if (flags.file === undefined)
-    for (const path of envFiles ?? [`${start}/.env`])
+    for (const path of envFiles ?? [`${searchDirectory}/.env`])
       Object.assign(
         earlyVariables,
         parseEnvFile((await files.readText(path)) ?? "", path, shell, { earlier: earlyVariables }),
       );
-  const { COMPOSE_FILE: listed, COMPOSE_PATH_SEPARATOR: separator } = { ...earlyVariables, ...shell };
-  const paths = flags.file ?? (listed ? listed.split(separator || ":") : await searchUpwards(cli, start));
+  const { COMPOSE_FILE: composeFileList, COMPOSE_PATH_SEPARATOR: separator } = { ...earlyVariables, ...shell };
+  const paths =
+    flags.file ??
+    (composeFileList ? composeFileList.split(separator || ":") : await searchUpwards(cli, searchDirectory));
   const sources: Source[] = [];
   for (const path of paths) sources.push(await readSource(cli, path));
   if (sources[0] === undefined) return undefined;
-  const isInOtherDirectory = (directory ?? directoryOf(sources[0].path)) !== start;
+  const isInOtherDirectory = (directory ?? directoryOf(sources[0].path)) !== searchDirectory;
   // --profile replaces COMPOSE_PROFILES.
   const environment = {
     ...(isInOtherDirectory ? earlyVariables : {}),
@@ -97,7 +99,7 @@ export async function readDefinition(
       files: projectFiles(cli),
     });
 
-  async function definitionNamed(name: string, givenName = name, overriddenName?: string): Promise<Definition> {
+  async function buildDefinition(name: string, givenName = name, overriddenName?: string): Promise<Definition> {
     const fullProject = await read(name, ["*"]);
     const enabled = (services: readonly string[] = []) => {
       checkServices(services, Object.keys(fullProject.services));
@@ -107,16 +109,16 @@ export async function readDefinition(
     return {
       ...{ name, givenName, overriddenName, paths, fullProject, enabled, generated },
       texts: sources.map(({ text }) => text),
-      renamed: (other) => definitionNamed(other),
+      renamed: (other) => buildDefinition(other),
       withGenerated: (values) => readDefinition(cli, sources, options, name, values),
     };
   }
 
-  if (chosenName !== undefined) return definitionNamed(chosenName);
-  const given = await read(undefined, ["*"]);
-  const name = normalisedProjectName(given.name);
-  if (name === "") throw new Error(`"${given.name}" is not a valid project name: choose one with -p`);
-  return definitionNamed(name, given.name, given.formerName);
+  if (chosenName !== undefined) return buildDefinition(chosenName);
+  const initialProject = await read(undefined, ["*"]);
+  const name = normalisedProjectName(initialProject.name);
+  if (name === "") throw new Error(`"${initialProject.name}" is not a valid project name: choose one with -p`);
+  return buildDefinition(name, initialProject.name, initialProject.formerName);
 }
 
 export async function requireDefinition(cli: Cli, flags: ProjectFlags): Promise<Definition> {
@@ -136,24 +138,24 @@ export function profilesOf({ services }: Project, service: string): string[] {
 }
 
 async function searchUpwards(cli: Cli, directory: string): Promise<string[]> {
-  const firstOf = async (names: readonly string[]) => {
+  const firstExisting = async (names: readonly string[]) => {
     for (const path of names.map((name) => absolutePath(directory, name)))
       if (await cli.env.disk.exists(path)) return [path];
     return [];
   };
-  const main = await firstOf(defaultNames);
-  if (main.length > 0) return [...main, ...(await firstOf(overrideNames))];
+  const main = await firstExisting(defaultNames);
+  if (main.length > 0) return [...main, ...(await firstExisting(overrideNames))];
   return directory === "/" ? [] : searchUpwards(cli, directoryOf(directory));
 }
 
-async function readSource(cli: Cli, given: string): Promise<Source> {
+async function readSource(cli: Cli, fileArgument: string): Promise<Source> {
   const { workingDirectory, terminal } = cli.env;
-  if (given === "-") {
+  if (fileArgument === "-") {
     const chunks: Uint8Array[] = [];
     for await (const chunk of terminal.input()) chunks.push(chunk);
     return { path: absolutePath(workingDirectory, "-"), text: Buffer.concat(chunks).toString() };
   }
-  const path = absolutePath(workingDirectory, given);
+  const path = absolutePath(workingDirectory, fileArgument);
   const text = await projectFiles(cli).readText(path);
   if (text === undefined) throw new Error(`the Compose file ${path} does not exist, or is a directory`);
   return { path, text };

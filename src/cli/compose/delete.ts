@@ -12,9 +12,9 @@ import { abortAfter } from "../../env/clock.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { listOneOffs } from "./containers.ts";
-import type { Deployment } from "./deployment.ts";
+import type { ComposeDeployment } from "./deployment.ts";
 import { withHazardHints } from "./hazards.ts";
-import { checkRemoval, deletedBy, isClaim, noteKeptVolumes, remove, removeOneOffs } from "./take_down.ts";
+import { checkRemoval, deletedObjectsOf, isClaim, noteKeptVolumes, remove, removeOneOffs } from "./take_down.ts";
 
 export interface ProjectDeleteOptions {
   /** Whether to delete the volumes too. If undefined, the user is prompted when stdin is a terminal. */
@@ -28,7 +28,11 @@ export interface ProjectDeleteOptions {
 }
 
 /** Deletes the project. Returns false if there was nothing to delete. */
-export async function deleteProject(cli: Cli, deployment: Deployment, options: ProjectDeleteOptions): Promise<boolean> {
+export async function deleteProject(
+  cli: Cli,
+  deployment: ComposeDeployment,
+  options: ProjectDeleteOptions,
+): Promise<boolean> {
   const { target, composed } = deployment;
   const context = await deployContext(cli);
   const declaredMounts = composed.services.flatMap(({ mounts }) => mounts);
@@ -38,34 +42,34 @@ export async function deleteProject(cli: Cli, deployment: Deployment, options: P
     declaredMounts,
     allow: options.allow,
   };
-  const claims = deletedBy(await previewRemoval(context, { ...base, volumes: true })).filter(isClaim);
+  const claims = deletedObjectsOf(await previewRemoval(context, { ...base, volumes: true })).filter(isClaim);
   const names = claims.map(({ name }) => name).join(", ");
   const volumes = options.volumes ?? (claims.length > 0 && (await confirmVolumeDeletion(cli, names)));
   const request = { ...base, volumes };
-  const planned = deletedBy(await withHazardHints(checkRemoval(cli, request), 2));
+  const objectsToDelete = deletedObjectsOf(await withHazardHints(checkRemoval(cli, request), 2));
   if (!volumes && claims.length > 0)
     await cli.warn(`volumes were not deleted: ${names} (use --volumes to delete them)`);
   if (options.isDry) {
-    for (const object of planned) await options.show(object);
-    return planned.length > 0;
+    for (const object of objectsToDelete) await options.show(object);
+    return objectsToDelete.length > 0;
   }
   const report = (event: DeployEvent) => (event.type === "object" ? options.show(event.object) : context.report(event));
-  const limit = options.timeoutMs > 0 ? abortAfter(context.clock, options.timeoutMs) : undefined;
+  const timeout = options.timeoutMs > 0 ? abortAfter(context.clock, options.timeoutMs) : undefined;
   try {
     await removeOneOffs(cli, await listOneOffs(cli, target));
     await noteKeptVolumes(
       cli,
-      await remove({ ...context, report, signal: limit?.signal }, request, options.graceSeconds),
+      await remove({ ...context, report, signal: timeout?.signal }, request, options.graceSeconds),
     );
   } catch (error) {
-    if (!limit?.signal.aborted) throw error;
+    if (!timeout?.signal.aborted) throw error;
     throw new Error(
       `timed out waiting for the project ${target.name} to stop. To delete the rest, run the command again`,
     );
   } finally {
-    limit?.cancel();
+    timeout?.cancel();
   }
-  return planned.length > 0;
+  return objectsToDelete.length > 0;
 }
 
 async function confirmVolumeDeletion({ env: { terminal } }: Cli, names: string): Promise<boolean> {

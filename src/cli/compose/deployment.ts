@@ -25,11 +25,11 @@ import { checkPreview, reportConfirmed, withHazardHints } from "./hazards.ts";
 import { releaseHeldPorts } from "./held_ports.ts";
 import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { checkNoImportInProgress } from "./import/record.ts";
-import { type DefinedTarget, exists, readNamespace } from "./target.ts";
+import { type DefinedTarget, projectExists, readNamespace } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 
 /** A plan for applying services. It is unrelated to the Kubernetes kind Deployment. */
-export interface Deployment {
+export interface ComposeDeployment {
   readonly target: DefinedTarget;
   readonly composed: Composed;
   readonly bundle: Bundle;
@@ -41,7 +41,7 @@ export interface Deployment {
 
 type Leniency = { readonly isLenient?: boolean | undefined };
 
-export const convert = (cli: Cli, project: Project, leniency: Leniency = {}) =>
+export const convertProject = (cli: Cli, project: Project, leniency: Leniency = {}) =>
   composedObjects(project, { files: projectFiles(cli), directories: localDirectories(cli) }, leniency);
 
 /**
@@ -54,13 +54,13 @@ export async function planDeployment(
   project: Project,
   services: readonly string[],
   leniency: Leniency = {},
-): Promise<Deployment> {
+): Promise<ComposeDeployment> {
   // A "guest" is a service that runs as a sidecar in another service's pod.
   const hasInactiveSidecars = inactiveGuests(project).length > 0;
-  const running = hasInactiveSidecars
+  const runningServiceNames = hasInactiveSidecars
     ? await runningServices((await cli.session()).api, target.name, target.namespace)
     : [];
-  const composed = await convert(cli, withRunningGuests(project, running), leniency);
+  const composed = await convertProject(cli, withRunningGuests(project, runningServiceNames), leniency);
   const source = target.definition.paths.join(", ");
   // Leave the bundle's notes empty. Each command prints the notes itself, before it builds images or asks for
   // confirmation.
@@ -92,7 +92,7 @@ export function withReplicas(project: Project, counts: ReadonlyMap<string, numbe
  * Returns a filter for the objects to apply: objects used by the chosen workloads, and objects not used by any
  * workload.
  */
-export function manifestFilter({ bundle, workloads, alsoApplies }: Deployment): (manifest: Manifest) => boolean {
+export function manifestFilter({ bundle, workloads, alsoApplies }: ComposeDeployment): (manifest: Manifest) => boolean {
   const all = bundle.manifests.map(({ object }) => object).filter(isWorkload);
   const chosen = workloads.map(({ object }) => object);
   return (manifest) =>
@@ -103,7 +103,7 @@ export function manifestFilter({ bundle, workloads, alsoApplies }: Deployment): 
  * Throws if an unfinished `wherry compose import` or a Docker Compose container on this host is using the project's
  * data. The checks through the API cannot detect either case.
  */
-export async function checkHost(cli: Cli, { target, composed, workloads }: Deployment): Promise<void> {
+export async function checkHost(cli: Cli, { target, composed, workloads }: ComposeDeployment): Promise<void> {
   await checkNoImportInProgress(cli, target);
   const directories = composed.services
     .filter(({ workload }) => workloads.some(({ name }) => name === workload))
@@ -116,14 +116,14 @@ export async function checkHost(cli: Cli, { target, composed, workloads }: Deplo
 async function checkOwnNamespace(cli: Cli, target: DefinedTarget): Promise<void> {
   const { name, namespace } = target;
   const { api } = await cli.session();
-  const found = await readNamespace(cli, namespace);
+  const namespaceObject = await readNamespace(cli, namespace);
   if (
-    typeof found === "object" &&
+    typeof namespaceObject === "object" &&
     cli.flags.namespace === undefined &&
     namespace !== "default" &&
-    !(await exists(cli, target))
+    !(await projectExists(cli, target))
   ) {
-    const { labels, annotations } = found.metadata ?? {};
+    const { labels, annotations } = namespaceObject.metadata ?? {};
     const owner = namespaceProject({ labels: labels ?? {}, annotations: annotations ?? {} });
     const belongsToProject = owner !== undefined && objectName(owner) === objectName(name);
     if (!belongsToProject && (owner !== undefined || (await readList(api, podKind, namespace)).length > 0))
@@ -134,7 +134,11 @@ async function checkOwnNamespace(cli: Cli, target: DefinedTarget): Promise<void>
 }
 
 /** Previews the deployment without changing anything. Throws if the project cannot be applied. */
-export async function checkDeployment(cli: Cli, deployment: Deployment, options: DeployOptions = {}): Promise<Preview> {
+export async function checkDeployment(
+  cli: Cli,
+  deployment: ComposeDeployment,
+  options: DeployOptions = {},
+): Promise<Preview> {
   await checkOwnNamespace(cli, deployment.target);
   const context = await deployContext(cli);
   const check = async () => {
@@ -145,7 +149,7 @@ export async function checkDeployment(cli: Cli, deployment: Deployment, options:
   return withHazardHints(check());
 }
 
-export async function ensureNamespace(cli: Cli, { target, bundle }: Deployment): Promise<void> {
+export async function ensureNamespace(cli: Cli, { target, bundle }: ComposeDeployment): Promise<void> {
   const manifest = implicitNamespace(bundle);
   if (manifest === undefined || (await readNamespace(cli, target.namespace)) !== undefined) return;
   const { api } = await cli.session();
@@ -182,7 +186,11 @@ export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = 
 }
 
 /** Applies the deployment. If a service does not start, prints the reason and returns false. */
-export async function applyDeployment(cli: Cli, deployment: Deployment, options: DeployOptions = {}): Promise<boolean> {
+export async function applyDeployment(
+  cli: Cli,
+  deployment: ComposeDeployment,
+  options: DeployOptions = {},
+): Promise<boolean> {
   const { allow, awaited, prunes, signal, isQuiet } = options;
   const { target, bundle } = deployment;
   await checkOwnNamespace(cli, target);

@@ -70,12 +70,12 @@ export async function localNodeName(cli: Cli): Promise<string | undefined> {
     (bytes) => new TextDecoder().decode(bytes).trim(),
     () => "",
   );
-  const onThisHost = nodes.filter(({ status }) => status.nodeInfo?.bootID === bootId);
-  const names = (onThisHost.length > 0 ? onThisHost : nodes).map(({ metadata }) => metadata.name);
+  const localNodes = nodes.filter(({ status }) => status.nodeInfo?.bootID === bootId);
+  const names = (localNodes.length > 0 ? localNodes : nodes).map(({ metadata }) => metadata.name);
   if (names.length === 1) return names[0];
   const { dockerHost, settings } = await findLocalNode(cli.env, { dataDir });
-  const configured = settings["node-name"];
-  if (configured !== undefined) return configured;
+  const configuredName = settings["node-name"];
+  if (configuredName !== undefined) return configuredName;
   const { hostName } = await hostInspector.inspect({ dataDir, dockerHost });
   const defaultName = hostName.toLowerCase().replaceAll("_", "-");
   if (names.length === 0 || names.includes(defaultName)) return defaultName;

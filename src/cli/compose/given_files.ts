@@ -6,7 +6,7 @@ import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 import { readDefinition } from "./definition.ts";
-import { convert, type Deployment, planDeployment } from "./deployment.ts";
+import { type ComposeDeployment, convertProject, planDeployment } from "./deployment.ts";
 import { locate, withGeneratedValues } from "./target.ts";
 
 export interface ComposeOptions {
@@ -26,7 +26,7 @@ export interface ComposeOptions {
    * If set, this callback receives the deployment plan, and the caller handles the project itself. The project's
    * objects are then omitted from the result.
    */
-  readonly onLocated?: (deployment: Deployment) => void;
+  readonly onLocated?: (deployment: ComposeDeployment) => void;
 }
 
 /**
@@ -52,14 +52,14 @@ export async function readComposeObjects(
     const definition = await readDefinition(cli, sources, { environment, profiles });
     if (isOffline || namespace === undefined) {
       const project = await (await definition.renamed(definition.givenName)).enabled();
-      const { objects, notes } = await convert(cli, project, { isLenient });
+      const { objects, notes } = await convertProject(cli, project, { isLenient });
       for (const note of isOffline ? notes : []) await cli.warn(`note: ${note}`);
       for (const object of objects) onConverted?.(object);
       return { objects, namespace };
     }
-    const located = await locate(cli, definition, namespace);
+    const locatedProject = await locate(cli, definition, namespace);
     // Generate values such as SERVICE_PASSWORD_DB only when deploying, because other commands would not store them.
-    const target = onLocated && !isLenient ? await withGeneratedValues(cli, located) : located;
+    const target = onLocated && !isLenient ? await withGeneratedValues(cli, locatedProject) : locatedProject;
     const project = await target.definition.enabled();
     const deployment = await planDeployment(cli, target, project, Object.keys(project.services), { isLenient });
     onLocated?.(deployment);

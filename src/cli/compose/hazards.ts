@@ -37,14 +37,14 @@ export function checkPreview({ problems, hazards }: Preview, allow: readonly str
  * Awaits `work`, and adds the --allow hint if it fails with a HazardError. The command then exits with
  * `hazardExitCode`: 1 for the Compose commands, and 2 for `apply`.
  */
-export async function withHazardHints<T>(work: Promise<T>, hazardCode: 1 | 2 = 1): Promise<T> {
+export async function withHazardHints<T>(work: Promise<T>, hazardExitCode: 1 | 2 = 1): Promise<T> {
   try {
     return await work;
   } catch (error) {
     if (!(error instanceof DeployError)) throw error;
     if (!(error instanceof HazardError)) throw new Error(error.message);
     // A DeployError exits with code 2, and a plain Error with code 1.
-    throw new (hazardCode === 2 ? DeployError : Error)(error.message + allowHint(error.hazards));
+    throw new (hazardExitCode === 2 ? DeployError : Error)(error.message + allowHint(error.hazards));
   }
 }
 

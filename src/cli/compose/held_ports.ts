@@ -48,15 +48,15 @@ async function release(cli: Cli, nodeName: string, publishedPorts: readonly stri
   // The node process always listens on some port, so an empty list means that the kernel's socket tables cannot be
   // read.
   if (listening.length === 0) return;
-  const used = listening.map(({ port, protocol }) => `${port}/${protocol}`);
-  const ports = report.ports.filter((port) => !publishedPorts.includes(port) || used.includes(port));
-  if (ports.length === report.ports.length) return;
+  const portsInUse = listening.map(({ port, protocol }) => `${port}/${protocol}`);
+  const remainingPorts = report.ports.filter((port) => !publishedPorts.includes(port) || portsInUse.includes(port));
+  if (remainingPorts.length === report.ports.length) return;
   // Send the resourceVersion, so that the patch cannot remove a port that the node reported after the read above.
   const { resourceVersion } = node.metadata;
   await api.json({
     method: "PATCH",
     path: resourcePath(nodeKind, undefined, nodeName),
     contentType: "application/merge-patch+json",
-    body: { metadata: { resourceVersion, annotations: reportAnnotations({ ...report, ports }) } },
+    body: { metadata: { resourceVersion, annotations: reportAnnotations({ ...report, ports: remainingPorts }) } },
   });
 }

@@ -31,7 +31,7 @@ export class LogPrinter {
   readonly #services: Pick<Services, "nameOf" | "selected">;
   readonly #options: LogOptions;
   /** The timestamp of the last printed line, by container ID. An interrupted stream resumes from there. */
-  readonly #lastLine = new Map<string, string>();
+  readonly #lastTimestamps = new Map<string, string>();
   readonly #streams = new Map<string, Promise<void>>();
   /** The IDs of exited containers whose logs have been read to the end. */
   readonly #finished = new Set<string>();
@@ -61,7 +61,7 @@ export class LogPrinter {
   async printAll(): Promise<boolean> {
     let isComplete = true;
     for (const container of (await this.#containers()).filter(({ id }) => id !== ""))
-      await this.#copy(container, { tail: this.#options.tail, follow: false }).catch((error: unknown) => {
+      await this.#printLogs(container, { tail: this.#options.tail, follow: false }).catch((error: unknown) => {
         if (error instanceof BrokenPipe) throw error;
         isComplete = false;
         return this.#cli.warn(`error: cannot read the logs of ${this.#label(container)}: ${describeError(error)}`);
@@ -104,9 +104,10 @@ export class LogPrinter {
     const hasExited = state === "exited" || state === "restarting";
     // With --tail 0, the stream resumes from the current time. This prevents a reopened stream from printing older
     // lines.
-    const isResumed = this.#lastLine.has(id);
-    if (tail === 0) this.#lastLine.set(id, new Date(this.#cli.env.clock.now()).toISOString().replace("Z", "000000Z"));
-    const stream = this.#copy(container, { tail: isResumed ? undefined : tail, follow: !hasExited }, signal)
+    const isResumed = this.#lastTimestamps.has(id);
+    if (tail === 0)
+      this.#lastTimestamps.set(id, new Date(this.#cli.env.clock.now()).toISOString().replace("Z", "000000Z"));
+    const stream = this.#printLogs(container, { tail: isResumed ? undefined : tail, follow: !hasExited }, signal)
       .then(async () => {
         if (!hasExited) return;
         this.#finished.add(id);
@@ -133,15 +134,15 @@ export class LogPrinter {
     return hasColor ? `\u001b[${colors[names.indexOf(container.name) % colors.length]}m${text}\u001b[0m` : text;
   }
 
-  async #copy(
+  async #printLogs(
     container: Container,
     { tail, follow }: { readonly tail: number | undefined; readonly follow: boolean },
     signal?: AbortSignal,
   ): Promise<void> {
     const { api } = await this.#cli.session();
     const { sinceMs, untilMs, hasTimestamps } = this.#options;
-    const resumed = this.#lastLine.get(container.id);
-    const fromMs = resumed === undefined ? sinceMs : Date.parse(resumed);
+    const resumeTimestamp = this.#lastTimestamps.get(container.id);
+    const fromMs = resumeTimestamp === undefined ? sinceMs : Date.parse(resumeTimestamp);
     const path = resourcePath(podKind, this.#target.namespace, container.pod.metadata.name, "log");
     const sinceTime = fromMs === undefined ? undefined : rfc3339(fromMs);
     const search = query({ container: container.name, follow, timestamps: true, tailLines: tail, sinceTime });
@@ -152,9 +153,9 @@ export class LogPrinter {
       const [, stamp = "", text = line] = /^(\d{4}-\S+Z) (.*)$/s.exec(line) ?? [];
       const time = padTimestamp(stamp);
       if (stamp !== "") {
-        if ((resumed !== undefined && time <= resumed) || Date.parse(stamp) < (sinceMs ?? 0)) continue;
+        if ((resumeTimestamp !== undefined && time <= resumeTimestamp) || Date.parse(stamp) < (sinceMs ?? 0)) continue;
         if (untilMs !== undefined && Date.parse(stamp) > untilMs) return;
-        this.#lastLine.set(container.id, time);
+        this.#lastTimestamps.set(container.id, time);
       }
       await this.#cli.print(`${prefix}${hasTimestamps ? `${time} ` : ""}${text}`);
     }

@@ -11,8 +11,8 @@ import { localNodeName } from "./files.ts";
 import { reportStep } from "./lifecycle.ts";
 
 /** Returns the output of a Docker command. Throws if Docker does not respond in time. */
-export function dockerOutput(cli: Cli, running: RunningCommand, action: string, timeoutMs?: number): Promise<string> {
-  return withTimeout(cli, readOutput(running, action), action, timeoutMs);
+export function dockerOutput(cli: Cli, command: RunningCommand, action: string, timeoutMs?: number): Promise<string> {
+  return withTimeout(cli, readOutput(command, action), action, timeoutMs);
 }
 
 function withTimeout<T>(cli: Cli, result: Promise<T>, action: string, timeoutMs = 120_000): Promise<T> {
@@ -59,20 +59,21 @@ export async function outdatedContainers(hosts: readonly DockerHost[], container
   for (const host of hosts) {
     const nodeContainers = containers.filter(({ pod, imageId }) => pod.spec.nodeName === host.name && imageId !== "");
     for (const [image, imageContainers] of Map.groupBy(nodeContainers, (container) => specOf(container)?.image ?? "")) {
-      const current = await inspectImage(host, image);
-      if (current === undefined) continue;
+      const taggedImage = await inspectImage(host, image);
+      if (taggedImage === undefined) continue;
       for (const container of imageContainers) {
         const id = await localImageId(host, container);
-        if (id === undefined || id === current.Id) continue;
-        const running = await inspectImage(host, id);
-        if (!running || !haveSameContent(running, current)) outdated.push({ container, host, newId: current.Id });
+        if (id === undefined || id === taggedImage.Id) continue;
+        const runningImage = await inspectImage(host, id);
+        if (!runningImage || !haveSameContent(runningImage, taggedImage))
+          outdated.push({ container, host, newId: taggedImage.Id });
       }
     }
   }
   return outdated;
 }
 
-async function notePull(cli: Cli, host: DockerHost, image: string): Promise<void> {
+async function recordPulledImage(cli: Cli, host: DockerHost, image: string): Promise<void> {
   const id = host.nodeName && (await inspectImage(host, image))?.Id;
   if (host.nodeName && id) await recordPull(cli, host.nodeName, image, id);
 }
@@ -101,7 +102,7 @@ export async function pullImages(
         await readOutput(host.docker(["image", "pull", "--quiet", "--", image]), `pull ${image} on ${host.name}`);
         // Ignore a failure to record the pull. The node then treats the image as locally built, which only means that
         // the image is kept and backed up.
-        await notePull(cli, host, image).catch(() => {});
+        await recordPulledImage(cli, host, image).catch(() => {});
         await report("Pulled");
       } catch (error) {
         failed.add(image);

@@ -20,8 +20,8 @@ export async function imagesToKeep(cli: Cli, target: Target, workloads: readonly
   const context = await deployContext(cli);
   const inspect: InspectImage = async (node, reference) => {
     // Query the node's API first, because Docker has no registry digest for an image that was copied from another node.
-    const reported = await inspectThroughApi(context)(node, reference);
-    if (reported !== "unknown") return reported;
+    const imageFromApi = await inspectThroughApi(context)(node, reference);
+    if (imageFromApi !== "unknown") return imageFromApi;
     const host = hosts.find(({ name }) => name === node);
     if (host === undefined) return "unknown";
     const image = await inspectImage(host, reference);

@@ -12,13 +12,13 @@ export interface ProjectFlags {
 }
 
 /** Maps each unsupported Docker Compose flag, such as "--rmi <type>", to the reason why it is not supported. */
-export type Unsupported = Readonly<Record<string, string>>;
+export type UnsupportedFlags = Readonly<Record<string, string>>;
 
 /**
  * Builds a hidden option for --ansi or --progress. It accepts only `values`, because Wherry always prints progress as
  * plain text.
  */
-const onlyOneOf = <Flags extends string>(flags: Flags, values: readonly string[]) =>
+const plainOutputOption = <Flags extends string>(flags: Flags, values: readonly string[]) =>
   new Option(flags).hideHelp().argParser((value: string) => {
     if (values.includes(value)) return value;
     throw new InvalidArgumentError(`Wherry prints plain text, so it must be ${values.join(" or ")}.`);
@@ -30,7 +30,7 @@ const onlyOneOf = <Flags extends string>(flags: Flags, values: readonly string[]
  */
 export function composeCommand(
   description: string,
-  unsupported: Unsupported = {},
+  unsupported: UnsupportedFlags = {},
   { hasOwnF = false, hasOwnP = false } = {},
 ) {
   const command = new Command()
@@ -47,10 +47,13 @@ export function composeCommand(
     .option("--project-directory <directory>", "Base of relative paths (default: the first file's directory)")
     .option("--env-file <file>", "File with variables; repeatable (default: .env)", collect)
     .option("--profile <name>", "Profile to enable; repeatable", collect)
-    .addOption(onlyOneOf("--ansi <mode>", ["never", "auto"]))
-    .addOption(onlyOneOf("--progress <mode>", ["plain", "auto"]));
-  const all = { "--parallel <count>": "the nodes decide how many containers start at once", ...unsupported };
-  for (const [flags, reason] of Object.entries(all)) {
+    .addOption(plainOutputOption("--ansi <mode>", ["never", "auto"]))
+    .addOption(plainOutputOption("--progress <mode>", ["plain", "auto"]));
+  const unsupportedFlags = {
+    "--parallel <count>": "the nodes decide how many containers start at once",
+    ...unsupported,
+  };
+  for (const [flags, reason] of Object.entries(unsupportedFlags)) {
     const option = new Option(flags).hideHelp();
     command.addOption(option);
     command.on(`option:${option.name()}`, () => {

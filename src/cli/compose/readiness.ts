@@ -42,14 +42,14 @@ export function startPeriodMs({ definition }: Target, name: string): number {
 }
 
 /** Whether all pods have the workload's current template. */
-function isRolledOut({ kind, object }: ProjectObject, pods: number): boolean {
+function isRolledOut({ kind, object }: ProjectObject, podCount: number): boolean {
   const status = (key: string) => Number(fieldOf(object, "status", key) ?? 0);
-  if (kind === jobKind) return pods > 0;
+  if (kind === jobKind) return podCount > 0;
   const [wanted, updated] =
     kind === daemonSetKind
       ? [status("desiredNumberScheduled"), status("updatedNumberScheduled")]
       : [Number(fieldOf(object, "spec", "replicas")), status("updatedReplicas")];
-  return status("observedGeneration") === object.metadata?.generation && updated === wanted && pods === wanted;
+  return status("observedGeneration") === object.metadata?.generation && updated === wanted && podCount === wanted;
 }
 
 function verdictOf(
@@ -71,10 +71,12 @@ function verdictOf(
       !candidate.pod.metadata.deletionTimestamp &&
       candidate.pod.status.phase !== "Failed",
   );
-  const stuck = containers.find(({ reason }) => fatalWaitingReasons.test(reason));
-  if (stuck !== undefined) return { problem: `${stuck.name} cannot start (${stuck.reason})` };
-  const lost = containers.find(({ pod }) => isOnLostNode(pod));
-  if (lost !== undefined && goal.level !== "started") return { problem: `${name}: ${lostNodeText(lost.pod)}` };
+  const stuckContainer = containers.find(({ reason }) => fatalWaitingReasons.test(reason));
+  if (stuckContainer !== undefined)
+    return { problem: `${stuckContainer.name} cannot start (${stuckContainer.reason})` };
+  const containerOnLostNode = containers.find(({ pod }) => isOnLostNode(pod));
+  if (containerOnLostNode !== undefined && goal.level !== "started")
+    return { problem: `${name}: ${lostNodeText(containerOnLostNode.pod)}` };
   if (!isRolledOut(workload, new Set(containers.map(({ pod }) => pod)).size)) return "pending";
   if (goal.level === "started") return containers.some(({ state }) => state === "created") ? "pending" : "met";
   if (goal.level === "completed" && kind === jobKind) return "pending";
@@ -96,7 +98,7 @@ function verdictOf(
 export async function awaitWorkloads(cli: Cli, target: Target, names: readonly string[], goal: Goal): Promise<void> {
   const { clock } = cli.env;
   const deadlineMs = clock.monotonicMs() + goal.timeoutMs;
-  const failure = (problem: string, name: string) =>
+  const failureError = (problem: string, name: string) =>
     new Error(`${problem}. For details, run: wherry why ${name} -n ${target.namespace}`);
   for (let round = 1; names.length > 0; round++) {
     goal.signal?.throwIfAborted();
@@ -108,12 +110,12 @@ export async function awaitWorkloads(cli: Cli, target: Target, names: readonly s
       const verdict = workload
         ? verdictOf(target, workload, containers, goal, clock.now())
         : { problem: `${name} was removed` };
-      if (typeof verdict !== "string") throw failure(verdict.problem, name);
+      if (typeof verdict !== "string") throw failureError(verdict.problem, name);
       return verdict === "pending";
     });
     if (pending[0] === undefined) return;
     if (clock.monotonicMs() >= deadlineMs)
-      throw failure(`${pending.join(", ")}: not ${goal.level} after ${goal.timeoutMs / 1000} s`, pending[0]);
+      throw failureError(`${pending.join(", ")}: not ${goal.level} after ${goal.timeoutMs / 1000} s`, pending[0]);
     await sleep(clock, Math.min(round, 4) * pollMs, goal.signal);
   }
 }

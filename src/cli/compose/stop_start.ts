@@ -17,7 +17,7 @@ export interface ServiceRequest extends Pick<RunRequest, "action" | "graceSecond
   readonly workloads: readonly ProjectObject[];
 }
 
-const requestOf = ({ name: project, namespace }: Target, request: ServiceRequest): RunRequest => ({
+const toRunRequest = ({ name: project, namespace }: Target, request: ServiceRequest): RunRequest => ({
   ...request,
   project,
   namespace,
@@ -28,7 +28,7 @@ const requestOf = ({ name: project, namespace }: Target, request: ServiceRequest
  * Throws if a Docker Compose container on this host writes to the services' bind mounts. The checks through the API
  * cannot detect that.
  */
-async function checkDocker(cli: Cli, { name }: Target, { action, workloads }: ServiceRequest): Promise<void> {
+async function checkNoDockerWriters(cli: Cli, { name }: Target, { action, workloads }: ServiceRequest): Promise<void> {
   if (action === "stop") return;
   const directories = workloads
     .flatMap((workload) => servicesOf({ ...workload, object: { ...workload.object, kind: workload.kind.kind } }, []))
@@ -40,14 +40,14 @@ async function checkDocker(cli: Cli, { name }: Target, { action, workloads }: Se
 /** Runs the checks of `changeServices` without changing anything. */
 export async function checkServiceChange(cli: Cli, target: Target, request: ServiceRequest): Promise<void> {
   if (request.workloads.length === 0) return;
-  await checkDocker(cli, target, request);
-  await withHazardHints(checkRunState((await cli.session()).api, requestOf(target, request)));
+  await checkNoDockerWriters(cli, target, request);
+  await withHazardHints(checkRunState((await cli.session()).api, toRunRequest(target, request)));
 }
 
 /** Stops or starts the services, and waits until they have stopped or their containers have started. */
 export async function changeServices(cli: Cli, target: Target, request: ServiceRequest, signal?: AbortSignal) {
   if (request.workloads.length === 0) return;
-  await checkDocker(cli, target, request);
+  await checkNoDockerWriters(cli, target, request);
   const context = await deployContext(cli);
   const report: DeployContext["report"] = (event) => (event.type === "object" ? undefined : context.report(event));
   const options: RunOptions = {
@@ -63,7 +63,7 @@ export async function changeServices(cli: Cli, target: Target, request: ServiceR
       await reportStep(cli, "Service", name, type === "stop" ? "Stopped" : "Started");
     },
   };
-  await withHazardHints(changeRunState({ ...context, report, signal }, requestOf(target, request), options));
+  await withHazardHints(changeRunState({ ...context, report, signal }, toRunRequest(target, request), options));
   // "resume" is the action of `up`, which reports lost volumes itself when it applies the project.
   if (request.action === "stop" || request.action === "resume") return;
   const { namespace } = target;

@@ -3,7 +3,7 @@ import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Responder } from "../cluster.test_support.ts";
 
-const resource = /^(\/api\/v1|\/apis\/[^/]+\/v1)(?:\/namespaces\/([^/]+))?\/([a-z]+)(?:\/([^/]+))?$/;
+const resourcePathPattern = /^(\/api\/v1|\/apis\/[^/]+\/v1)(?:\/namespaces\/([^/]+))?\/([a-z]+)(?:\/([^/]+))?$/;
 
 function mergePatch(target: unknown, patch: unknown): unknown {
   if (!isRecord(patch) || !isRecord(target)) return patch;
@@ -21,13 +21,13 @@ export function storedObjects(
 ) {
   const stored = new Map<string, AnyObject>();
   const withServerFields = (path: string, object: unknown) => {
-    const metadata = { uid: path, generation: 1, namespace: resource.exec(path)?.[2] };
+    const metadata = { uid: path, generation: 1, namespace: resourcePathPattern.exec(path)?.[2] };
     return anyObject(mergePatch(object, { metadata, status }));
   };
   for (const [path, object] of Object.entries(initial)) stored.set(path, withServerFields(path, object));
   const respond: Responder = ({ method, path: url, body }) => {
     const [path = "", search = ""] = url.split("?");
-    const [, group, namespace, plural, name] = resource.exec(path) ?? [];
+    const [, group, namespace, plural, name] = resourcePathPattern.exec(path) ?? [];
     const save = (key: string, object: unknown) => {
       if (!search.includes("dryRun")) stored.set(key, withServerFields(key, object));
       return withServerFields(key, object);
@@ -39,7 +39,7 @@ export function storedObjects(
     if (name === undefined) {
       const terms = new URLSearchParams(search).get("labelSelector")?.split(",") ?? [];
       const items = [...stored].flatMap(([key, object]) => {
-        const [, keyGroup, keyNamespace, keyPlural] = resource.exec(key) ?? [];
+        const [, keyGroup, keyNamespace, keyPlural] = resourcePathPattern.exec(key) ?? [];
         const labels = Object.entries(object.metadata?.labels ?? {}).flatMap((pair) => [pair[0], pair.join("=")]);
         const isListed = keyGroup === group && keyPlural === plural && (namespace ?? keyNamespace) === keyNamespace;
         return isListed && terms.every((term) => labels.includes(term)) ? [object] : [];

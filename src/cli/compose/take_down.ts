@@ -14,7 +14,7 @@ import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { ExitError } from "../errors.ts";
 import { type Container, findServices, listOneOffs } from "./containers.ts";
-import { composeContext, convert } from "./deployment.ts";
+import { composeContext, convertProject } from "./deployment.ts";
 import { checkPreview, withHazardHints } from "./hazards.ts";
 import { ignoreNotFound, reportStep } from "./lifecycle.ts";
 import type { Target } from "./target.ts";
@@ -31,66 +31,78 @@ export interface DownOptions {
 }
 
 export async function takeDown(cli: Cli, target: Target, options: DownOptions): Promise<void> {
-  const { services: wanted, volumes, removesOrphans, allow } = options;
+  const { services: requestedServices, volumes, removesOrphans, allow } = options;
   const { name: project, namespace, definition } = target;
-  const { workloads, selectedWorkloads, selected } = await findServices(cli, target, wanted, { isLimitedToFile: true });
-  const declared = Object.keys(definition?.fullProject.services ?? {}).map(objectName);
-  const orphans = definition ? workloads.filter(({ name }) => !declared.includes(name)) : [];
-  const removed = [...new Set([...selectedWorkloads, ...(removesOrphans ? orphans : [])])];
-  for (const { name, object } of wanted.length > 0 ? selectedWorkloads : []) {
+  const { workloads, selectedWorkloads, selected } = await findServices(cli, target, requestedServices, {
+    isLimitedToFile: true,
+  });
+  const declaredNames = Object.keys(definition?.fullProject.services ?? {}).map(objectName);
+  const orphans = definition ? workloads.filter(({ name }) => !declaredNames.includes(name)) : [];
+  const workloadsToRemove = [...new Set([...selectedWorkloads, ...(removesOrphans ? orphans : [])])];
+  for (const { name, object } of requestedServices.length > 0 ? selectedWorkloads : []) {
     const unselectedServices = serviceNamesIn(object).filter((candidate) => !selected.has(candidate));
     if (unselectedServices.length > 0)
       throw new Error(
         `nothing was removed, because ${unselectedServices.join(", ")} would be removed too, with the pod of ${name}. Name them as well`,
       );
   }
-  const [problem] = graceProblems(removed, options.graceSeconds);
+  const [problem] = graceProblems(workloadsToRemove, options.graceSeconds);
   if (problem !== undefined) throw new Error(`nothing was changed, because ${problem}`);
-  const inFile = volumes && definition ? await declaredIn(cli, await definition.enabled(wanted), selected) : undefined;
+  const declarations =
+    volumes && definition
+      ? await readDeclarations(cli, await definition.enabled(requestedServices), selected)
+      : undefined;
   const request: RemovalRequest = {
-    ...{ namespace, project, volumes, allow, declaredMounts: inFile?.mounts, keepsBindMounts: true },
-    workloads: definition || wanted.length > 0 ? [...removed.map(refOf), ...(inFile?.workloads ?? [])] : undefined,
+    ...{ namespace, project, volumes, allow, declaredMounts: declarations?.mounts, keepsBindMounts: true },
+    workloads:
+      definition || requestedServices.length > 0
+        ? [...workloadsToRemove.map(refOf), ...(declarations?.workloads ?? [])]
+        : undefined,
   };
-  const oneOffs = (await listOneOffs(cli, target)).filter(({ name }) => wanted.length === 0 || selected.has(name));
-  const running = oneOffs.filter(({ state }) => state !== "exited" && !removesOrphans);
-  const toRemove = oneOffs.filter((candidate) => !running.includes(candidate));
+  const oneOffs = (await listOneOffs(cli, target)).filter(
+    ({ name }) => requestedServices.length === 0 || selected.has(name),
+  );
+  const runningOneOffs = oneOffs.filter(({ state }) => state !== "exited" && !removesOrphans);
+  const oneOffsToRemove = oneOffs.filter((candidate) => !runningOneOffs.includes(candidate));
   let preview = await withHazardHints(checkRemoval(cli, request));
-  if (deletedBy(preview).length + oneOffs.length === 0)
+  if (deletedObjectsOf(preview).length + oneOffs.length === 0)
     await cli.warn(`warning: no resource found to remove for the project "${project}"`);
   if (options.isDry) {
-    for (const object of deletedBy(preview))
+    for (const object of deletedObjectsOf(preview))
       if (isWorkload(object)) await reportStep(cli, "Service", object.name, "would be removed");
       else if (isClaim(object)) await reportStep(cli, "Volume", object.name, "would be removed");
     return;
   }
-  await removeOneOffs(cli, toRemove);
+  await removeOneOffs(cli, oneOffsToRemove);
   preview = await remove(await composeContext(cli), request, options.graceSeconds);
   await noteKeptVolumes(cli, preview);
-  if (deletedBy(preview).some(isClaim))
+  if (deletedObjectsOf(preview).some(isClaim))
     await cli.warn(`note: to get a volume back from the trash, run: wherry undelete pvc NAME -n ${namespace}`);
   const keptOrphans =
-    wanted.length > 0 ? [] : orphans.filter((candidate) => !removed.includes(candidate)).map(({ name }) => name);
+    requestedServices.length > 0
+      ? []
+      : orphans.filter((candidate) => !workloadsToRemove.includes(candidate)).map(({ name }) => name);
   if (keptOrphans.length > 0)
     await cli.warn(
       `note: ${keptOrphans.join(", ")}: not in the Compose file, and not removed without --remove-orphans`,
     );
-  for (const { pod } of running)
+  for (const { pod } of runningOneOffs)
     await cli.warn(`note: the one-off container ${pod.metadata.name} still runs. To stop it, add --remove-orphans`);
 }
 
-export const deletedBy = ({ changes }: Preview) =>
+export const deletedObjectsOf = ({ changes }: Preview) =>
   changes.flatMap(({ action, object }) => (action === "delete" ? [object] : []));
 
 export const isClaim = ({ kind }: { readonly kind: string }) => kind === "PersistentVolumeClaim";
 
 /** Returns the workloads and mounts that the Compose files declare for `services` (default: all services). */
-async function declaredIn(cli: Cli, project: Project, services?: ReadonlySet<string>) {
-  const composed = await convert(cli, project, { isLenient: true });
-  const chosen = composed.services.filter(({ name }) => services?.has(name) !== false);
+async function readDeclarations(cli: Cli, project: Project, services?: ReadonlySet<string>) {
+  const composed = await convertProject(cli, project, { isLenient: true });
+  const chosenServices = composed.services.filter(({ name }) => services?.has(name) !== false);
   const workloads = composed.objects
-    .filter((object) => isWorkload(object) && chosen.some(({ workload }) => workload === object.metadata.name))
+    .filter((object) => isWorkload(object) && chosenServices.some(({ workload }) => workload === object.metadata.name))
     .map(({ apiVersion, kind, metadata }) => ({ apiVersion, kind, name: metadata.name }));
-  return { workloads, mounts: chosen.flatMap(({ mounts }) => mounts) };
+  return { workloads, mounts: chosenServices.flatMap(({ mounts }) => mounts) };
 }
 
 /** Previews the removal without changing anything. Throws if the removal would be rejected. */

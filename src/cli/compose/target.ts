@@ -68,7 +68,7 @@ export async function listObjects(
 }
 
 /** Whether the project has workloads or volumes. */
-export async function exists(cli: Cli, project: Parameters<typeof listObjects>[1]): Promise<boolean> {
+export async function projectExists(cli: Cli, project: Parameters<typeof listObjects>[1]): Promise<boolean> {
   return (await listObjects(cli, project, [...workloadKinds, persistentVolumeClaimKind])).length > 0;
 }
 
@@ -83,16 +83,16 @@ export async function withGeneratedValues(cli: Cli, target: DefinedTarget): Prom
   if (!definition.texts.some((text) => text.includes("SERVICE_"))) return target;
   const { variablesIn } = await import("../../additions/deploy/read/variables.ts");
   const { api } = await cli.session();
-  const given = definition.fullProject.environment;
+  const givenVariables = definition.fullProject.environment;
   const values = await projectValues(
     api,
     { name, namespace },
     variablesIn(definition.texts, ""),
     cli.env.random,
-    given,
+    givenVariables,
   );
   // Add only the variables that are still unset, so that generated values do not override those in .env.
-  const missing = Object.fromEntries(Object.entries(values).filter(([variable]) => !given[variable]));
+  const missing = Object.fromEntries(Object.entries(values).filter(([variable]) => !givenVariables[variable]));
   return { ...target, definition: await definition.withGenerated(missing) };
 }
 
@@ -108,10 +108,10 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
   if (name === undefined) throw noFileError();
   // The -p flag accepts only normalised names, so it cannot spell a name such as My.App. Such a project matches by its
   // label value alone.
-  const matchesName = (exact: string) => exact === name || exact !== normalisedProjectName(exact);
+  const matchesName = (exactName: string) => exactName === name || exactName !== normalisedProjectName(exactName);
   const [found] = await findProjectLocations(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
-  const exact = found?.name ?? name;
-  return { name: exact, namespace: await namespaceOf(cli, exact, cli.flags.namespace), definition };
+  const exactName = found?.name ?? name;
+  return { name: exactName, namespace: await namespaceOf(cli, exactName, cli.flags.namespace), definition };
 }
 
 /**
@@ -122,15 +122,16 @@ async function findProjectLocations(
   cli: Cli,
   name: string,
   namespace: string | undefined,
-  matchesName = (exact: string) => normalisedProjectName(exact) === normalisedProjectName(name),
+  matchesName = (exactName: string) => normalisedProjectName(exactName) === normalisedProjectName(name),
 ): Promise<Omit<Target, "definition">[]> {
   const { api } = await cli.session();
   const objects = await listObjects(cli, { name, namespace }, [...workloadKinds, persistentVolumeClaimKind]).catch(
     (error: unknown) => (isForbidden(error) ? [] : Promise.reject(error)),
   );
-  const used = new Set(objects.map((candidate) => candidate.namespace));
-  const recorded = used.size > 0 ? undefined : await recordedNamespace(api, name, namespace ? [namespace] : undefined);
-  const found = (recorded === undefined ? [...used] : [recorded]).map(async (namespace) => ({
+  const usedNamespaces = new Set(objects.map((candidate) => candidate.namespace));
+  const recorded =
+    usedNamespaces.size > 0 ? undefined : await recordedNamespace(api, name, namespace ? [namespace] : undefined);
+  const found = (recorded === undefined ? [...usedNamespaces] : [recorded]).map(async (namespace) => ({
     name: (await projectNameIn(api, namespace, name)) ?? name,
     namespace,
   }));
@@ -142,34 +143,40 @@ async function findProjectLocations(
  * and namespace, because its data is stored under them. `fallback` is set by kubectl-style commands to their current
  * namespace, which a new project then uses.
  */
-export async function locate(cli: Cli, given: Definition, fallback?: string): Promise<DefinedTarget> {
+export async function locate(cli: Cli, localDefinition: Definition, fallback?: string): Promise<DefinedTarget> {
   const chosenNamespace = cli.flags.namespace ?? (fallback === "default" ? undefined : fallback);
   // Finds the project if `wherry apply` deployed it under `name`, an alternative to its Compose name. Ignores a project
   // that `up` created under `name`: `up` follows Compose's naming rules, so that is a different project.
   const findApplied = async (name: string | undefined) => {
-    if (name === undefined || name === given.name) return [];
+    if (name === undefined || name === localDefinition.name) return [];
     const namespaceObject = await readNamespace(cli, projectNamespace(name));
     const wasCreatedByUp =
       typeof namespaceObject === "object" && namespaceObject.metadata?.annotations?.[projectNameAnnotation] === name;
     return wasCreatedByUp ? [] : findProjectLocations(cli, name, chosenNamespace);
   };
-  let found = await findProjectLocations(cli, given.name, chosenNamespace);
-  if (found.length === 0) found = await findApplied(given.givenName);
-  const [other] = found.length === 0 ? await findApplied(given.overriddenName) : [];
-  if (other !== undefined)
+  let found = await findProjectLocations(cli, localDefinition.name, chosenNamespace);
+  if (found.length === 0) found = await findApplied(localDefinition.givenName);
+  const [conflictingProject] = found.length === 0 ? await findApplied(localDefinition.overriddenName) : [];
+  if (conflictingProject !== undefined)
     throw new DeployError(
-      `nothing was changed, because .env names the project ${given.name}, but the file's name ${other.name} is a project in the namespace ${other.namespace}. If both are the same project, remove COMPOSE_PROJECT_NAME from .env. For a separate project, put COMPOSE_PROJECT_NAME=${given.name} before the command that first deploys it`,
+      `nothing was changed, because .env names the project ${localDefinition.name}, but the file's name ${conflictingProject.name} is a project in the namespace ${conflictingProject.namespace}. If both are the same project, remove COMPOSE_PROJECT_NAME from .env. For a separate project, put COMPOSE_PROJECT_NAME=${localDefinition.name} before the command that first deploys it`,
     );
   const inCurrentNamespace = found.find(({ namespace }) => namespace === fallback);
-  const name = (inCurrentNamespace ?? found[0])?.name ?? (fallback === undefined ? given.name : given.givenName);
-  if (name !== given.name && fallback === undefined)
+  const name =
+    (inCurrentNamespace ?? found[0])?.name ??
+    (fallback === undefined ? localDefinition.name : localDefinition.givenName);
+  if (name !== localDefinition.name && fallback === undefined)
     await cli.warn(`note: the project was applied as ${name}, and keeps that name`);
   const namespace = await namespaceOf(
     cli,
     name,
     chosenNamespace ?? (inCurrentNamespace || found.length === 0 ? fallback : undefined),
   );
-  return { name, namespace, definition: name === given.name ? given : await given.renamed(name) };
+  return {
+    name,
+    namespace,
+    definition: name === localDefinition.name ? localDefinition : await localDefinition.renamed(name),
+  };
 }
 
 /** Returns undefined if the namespace does not exist, and "hidden" if the user may not read the Namespace object. */

@@ -75,10 +75,10 @@ function valueText({ averageValue, value }: Target, current: Current): string {
 
 function usageText({ averageValue, averageUtilization }: Target, current: Current): string {
   if (averageValue !== undefined) return `:\t${current?.averageValue ?? unknown} / ${averageValue}`;
-  const used =
+  const currentText =
     current?.averageUtilization === undefined ? unknown : `${current.averageUtilization}% (${current.averageValue})`;
-  const wanted = averageUtilization === undefined ? "<auto>" : `${averageUtilization}%`;
-  return `  (as a percentage of request):\t${used} / ${wanted}`;
+  const targetText = averageUtilization === undefined ? "<auto>" : `${averageUtilization}%`;
+  return `  (as a percentage of request):\t${currentText} / ${targetText}`;
 }
 
 function rulesLines(title: string, rules: DeepReadonly<HPAScalingRules> | undefined): string[] {

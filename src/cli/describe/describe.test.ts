@@ -222,9 +222,9 @@ Events:
   test("the output for Endpoints, EndpointSlices and the generic describer matches kubectl", async () => {
     const metadata = { name: "web", namespace: "default", uid: "u1", labels: { app: "web" } };
     const describeOutput = async (type: string, object: object) => {
-      const found: Responder = ({ path }) =>
+      const respondWithObject: Responder = ({ path }) =>
         path.includes("/events?") ? { items: [] } : path.includes("?") ? { items: [object] } : object;
-      return (await wherry(["describe", type, "web"], { respond: found })).out;
+      return (await wherry(["describe", type, "web"], { respond: respondWithObject })).out;
     };
     const subsets = [{ addresses: [{ ip: "10.42.0.3" }], ports: [{ port: 80, protocol: "TCP" }] }];
     expect(await describeOutput("endpoints", { apiVersion: "v1", kind: "Endpoints", metadata, subsets })).toBe(

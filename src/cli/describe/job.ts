@@ -11,7 +11,7 @@ import type { DescribeTarget } from "./target.ts";
 export async function describeJob({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const { metadata, spec, status } = await readObject(api, jobKind, namespace, name);
   const { startTime, completionTime, active = 0, ready, succeeded = 0, failed = 0 } = status;
-  const running = ready === undefined ? `${active} Active` : `${active} Active (${ready} Ready)`;
+  const activeText = ready === undefined ? `${active} Active` : `${active} Active (${ready} Ready)`;
   const involvedObject = { kind: "Job", namespace: metadata.namespace, name, uids: [metadata.uid] };
   const lines = [
     `Name:\t${metadata.name}`,
@@ -33,7 +33,7 @@ export async function describeJob({ api, namespace, name, nowMs }: DescribeTarge
   if (startTime !== undefined && completionTime !== undefined)
     lines.push(`Duration:\t${humanDuration(Date.parse(completionTime) - Date.parse(startTime))}`);
   if (spec.activeDeadlineSeconds !== undefined) lines.push(`Active Deadline Seconds:\t${spec.activeDeadlineSeconds}s`);
-  lines.push(`Pods Statuses:\t${running} / ${succeeded} Succeeded / ${failed} Failed`);
+  lines.push(`Pods Statuses:\t${activeText} / ${succeeded} Succeeded / ${failed} Failed`);
   if (spec.completionMode === "Indexed") lines.push(`Completed Indexes:\t${status.completedIndexes || "<none>"}`);
   return [
     ...lines,

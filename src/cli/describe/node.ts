@@ -25,7 +25,7 @@ export async function describeNode({ api, name, nowMs }: DescribeTarget): Promis
   const pods = await readList(api, podKind, undefined, {
     fieldSelector: `spec.nodeName=${name},status.phase!=Succeeded,status.phase!=Failed`,
   });
-  const events = { kind: "Node", namespace: undefined, name, uids: [metadata.uid, name] };
+  const involvedObject = { kind: "Node", namespace: undefined, name, uids: [metadata.uid, name] };
   return [
     `Name:\t${metadata.name}`,
     `Roles:\t${roles.join(",") || "<none>"}`,
@@ -62,7 +62,7 @@ export async function describeNode({ api, name, nowMs }: DescribeTarget): Promis
     ...(spec.podCIDR ? [`PodCIDR:\t${spec.podCIDR}`] : []),
     ...(spec.podCIDRs ? [`PodCIDRs:\t${spec.podCIDRs.join(",")}`] : []),
     ...podLines(pods, status.allocatable ?? {}, nowMs),
-    ...(await eventLines(api, events, nowMs)),
+    ...(await eventLines(api, involvedObject, nowMs)),
   ];
 }
 

@@ -27,7 +27,7 @@ export function sumOf(quantities: readonly Quantity[]): Quantity {
 }
 
 /** `part` as a percentage of `whole`, rounded down. Returns 0 if `whole` is zero. */
-export function percentOf(part: Quantity, all: Quantity): number {
-  const total = milliValue(all);
+export function percentOf(part: Quantity, whole: Quantity): number {
+  const total = milliValue(whole);
   return total > 0 ? Math.trunc((milliValue(part) / total) * 100) : 0;
 }

@@ -43,14 +43,14 @@ export function imageLines(
   const containerPorts = ports
     .map((p) => port(p.containerPort, p.protocol) + (p.name ? ` (${p.name})` : ""))
     .join(", ");
-  const host = ports.map((p) => port(p.hostPort, p.protocol) + (p.name ? ` (${p.name})` : "")).join(", ");
+  const hostPorts = ports.map((p) => port(p.hostPort, p.protocol) + (p.name ? ` (${p.name})` : "")).join(", ");
   const [containerId, imageId] = ids;
   return [
     ...(containerId === undefined ? [] : [`${indent}Container ID:\t${containerId}`]),
     `${indent}Image:\t${image ?? ""}`,
     ...(imageId === undefined ? [] : [`${indent}Image ID:\t${imageId}`]),
     `${indent}${title}:\t${containerPorts || "<none>"}`,
-    `${indent}Host ${title}:\t${host || "<none>"}`,
+    `${indent}Host ${title}:\t${hostPorts || "<none>"}`,
   ];
 }
 
@@ -65,13 +65,13 @@ export function commandLines({ command = [], args = [] }: ReadonlyContainer, ind
 /** Formats a container's resources, probes, environment and mounts. */
 export function settingLines(container: ReadonlyContainer, indent: string, pod?: AnyMeta): string[] {
   const lines: string[] = [];
-  const amounts = (title: string, values: Readonly<Record<string, string>> | undefined) => {
+  const addAmounts = (title: string, values: Readonly<Record<string, string>> | undefined) => {
     const names = Object.keys(values ?? {}).sort();
     if (names.length === 0) return;
     lines.push(`${indent}${title}:`, ...names.map((name) => `${indent}  ${name}:\t${values?.[name]}`));
   };
-  amounts("Limits", container.resources?.limits);
-  amounts("Requests", container.resources?.requests);
+  addAmounts("Limits", container.resources?.limits);
+  addAmounts("Requests", container.resources?.requests);
   if (container.livenessProbe) lines.push(`${indent}Liveness:\t${probeText(container.livenessProbe)}`);
   if (container.readinessProbe) lines.push(`${indent}Readiness:\t${probeText(container.readinessProbe)}`);
   if (container.startupProbe) lines.push(`${indent}Startup:\t${probeText(container.startupProbe)}`);
@@ -168,19 +168,19 @@ const fieldTitles: Readonly<Record<string, string>> = {
 export function volumeLines(volumes: readonly DeepReadonly<Volume>[] | undefined, indent: string): string[] {
   if (volumes === undefined || volumes.length === 0) return [`${indent}Volumes:\t<none>`];
   const lines = [`${indent}Volumes:`];
-  const inner = "    ";
+  const fieldIndent = "    ";
   for (const { name, ...sources } of volumes) {
     lines.push(`${indent === "" ? "  " : `${indent} `}${name}:`);
     const [type, source] = Object.entries(sources).find(([, value]) => value !== undefined) ?? ["unknown", {}];
-    lines.push(`${inner}Type:\t${volumeTypeDescriptions[type] ?? type}`);
+    lines.push(`${fieldIndent}Type:\t${volumeTypeDescriptions[type] ?? type}`);
     if (!isRecord(source)) continue;
     const fields: Record<string, unknown> = source;
-    const shown = { ...volumeDefaults[type], ...fields };
-    for (const [field, value] of Object.entries(shown))
+    const fieldsWithDefaults = { ...volumeDefaults[type], ...fields };
+    for (const [field, value] of Object.entries(fieldsWithDefaults))
       if (fieldTitles[field] !== undefined && typeof value !== "object")
-        lines.push(`${inner}${fieldTitles[field]}:\t${value}`);
+        lines.push(`${fieldIndent}${fieldTitles[field]}:\t${value}`);
     if (type === "projected" && Array.isArray(fields.sources))
-      lines.push(...fields.sources.filter(isRecord).flatMap((part) => projectedLines(part, inner)));
+      lines.push(...fields.sources.filter(isRecord).flatMap((part) => projectedLines(part, fieldIndent)));
   }
   return lines;
 }

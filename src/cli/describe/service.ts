@@ -8,7 +8,7 @@ import { annotationLines, pairLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";
 
 /** The maximum number of endpoint addresses to list. Further addresses are shown only as a count. */
-const shownEndpoints = 3;
+const maxShownEndpoints = 3;
 
 export async function describeService({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const { metadata, spec } = await readObject(api, serviceKind, namespace, name);
@@ -62,7 +62,7 @@ export async function endpointsOf(
             .flatMap((endpoint) => endpoint.addresses.map((address) => `${address}:${port.port}`)),
         ),
     );
-    const more = addresses.length > shownEndpoints ? ` + ${addresses.length - shownEndpoints} more...` : "";
-    return addresses.slice(0, shownEndpoints).join(",") + more;
+    const more = addresses.length > maxShownEndpoints ? ` + ${addresses.length - maxShownEndpoints} more...` : "";
+    return addresses.slice(0, maxShownEndpoints).join(",") + more;
   };
 }

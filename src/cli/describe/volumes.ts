@@ -32,7 +32,7 @@ const classOf = ({
   readonly spec: { readonly storageClassName?: string | undefined };
 }) => metadata.annotations?.[storageClassAnnotation] ?? spec.storageClassName ?? "";
 
-const finalizers = ({ finalizers: all = [] }: { readonly finalizers?: readonly string[] | undefined }) =>
+const finalizersLine = ({ finalizers: all = [] }: { readonly finalizers?: readonly string[] | undefined }) =>
   `Finalizers:\t[${all.join(" ")}]`;
 
 const statusLine = (deletedAt: string | undefined, phase: string | undefined, nowMs: number) =>
@@ -57,7 +57,7 @@ export async function describeClaim({ api, namespace, name, nowMs }: DescribeTar
     `Volume:\t${spec.volumeName ?? ""}`,
     ...pairLines("Labels", metadata.labels),
     ...annotationLines(metadata),
-    finalizers(metadata),
+    finalizersLine(metadata),
     `Capacity:\t${spec.volumeName ? (status.capacity?.storage ?? "0") : ""}`,
     `Access Modes:\t${spec.volumeName ? accessModesText(status.accessModes) : ""}`,
     `VolumeMode:\t${spec.volumeMode ?? ""}`,
@@ -105,7 +105,7 @@ export async function describeVolume({ api, name, nowMs }: DescribeTarget): Prom
     `Name:\t${metadata.name}`,
     ...pairLines("Labels", metadata.labels),
     ...annotationLines(metadata),
-    finalizers(metadata),
+    finalizersLine(metadata),
     `StorageClass:\t${classOf(volume)}`,
     statusLine(metadata.deletionTimestamp, status.phase, nowMs),
     `Claim:\t${claimRef === undefined ? "" : `${claimRef.namespace}/${claimRef.name}`}`,
@@ -195,22 +195,22 @@ async function locationLines(api: ApiConnection, volume: Observed<PersistentVolu
   );
   const volumes = await readIfAllowed(readList(api, persistentVolumeKind, undefined));
   if (storageCapacity?.capacity === undefined || volumes === undefined) return lines;
-  const onSameDisk = volumes.filter(
+  const volumesOnSameDisk = volumes.filter(
     (item) => localPathLocation(item)?.nodeName === location.nodeName && classOf(item) === className,
   );
-  const requested = onSameDisk.reduce(
+  const requested = volumesOnSameDisk.reduce(
     (sum, { spec }) => addQuantities(sum, parseQuantity(spec.capacity?.storage ?? "0")),
     parseQuantity("0"),
   );
-  const count = `${onSameDisk.length} volume${onSameDisk.length === 1 ? "" : "s"}`;
+  const count = `${volumesOnSameDisk.length} volume${volumesOnSameDisk.length === 1 ? "" : "s"}`;
   return [
     ...lines,
-    `Free Space:\t${gibibytes(storageCapacity.capacity)}; ${count} of this class requested ${formatQuantity(requested)}`,
+    `Free Space:\t${formatGibibytes(storageCapacity.capacity)}; ${count} of this class requested ${formatQuantity(requested)}`,
   ];
 }
 
 /** Formats a quantity such as "61.3Gi". */
-const gibibytes = (quantity: string) => `${(integerValue(parseQuantity(quantity)) / 2 ** 30).toFixed(1)}Gi`;
+const formatGibibytes = (quantity: string) => `${(integerValue(parseQuantity(quantity)) / 2 ** 30).toFixed(1)}Gi`;
 
 /**
  * Returns undefined if the read is forbidden or the resource is not found, so that the other sections can still be

@@ -29,7 +29,7 @@ const ingresses = [
   ingress("no-secret", basicAuth("missing")),
 ];
 
-function cluster(conditions = [{ type: "IngressReady", status: "True" }]): Responder {
+function fakeCluster(conditions = [{ type: "IngressReady", status: "True" }]): Responder {
   const lists: Readonly<Record<string, readonly object[]>> = {
     ingresses,
     services: ingresses.map(({ metadata }) => service(metadata.name)),
@@ -46,25 +46,25 @@ function cluster(conditions = [{ type: "IngressReady", status: "True" }]): Respo
   };
 }
 
-async function closedFindings(respond: Responder): Promise<Finding[]> {
+async function routeClosedFindings(respond: Responder): Promise<Finding[]> {
   const findings: Finding[] = JSON.parse((await wherry(["doctor", "-o", "json"], { respond })).out);
   return findings.filter(({ id }) => id === "RouteClosed");
 }
 
 test("doctor lists the Ingresses whose access control cannot be enforced, with the cause and a fix", async () => {
-  expect(await closedFindings(cluster())).toMatchObject([
+  expect(await routeClosedFindings(fakeCluster())).toMatchObject([
     { about: "default/jwt", finding: expect.stringContaining("wherry.io/serve-without=nginx.com/jwt-key") },
     { about: "default/no-secret", finding: expect.stringContaining("missing") },
   ]);
 });
 
 test("doctor does not report such Ingresses if the ingress proxy is disabled", async () => {
-  expect(await closedFindings(cluster([]))).toEqual([]);
+  expect(await routeClosedFindings(fakeCluster([]))).toEqual([]);
 });
 
 test("`wherry why` reports that a Service's Ingress is not served because its access control cannot be enforced", async () => {
   const causes = async (name: string) => {
-    const { out } = await wherry(["why", `service/${name}`, "-o", "json"], { respond: cluster() });
+    const { out } = await wherry(["why", `service/${name}`, "-o", "json"], { respond: fakeCluster() });
     const diagnosis: Diagnosis = JSON.parse(out);
     return diagnosis.causes.map(({ id }) => id);
   };

@@ -26,9 +26,9 @@ const trashTimeoutMs = 3000;
  */
 export async function readKeptData(cli: Cli): Promise<KeptData[]> {
   const cluster = await volumeCluster(cli);
-  const read = async (sizes: boolean, limitMs: number) => {
+  const read = async (withSizes: boolean, limitMs: number) => {
     const { signal, cancel } = abortAfter(cluster.clock, limitMs);
-    const { deletions } = await listDeletions(cluster, sizes, signal).finally(cancel);
+    const { deletions } = await listDeletions(cluster, withSizes, signal).finally(cancel);
     return deletions.flatMap(({ id, kind, namespace, name, entries }) =>
       entries.flatMap(({ keptBecause, nodeName: node, bytes, disk }) => {
         const subject = kind === "pvc" ? `${namespace}/${name}` : name;
@@ -46,9 +46,9 @@ export async function readLastKnownVolumes(cli: Cli): Promise<Volumes> {
   const { client, clock } = await volumeCluster(cli);
   const { signal, cancel } = abortAfter(clock, lastKnownTimeoutMs);
   const timedOut = new Promise<Volumes>((resolve) => signal.addEventListener("abort", () => resolve([])));
-  const listed = client.list(persistentVolumeKind, { resourceVersion: "0" }).then(
+  const listing = client.list(persistentVolumeKind, { resourceVersion: "0" }).then(
     ({ items }): Volumes => items,
     () => [],
   );
-  return Promise.race([listed, timedOut]).finally(cancel);
+  return Promise.race([listing, timedOut]).finally(cancel);
 }

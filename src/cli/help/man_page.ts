@@ -31,17 +31,23 @@ export function manualPage(version: string): string {
     ".BR \\-\\-help .",
     ...commands,
     ".SH GLOBAL FLAGS",
-    ...globalFlagSection.items.flatMap((flag) => entry(flag.term, flag.text)),
+    ...globalFlagSection.items.flatMap((flag) => taggedParagraph(flag.term, flag.text)),
     ".SH FILES",
-    ...entry("/var/lib/wherry", "The node's data directory: cluster objects, keys, certificates and the kubeconfig"),
-    ...entry("/etc/systemd/system/wherry.service", "The systemd unit that starts Wherry at boot"),
+    ...taggedParagraph(
+      "/var/lib/wherry",
+      "The node's data directory: cluster objects, keys, certificates and the kubeconfig",
+    ),
+    ...taggedParagraph("/etc/systemd/system/wherry.service", "The systemd unit that starts Wherry at boot"),
     ".SH ENVIRONMENT",
-    ...entry("KUBECONFIG", "The kubeconfig to use (default: that of the node on this host, then ~/.kube/config)"),
-    ...entry("WHERRY_DATA_DIR, WHERRY_...", "One variable for each flag of wherry up and wherry witness"),
+    ...taggedParagraph(
+      "KUBECONFIG",
+      "The kubeconfig to use (default: that of the node on this host, then ~/.kube/config)",
+    ),
+    ...taggedParagraph("WHERRY_DATA_DIR, WHERRY_...", "One variable for each flag of wherry up and wherry witness"),
     ".SH EXIT STATUS",
-    ...entry("0", "Success"),
-    ...entry("1", "The command failed, or found a problem"),
-    ...entry("2", "Incorrect usage"),
+    ...taggedParagraph("0", "Success"),
+    ...taggedParagraph("1", "The command failed, or found a problem"),
+    ...taggedParagraph("2", "Incorrect usage"),
     ".SH EXAMPLES",
     ".nf",
     ...["wherry up", "wherry status", "wherry apply -f shop.yaml", "wherry why shop", "wherry doctor"].map(escapeRoff),
@@ -49,11 +55,15 @@ export function manualPage(version: string): string {
   ].join("\n")}\n`;
 }
 
-const entry = (name: string, description: string) => [".TP", `.B ${escapeRoff(name)}`, escapeRoff(description)];
+const taggedParagraph = (name: string, description: string) => [
+  ".TP",
+  `.B ${escapeRoff(name)}`,
+  escapeRoff(description),
+];
 
 function commandLines({ summary, subcommands, example }: Entry, path: string): string[] {
   const commandEntry = [
-    ...entry(path, summary),
+    ...taggedParagraph(path, summary),
     ...(example === undefined ? [] : [".br", `Example: ${escapeRoff(example)}`]),
   ];
   return [

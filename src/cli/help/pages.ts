@@ -60,9 +60,9 @@ export function groupPage(path: string, entry: Entry): HelpPage {
 /** Builds the help page of a command. Changes the output configuration of `command`, so do not run it afterwards. */
 export function commandPage(path: string, entry: Entry, command: CommandUnknownOpts): HelpPage {
   const flags = command.options.filter((option) => !option.hidden && !globalOptions.includes(option));
-  const described = command.registeredArguments.filter(({ description }) => description !== "");
+  const describedArguments = command.registeredArguments.filter(({ description }) => description !== "");
   const usage = [path, "[FLAGS]", ...command.registeredArguments.map(argumentTerm)].join(" ");
-  const [notes = "", examples = ""] = addedText(command).split(/^Examples?:$/m);
+  const [notes = "", examples = ""] = extraHelpText(command).split(/^Examples?:$/m);
   const splitTrimmed = (text: string, separator: string) => text.split(separator).flatMap((part) => part.trim() || []);
   return {
     usage,
@@ -71,7 +71,7 @@ export function commandPage(path: string, entry: Entry, command: CommandUnknownO
       { title: "Commands", items: commandItems(entry.subcommands ?? []) },
       {
         title: "Arguments",
-        items: described.map((argument) => ({ term: argumentTerm(argument), text: argument.description })),
+        items: describedArguments.map((argument) => ({ term: argumentTerm(argument), text: argument.description })),
       },
       { title: "Flags", items: flags.map(flagItem) },
     ],
@@ -84,7 +84,7 @@ export function commandPage(path: string, entry: Entry, command: CommandUnknownO
  * Returns the text that the command passed to addHelpText. Commander has no getter for it, so this captures the printed
  * help.
  */
-function addedText(command: CommandUnknownOpts): string {
+function extraHelpText(command: CommandUnknownOpts): string {
   const printed: string[] = [];
   command.configureHelp({ formatHelp: () => "" });
   command.configureOutput({ writeOut: (text) => printed.push(text) });
@@ -111,8 +111,8 @@ function flagItem({ flags, description, argChoices, defaultValue, defaultValueDe
     .replace(/ \[(.+)\]$/, (_, name: string) => `[=${name.toUpperCase()}]`)
     .replace(/<(.+)>$/, (_, name: string) => name.toUpperCase());
   const words = new Set(description.split(/[^\w-]+/));
-  const unlisted = argChoices?.some((choice) => !words.has(choice)) ? ` (one of: ${argChoices.join(", ")})` : "";
+  const choicesText = argChoices?.some((choice) => !words.has(choice)) ? ` (one of: ${argChoices.join(", ")})` : "";
   const value = typeof defaultValue === "string" || typeof defaultValue === "number" ? String(defaultValue) : undefined;
   const label = description.includes("(default: ") ? undefined : (defaultValueDescription ?? value);
-  return { term, text: withDefault(description + unlisted, label) };
+  return { term, text: withDefault(description + choicesText, label) };
 }

@@ -54,9 +54,9 @@ function paragraph(text: string, width: number): string[] {
 }
 
 /** Formats a section. All sections that list flags share one column width, and all other sections share another. */
-function sectionLines({ title, items }: HelpSection, all: readonly HelpSection[], width: number): string[] {
+function sectionLines({ title, items }: HelpSection, allSections: readonly HelpSection[], width: number): string[] {
   const hasFlags = (list: readonly HelpItem[]) => list.some(({ term }) => term.startsWith("-"));
-  const similarSections = all.filter((section) => hasFlags(section.items) === hasFlags(items));
+  const similarSections = allSections.filter((section) => hasFlags(section.items) === hasFlags(items));
   const lengths = similarSections.flatMap((section) => section.items.map(({ term }) => term.length));
   const termWidth = Math.min(Math.max(...lengths), maxTermWidth);
   const indent = " ".repeat(termWidth + 4);
@@ -77,8 +77,10 @@ function descriptionLines(text: string, width: number): string[] {
   const noBreak = "\u00a0";
   return text.split("\n").flatMap((line, index) => {
     const words = line.replaceAll("(default: ", `(default:${noBreak}`).split(" ");
-    const fitting = words.map((word) => (word.length > width ? word.replaceAll(",", ", ") : word));
-    return wrapText(fitting.join(" "), width, index === 0 ? "" : "  ").map((part) => part.replaceAll(noBreak, " "));
+    const breakableWords = words.map((word) => (word.length > width ? word.replaceAll(",", ", ") : word));
+    return wrapText(breakableWords.join(" "), width, index === 0 ? "" : "  ").map((part) =>
+      part.replaceAll(noBreak, " "),
+    );
   });
 }
 

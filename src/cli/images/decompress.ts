@@ -11,7 +11,7 @@ const magicNumbers = { gzip: "1f8b08", zstd: "28b52ffd", xz: "fd377a585a00", bzi
  * Yields the decompressed bytes of a file. `read` opens the file, and is called twice. xz and bzip2 use external
  * commands, because Bun does not support them.
  */
-export async function* decompressed(
+export async function* decompress(
   programs: CommandRunner,
   read: () => AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
@@ -29,9 +29,9 @@ export async function* decompressed(
       yield* pipeline(Readable.from(read(), { objectMode: false }), decoder, () => {});
       return;
     }
-    const running = programs.start(format, ["-dc"], read());
-    yield* running.output;
-    await waitForSuccess(running, `run ${format}`);
+    const child = programs.start(format, ["-dc"], read());
+    yield* child.output;
+    await waitForSuccess(child, `run ${format}`);
   } catch (error) {
     throw new Error(`cannot decompress the ${format} archive, so nothing was changed: ${describeError(error)}`);
   }

@@ -73,8 +73,8 @@ export async function nodeDockerHosts(cli: Cli, sshTargets: readonly string[] = 
     throw new UsageError(
       "no SSH login is known for the servers: use --to USER@HOST for each server, or save a login with wherry connect USER@HOST",
     );
-  const user = target.includes("@") ? target.slice(0, target.lastIndexOf("@") + 1) : "";
-  const connected = new URL(api.server).hostname;
+  const userPrefix = target.includes("@") ? target.slice(0, target.lastIndexOf("@") + 1) : "";
+  const apiHost = new URL(api.server).hostname;
   const isNotReady = ({ status }: (typeof nodes)[number]) =>
     status.conditions?.some((condition) => condition.type === "Ready" && condition.status !== "True") === true;
   for (const node of nodes.filter(isNotReady))
@@ -85,7 +85,7 @@ export async function nodeDockerHosts(cli: Cli, sshTargets: readonly string[] = 
     const address = status.addresses?.find(({ type }) => type === "InternalIP")?.address ?? metadata.name;
     // For the server that `wherry connect` used, keep the SSH target as the user typed it, because the SSH
     // configuration may have settings for that name.
-    const login = address === connected || nodes.length === 1 ? target : user + address;
+    const login = address === apiHost || nodes.length === 1 ? target : userPrefix + address;
     hosts.push(await remoteDockerHost(cli, login, metadata.name));
   }
   return hosts;

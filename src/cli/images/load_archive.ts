@@ -75,14 +75,14 @@ export async function loadArchive(
   archive: AsyncIterable<Uint8Array>,
   action: string,
 ): Promise<string> {
-  const previous = new Map<string, string | undefined>();
+  const previousImageIds = new Map<string, string | undefined>();
   for (const name of usesContainerdStore ? images.flatMap(({ names }) => names) : [])
-    previous.set(name, (await inspectImage(host, name))?.Id);
+    previousImageIds.set(name, (await inspectImage(host, name))?.Id);
   const output = await readOutput(host.docker(["image", "load", "--quiet"], archive), action);
   const failure = unpackFailure(output);
   if (failure === undefined) return output;
   const notRestored: string[] = [];
-  for (const [name, id] of previous) {
+  for (const [name, id] of previousImageIds) {
     const args = id === undefined ? ["image", "rm", "--", name] : ["image", "tag", "--", id, name];
     await readOutput(host.docker(args), action).catch(() => notRestored.push(name));
   }

@@ -7,7 +7,7 @@ import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { readOutput, waitForSuccess } from "../ssh.ts";
 import { type DockerHost, inspectImage, shellDockerHost } from "./docker_hosts.ts";
-import { commonLayers } from "./layers.ts";
+import { countCommonLayers } from "./layers.ts";
 import { type Daemon, type Destination, describeDaemon, destinationsOf, loadArchive } from "./load_archive.ts";
 import { withProgress } from "./progress.ts";
 import { sameImage } from "./references.ts";
@@ -20,40 +20,42 @@ export interface PushResult {
 /** Copies one tag from the local Docker daemon to the nodes. */
 export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHost[]): Promise<PushResult> {
   const localDocker = shellDockerHost(cli);
-  const found = await inspectImage(localDocker, name);
-  if (found === undefined)
+  const localImage = await inspectImage(localDocker, name);
+  if (localImage === undefined)
     throw new Error(`image ${name} not found in the local Docker: list the available images with docker image ls`);
   // For a name without a tag, docker save would write every tag of the repository.
-  const image = found.RepoTags.find((tag) => sameImage(tag, name)) ?? (found.Id.includes(name) ? found.Id : undefined);
+  const image =
+    localImage.RepoTags.find((tag) => sameImage(tag, name)) ??
+    (localImage.Id.includes(name) ? localImage.Id : undefined);
   if (image === undefined)
     throw new UsageError(
       `cannot push ${name}, because a node cannot load an image by its digest. Push one of its tags`,
     );
   const source = await describeDaemon(localDocker);
-  const platform = { os: found.Os ?? "", architecture: found.Architecture ?? "" };
+  const platform = { os: localImage.Os ?? "", architecture: localImage.Architecture ?? "" };
   const daemons: Daemon[] = [];
-  const before = new Map<DockerHost, ImageInspection | undefined>();
+  const imagesBeforePush = new Map<DockerHost, ImageInspection | undefined>();
   for (const host of hosts) {
     const daemon = await describeDaemon(host);
-    before.set(host, await inspectImage(host, image));
+    imagesBeforePush.set(host, await inspectImage(host, image));
     // Compare the image IDs too, because cloned hosts can have the same daemon ID.
-    const isSource = daemon.id === source.id && before.get(host)?.Id === found.Id;
+    const isSource = daemon.id === source.id && imagesBeforePush.get(host)?.Id === localImage.Id;
     if (isSource && canRun(daemon.architecture, platform))
       await cli.print(`${image} is on ${host.name}: nothing to send`);
     else daemons.push(daemon);
   }
   if (daemons.length === 0) return { isNew: false };
   async function* save(): AsyncGenerator<Uint8Array> {
-    const saving = localDocker.docker(["image", "save", image ?? name]);
-    yield* saving.output;
-    await waitForSuccess(saving, `save ${name}`);
+    const saveProcess = localDocker.docker(["image", "save", image ?? name]);
+    yield* saveProcess.output;
+    await waitForSuccess(saveProcess, `save ${name}`);
   }
   // Scan the archive before sending it, because the manifest that identifies the layers comes last.
   const contents = await scanArchive(save());
   let isNew = false;
   for (const destination of await destinationsOf(cli, contents, daemons, daemons.length < hosts.length)) {
     await send(cli, destination, { image, contents, save });
-    const [earlier, now] = [before.get(destination.host), await inspectImage(destination.host, image)];
+    const [earlier, now] = [imagesBeforePush.get(destination.host), await inspectImage(destination.host, image)];
     isNew ||= earlier === undefined || now === undefined || !haveSameContent(earlier, now);
   }
   return { isNew };
@@ -64,8 +66,8 @@ export const haveSameContent = (a: ImageInspection, b: ImageInspection): boolean
 
 /** The layers of each of the daemon's images. */
 async function presentLayers({ name, docker }: DockerHost): Promise<(readonly string[])[]> {
-  const listed = await readOutput(docker(["image", "ls", "--quiet", "--no-trunc"]), `list the images on ${name}`);
-  const ids = [...new Set(listed.split("\n").filter((id) => id !== ""))];
+  const listing = await readOutput(docker(["image", "ls", "--quiet", "--no-trunc"]), `list the images on ${name}`);
+  const ids = [...new Set(listing.split("\n").filter((id) => id !== ""))];
   if (ids.length === 0) return [];
   const text = await readOutput(docker(["image", "inspect", ...ids]), `inspect the images on ${name}`);
   const images = z.array(ImageInspection).parse(JSON.parse(text));
@@ -88,32 +90,32 @@ async function send(cli: Cli, destination: Destination, { image, contents, save 
   const { layers = [], diffIds = [] } = destination.images[0] ?? {};
   const startMs = cli.env.clock.monotonicMs();
   let bytes = 0;
-  const load = async (common: number) => {
+  const load = async (commonLayerCount: number) => {
     // Omit the base layers that the node already has, unless the same layer occurs again higher up in the image.
-    const needed = layers.slice(common).flatMap((layer) => [layer, contents.links.get(layer)]);
-    const omitted = new Set(layers.slice(0, common).filter((layer) => !needed.includes(layer)));
+    const neededPaths = layers.slice(commonLayerCount).flatMap((layer) => [layer, contents.links.get(layer)]);
+    const omitted = new Set(layers.slice(0, commonLayerCount).filter((layer) => !neededPaths.includes(layer)));
     const total = [...contents.sizes].reduce((sum, [path, size]) => (omitted.has(path) ? sum : sum + size), 0);
     const archive = withProgress(cli, host.name, total, verifiedArchive(save(), { architecture, omitted }));
     await loadArchive(destination, archive, `push ${image} to ${host.name}`);
     bytes += total;
   };
-  const loadsCompletely = async (common: number) => {
-    await load(common);
-    const saved = await host.savedPaths(image);
-    return layers.every((layer) => saved.includes(layer));
+  const loadAndVerify = async (commonLayerCount: number) => {
+    await load(commonLayerCount);
+    const savedPaths = await host.savedPaths(image);
+    return layers.every((layer) => savedPaths.includes(layer));
   };
-  let common = commonLayers(diffIds, await presentLayers(host));
-  if (!usesContainerdStore || common === 0) await load(common);
+  let commonLayerCount = countCommonLayers(diffIds, await presentLayers(host));
+  if (!usesContainerdStore || commonLayerCount === 0) await load(commonLayerCount);
   // Archives from Docker 24 and older do not name layers by digest, so the containerd store cannot match them.
   else if (
     !layers.every((layer) => layer.startsWith("blobs/")) ||
-    !(await loadsCompletely(common).catch(() => false))
+    !(await loadAndVerify(commonLayerCount).catch(() => false))
   ) {
-    common = 0;
-    await load(common);
+    commonLayerCount = 0;
+    await load(commonLayerCount);
   }
   const seconds = ((cli.env.clock.monotonicMs() - startMs) / 1000).toFixed(1);
   await cli.print(
-    `${image} is on ${host.name}: ${layers.length - common} of ${layers.length} layers sent, ${megabytes(bytes)} MB in ${seconds} s`,
+    `${image} is on ${host.name}: ${layers.length - commonLayerCount} of ${layers.length} layers sent, ${megabytes(bytes)} MB in ${seconds} s`,
   );
 }

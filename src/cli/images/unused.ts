@@ -24,11 +24,11 @@ export interface ImagesInUse {
 
 /** Images that are safe to remove: no container uses them, no workload refers to them, and they can be pulled again. */
 export function unusedImages(images: readonly NodeImage[], { ids, names }: ImagesInUse): NodeImage[] {
-  const named = new Set(names.map(normalizeReference));
+  const namesInUse = new Set(names.map(normalizeReference));
   return images.filter(
     (image) =>
       image.isRemovable === true &&
       !ids.has(image.id) &&
-      !image.names.some((name) => named.has(normalizeReference(name))),
+      !image.names.some((name) => namesInUse.has(normalizeReference(name))),
   );
 }

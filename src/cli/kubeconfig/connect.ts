@@ -48,9 +48,9 @@ export function mergeRemoteKubeconfig(
   output: string,
   { name, target, path, host, port, serverName }: MergeOptions,
 ): { readonly file: Kubeconfig; readonly server: string } {
-  const end = output.indexOf("\n");
-  const address = output.slice(0, end).split(" ")[2];
-  const remote = parseKubeconfig(`from ${target}`, parse(output.slice(end + 1)));
+  const firstLineEnd = output.indexOf("\n");
+  const address = output.slice(0, firstLineEnd).split(" ")[2];
+  const remote = parseKubeconfig(`from ${target}`, parse(output.slice(firstLineEnd + 1)));
   const [cluster, user] = [remote.clusters[0], remote.users[0]];
   if (address === undefined || cluster === undefined || user === undefined)
     throw new Error(`${target} returned no kubeconfig: check that "wherry up" is running there`);
@@ -65,9 +65,9 @@ export function mergeRemoteKubeconfig(
     throw new UsageError(`${path} already has a different cluster named "${name}": choose another name with --name`);
   const withoutExisting = <T extends { readonly name: string }>(list: readonly T[]) =>
     list.filter((entry) => entry.name !== name);
-  const old = existing.contexts.find((entry) => entry.name === name)?.context;
+  const existingContext = existing.contexts.find((entry) => entry.name === name)?.context;
   const context = {
-    ...old,
+    ...existingContext,
     cluster: name,
     user: name,
     extensions: [{ name: sshExtension, extension: { target } }],

@@ -22,9 +22,9 @@ export async function openKubeconfig(cli: Cli): Promise<OpenKubeconfig> {
 export async function saveKubeconfig(
   cli: Cli,
   { path, file }: OpenKubeconfig,
-  changed: Partial<Kubeconfig>,
+  changes: Partial<Kubeconfig>,
 ): Promise<void> {
-  const updated = sortedKubeconfig({ ...file, ...changed });
+  const updated = sortedKubeconfig({ ...file, ...changes });
   await cli.env.disk.writeFileAtomic(path, new TextEncoder().encode(goYaml(updated)), { mode: 0o600 });
 }
 

@@ -11,7 +11,7 @@ export interface ClusterAccess {
   readonly namespace: string | undefined;
 }
 
-const named = <Shape extends z.core.$ZodLooseShape>(shape: Shape) =>
+const namedListSchema = <Shape extends z.core.$ZodLooseShape>(shape: Shape) =>
   z
     .array(z.looseObject({ name: z.string(), ...shape }))
     .nullish()
@@ -20,14 +20,14 @@ const named = <Shape extends z.core.$ZodLooseShape>(shape: Shape) =>
 /** The kubeconfig schema. Unknown fields are preserved, so that rewriting the file does not lose them. */
 const KubeconfigFile = z.looseObject({
   "current-context": z.string().default(""),
-  contexts: named({
+  contexts: namedListSchema({
     context: z.looseObject({
       cluster: z.string().default(""),
       user: z.string().default(""),
       namespace: z.string().optional(),
     }),
   }),
-  clusters: named({
+  clusters: namedListSchema({
     cluster: z.looseObject({
       server: z.string(),
       "certificate-authority-data": z.string().optional(),
@@ -36,7 +36,7 @@ const KubeconfigFile = z.looseObject({
       "tls-server-name": z.string().optional(),
     }),
   }),
-  users: named({
+  users: namedListSchema({
     user: z
       .looseObject({
         token: z.string().optional(),
@@ -91,11 +91,11 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
     throw new UsageError(
       `the kubeconfig ${path} has no context "${contextName}"; choose one with --context (available: ${formatNames(file.contexts)})`,
     );
-  const wanted = {
+  const entryNames = {
     cluster: overrides.cluster ?? selectedContext.cluster,
     user: overrides.user ?? selectedContext.user,
   };
-  const cluster = file.clusters.find(({ name }) => name === wanted.cluster)?.cluster;
+  const cluster = file.clusters.find(({ name }) => name === entryNames.cluster)?.cluster;
   if (cluster === undefined && overrides.cluster !== undefined)
     throw new UsageError(
       `the kubeconfig ${path} has no cluster "${overrides.cluster}" (available: ${formatNames(file.clusters)})`,
@@ -104,14 +104,14 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
     throw new UsageError(
       `the context "${contextName}" of ${path} refers to the cluster "${selectedContext.cluster}", which that file does not define`,
     );
-  const named = file.users.find(({ name }) => name === wanted.user);
-  if (named === undefined && overrides.user !== undefined)
+  const userEntry = file.users.find(({ name }) => name === entryNames.user);
+  if (userEntry === undefined && overrides.user !== undefined)
     throw new UsageError(
       `the kubeconfig ${path} has no user "${overrides.user}" (available: ${formatNames(file.users)})`,
     );
   // --token replaces all of the user's credentials, including a client certificate.
-  const user = overrides.token === undefined ? (named?.user ?? undefined) : { token: overrides.token };
-  const pem = async (field: string, data: string | undefined, file: string | undefined, pattern: RegExp) => {
+  const user = overrides.token === undefined ? (userEntry?.user ?? undefined) : { token: overrides.token };
+  const readPem = async (field: string, data: string | undefined, file: string | undefined, pattern: RegExp) => {
     const text = data ? decodeBase64(data) : file ? await readText(file) : undefined;
     if (text === undefined || pattern.test(text)) return text;
     const source = !data ? `the file ${file} of its ${field}` : `its ${field}-data`;
@@ -119,21 +119,21 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
       `the kubeconfig ${path} cannot be used for context "${contextName}": ${source} contains no PEM data`,
     );
   };
-  const certificate = /-----BEGIN CERTIFICATE-----/;
-  const key = /-----BEGIN (?:[A-Z]+ )*PRIVATE KEY-----/;
-  const caPem = await pem(
+  const certificatePattern = /-----BEGIN CERTIFICATE-----/;
+  const privateKeyPattern = /-----BEGIN (?:[A-Z]+ )*PRIVATE KEY-----/;
+  const caPem = await readPem(
     "certificate-authority",
     cluster["certificate-authority-data"],
     cluster["certificate-authority"],
-    certificate,
+    certificatePattern,
   );
-  const certificatePem = await pem(
+  const certificatePem = await readPem(
     "client-certificate",
     user?.["client-certificate-data"],
     user?.["client-certificate"],
-    certificate,
+    certificatePattern,
   );
-  const privateKeyPem = await pem("client-key", user?.["client-key-data"], user?.["client-key"], key);
+  const privateKeyPem = await readPem("client-key", user?.["client-key-data"], user?.["client-key"], privateKeyPattern);
   const token = user?.token ?? (user?.tokenFile === undefined ? undefined : (await readText(user.tokenFile)).trim());
   const server = (overrides.server ?? cluster.server).replace(/\/+$/, "");
   // As in kubectl, the token is not sent over plain HTTP, where it could be intercepted. A local endpoint such as
@@ -164,6 +164,6 @@ function decodeBase64(text: string): string {
   }
 }
 
-function formatNames(named: readonly { readonly name: string }[]): string {
-  return named.length === 0 ? "none" : named.map(({ name }) => `"${name}"`).join(", ");
+function formatNames(entries: readonly { readonly name: string }[]): string {
+  return entries.length === 0 ? "none" : entries.map(({ name }) => `"${name}"`).join(", ");
 }

@@ -26,11 +26,11 @@ export function setCordoned(
   const operation = cordoned ? "cordoned" : "uncordoned";
   return patchEach(cli, targets, verb, flags, "kubectl-cordon", ({ spec }, kind) => {
     if (kind.kind !== "Node") throw new UsageError(`cannot ${verb} a ${kind.kind}: only nodes can be ${operation}`);
-    const already = (isRecord(spec) && spec.unschedulable === true) === cordoned;
+    const isUnchanged = (isRecord(spec) && spec.unschedulable === true) === cordoned;
     return {
       contentType: "application/strategic-merge-patch+json",
-      patch: already ? undefined : { spec: { unschedulable: cordoned || null } },
-      operation: already ? `already ${operation}` : operation,
+      patch: isUnchanged ? undefined : { spec: { unschedulable: cordoned || null } },
+      operation: isUnchanged ? `already ${operation}` : operation,
     };
   });
 }

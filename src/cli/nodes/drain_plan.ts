@@ -30,9 +30,9 @@ export function drainPlan(pods: readonly Observed<Pod>[], rules: DrainRules): Dr
     if (error !== undefined) errors.set(error, [...(errors.get(error) ?? []), name]);
     if (warning !== undefined) warnings.set(warning, [...(warnings.get(warning) ?? []), name]);
   }
-  const texts = (podsByMessage: ReadonlyMap<string, readonly string[]>) =>
+  const formatMessages = (podsByMessage: ReadonlyMap<string, readonly string[]>) =>
     [...podsByMessage].map(([text, names]) => `${text}: ${names.join(", ")}`).sort();
-  return { toEvict, errors: texts(errors), warnings: texts(warnings) };
+  return { toEvict, errors: formatMessages(errors), warnings: formatMessages(warnings) };
 }
 
 function verdictOn({ metadata, spec, status }: Observed<Pod>, rules: DrainRules): Verdict {

@@ -15,10 +15,10 @@ export function parseTaintChanges(args: readonly string[]): TaintChanges {
   const set: Taint[] = [];
   const remove: { key: string; effect: string }[] = [];
   for (const arg of args) {
-    const removes = arg.endsWith("-");
+    const isRemoval = arg.endsWith("-");
     const [, key = "", value, effect = ""] =
-      /^([^=:]+)(?:=([^:]*))?(?::([A-Za-z]+))?$/.exec(removes ? arg.slice(0, -1) : arg) ?? [];
-    if (key === "" || (effect === "" && !removes))
+      /^([^=:]+)(?:=([^:]*))?(?::([A-Za-z]+))?$/.exec(isRemoval ? arg.slice(0, -1) : arg) ?? [];
+    if (key === "" || (effect === "" && !isRemoval))
       throw new UsageError(
         `invalid taint spec: ${arg}: write KEY=VALUE:EFFECT or KEY:EFFECT, and KEY:EFFECT- or KEY- to remove it`,
       );
@@ -26,7 +26,7 @@ export function parseTaintChanges(args: readonly string[]): TaintChanges {
       throw new UsageError(
         `invalid taint effect: ${effect}, unsupported taint effect: it must be ${taintEffects.join(", ")}`,
       );
-    if (removes) remove.push({ key, effect });
+    if (isRemoval) remove.push({ key, effect });
     else if (set.some((other) => other.key === key && other.effect === effect))
       throw new UsageError(`duplicated taints with the same key and effect: ${key}:${effect}`);
     else set.push({ key, effect, ...(value ? { value } : {}) });
@@ -44,7 +44,7 @@ function matches(taint: DeepReadonly<Taint>, { key, effect }: { readonly key: st
 }
 
 /** Returns the node's taints after the changes, and the verb that kubectl prints for them. */
-export function taintChange(
+export function applyTaintChanges(
   node: string,
   current: readonly DeepReadonly<Taint>[],
   { set, remove }: TaintChanges,
@@ -61,7 +61,7 @@ export function taintChange(
   const kept = current.filter(
     (taint) => !replaced.includes(taint) && !remove.some((removal) => matches(taint, removal)),
   );
-  const added = set.length > replaced.length;
-  const operation = added === remove.length > 0 ? "modified" : added ? "tainted" : "untainted";
+  const addsTaints = set.length > replaced.length;
+  const operation = addsTaints === remove.length > 0 ? "modified" : addsTaints ? "tainted" : "untainted";
   return { taints: [...set, ...kept], operation };
 }

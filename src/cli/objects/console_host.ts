@@ -20,7 +20,7 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
-import { trustInternalCa } from "./expose_host.ts";
+import { trustInternalCaHint } from "./expose_host.ts";
 
 const { namespace, name } = consoleIngress;
 const managedSecret = `${name}-tls`;
@@ -29,19 +29,24 @@ const managedSecret = `${name}-tls`;
  * Exposes the web console at a hostname, and waits until the ingress proxy serves it with a certificate. Invalid input
  * is rejected before anything is changed.
  */
-export async function publishConsole(cli: Cli, hostArgument: string, issuer: string, timeoutMs: number): Promise<void> {
+export async function publishConsole(
+  cli: Cli,
+  hostArgument: string,
+  tlsFlag: string,
+  timeoutMs: number,
+): Promise<void> {
   const host = hostArgument.toLowerCase();
   const problem = hostnameProblem(host);
   if (problem !== undefined) throw new UsageError(`--host ${JSON.stringify(hostArgument)} ${problem}`);
-  if (issuer === "") throw new UsageError("--tls must be auto, internal or the name of a TLS Secret");
-  const tls: HostTls = tlsModes.find((mode) => mode === issuer) ?? { secretName: issuer };
+  if (tlsFlag === "") throw new UsageError("--tls must be auto, internal or the name of a TLS Secret");
+  const tls: HostTls = tlsModes.find((mode) => mode === tlsFlag) ?? { secretName: tlsFlag };
   const { api } = await cli.session();
   const nowMs = cli.env.clock.now();
   const existing = await findConsoleIngress(api);
   await checkHostIsFree(api, host);
   const secretProblem = await certificateProblem(api, host, tls, nowMs);
   if (typeof tls === "object" && secretProblem !== undefined)
-    throw new Error(`cannot use --tls ${issuer}: Secret ${namespace}/${issuer} ${secretProblem}`);
+    throw new Error(`cannot use --tls ${tlsFlag}: Secret ${namespace}/${tlsFlag} ${secretProblem}`);
 
   const { metadata, spec } = hostIngress(name, host, { resource: consoleBackend }, tls);
   const request = { query: query({ fieldManager: "wherry-console" }) };
@@ -63,7 +68,7 @@ export async function publishConsole(cli: Cli, hostArgument: string, issuer: str
   }
   const addresses = await waitUntilServed(cli, host, tls, timeoutMs);
   await cli.warn(`The console is served at https://${host}. The name must resolve to ${addresses.join(" or ")}.`);
-  if (tls === "internal") await cli.warn(trustInternalCa);
+  if (tls === "internal") await cli.warn(trustInternalCaHint);
 }
 
 export async function unpublishConsole(cli: Cli): Promise<void> {
@@ -125,7 +130,7 @@ async function waitUntilServed(cli: Cli, host: string, tls: HostTls, timeoutMs: 
   const { api } = await cli.session();
   const { clock } = cli.env;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
-  const printed = new Set<string>();
+  const printedLines = new Set<string>();
   for (let poll = 0; ; poll++) {
     const { metadata, status } = await readObject(api, ingressKind, namespace, name);
     const addresses = status?.loadBalancer?.ingress?.flatMap(({ ip }) => ip ?? []) ?? [];
@@ -136,12 +141,14 @@ async function waitUntilServed(cli: Cli, host: string, tls: HostTls, timeoutMs: 
     const hasTimedOut = clock.monotonicMs() >= deadlineMs;
     if (poll >= 3 || hasTimedOut) {
       const events = await readList(api, eventKind, namespace, { fieldSelector: `involvedObject.uid=${metadata.uid}` });
-      const [last] = events.filter(({ type }) => type === "Warning").sort((a, b) => lastSeenMs(b) - lastSeenMs(a));
+      const [latestWarning] = events
+        .filter(({ type }) => type === "Warning")
+        .sort((a, b) => lastSeenMs(b) - lastSeenMs(a));
       if (hasTimedOut) {
         const failure =
           addresses.length === 0 ? `no node serves ${host}` : `the certificate for ${host} was not issued`;
         const cause =
-          last?.message ??
+          latestWarning?.message ??
           (addresses.length === 0
             ? "check that ports 80 and 443 are free and that the ingress proxy is not disabled"
             : `check that the name resolves to ${addresses.join(" or ")} and that port 80 is reachable`);
@@ -149,9 +156,12 @@ async function waitUntilServed(cli: Cli, host: string, tls: HostTls, timeoutMs: 
           `${failure} within ${timeoutMs / 1000}s: ${cause}\nWherry keeps trying. To retry now, repeat this command. To undo it, run: wherry console --remove-host`,
         );
       }
-      const line = last === undefined ? `Waiting for the certificate for ${host}...` : `Waiting: ${last.message}`;
-      if (!printed.has(line)) await cli.warn(line);
-      printed.add(line);
+      const line =
+        latestWarning === undefined
+          ? `Waiting for the certificate for ${host}...`
+          : `Waiting: ${latestWarning.message}`;
+      if (!printedLines.has(line)) await cli.warn(line);
+      printedLines.add(line);
     }
     await sleep(clock, 1000);
   }

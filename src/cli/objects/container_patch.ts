@@ -26,19 +26,19 @@ export function selectContainers(object: AnyObject, kind: AnyKind, names: string
       `${kind.plural}/${object.metadata?.name} the object is not a pod or does not have a pod template: a ${kind.kind} has no containers`,
     );
   const pattern = names.split("*").map((part) => part.replace(/[.\\+?^${}()|[\]]/g, "\\$&"));
-  const wanted = new RegExp(`^${pattern.join(".*")}$`);
-  return spec.containers.filter(({ name }) => wanted.test(name));
+  const nameRegex = new RegExp(`^${pattern.join(".*")}$`);
+  return spec.containers.filter(({ name }) => nameRegex.test(name));
 }
 
 /** Builds a patch that replaces containers by name. If they are unchanged, nothing is sent or printed. */
 export function containersPatch(
   object: AnyObject,
   kind: AnyKind,
-  changed: readonly DeepReadonly<Container>[],
+  changedContainers: readonly DeepReadonly<Container>[],
   operation: string,
 ): Change {
   const spec = editablePodSpec(object);
-  const containers = spec?.containers.map((old) => changed.find(({ name }) => name === old.name) ?? old);
+  const containers = spec?.containers.map((old) => changedContainers.find(({ name }) => name === old.name) ?? old);
   const wrap = (podSpec: object) => podSpecPatch(object, podSpec);
   const before = wrap({ containers: spec?.containers });
   const patch = threeWayPatch(before, wrap({ containers }), before, kind.schema);

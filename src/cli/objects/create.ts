@@ -34,7 +34,7 @@ export async function createObject(
   { operation = "created", fieldManager = "kubectl-create", fieldValidation = "Strict", fromFile = false } = {},
 ): Promise<AnyObject> {
   const annotate = saveConfig ? withLastApplied : (unchanged: AnyObject) => unchanged;
-  const complete = (namespace: string | undefined): AnyObject =>
+  const buildObject = (namespace: string | undefined): AnyObject =>
     annotate({
       ...object,
       apiVersion: kind.apiVersion,
@@ -43,8 +43,8 @@ export async function createObject(
     });
   if (dryRun === "client") {
     // The server is not contacted, so the object gets a namespace only from its manifest or from -n.
-    const completed = complete(object.metadata?.namespace ?? cli.flags.namespace);
-    const shown = fromFile ? completed : { ...emptyFields[kind.kind], ...completed };
+    const built = buildObject(object.metadata?.namespace ?? cli.flags.namespace);
+    const shown = fromFile ? built : { ...emptyFields[kind.kind], ...built };
     await printChange(cli, shown, operation, { output, dryRun });
     return shown;
   }
@@ -55,7 +55,7 @@ export async function createObject(
       method: "POST",
       path: resourcePath(kind, targetNamespace),
       query: query({ fieldManager, fieldValidation, dryRun: dryRun === "server" ? "All" : undefined }),
-      body: complete(targetNamespace),
+      body: buildObject(targetNamespace),
     }),
   );
   await printChange(cli, created, operation, { output, dryRun });

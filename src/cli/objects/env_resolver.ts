@@ -53,9 +53,9 @@ export class VariableResolver {
   ): Promise<string> {
     const { api } = await this.#cli.session();
     const path = resourcePath(source === "secret" ? secretKind : configMapKind, namespace, name);
-    const reading = this.#objectCache.get(path) ?? api.json({ method: "GET", path }).then(anyObject);
-    this.#objectCache.set(path, reading);
-    const { data } = await reading.catch((error: unknown) => {
+    const pendingObject = this.#objectCache.get(path) ?? api.json({ method: "GET", path }).then(anyObject);
+    this.#objectCache.set(path, pendingObject);
+    const { data } = await pendingObject.catch((error: unknown) => {
       throw error instanceof StatusError ? new UnresolvedVariableError(error.message, { cause: error }) : error;
     });
     const value = isRecord(data) && Object.hasOwn(data, key) ? data[key] : undefined;

@@ -49,8 +49,8 @@ export class Schemas {
 
   ofKind({ group, version, kind }: KindName): Schema | undefined {
     for (const schema of Object.values(this.#schemas)) {
-      const named = z.object({ "x-kubernetes-group-version-kind": KindNames }).safeParse(schema);
-      const names = named.data?.["x-kubernetes-group-version-kind"] ?? [];
+      const parsed = z.object({ "x-kubernetes-group-version-kind": KindNames }).safeParse(schema);
+      const names = parsed.data?.["x-kubernetes-group-version-kind"] ?? [];
       if (names.some((name) => name.kind === kind && name.group === group && name.version === version))
         return Schema.parse(schema);
     }

@@ -53,22 +53,26 @@ export interface HostFlags extends CreateFlags {
 }
 
 /** Chooses the port for an Ingress to route to. Throws UsageError if no port fits or the choice is ambiguous. */
-export function httpPort(objectDescription: string, ports: readonly NamedPort[], wanted: number | undefined): number {
+export function httpPort(
+  objectDescription: string,
+  ports: readonly NamedPort[],
+  requestedPort: number | undefined,
+): number {
   const tcp = tcpPortsOf(ports);
-  const listed = tcp.map(({ port }) => port).join(", ");
+  const portList = tcp.map(({ port }) => port).join(", ");
   if (tcp.length === 0) throw new UsageError(`${objectDescription} has no TCP port, so an Ingress cannot route to it`);
-  if (wanted !== undefined) {
-    if (tcp.some(({ port }) => port === wanted)) return wanted;
-    throw new UsageError(`${objectDescription} has no TCP port ${wanted}: set --port to one of ${listed}`);
+  if (requestedPort !== undefined) {
+    if (tcp.some(({ port }) => port === requestedPort)) return requestedPort;
+    throw new UsageError(`${objectDescription} has no TCP port ${requestedPort}: set --port to one of ${portList}`);
   }
   const found = obviousHttpPort(tcp);
   if (found === undefined)
-    throw new UsageError(`${objectDescription} has several ports (${listed}): choose the HTTP port with --port`);
+    throw new UsageError(`${objectDescription} has several ports (${portList}): choose the HTTP port with --port`);
   return found.port;
 }
 
 /** Returns the ports exposed by a Compose service's image, as reported by the service's running pods. */
-export async function imagePortsBehind(cli: Cli, object: AnyObject): Promise<{ port: number; protocol: string }[]> {
+export async function composeImagePorts(cli: Cli, object: AnyObject): Promise<{ port: number; protocol: string }[]> {
   const { api, namespace } = await cli.session();
   const selector = selectorOf(object) ?? {};
   if (selector[composeProjectLabel] === undefined) return [];
@@ -84,16 +88,16 @@ export async function imagePortsBehind(cli: Cli, object: AnyObject): Promise<{ p
  * Adds the HTTP port to the Service that was generated for a Compose service, because an Ingress can only route to a
  * port that the Service lists. Returns the port.
  */
-async function addComposePort(cli: Cli, service: AnyObject, listed: readonly NamedPort[], flags: HostFlags) {
+async function addComposePort(cli: Cli, service: AnyObject, servicePorts: readonly NamedPort[], flags: HostFlags) {
   const { api, namespace } = await cli.session();
   const name = service.metadata?.name ?? "";
-  const tcp = listed.filter(({ protocol = "TCP" }) => protocol === "TCP");
-  const candidatePorts = tcp.length > 0 || flags.port !== undefined ? tcp : await imagePortsBehind(cli, service);
+  const tcp = servicePorts.filter(({ protocol = "TCP" }) => protocol === "TCP");
+  const candidatePorts = tcp.length > 0 || flags.port !== undefined ? tcp : await composeImagePorts(cli, service);
   if (candidatePorts.length === 0 && flags.port === undefined)
     throw new UsageError(`neither the Service ${name} nor its image lists a TCP port: give the HTTP port with --port`);
   const port = flags.port ?? httpPort(`Service ${name}`, candidatePorts, undefined);
   if (tcp.some((candidate) => candidate.port === port) || (flags.dryRun ?? "none") !== "none") return port;
-  const ports = withTcpPort(listed, port);
+  const ports = withTcpPort(servicePorts, port);
   await api.json({
     method: "PATCH",
     path: resourcePath(serviceKind, namespace, name),
@@ -109,17 +113,17 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   const name = service.metadata?.name ?? "";
   // Safe cast: the server has validated the Service's ports.
   const ports = (service.spec as { readonly ports?: readonly NamedPort[] } | undefined)?.ports ?? [];
-  const number = hasAllPorts(service)
+  const portNumber = hasAllPorts(service)
     ? await addComposePort(cli, service, ports, flags)
     : httpPort(`Service ${name}`, ports, flags.port);
-  const created = createObject(
+  const creation = createObject(
     cli,
     ingressKind,
-    hostIngress(name, host, serviceBackend(name, number), flags.tls),
+    hostIngress(name, host, serviceBackend(name, portNumber), flags.tls),
     flags,
     { operation: "exposed", fieldManager: "kubectl-expose" },
   );
-  const { ingress, isNewEvent } = await created.then(
+  const { ingress, isNewEvent } = await creation.then(
     (object) => ({ ingress: object, isNewEvent: anyEvent }),
     (error: unknown) => {
       if (!(error instanceof StatusError) || error.code !== 409) throw error;
@@ -131,7 +135,7 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   if (flags.tls === undefined || isNewEvent === undefined) return;
   const eventText = await firstCertificateEvent(cli, ingress, isNewEvent);
   await cli.warn(eventText ?? `The certificate has not been issued yet: see wherry describe ingress ${name}`);
-  if (flags.tls === "internal") await cli.warn(trustInternalCa);
+  if (flags.tls === "internal") await cli.warn(trustInternalCaHint);
 }
 
 /**
@@ -152,7 +156,7 @@ async function requireServed(cli: Cli, name: string): Promise<void> {
   throw new Error(`the Ingress ${name} is not served: ${outcome.problem}. To remove the Ingress, run: ${remove}`);
 }
 
-export const trustInternalCa = `To trust the certificate, install the cluster's CA in your browser or system. Print the CA with: wherry get configmap ${internalCaConfigMap.name} -n ${internalCaConfigMap.namespace} -o jsonpath='{.data.ca\\.crt}'`;
+export const trustInternalCaHint = `To trust the certificate, install the cluster's CA in your browser or system. Print the CA with: wherry get configmap ${internalCaConfigMap.name} -n ${internalCaConfigMap.namespace} -o jsonpath='{.data.ca\\.crt}'`;
 
 type EventFilter = (event: Observed<Event>) => boolean;
 const anyEvent: EventFilter = () => true;
@@ -171,7 +175,7 @@ async function addTls(cli: Cli, name: string, host: string, { tls, port, output,
     await printChange(cli, anyObject(existing), "unchanged", { output, dryRun });
     return { ingress: anyObject(existing), isNewEvent: undefined };
   }
-  const earlier = await readList(api, eventKind, namespace, { fieldSelector: `involvedObject.uid=${uid}` });
+  const earlierEvents = await readList(api, eventKind, namespace, { fieldSelector: `involvedObject.uid=${uid}` });
   const ingress = anyObject(
     await api.json({
       method: "PATCH",
@@ -183,7 +187,7 @@ async function addTls(cli: Cli, name: string, host: string, { tls, port, output,
   );
   await printChange(cli, ingress, "configured", { output, dryRun });
   const isNewEvent: EventFilter = (event) =>
-    !earlier.some((old) => old.metadata.name === event.metadata.name && lastSeenMs(old) === lastSeenMs(event));
+    !earlierEvents.some((old) => old.metadata.name === event.metadata.name && lastSeenMs(old) === lastSeenMs(event));
   return { ingress, isNewEvent };
 }
 
@@ -198,10 +202,10 @@ function tlsObstacle(ingress: Observed<Ingress>, host: string, port: number | un
   const edit = command(["edit", "ingress", name], namespace);
   const annotate = command(["annotate", "ingress", name, `${tlsAnnotation}=${tls}`, "--overwrite"], namespace);
   if (!hosts.includes(host)) return `does not route ${host}. To add or change a host, run: ${edit}`;
-  const isSame = backendsOf(ingress).some(
+  const hasSameBackend = backendsOf(ingress).some(
     (candidate) => candidate.name === name && (port === undefined || candidate.port?.number === port),
   );
-  if (!isSame) return `routes to another Service or port. To change that, run: ${edit}`;
+  if (!hasSameBackend) return `routes to another Service or port. To change that, run: ${edit}`;
   if (tls === undefined) return `routes ${host}. To add a certificate, use --tls auto or --tls internal`;
   if (annotations?.[tlsAnnotation] === tls) return undefined;
   if (hosts.length > 1) return `has several hosts (${hosts.join(", ")}). To use TLS for all of them, run: ${annotate}`;

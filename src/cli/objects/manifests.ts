@@ -36,10 +36,10 @@ export async function readManifests(
   const manifests: Manifest[] = [];
   /** The Compose files found so far. They are merged into one project at the end. */
   const composeFiles: { readonly path: string; readonly text: string }[] = [];
-  let broken = false;
+  let hasErrors = false;
   const report = (error: unknown) => {
     if (onBroken === undefined || error instanceof UsageError) throw error;
-    broken = true;
+    hasErrors = true;
     onBroken(error);
   };
   for (const source of await splitSources(cli, sources))
@@ -80,15 +80,15 @@ export async function readManifests(
     });
     for (const object of project.objects) manifests.push(toManifest(cli, source, object, project.namespace));
   }
-  if (manifests.length + composeFiles.length === 0 && !broken) throw new UsageError("no objects passed to apply");
+  if (manifests.length + composeFiles.length === 0 && !hasErrors) throw new UsageError("no objects passed to apply");
   if (!selector) return manifests;
   const matching = filterManifests(manifests, selector);
-  if (matching.length === 0 && !broken)
+  if (matching.length === 0 && !hasErrors)
     throw new Error(`no objects passed: no object in the files matches -l ${selector}`);
   return matching;
 }
 
-interface Files {
+interface ManifestFlags {
   readonly filename: readonly string[];
   readonly recursive?: true | undefined;
   readonly selector?: string | undefined;
@@ -100,7 +100,7 @@ interface Files {
 /** Reads the manifests. Returns the valid objects, and an error for each invalid file or document. */
 export async function readManifestsAndErrors(
   cli: Cli,
-  { filename, recursive, selector, compose, isOffline }: Files,
+  { filename, recursive, selector, compose, isOffline }: ManifestFlags,
 ): Promise<{ readonly manifests: readonly Manifest[]; readonly broken: readonly unknown[] }> {
   const { namespace } = await cli.session().catch((error: unknown) => {
     if (isOffline === true) return { namespace: cli.flags.namespace };
@@ -128,7 +128,7 @@ export const errorWhen = (action: string) => (error: unknown, source: string) =>
  */
 export async function forEachManifest(
   cli: Cli,
-  files: Files,
+  files: ManifestFlags,
   textOf: (error: unknown, source: string) => string,
   work: (manifest: Manifest) => Promise<void>,
 ): Promise<readonly Manifest[]> {
@@ -168,16 +168,16 @@ async function splitSources({ env }: Cli, sources: readonly string[]): Promise<s
       // Ignore errors, because a long comma-separated list may exceed the maximum length of a path.
       () => env.disk.exists(absolutePath(env.workingDirectory, source)).catch(() => false),
     );
-  const split: string[] = [];
+  const expandedSources: string[] = [];
   for (const source of sources)
-    if (isUrl(source) || !source.includes(",") || (await exists(source))) split.push(source);
+    if (isUrl(source) || !source.includes(",") || (await exists(source))) expandedSources.push(source);
     else {
       const names = source.split(",");
       // An empty name would read the working directory.
       if (names.includes("")) throw new UsageError(`the path "${source}" does not exist`);
-      split.push(...names);
+      expandedSources.push(...names);
     }
-  return split;
+  return expandedSources;
 }
 
 const isUrl = (source: string) => /^https?:\/\//.test(source);
@@ -188,7 +188,7 @@ async function* readSource(cli: Cli, source: string, recursive: boolean): AsyncG
     for await (const piece of cli.env.terminal.input()) pieces.push(piece);
     yield [
       "STDIN",
-      utf8("standard input", new Uint8Array(await new Blob(pieces.map((p) => Uint8Array.from(p))).arrayBuffer())),
+      decodeUtf8("standard input", new Uint8Array(await new Blob(pieces.map((p) => Uint8Array.from(p))).arrayBuffer())),
     ];
     return;
   }
@@ -221,7 +221,8 @@ async function* readFiles(
     if (error.code !== "ENOTDIR") throw error;
   }
   if (entries === undefined) {
-    if (isExplicit || /\.(json|ya?ml)$/.test(path)) yield [displayPath, utf8(displayPath, await disk.readFile(path))];
+    if (isExplicit || /\.(json|ya?ml)$/.test(path))
+      yield [displayPath, decodeUtf8(displayPath, await disk.readFile(path))];
     return;
   }
   if (!isExplicit && !recursive) return;
@@ -229,7 +230,7 @@ async function* readFiles(
     yield* readFiles(cli, `${path}/${entry}`, `${displayPath.replace(/\/+$/, "")}/${entry}`, recursive, false);
 }
 
-function utf8(path: string, bytes: Uint8Array): string {
+function decodeUtf8(path: string, bytes: Uint8Array): string {
   try {
     return decoder.decode(bytes);
   } catch {
@@ -271,12 +272,12 @@ function toManifest(cli: Cli, source: string, object: AnyObject, namespace: stri
   if (name === "" && !metadata?.generateName)
     throw badRequest(`error when reading "${source}": resource name may not be empty`);
   if (!kind.namespaced) return { source, kind, object, given: object, name, namespace: undefined };
-  const given = metadata?.namespace;
-  if (given && cli.flags.namespace !== undefined && given !== cli.flags.namespace)
+  const manifestNamespace = metadata?.namespace;
+  if (manifestNamespace && cli.flags.namespace !== undefined && manifestNamespace !== cli.flags.namespace)
     throw new Error(
-      `the namespace from the provided object "${given}" does not match the namespace "${cli.flags.namespace}". You must pass '--namespace=${given}' to perform this operation.`,
+      `the namespace from the provided object "${manifestNamespace}" does not match the namespace "${cli.flags.namespace}". You must pass '--namespace=${manifestNamespace}' to perform this operation.`,
     );
-  const effectiveNamespace = given || namespace;
+  const effectiveNamespace = manifestNamespace || namespace;
   if (effectiveNamespace === undefined) return { source, kind, object, given: object, name, namespace: undefined };
   const namespaced = { ...object, metadata: { ...metadata, namespace: effectiveNamespace } };
   return { source, kind, object: namespaced, given: object, name, namespace: effectiveNamespace };

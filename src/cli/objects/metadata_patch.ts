@@ -25,14 +25,14 @@ export function metadataChange(
 ): Change {
   const current = object.metadata?.[field] ?? {};
   const patch: Record<string, string | null> = {};
-  const absent: string[] = [];
+  const missingLabels: string[] = [];
   let setsValue = false;
   for (const [key, value] of changes) {
-    const before = Object.hasOwn(current, key) ? current[key] : undefined;
-    if (value === null && before === undefined && field === "labels") absent.push(key);
-    if (value === null ? before === undefined : before === value) continue;
-    if (value !== null && before !== undefined && !overwrite)
-      throw new Error(`'${key}' already has a value (${before}), and --overwrite is false`);
+    const oldValue = Object.hasOwn(current, key) ? current[key] : undefined;
+    if (value === null && oldValue === undefined && field === "labels") missingLabels.push(key);
+    if (value === null ? oldValue === undefined : oldValue === value) continue;
+    if (value !== null && oldValue !== undefined && !overwrite)
+      throw new Error(`'${key}' already has a value (${oldValue}), and --overwrite is false`);
     patch[key] = value;
     if (value !== null) setsValue = true;
   }
@@ -49,6 +49,6 @@ export function metadataChange(
     contentType: "application/merge-patch+json",
     patch: isUnchanged ? undefined : { metadata: { [field]: patch } },
     operation,
-    notes: absent.map((key) => `label "${key}" not found.`),
+    notes: missingLabels.map((key) => `label "${key}" not found.`),
   };
 }

@@ -62,14 +62,14 @@ export async function podsOf({ api, namespace }: Session, kind: AnyKind, name: s
  * Chooses a container: the requested container, otherwise the one named by the default-container annotation, otherwise
  * the first.
  */
-export function chooseContainer(pod: Observed<Pod>, requested: string | undefined): string {
+export function chooseContainer(pod: Observed<Pod>, requestedName: string | undefined): string {
   const all = [...(pod.spec.initContainers ?? []), ...pod.spec.containers, ...(pod.spec.ephemeralContainers ?? [])];
-  const annotated = pod.metadata.annotations?.["kubectl.kubernetes.io/default-container"];
-  const wanted = requested ?? annotated;
-  if (wanted !== undefined && all.some(({ name }) => name === wanted)) return wanted;
-  if (requested !== undefined)
+  const annotatedName = pod.metadata.annotations?.["kubectl.kubernetes.io/default-container"];
+  const preferredName = requestedName ?? annotatedName;
+  if (preferredName !== undefined && all.some(({ name }) => name === preferredName)) return preferredName;
+  if (requestedName !== undefined)
     throw new Error(
-      `container ${requested} not found in pod ${pod.metadata.name}; it has ${all.map(({ name }) => name).join(", ")}`,
+      `container ${requestedName} not found in pod ${pod.metadata.name}; it has ${all.map(({ name }) => name).join(", ")}`,
     );
   return pod.spec.containers[0]?.name ?? "";
 }

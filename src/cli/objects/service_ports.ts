@@ -15,8 +15,8 @@ export function portOrName(text: string): number | string {
 
 /** Parses a value of `create service --tcp`: "8080:80" or "8080". */
 export function tcpPort(text: string): ServicePort {
-  const [from = "", to = from, ...more] = text.split(":");
-  if (!/^\d+$/.test(from) || Number(from) < 1 || Number(from) > 65535 || to === "" || more.length > 0)
+  const [port = "", target = port, ...extraFields] = text.split(":");
+  if (!/^\d+$/.test(port) || Number(port) < 1 || Number(port) > 65535 || target === "" || extraFields.length > 0)
     throw new UsageError(`invalid port "${text}": write PORT or PORT:TARGET, as in 8080:80`);
-  return { name: text.replace(":", "-"), port: Number(from), protocol: "TCP", targetPort: portOrName(to) };
+  return { name: text.replace(":", "-"), port: Number(port), protocol: "TCP", targetPort: portOrName(target) };
 }

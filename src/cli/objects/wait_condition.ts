@@ -16,7 +16,8 @@ export function parseWaitCondition(text: string): WaitCondition {
     const [name = "", value = "true"] = text.slice("condition=".length).split("=");
     return { type: "state", met: (object) => hasCondition(object, name, value) };
   }
-  if (text.startsWith("jsonpath=")) return { type: "state", met: jsonPathMet(text.slice("jsonpath=".length)) };
+  if (text.startsWith("jsonpath="))
+    return { type: "state", met: parseJsonPathCondition(text.slice("jsonpath=".length)) };
   throw new UsageError(
     `unrecognized condition: "${text}": --for must be create, delete, condition=NAME[=VALUE] or jsonpath={PATH}[=VALUE]`,
   );
@@ -32,8 +33,8 @@ function hasCondition({ metadata, status }: AnyObject, name: string, value: stri
     .filter(isRecord)
     .find(({ type }) => String(type).toLowerCase() === name.toLowerCase());
   if (condition === undefined) return false;
-  const observed = condition.observedGeneration ?? status.observedGeneration;
-  if (Number(observed ?? metadata?.generation ?? 0) < Number(metadata?.generation ?? 0)) return false;
+  const observedGeneration = condition.observedGeneration ?? status.observedGeneration;
+  if (Number(observedGeneration ?? metadata?.generation ?? 0) < Number(metadata?.generation ?? 0)) return false;
   return String(condition.status).toLowerCase() === value.toLowerCase();
 }
 
@@ -41,23 +42,23 @@ function hasCondition({ metadata, status }: AnyObject, name: string, value: stri
  * Parses "{.status.phase}=Running" into a predicate. A path without a value matches any value. "==" is part of a
  * JSONPath filter, so it does not separate the path from the value.
  */
-function jsonPathMet(text: string): (object: AnyObject) => boolean {
+function parseJsonPathCondition(text: string): (object: AnyObject) => boolean {
   const equals = /(?<!=)=(?!=)(?=[^}]*$)/.exec(text);
   const path = equals === null ? text : text.slice(0, equals.index);
-  const wanted = equals === null ? undefined : text.slice(equals.index + 1).replace(/^(['"])(.*)\1$/, "$2");
+  const expectedValue = equals === null ? undefined : text.slice(equals.index + 1).replace(/^(['"])(.*)\1$/, "$2");
   if (path === "") throw new UsageError("jsonpath expression cannot be empty");
-  if (wanted === "")
+  if (expectedValue === "")
     throw new UsageError(
       "jsonpath wait has to have a value after equal sign, like --for=jsonpath='{.status.readyReplicas}'=3",
     );
-  const values = jsonPathList(path);
+  const evaluatePath = jsonPathList(path);
   return (object) => {
-    const [found, ...others] = values(object);
+    const [found, ...others] = evaluatePath(object);
     if (found === undefined) return false;
-    if (wanted === undefined) return true;
+    if (expectedValue === undefined) return true;
     if (others.length > 0) throw new Error("given jsonpath expression matches more than one value");
     if (typeof found === "object" && found !== null)
       throw new Error("jsonpath leads to a nested object or list which is not supported");
-    return String(found) === wanted;
+    return String(found) === expectedValue;
   };
 }

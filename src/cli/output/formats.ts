@@ -51,9 +51,9 @@ export async function outputFormat(
 ): Promise<OutputFormat> {
   if (output === undefined || output === "")
     return template === undefined ? { type: "table", wide: false } : { type: "text", text: goTemplate(template) };
-  const equals = output.indexOf("=");
-  const name = equals < 0 ? output : output.slice(0, equals);
-  const argument = equals < 0 ? template : output.slice(equals + 1);
+  const equalsIndex = output.indexOf("=");
+  const name = equalsIndex < 0 ? output : output.slice(0, equalsIndex);
+  const argument = equalsIndex < 0 ? template : output.slice(equalsIndex + 1);
   const hideManagedFields = (object: AnyObject): AnyObject => {
     if (showManagedFields === true) return object;
     const items = object.items;
@@ -96,12 +96,12 @@ export async function outputFormat(
     case "custom-columns":
       return columnsFormat(requiredArgument());
     case "custom-columns-file": {
-      const [titles = "", paths = ""] = (await fileText()).split("\n");
-      const path = paths.trim().split(/\s+/);
-      const columns = titles
+      const [titleLine = "", pathLine = ""] = (await fileText()).split("\n");
+      const columnPaths = pathLine.trim().split(/\s+/);
+      const columns = titleLine
         .trim()
         .split(/\s+/)
-        .map((title, index) => `${title}:${path[index] ?? ""}`);
+        .map((title, index) => `${title}:${columnPaths[index] ?? ""}`);
       return columnsFormat(columns.join(","));
     }
     case "go-template":

@@ -57,7 +57,7 @@ function parse(template: string): Node[] {
   const root: Node[] = [];
   /** `target` is the list that receives new nodes, and `openBlocks` is the stack of enclosing blocks. */
   let target = root;
-  const open: {
+  const openBlocks: {
     readonly node: Extract<Node, { otherwise: Node[] }>;
     readonly outer: Node[];
     /** True for an "else if" or "else with" block, which shares the {{end}} of the block before it. */
@@ -75,7 +75,7 @@ function parse(template: string): Node[] {
   const openBlock = (type: "if" | "with" | "range", action: string, chained: boolean) => {
     const node = { type, binding: parseBinding(action), body: [], otherwise: [] };
     target.push(node);
-    open.push({ node, outer: target, chained });
+    openBlocks.push({ node, outer: target, chained });
     target = node.body;
   };
   for (const match of template.matchAll(actions)) {
@@ -88,18 +88,19 @@ function parse(template: string): Node[] {
       /^(if|with|range|else|end|break|continue)\b\s*([\s\S]*)$/.exec(action)?.slice(1) ?? [];
     if (keyword === "if" || keyword === "with" || keyword === "range") openBlock(keyword, remaining, false);
     else if (keyword === "else") {
-      const block = open.at(-1);
+      const block = openBlocks.at(-1);
       if (block === undefined) throw syntaxError(action, "there is no matching if, with or range");
       target = block.node.otherwise;
       const next = /^(if|with)\b\s*([\s\S]*)$/.exec(remaining);
       if (next !== null) openBlock(next[1] === "with" ? "with" : "if", next[2] ?? "", true);
     } else if (keyword === "end") {
-      let block = open.pop();
+      let block = openBlocks.pop();
       if (block === undefined) throw syntaxError(action, "there is no block to end");
-      while (block?.chained === true) block = open.pop();
+      while (block?.chained === true) block = openBlocks.pop();
       if (block !== undefined) target = block.outer;
     } else if (keyword === "break" || keyword === "continue") {
-      if (!open.some(({ node }) => node.type === "range")) throw syntaxError(action, "it is only valid inside a range");
+      if (!openBlocks.some(({ node }) => node.type === "range"))
+        throw syntaxError(action, "it is only valid inside a range");
       target.push({ type: keyword });
     } else target.push({ type: "print", binding: parseBinding(action) });
   }
@@ -107,7 +108,7 @@ function parse(template: string): Node[] {
   if (remaining.includes("{{"))
     throw new UsageError(`the template has an unclosed {{ at "${remaining.slice(remaining.indexOf("{{"))}"`);
   addText(remaining, false);
-  const unclosed = open[0];
+  const unclosed = openBlocks[0];
   if (unclosed !== undefined) throw new UsageError(`the template has a {{${unclosed.node.type}}} without {{end}}`);
   return root;
 }
@@ -120,15 +121,15 @@ const tokenPattern =
   /\s+|"(?:[^"\\]|\\.)*"|`[^`]*`|'(?:[^'\\]|\\.)'|:=|[|(),=]|\$\w*(?:\.\w+)*|(?:\.\w+)+|\.|-?\d+(?:\.\d+)?|\w+/y;
 
 function tokenize(action: string): string[] {
-  const found: string[] = [];
+  const tokens: string[] = [];
   tokenPattern.lastIndex = 0;
   while (tokenPattern.lastIndex < action.length) {
     const from = tokenPattern.lastIndex;
     const [token] = tokenPattern.exec(action) ?? [];
     if (token === undefined) throw syntaxError(action, `"${action.slice(from)}" is not valid Go template syntax`);
-    found.push(/^\s/.test(token) ? " " : token);
+    tokens.push(/^\s/.test(token) ? " " : token);
   }
-  return found;
+  return tokens;
 }
 
 /** Parses "$a := pipeline", "$a = pipeline", "$i, $a := pipeline", or a bare pipeline. */
@@ -150,13 +151,13 @@ function readPipeline(remaining: string[], action: string): Pipeline {
   while (remaining.length > 0 && remaining[0] !== ")") {
     const token = remaining.shift() ?? "";
     if (token === "|") commands.push([]);
-    else if (token !== " ") commands.at(-1)?.push(operand(token, remaining, action));
+    else if (token !== " ") commands.at(-1)?.push(readOperand(token, remaining, action));
   }
   if (commands.some((command) => command.length === 0)) throw syntaxError(action, "a command is missing");
   return commands;
 }
 
-function operand(token: string, remaining: string[], action: string): Operand {
+function readOperand(token: string, remaining: string[], action: string): Operand {
   const fieldNames = (path: string) => path.split(".").filter((name) => name !== "");
   if (token === "(") {
     const pipeline = readPipeline(remaining, action);

@@ -63,12 +63,12 @@ export function rowObject(row: { readonly object?: unknown }): AnyObject {
 
 /** Formats a Table as kubectl does, with a trailing newline. */
 export function tableText(table: Pick<Table, "columnDefinitions" | "rows">, options: TableOptions): string {
-  const shown = table.columnDefinitions
+  const visibleColumns = table.columnDefinitions
     .map((column, index) => ({ ...column, index }))
     .filter(({ priority }) => options.wide || priority === 0);
   const lines: string[] = [];
   if (options.headers) {
-    const titles = shown.map(({ name }) => name.toUpperCase());
+    const titles = visibleColumns.map(({ name }) => name.toUpperCase());
     if (options.withNamespace) titles.unshift("NAMESPACE");
     for (const label of options.labelColumns) titles.push(label.slice(label.lastIndexOf("/") + 1).toUpperCase());
     if (options.showLabels) titles.push("LABELS");
@@ -76,7 +76,7 @@ export function tableText(table: Pick<Table, "columnDefinitions" | "rows">, opti
   }
   for (const row of table.rows) {
     const metadata: AnyMeta = rowObject(row).metadata ?? {};
-    const cells = shown.map(({ index }) => cellText(row.cells[index]));
+    const cells = visibleColumns.map(({ index }) => cellText(row.cells[index]));
     if (options.prefix !== "") cells[0] = options.prefix + (cells[0] ?? "");
     if (options.withNamespace) cells.unshift(metadata.namespace ?? "");
     for (const label of options.labelColumns) cells.push(metadata.labels?.[label] ?? "");

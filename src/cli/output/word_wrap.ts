@@ -2,15 +2,15 @@
 export function wrapText(text: string, width: number, indent = "", start = ""): string[] {
   const lines: string[] = [];
   let line = start;
-  let empty = true;
+  let isLineEmpty = true;
   for (const word of text.split(" ")) {
-    if (!empty && [...line].length + 1 + [...word].length > width) {
+    if (!isLineEmpty && [...line].length + 1 + [...word].length > width) {
       lines.push(line);
       line = indent;
-      empty = true;
+      isLineEmpty = true;
     }
-    line += empty ? word : ` ${word}`;
-    empty = false;
+    line += isLineEmpty ? word : ` ${word}`;
+    isLineEmpty = false;
   }
   return [...lines, line];
 }

@@ -14,8 +14,12 @@ export const appArgument = "Name of a Compose project, a Git source, or manifest
 /** Without -n, all namespaces are searched. A name that matches more than once is rejected. */
 export async function findApp(cli: Cli, app: string): Promise<DeploymentRecord> {
   const { api, namespace } = await cli.session();
-  const likely = /^[a-z0-9][a-z0-9_-]*$/.test(app) ? [namespace, projectNamespace(app)] : [namespace];
-  const records = await listRecords(api, cli.flags.namespace, cli.flags.namespace ? [] : [...new Set(likely)]);
+  const likelyNamespaces = /^[a-z0-9][a-z0-9_-]*$/.test(app) ? [namespace, projectNamespace(app)] : [namespace];
+  const records = await listRecords(
+    api,
+    cli.flags.namespace,
+    cli.flags.namespace ? [] : [...new Set(likelyNamespaces)],
+  );
   const matches = records.filter(({ id, owner }) =>
     [id.name, `${id.type}/${id.name}`, owner.type === "source" && owner.name].includes(app),
   );

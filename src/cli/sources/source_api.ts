@@ -55,13 +55,13 @@ interface SyncOptions {
  */
 export async function reportSync(
   cli: Cli,
-  requested: Source,
+  initialSource: Source,
   { timeout, output, mayWait }: SyncOptions,
 ): Promise<void> {
   const { clock } = cli.env;
-  const { name } = requested;
+  const { name } = initialSource;
   const deadlineMs = clock.monotonicMs() + timeout;
-  let source = requested;
+  let source = initialSource;
   let lastPrintedStep: string | undefined;
   while (source.state === "Syncing" && clock.monotonicMs() < deadlineMs) {
     const { applying, revision } = source.status;

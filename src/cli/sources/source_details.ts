@@ -51,15 +51,16 @@ export function sourceDetails(source: Source, nowMs: number): string {
   const { applied, applying, error } = status;
   const commitText = (commit: Commit | undefined) =>
     commit && `${shortCommit(commit)} ${commit.subject} (${commit.author}, ${ago(commit.time, nowMs)})`;
-  const changed = status.drift.flatMap(({ object, isMissing, fields, override }) =>
+  const driftLines = status.drift.flatMap(({ object, isMissing, fields, override }) =>
     override ? [] : `${objectText(object, namespace)}: ${isMissing ? "missing" : fields.join(", ")}`,
   );
-  const revert = changed.length === 0 ? [] : [`To revert it, run: wherry source sync ${name}`];
+  const revertHint = driftLines.length === 0 ? [] : [`To revert it, run: wherry source sync ${name}`];
   const history = (status.history ?? []).map(
     ({ commit, at, isOk }) =>
       `${shortCommit(commit)} ${commit.subject} (${isOk ? "applied" : "failed"} ${ago(at, nowMs)})`,
   );
-  const approve = error?.commit && `To accept that, run: wherry source approve ${name} ${shortCommit(error.commit)}`;
+  const approveHint =
+    error?.commit && `To accept that, run: wherry source approve ${name} ${shortCommit(error.commit)}`;
   const outcome: [title: string, text: string | undefined][] =
     error?.hazards === undefined
       ? [
@@ -72,7 +73,7 @@ export function sourceDetails(source: Source, nowMs: number): string {
           ["Waiting commit", commitText(error.commit)],
           [
             "Hazards",
-            [...error.hazards.map(({ id, message, remedy }) => `${id}: ${message}. ${remedy}`), approve].join("\n"),
+            [...error.hazards.map(({ id, message, remedy }) => `${id}: ${message}. ${remedy}`), approveHint].join("\n"),
           ],
         ];
   const rows: [title: string, text: string | undefined][] = [
@@ -97,7 +98,7 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Applying", pausedBy === undefined ? commitText(applying) : undefined],
     ...outcome,
     ["Rollout", error?.reason === "Degraded" ? undefined : rolloutLines(source).join("\n")],
-    ["Drift", [...changed, ...revert, ...overrideLines(source)].join("\n") || "<none>"],
+    ["Drift", [...driftLines, ...revertHint, ...overrideLines(source)].join("\n") || "<none>"],
     ["Removed from Git", removedText(source)],
     ["Notes", status.notes.join("\n")],
     ["History", history.join("\n")],

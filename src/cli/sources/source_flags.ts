@@ -44,14 +44,14 @@ type SettingFlags = ReturnType<ReturnType<typeof commandWithSettings>["opts"]>;
 export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceChange> {
   const read = async (file: string) =>
     new TextDecoder().decode(await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file)));
-  const variables: Record<string, string | null> = {};
-  let fromFiles: Record<string, string> = {};
+  const flagVariables: Record<string, string | null> = {};
+  let fileVariables: Record<string, string> = {};
   for (const file of flags.envFile ?? [])
-    fromFiles = { ...fromFiles, ...parseEnvFile(await read(file), file, {}, { earlier: fromFiles }) };
+    fileVariables = { ...fileVariables, ...parseEnvFile(await read(file), file, {}, { earlier: fileVariables }) };
   for (const pair of flags.env ?? []) {
     const [, name, value] = /^([^=]+)(?:=(.*)|-)$/s.exec(pair) ?? [];
     if (name === undefined) throw new UsageError("--env must be NAME=VALUE, or NAME- to remove a variable");
-    variables[name] = value ?? null;
+    flagVariables[name] = value ?? null;
   }
   const credentials =
     flags.credentialsSecret === undefined ? {} : await secretCredentials(cli, flags.credentialsSecret);
@@ -69,7 +69,7 @@ export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceC
     autoRollback: flags.autoRollback,
     allow: flags.allow,
     profiles: flags.profile?.filter((profile) => profile !== ""),
-    variables: unlessEmpty({ ...fromFiles, ...variables }),
+    variables: unlessEmpty({ ...fileVariables, ...flagVariables }),
     credentials: unlessEmpty(credentials),
   };
 }

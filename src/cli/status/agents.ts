@@ -69,18 +69,18 @@ export async function inspectLocalAgent({ env }: Pick<Cli, "env">, dataDir: stri
   const [state, caPem, certificatePem, privateKeyPem] = files;
   const { nodeName, settings } = AgentState.parse(JSON.parse(state));
   const probe = async (url: string) => {
-    const limit = abortAfter(env.clock, probeTimeoutMs);
+    const timeout = abortAfter(env.clock, probeTimeoutMs);
     try {
-      const init = { tls: { caPem, certificatePem, privateKeyPem }, signal: limit.signal };
+      const init = { tls: { caPem, certificatePem, privateKeyPem }, signal: timeout.signal };
       const response = await env.httpClient.fetch(`${url}/api/v1/nodes/${nodeName}`, init);
       if (!response.ok) throw readStatus(response.status, await response.text());
       const { conditions } = NodeStatus.parse(await response.json()).status;
       return { url, problem: undefined, ready: conditions.find(({ type }) => type === "Ready") };
     } catch (error) {
-      const problem = limit.signal.aborted ? `no response within ${probeTimeoutMs / 1000} s` : describeError(error);
+      const problem = timeout.signal.aborted ? `no response within ${probeTimeoutMs / 1000} s` : describeError(error);
       return { url, problem, ready: undefined };
     } finally {
-      limit.cancel();
+      timeout.cancel();
     }
   };
   const urls = [...(settings.entryPoint === undefined ? [] : [settings.entryPoint]), ...settings.servers];

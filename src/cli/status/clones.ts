@@ -11,7 +11,7 @@ import { ageOf } from "../../lib/duration.ts";
 const problemMs = 5 * 60_000;
 const warningMs = 24 * 3_600_000;
 
-interface Cloneable {
+interface NodeWithClone {
   readonly name: string;
   readonly clone?: { readonly address: string; readonly refusedAt: string } | undefined;
 }
@@ -22,7 +22,7 @@ export interface CloneReport {
   readonly isProblem: boolean;
 }
 
-export function cloneReports(nodes: readonly Cloneable[], nowMs: number): CloneReport[] {
+export function cloneReports(nodes: readonly NodeWithClone[], nowMs: number): CloneReport[] {
   return nodes.flatMap(({ name, clone }) => {
     if (clone === undefined) return [];
     const ageMs = nowMs - Date.parse(clone.refusedAt);

@@ -23,7 +23,7 @@ const redrawMs = 5000;
  * Shows the cluster's status, the failing pods and recent warnings on one screen. Redraws the screen when the cluster
  * changes, until the user presses q or Ctrl-C.
  */
-export async function watchStatus(cli: Cli, status: (capturingCli: Cli) => Promise<unknown>): Promise<void> {
+export async function watchStatus(cli: Cli, printStatus: (capturingCli: Cli) => Promise<unknown>): Promise<void> {
   const { terminal, clock } = cli.env;
   if (!terminal.outputIsTerminal)
     throw new UsageError("--watch requires a terminal; in a script, run wherry status repeatedly instead");
@@ -34,10 +34,14 @@ export async function watchStatus(cli: Cli, status: (capturingCli: Cli) => Promi
     while (!quit.signal.aborted) {
       const revision = await revisionOf(cli);
       const { columns, rows } = terminal.size() ?? { columns: 80, rows: 24 };
-      await terminal.write(renderScreen(await screenText(cli, status), columns, rows));
-      const drawnMs = clock.monotonicMs();
+      await terminal.write(renderScreen(await screenText(cli, printStatus), columns, rows));
+      const drawnAtMs = clock.monotonicMs();
       do await sleep(clock, pollMs, quit.signal);
-      while (!quit.signal.aborted && clock.monotonicMs() - drawnMs < redrawMs && (await revisionOf(cli)) === revision);
+      while (
+        !quit.signal.aborted &&
+        clock.monotonicMs() - drawnAtMs < redrawMs &&
+        (await revisionOf(cli)) === revision
+      );
     }
   } finally {
     terminal.setRaw(false);
@@ -62,13 +66,13 @@ async function revisionOf(cli: Cli): Promise<string | undefined> {
   );
 }
 
-async function screenText(cli: Cli, status: (capturingCli: Cli) => Promise<unknown>): Promise<string> {
+async function screenText(cli: Cli, printStatus: (capturingCli: Cli) => Promise<unknown>): Promise<string> {
   const text: string[] = [];
   const print = async (line: string) => {
     text.push(line);
   };
   try {
-    await status({ ...cli, print });
+    await printStatus({ ...cli, print });
     await print(await problemsText(cli));
   } catch (error) {
     if (!(error instanceof ExitError)) text.push(formatError(error));

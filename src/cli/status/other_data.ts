@@ -3,7 +3,7 @@
  * volume: bind mounts, host paths, dumps and images.
  */
 import type { Finding } from "../../additions/diagnosis/finding.ts";
-import { isLeftOut, volumeBackupFindings } from "../../additions/diagnosis/storage/volume_backup_findings.ts";
+import { isLeftOutFinding, volumeBackupFindings } from "../../additions/diagnosis/storage/volume_backup_findings.ts";
 import { itemProtection, type ProtectionInput } from "../../additions/diagnosis/storage/volume_protection.ts";
 import type { Item } from "../../additions/inventory/item.ts";
 import { printable } from "../output/table.ts";
@@ -25,7 +25,9 @@ export function otherDataReport(input: ProtectionInput & { readonly nowMs: numbe
       const { id, kind, title, namespace, node } = row;
       return { id, kind, title, namespace, node, backup: backupStatus(row, input.nowMs) };
     });
-  const backupNotes = volumeBackupFindings(input).filter(({ id, severity }) => isLeftOut(id) && severity === "low");
+  const backupNotes = volumeBackupFindings(input).filter(
+    ({ id, severity }) => isLeftOutFinding(id) && severity === "low",
+  );
   return { otherData, backupNotes };
 }
 
@@ -48,5 +50,5 @@ export function otherDataLines({ otherData }: OtherDataReport): string[] {
 }
 
 /** Formats the notes about data that is not backed up. */
-export const leftOutLines = ({ backupNotes }: OtherDataReport): string[] =>
+export const backupNoteLines = ({ backupNotes }: OtherDataReport): string[] =>
   backupNotes.flatMap(({ finding, command }) => [`Note:\t${printable(finding)}`, `\t  ${printable(command)}`]);

@@ -13,25 +13,31 @@ export interface ForwardedPort {
  * Parses "8080:80", "80" (the same port on both sides) or ":80" (any free local port). The remote port may be a name.
  * For a Service, the remote port is a Service port, and is mapped to its targetPort.
  */
-export function forwardedPort(text: string, pod: Observed<Pod>, service: Observed<Service> | undefined): ForwardedPort {
-  const [first = "", second = first, ...extraFields] = text.split(":");
-  if (second === "" || extraFields.length > 0)
+export function parseForwardedPort(
+  text: string,
+  pod: Observed<Pod>,
+  service: Observed<Service> | undefined,
+): ForwardedPort {
+  const [localText = "", remoteText = localText, ...extraFields] = text.split(":");
+  if (remoteText === "" || extraFields.length > 0)
     throw new UsageError(`invalid port format '${text}': write LOCAL:REMOTE`);
-  const remote = portNumber(second);
+  const remote = portNumber(remoteText);
   if (service === undefined) {
-    const target = remote ?? containerPort(pod, second);
-    return { local: first === second ? target : localPort(first), remote: target };
+    const target = remote ?? containerPort(pod, remoteText);
+    return { local: localText === remoteText ? target : localPort(localText), remote: target };
   }
   const port = service.spec.ports?.find((candidate) =>
-    remote === undefined ? candidate.name === second : candidate.port === remote,
+    remote === undefined ? candidate.name === remoteText : candidate.port === remote,
   );
   if (port === undefined)
-    throw new Error(`Service ${service.metadata.name} does not have a service port ${remote ?? `named "${second}"`}`);
+    throw new Error(
+      `Service ${service.metadata.name} does not have a service port ${remote ?? `named "${remoteText}"`}`,
+    );
   const { targetPort = port.port } = port;
   // A headless Service does not translate ports.
   const target = service.spec.clusterIP === "None" ? port.port : targetPort;
   return {
-    local: first === second ? port.port : localPort(first),
+    local: localText === remoteText ? port.port : localPort(localText),
     remote: typeof target === "string" ? containerPort(pod, target) : target,
   };
 }

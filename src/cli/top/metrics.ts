@@ -27,7 +27,10 @@ export interface MetricsQuery {
   readonly fieldSelector?: string | undefined;
 }
 
-export async function readMetrics(cli: Cli, { plural, namespace, name, ...select }: MetricsQuery): Promise<Metrics[]> {
+export async function readMetrics(
+  cli: Cli,
+  { plural, namespace, name, ...selectors }: MetricsQuery,
+): Promise<Metrics[]> {
   const { api } = await cli.session();
   const root = "/apis/metrics.k8s.io/v1beta1";
   await api.json({ method: "GET", path: root }).catch((error: unknown) => {
@@ -36,7 +39,7 @@ export async function readMetrics(cli: Cli, { plural, namespace, name, ...select
   const collection = `${root}${namespace === undefined ? "" : `/namespaces/${encodeURIComponent(namespace)}`}/${plural}`;
   const read = (path: string, search: Query) => api.json({ method: "GET", path, query: search });
   if (name !== undefined) return [Metrics.parse(await read(`${collection}/${encodeURIComponent(name)}`, []))];
-  return z.object({ items: z.array(Metrics) }).parse(await read(collection, query(select))).items;
+  return z.object({ items: z.array(Metrics) }).parse(await read(collection, query(selectors))).items;
 }
 
 export type SortBy = "cpu" | "memory";

@@ -43,12 +43,12 @@ export async function showNodes(cli: Cli, options: TopNodesOptions): Promise<voi
     const selectedNames = new Set(
       (await readList(api, nodeKind, undefined, { labelSelector })).map(({ metadata }) => metadata.name),
     );
-    const found = (await readUsageHistory(cli, since)).flatMap(({ name: nodeName, node }) =>
+    const histories = (await readUsageHistory(cli, since)).flatMap(({ name: nodeName, node }) =>
       node !== undefined && selectedNames.has(nodeName) && (name ?? nodeName) === nodeName
         ? [{ name: nodeName, ...node }]
         : [],
     );
-    const rows = sortHistory(found, sortBy).map((node) => [node.name, ...historyCells(node)]);
+    const rows = sortHistory(histories, sortBy).map((node) => [node.name, ...historyCells(node)]);
     return cli.print(usageTable(["NAME", ...historyHeaders], rows, headers));
   }
   const metrics = await readMetrics(cli, { plural: "nodes", name, labelSelector });
@@ -57,9 +57,9 @@ export async function showNodes(cli: Cli, options: TopNodesOptions): Promise<voi
   if (rows.length === 0) return cli.warn("error: metrics not available yet");
   const lines = sortByUsage(rows, sortBy).map(({ name: node, usage }) => {
     const status = nodes.find(({ metadata }) => metadata.name === node)?.status;
-    const all = quantitiesOf(options.showCapacity === true ? status?.capacity : status?.allocatable);
+    const totals = quantitiesOf(options.showCapacity === true ? status?.capacity : status?.allocatable);
     const percent = (resource: string) => {
-      const total = milliValue(all.get(resource) ?? zero);
+      const total = milliValue(totals.get(resource) ?? zero);
       return total === 0 ? "<unknown>" : `${Math.floor((100 * milliValue(usage.get(resource) ?? zero)) / total)}%`;
     };
     return [node, cpuText(usage), percent("cpu"), memoryText(usage), percent("memory")];
@@ -110,8 +110,8 @@ export async function showPods(cli: Cli, options: TopPodsOptions): Promise<void>
   });
   if (options.sum === true) {
     const total = sumOf(pods);
-    const empty = titles.map(() => "");
-    rows.push([...empty, "________", "________"], [...empty, cpuText(total), memoryText(total)]);
+    const emptyCells = titles.map(() => "");
+    rows.push([...emptyCells, "________", "________"], [...emptyCells, cpuText(total), memoryText(total)]);
   }
   return cli.print(usageTable([...titles, "CPU(cores)", "MEMORY(bytes)"], rows, headers));
 }

@@ -28,7 +28,7 @@ export async function readUsageHistory(cli: Cli, since: string): Promise<NodeUsa
   const { api } = await cli.session();
   const search = query({ minutes: Math.ceil(sinceMs / minuteMs) });
   const nodes = await readList(api, nodeKind, undefined);
-  const found = await Promise.all(
+  const histories = await Promise.all(
     nodes.map(async ({ metadata: { name } }) => {
       const path = `${resourcePath(nodeKind, undefined, name)}/proxy${usageHistoryPath}`;
       try {
@@ -41,7 +41,7 @@ export async function readUsageHistory(cli: Cli, since: string): Promise<NodeUsa
       }
     }),
   );
-  return found.flat();
+  return histories.flat();
 }
 
 export const historyHeaders = ["CPU(average)", "CPU(highest)", "MEMORY(average)", "MEMORY(highest)", "SEEN"];

@@ -68,12 +68,14 @@ export async function verifyArchive(cli: Cli, file: string, expected: string | u
 
 async function listedChecksum({ env }: Cli, path: string): Promise<string> {
   const nameStart = path.lastIndexOf("/") + 1;
-  const [list, name] = [`${path.slice(0, nameStart)}SHA256SUMS`, path.slice(nameStart)];
-  const text = (await env.disk.exists(list)) ? new TextDecoder().decode(await env.disk.readFile(list)) : "";
+  const [checksumFile, name] = [`${path.slice(0, nameStart)}SHA256SUMS`, path.slice(nameStart)];
+  const text = (await env.disk.exists(checksumFile))
+    ? new TextDecoder().decode(await env.disk.readFile(checksumFile))
+    : "";
   const checksum = checksumInList(text, name);
   if (checksum !== undefined) return checksum;
   throw new UsageError(
-    `cannot verify ${name}, because ${list} does not list it: download the release's SHA256SUMS, or pass --sha256`,
+    `cannot verify ${name}, because ${checksumFile} does not list it: download the release's SHA256SUMS, or pass --sha256`,
   );
 }
 

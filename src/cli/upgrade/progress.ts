@@ -55,11 +55,11 @@ export function upgradeLines({ archive, version, backup, nodes, startedAt, start
 /**
  * Prints progress until the upgrade ends. Failed requests are retried, because the server restarts during the upgrade.
  */
-export async function followUpgrade(cli: Cli, started: Upgrade): Promise<void> {
+export async function followUpgrade(cli: Cli, initialUpgrade: Upgrade): Promise<void> {
   const { clock } = cli.env;
   const printed = new Set<string>();
-  const limitMs = (2 * started.timeoutSeconds + (started.soakSeconds ?? 0) + 60) * 1000;
-  let [upgrade, lastResponseMs] = [started, clock.monotonicMs()];
+  const unreachableTimeoutMs = (2 * initialUpgrade.timeoutSeconds + (initialUpgrade.soakSeconds ?? 0) + 60) * 1000;
+  let [upgrade, lastResponseMs] = [initialUpgrade, clock.monotonicMs()];
   for (;;) {
     for (const line of upgradeLines(upgrade)) {
       if (!printed.has(line)) await cli.print(line);
@@ -72,7 +72,7 @@ export async function followUpgrade(cli: Cli, started: Upgrade): Promise<void> {
       if (latest === undefined) throw new Error("the server has no record of the upgrade");
       [upgrade, lastResponseMs] = [latest, clock.monotonicMs()];
     } catch (error) {
-      if (clock.monotonicMs() - lastResponseMs < limitMs) continue;
+      if (clock.monotonicMs() - lastResponseMs < unreachableTimeoutMs) continue;
       throw new Error(
         `cannot follow the upgrade: ${describeError(error)}. It does not depend on this command: run "wherry upgrade --wait" on another server`,
       );

@@ -41,7 +41,7 @@ export interface Preparation {
   /** The reasons why volume groups cannot be moved. */
   readonly errors: readonly string[];
   /** The volumes that can stay on the node, because their workload already has a replica on every other server. */
-  readonly staying: readonly string[];
+  readonly stayingVolumes: readonly string[];
 }
 
 /**
@@ -55,13 +55,13 @@ export async function prepareVolumesToLeave(
   remainingMs: () => number,
 ): Promise<Preparation> {
   const cluster = await volumeCluster(cli);
-  const [errors, staying]: [string[], string[]] = [[], []];
+  const [errors, stayingVolumes]: [string[], string[]] = [[], []];
   try {
     const { items: volumes } = await cluster.client.listAll(persistentVolumeKind);
     const volumesOnNode = volumes
       .filter((volume) => replicaRecordOf(volume)?.holder === node)
       .map(({ metadata }) => metadata.name);
-    if (volumesOnNode.length === 0) return { errors, staying };
+    if (volumesOnNode.length === 0) return { errors, stayingVolumes };
     const input = await readInventoryInput(cluster.client);
     const inventory = takeInventory(input);
     const servers = (await cluster.client.list(nodeKind)).items
@@ -78,7 +78,7 @@ export async function prepareVolumesToLeave(
       const claims = group.members.map((member) => `${first.volume.spec.claimRef?.namespace}/${titleOf(member)}`);
       if (problem === undefined) continue;
       if (isRunningOnAll(group, input.pods ?? [], servers)) {
-        staying.push(...group.members.map((member) => member.name));
+        stayingVolumes.push(...group.members.map((member) => member.name));
         for (const claim of claims)
           await cli.warn(
             `Warning: ${claim} stays on ${node}, because every other server already runs a replica. Its pod waits until you uncordon`,
@@ -90,7 +90,7 @@ export async function prepareVolumesToLeave(
     // Ignore these errors, because a user does not need access to volumes to drain a node.
     if (!isForbidden(error) && !isNotFound(error)) throw error;
   }
-  return { errors, staying };
+  return { errors, stayingVolumes };
 }
 
 /** Whether each pod of the group has a ready replica on every one of `servers`, and none of its replicas is down. */
@@ -156,8 +156,9 @@ async function whyNotProtected(
 ): Promise<string | undefined> {
   for (const deadlineMs = clock.monotonicMs() + protectedTimeoutMs; ; await sleep(clock, 100)) {
     const volumes = await Promise.all(names.map((name) => client.get(persistentVolumeKind, { name })));
-    const lagging = volumes.map(replicaRecordOf).find((record) => record?.state !== "Protected");
-    if (lagging === undefined) return undefined;
-    if (clock.monotonicMs() > deadlineMs) return `it is ${lagging.state}${lagging.reason ? `: ${lagging.reason}` : ""}`;
+    const unprotectedRecord = volumes.map(replicaRecordOf).find((record) => record?.state !== "Protected");
+    if (unprotectedRecord === undefined) return undefined;
+    if (clock.monotonicMs() > deadlineMs)
+      return `it is ${unprotectedRecord.state}${unprotectedRecord.reason ? `: ${unprotectedRecord.reason}` : ""}`;
   }
 }

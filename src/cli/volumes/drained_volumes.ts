@@ -15,7 +15,7 @@ const pollMs = 200;
  * How long a volume may make no progress before it is considered stuck. This can be short, because the leader starts a
  * move as soon as one is possible.
  */
-const startTimeoutMs = 15_000;
+const stuckTimeoutMs = 15_000;
 const movingStates: readonly string[] = ["Switching", "Promoting", "Copying"];
 
 function whyStuck({ state, standby, reason }: ReplicaRecord): string {
@@ -30,7 +30,7 @@ function whyStuck({ state, standby, reason }: ReplicaRecord): string {
 export async function waitForVolumesToLeave(
   cli: Cli,
   node: string,
-  staying: readonly string[],
+  volumesToSkip: readonly string[],
   remainingMs: () => number,
 ): Promise<string[]> {
   const { client, clock } = await volumeCluster(cli);
@@ -60,14 +60,14 @@ export async function waitForVolumesToLeave(
       const { status } = await client.get(nodeKind, { name: record.holder });
       const isReady = status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
       if (isReady && movingStates.includes(record.state) && !record.reason) lastProgressMs = clock.monotonicMs();
-      if (remainingMs() === 0 || clock.monotonicMs() - lastProgressMs > startTimeoutMs)
+      if (remainingMs() === 0 || clock.monotonicMs() - lastProgressMs > stuckTimeoutMs)
         return [`volume ${name} has not left ${node}: ${isReady ? whyStuck(record) : `${record.holder} is not ready`}`];
       await sleep(clock, pollMs);
     }
   };
   const volumesToMove = items.filter((volume) => {
     const record = replicaRecordOf(volume);
-    if (staying.includes(volume.metadata.name)) return false;
+    if (volumesToSkip.includes(volume.metadata.name)) return false;
     return record?.holder === node || (record?.state === "Promoting" && record.promotion?.from === node);
   });
   return (await Promise.all(volumesToMove.map(({ metadata }) => wait(metadata.name)))).flat();

@@ -23,13 +23,13 @@ const section = (heading: string, lines: readonly string[], ...advice: string[])
   lines.length === 0 ? [] : [heading, ...lines.map((line) => printable(`  ${line}`)), ...advice];
 
 export function removalWarnings(items: readonly Item[], node: string, copies: readonly RemainingCopy[]): string[] {
-  const local = items.filter(
+  const localItems = items.filter(
     (item) => item.node === node && item.path !== undefined && item.coverage.action !== "system",
   );
   return [
     ...section(
       `Warning: the cluster loses these local volumes, because their data is only on ${node} (claim, size, path):`,
-      local.map(localLine),
+      localItems.map(localLine),
       "Pods that use them cannot run on other nodes. Copy the data that you need before you run wherry uninstall there.",
     ),
     ...section(

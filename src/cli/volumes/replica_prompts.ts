@@ -38,7 +38,7 @@ export async function volumeNameOf(cli: Cli, client: Client, argument: string): 
   return volumeName;
 }
 
-export async function isConfirmed({ env: { terminal } }: Cli): Promise<boolean> {
+export async function askForConfirmation({ env: { terminal } }: Cli): Promise<boolean> {
   if (!terminal.inputIsTerminal)
     throw new UsageError("cannot ask for confirmation because standard input is not a terminal: use --yes");
   await terminal.write("Continue? (yes/no) ");

@@ -1,6 +1,6 @@
 import type { ConfigObject, LastLogLines, Observation, WorkloadView } from "../../additions/diagnosis/observation.ts";
 import { isPodFailing, lastTermination, statusesOf } from "../../additions/diagnosis/pod_view.ts";
-import { ingressesTo, servicesOfApp } from "../../additions/diagnosis/routing.ts";
+import { ingressesRoutingTo, servicesOfApp } from "../../additions/diagnosis/routing.ts";
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList, readList } from "../../client/rest/object.ts";
 import { readLines } from "../../client/rest/watch.ts";
@@ -56,7 +56,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
         readList(api, eventKind, namespace, isNode ? { fieldSelector: `involvedObject.name=${name}` } : {}),
       ),
       readList(api, podKind, namespace, isNode ? { fieldSelector: `spec.nodeName=${name}` } : {}),
-      isNode ? [] : Promise.all([replicaSetKind, jobKind, cronJobKind].map((item) => anyList(session, item))),
+      isNode ? [] : Promise.all([replicaSetKind, jobKind, cronJobKind].map((item) => listIfAllowed(session, item))),
     ]);
   const owners = ownersOf(ownerLists.flat());
   const workload = await findWorkload(cli, { kind, object }, allPods, owners);
@@ -77,7 +77,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
   const ingresses =
     relatedServices.length === 0
       ? []
-      : ingressesTo(relatedServices, await emptyIfForbidden(readList(api, ingressKind, namespace)));
+      : ingressesRoutingTo(relatedServices, await emptyIfForbidden(readList(api, ingressKind, namespace)));
   const [, allJobs = []] = ownerLists;
   // Safe cast: these objects were listed as Jobs.
   const jobs = (allJobs as readonly unknown[] as readonly Observed<Job>[]).filter(({ metadata }) =>
@@ -152,7 +152,7 @@ async function emptyIfForbidden<T>(list: Promise<readonly T[]>): Promise<readonl
   });
 }
 
-async function anyList({ api, namespace }: Session, kind: AnyKind): Promise<readonly AnyObject[]> {
+async function listIfAllowed({ api, namespace }: Session, kind: AnyKind): Promise<readonly AnyObject[]> {
   return emptyIfForbidden(readAnyList(api, kind, namespace, {}).then(({ items }) => items));
 }
 
@@ -216,23 +216,23 @@ async function configTimesOf({ api, namespace }: Session, pods: readonly Observe
 const tailLineCount = 10;
 
 async function lastLogLinesOf({ api }: Session, pods: readonly Observed<Pod>[]): Promise<LastLogLines[]> {
-  const terminated = pods.flatMap((pod) =>
+  const terminatedContainers = pods.flatMap((pod) =>
     statusesOf(pod)
       .filter((status) => lastTermination(status) !== undefined)
       .map((status) => ({ pod: pod.metadata, status })),
   );
-  const read = async ({ pod, status }: (typeof terminated)[number]): Promise<LastLogLines[]> => {
+  const read = async ({ pod, status }: (typeof terminatedContainers)[number]): Promise<LastLogLines[]> => {
     const previous = status.state?.terminated === undefined;
     const tail: string[] = [];
     try {
       const path = resourcePath(podKind, pod.namespace, pod.name, "log");
-      const select = query({ container: status.name, previous, tailLines: tailLineCount });
-      for await (const line of readLines(await api.stream({ method: "GET", path, accept: "*/*", query: select })))
+      const logQuery = query({ container: status.name, previous, tailLines: tailLineCount });
+      for await (const line of readLines(await api.stream({ method: "GET", path, accept: "*/*", query: logQuery })))
         tail.push(line);
     } catch {
       // The container was removed, or its node is unreachable. The rest of the diagnosis is still useful.
     }
     return tail.length === 0 ? [] : [{ pod: pod.name, container: status.name, lines: tail }];
   };
-  return (await Promise.all(terminated.map(read))).flat();
+  return (await Promise.all(terminatedContainers.map(read))).flat();
 }

@@ -31,8 +31,8 @@ export function ownersOf(objects: readonly AnyObject[]) {
     const owner = metadata.ownerReferences?.find(({ controller }) => controller === true);
     if (owner === undefined) return [];
     // Safe cast: the server has validated the object's metadata.
-    const next = byUid.get(owner.uid)?.metadata as Owned | undefined;
-    return [owner, ...(next === undefined ? [] : ancestors(next))];
+    const ownerMetadata = byUid.get(owner.uid)?.metadata as Owned | undefined;
+    return [owner, ...(ownerMetadata === undefined ? [] : ancestors(ownerMetadata))];
   };
   /** The names of the objects that an object owns, directly or indirectly. */
   const descendantNames = (uid: string): string[] =>
@@ -77,8 +77,8 @@ export async function workloadView(
       template: revisionTemplate.spec,
     });
   }
-  const nodes = isRecord(object.status) ? object.status.desiredNumberScheduled : undefined;
-  const replicas = type === "CronJob" ? 0 : (spec.replicas ?? nodes);
+  const desiredNodeCount = isRecord(object.status) ? object.status.desiredNumberScheduled : undefined;
+  const replicas = type === "CronJob" ? 0 : (spec.replicas ?? desiredNodeCount);
   const ownedPods = pods.filter(({ metadata }) => owners.ancestors(metadata).some((owner) => owner.uid === uid));
   return {
     rollout: rolloutOf(type, object, ownedPods, cli.env.clock.now()),

@@ -6,7 +6,7 @@ import type { DiscoveredGroup } from "./discovery.ts";
  * An empty schema. The client needs no schema for custom resources, because the server validates them and supplies the
  * table columns.
  */
-const unknownFields = message("custom", {});
+const emptySchema = message("custom", {});
 
 /** Converts discovered resources to kinds for `KindRegistry.setCustom`, which ignores any built-in kinds among them. */
 export function customKinds(groups: readonly DiscoveredGroup[]): AnyKind[] {
@@ -14,7 +14,7 @@ export function customKinds(groups: readonly DiscoveredGroup[]): AnyKind[] {
     versions.flatMap(({ version, resources }) =>
       resources.map((resource): AnyKind => {
         const group = metadata.name;
-        const has = (name: string) => resource.subresources.some(({ subresource }) => subresource === name);
+        const hasSubresource = (name: string) => resource.subresources.some(({ subresource }) => subresource === name);
         return {
           group,
           version,
@@ -26,11 +26,11 @@ export function customKinds(groups: readonly DiscoveredGroup[]): AnyKind[] {
           categories: resource.categories ?? [],
           namespaced: resource.scope === "Namespaced",
           verbs: resource.verbs,
-          schema: unknownFields,
+          schema: emptySchema,
           columns: [],
           custom: { definition: `${resource.resource}.${group}`, openApi: () => ({}) },
-          status: has("status"),
-          subresources: has("scale")
+          status: hasSubresource("status"),
+          subresources: hasSubresource("scale")
             ? [{ name: "scale", group: "autoscaling", version: "v1", kind: "Scale", verbs: connectVerbs }]
             : [],
         };

@@ -23,7 +23,7 @@ export interface CertificateSigningContext extends ControlContext {
   readonly certificateAuthority?: CertificateAuthority | undefined;
 }
 
-type Request = Observed<CertificateSigningRequest>;
+type Csr = Observed<CertificateSigningRequest>;
 
 const maxValiditySeconds = 365 * 86_400;
 const hourMs = 3_600_000;
@@ -38,7 +38,7 @@ export function runCertificateSigning(context: CertificateSigningContext, signal
   const { client, informers, clock, certificateAuthority: authority } = context;
   const requests = informers.of(certificateSigningRequestKind);
   const queue = new WorkQueue(clock);
-  const enqueue = (request: Request) => queue.add(keyOf(request));
+  const enqueue = (request: Csr) => queue.add(keyOf(request));
   requests.on({ add: enqueue, update: enqueue });
 
   const reconcile: ControllerOptions["reconcile"] = async (name) => {
@@ -64,20 +64,20 @@ export function runCertificateSigning(context: CertificateSigningContext, signal
       names === undefined
         ? "the certificate request cannot be parsed"
         : signerProblem(signer, names, spec.usages ?? []);
-    const changed = editable(request);
+    const updatedCsr = editable(request);
     if (hasCondition("Approved")) {
       if (problem === undefined)
-        changed.status.certificate = btoa(await authority.certify(pem, signingOptionsOf(spec)));
-      else changed.status.conditions?.push(conditionOf("Failed", "SignerValidationFailure", problem));
-      await client.updateStatus(certificateSigningRequestKind, changed);
+        updatedCsr.status.certificate = btoa(await authority.certify(pem, signingOptionsOf(spec)));
+      else updatedCsr.status.conditions?.push(conditionOf("Failed", "SignerValidationFailure", problem));
+      await client.updateStatus(certificateSigningRequestKind, updatedCsr);
     } else if (problem === undefined && signer === builtInSigners.kubeletClient) {
       const message = await autoApprovalMessage(context, request, names?.commonName ?? "");
       if (message === undefined) return { requeueAfterMs: remainingMs };
-      changed.status.conditions = [
-        ...(changed.status.conditions ?? []),
+      updatedCsr.status.conditions = [
+        ...(updatedCsr.status.conditions ?? []),
         conditionOf("Approved", "AutoApproved", message),
       ];
-      await client.updateSubresource(certificateSigningRequestKind, "approval", changed);
+      await client.updateSubresource(certificateSigningRequestKind, "approval", updatedCsr);
     }
     return { requeueAfterMs: remainingMs };
   };
@@ -91,13 +91,13 @@ function conditionOf(type: string, reason: string, message: string) {
   return { type, status: "True", reason, message };
 }
 
-function deleteAtMs({ metadata, status }: Request): number {
-  const decided = status.conditions?.find(({ type }) => approvalTypes.includes(type) || type === "Failed");
-  if (decided?.lastUpdateTime) return Date.parse(decided.lastUpdateTime) + hourMs;
+function deleteAtMs({ metadata, status }: Csr): number {
+  const decision = status.conditions?.find(({ type }) => approvalTypes.includes(type) || type === "Failed");
+  if (decision?.lastUpdateTime) return Date.parse(decision.lastUpdateTime) + hourMs;
   return Date.parse(metadata.creationTimestamp) + 24 * hourMs;
 }
 
-function signingOptionsOf({ usages = [], expirationSeconds = maxValiditySeconds }: Request["spec"]): SigningOptions {
+function signingOptionsOf({ usages = [], expirationSeconds = maxValiditySeconds }: Csr["spec"]): SigningOptions {
   return {
     usages: usages.includes("server auth") ? ["server"] : ["client"],
     keyEncipherment: usages.includes("key encipherment"),
@@ -121,11 +121,11 @@ export function signerProblem(signer: string, names: RequestedNames, usages: rea
   if (names.organizations.length !== 1 || names.organizations[0] !== nodesGroup)
     return `subject organization is not ${nodesGroup}`;
   if (!names.commonName.startsWith(nodePrefix)) return `subject common name does not begin with ${nodePrefix}`;
-  const addresses = names.dnsNames.length + names.ipAddresses.length;
+  const addressCount = names.dnsNames.length + names.ipAddresses.length;
   if (names.otherNames.length > 0) return "email and URI subjectAltNames are not allowed";
   if (signer === builtInSigners.kubeletClient)
-    return addresses > 0 ? "DNS and IP subjectAltNames are not allowed" : undefined;
-  return addresses === 0 ? "DNS or IP subjectAltName is required" : undefined;
+    return addressCount > 0 ? "DNS and IP subjectAltNames are not allowed" : undefined;
+  return addressCount === 0 ? "DNS or IP subjectAltName is required" : undefined;
 }
 
 /**
@@ -134,7 +134,7 @@ export function signerProblem(signer: string, names: RequestedNames, usages: rea
  */
 async function autoApprovalMessage(
   { client }: ControlContext,
-  { spec }: Request,
+  { spec }: Csr,
   commonName: string,
 ): Promise<string | undefined> {
   const isForSelf = spec.username === commonName;

@@ -21,8 +21,8 @@ export function runPodCertificateCleaner(context: ControlContext, signal: AbortS
     const [namespace, name = ""] = key.split("/");
     const request = requests.get(namespace, name);
     if (request === undefined || request.metadata.deletionTimestamp) return;
-    const leftMs = Date.parse(request.metadata.creationTimestamp) + retentionMs - clock.now();
-    if (leftMs > 0) return { requeueAfterMs: leftMs };
+    const remainingMs = Date.parse(request.metadata.creationTimestamp) + retentionMs - clock.now();
+    if (remainingMs > 0) return { requeueAfterMs: remainingMs };
     return client.delete(
       podCertificateRequestKind,
       { namespace, name },

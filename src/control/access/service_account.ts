@@ -60,7 +60,7 @@ async function ensureCreated(create: () => Promise<unknown>): Promise<void> {
   try {
     await create();
   } catch (error) {
-    const terminating = error instanceof StatusError && error.code === 403;
-    if (!isAlreadyExists(error) && !terminating) throw error;
+    const isTerminating = error instanceof StatusError && error.code === 403;
+    if (!isAlreadyExists(error) && !isTerminating) throw error;
   }
 }

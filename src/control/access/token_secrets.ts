@@ -68,10 +68,10 @@ export function runTokenSecrets(context: TokenSecretsContext, signal: AbortSigna
       token: secret.data?.token || base64(await issueSecretToken(namespace, account, name)),
     };
     if (annotatedUid === account.uid && same(data, secret.data)) return;
-    const filled = editable(secret);
-    filled.data = data;
-    filled.metadata.annotations = { ...annotations, [accountUidAnnotation]: account.uid };
-    await client.update(secretKind, filled);
+    const updatedSecret = editable(secret);
+    updatedSecret.data = data;
+    updatedSecret.metadata.annotations = { ...annotations, [accountUidAnnotation]: account.uid };
+    await client.update(secretKind, updatedSecret);
   };
   const synced = [secrets.synced, accounts.synced];
   return runController({ ...context, name: "token-secrets-controller", queue, synced, reconcile }, signal);

@@ -94,12 +94,12 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
   const events: AutoscalerEvent[] = [];
   const plan = { conditions, events, proposal: undefined, metrics: undefined };
 
-  const bounds = replicasWithoutMetrics(autoscaler, current);
-  if (bounds !== undefined) {
+  const decisionWithoutMetrics = replicasWithoutMetrics(autoscaler, current);
+  if (decisionWithoutMetrics !== undefined) {
     const message = "scaling is disabled since the replica count of the target is zero";
-    if (current === 0 && bounds.replicas === 0)
+    if (current === 0 && decisionWithoutMetrics.replicas === 0)
       recordCondition("ScalingActive", "False", { reason: "ScalingDisabled", message });
-    return { ...plan, ...bounds };
+    return { ...plan, ...decisionWithoutMetrics };
   }
   const failedPlan = (message: string): AutoscalerPlan => {
     events.push({ type: "Warning", reason: "FailedComputeMetricsReplicas", message });
@@ -117,10 +117,10 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
   for (const { reason, message } of failures) events.push({ type: "Warning", reason, message });
   const validProposals = proposals.flatMap((proposal) => ("failure" in proposal ? [] : [proposal]));
   const [first, ...others] = validProposals;
-  const highest = others.reduce((a, b) => (b.replicas > (a?.replicas ?? 0) ? b : a), first);
+  const highestProposal = others.reduce((a, b) => (b.replicas > (a?.replicas ?? 0) ? b : a), first);
   const [failure] = failures;
   // If a metric is unavailable, scaling up is allowed but scaling down is not.
-  if (highest === undefined || (failure !== undefined && highest.replicas < current)) {
+  if (highestProposal === undefined || (failure !== undefined && highestProposal.replicas < current)) {
     const { reason = "", message = "", summary = "" } = failure ?? {};
     const conditionMessage = `the HPA was unable to compute the replica count: ${message}`;
     recordCondition("ScalingActive", "False", { reason, message: conditionMessage });
@@ -130,18 +130,18 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
   }
   recordCondition("ScalingActive", "True", {
     reason: "ValidMetricFound",
-    message: `the HPA was able to successfully calculate a replica count from ${highest.name}`,
+    message: `the HPA was able to successfully calculate a replica count from ${highestProposal.name}`,
   });
-  const { replicas, stabilized, limited } = limitReplicas(spec, current, highest.replicas, history, nowMs);
+  const { replicas, stabilized, limited } = limitReplicas(spec, current, highestProposal.replicas, history, nowMs);
   recordCondition("AbleToScale", "True", stabilized);
   recordCondition("ScalingLimited", limited.status, limited);
   const reason =
-    highest.replicas > current
-      ? `${highest.name} above target`
-      : highest.replicas < current
+    highestProposal.replicas > current
+      ? `${highestProposal.name} above target`
+      : highestProposal.replicas < current
         ? "All metrics below target"
         : "";
-  return { ...plan, replicas, reason, proposal: highest.replicas, metrics: statuses };
+  return { ...plan, replicas, reason, proposal: highestProposal.replicas, metrics: statuses };
 }
 
 export function isScaledToZero(conditions: DeepReadonly<HorizontalPodAutoscalerCondition[]> = []): boolean {

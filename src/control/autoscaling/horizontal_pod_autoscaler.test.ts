@@ -15,7 +15,7 @@ import { runReplicaSetController } from "../workloads/replica_set/controller.ts"
 import { runAutoscalerController } from "./horizontal_pod_autoscaler.ts";
 import type { ReadExtension } from "./metrics.ts";
 
-const name = { namespace: "default", name: "web" };
+const webRef = { namespace: "default", name: "web" };
 const scaleTargetRef = { apiVersion: "apps/v1", kind: "Deployment", name: "web" };
 const cpu: MetricSpec = {
   type: "Resource",
@@ -39,7 +39,7 @@ async function withAutoscaler(
     );
     await client.create(deploymentKind, deploymentOf("web", { replicas: size }));
     const fullSpec = { minReplicas: 1, maxReplicas: 8, scaleTargetRef, metrics: [cpu], ...spec };
-    await client.create(horizontalPodAutoscalerKind, { metadata: { ...name, generation: 1 }, spec: fullSpec });
+    await client.create(horizontalPodAutoscalerKind, { metadata: { ...webRef, generation: 1 }, spec: fullSpec });
     await check(cluster, () => api.stored(deploymentKind)[0]?.spec.replicas);
   });
 }
@@ -60,10 +60,10 @@ const valueList = (pods: readonly string[], value: string) => ({
 describe("an autoscaler", () => {
   test("scales up on a Pods metric, and down after five minutes", async () => {
     let load = "20";
-    const requested = new Set<string>();
+    const requestedPaths = new Set<string>();
     let pods: readonly string[] = [];
     const read: ReadExtension = async (path) => {
-      requested.add(path);
+      requestedPaths.add(path);
       return path.includes("v1beta2") ? undefined : valueList(pods, load);
     };
     const metric = { name: "requests", selector: { matchLabels: { verb: "GET" } } };
@@ -93,13 +93,13 @@ describe("an autoscaler", () => {
       await clock.runUntil(() => replicas() === 1, 120_000, "one that is left");
       const query = "?labelSelector=app%3Dweb&metricLabelSelector=verb%3DGET";
       const metricPath = "namespaces/default/pods/*/requests";
-      expect([...requested].at(-1)).toBe(`/apis/custom.metrics.k8s.io/v1beta1/${metricPath}${query}`);
+      expect([...requestedPaths].at(-1)).toBe(`/apis/custom.metrics.k8s.io/v1beta1/${metricPath}${query}`);
     });
   });
 
   test("scales to and from zero on an external metric, unless a user set the replicas to zero", async () => {
-    let queued = "0";
-    const read: ReadExtension = async () => ({ items: [{ timestamp: "2026-01-01T00:00:00Z", value: queued }] });
+    let queueLength = "0";
+    const read: ReadExtension = async () => ({ items: [{ timestamp: "2026-01-01T00:00:00Z", value: queueLength }] });
     const external = { metric: { name: "queued" }, target: { type: "AverageValue", averageValue: "10" } };
     const spec = { minReplicas: 0, metrics: [{ type: "External", external }] };
     await withAutoscaler(spec, read, async (cluster, replicas) => {
@@ -108,10 +108,10 @@ describe("an autoscaler", () => {
       expect(conditions(cluster)).toContain("ScaledToZero True ScaledToZero");
       expect(statusOf(cluster)?.observedGeneration).toBe(1);
       await clock.advance(60_000);
-      queued = "30";
+      queueLength = "30";
       await clock.runUntil(() => replicas() === 3, 60_000, "three pods");
       await clock.advance(1000);
-      await client.scale(deploymentKind, name, 0);
+      await client.scale(deploymentKind, webRef, 0);
       await clock.advance(120_000);
       expect(replicas()).toBe(0);
       expect(conditions(cluster)).toContain("ScalingActive False ScalingDisabled");
@@ -119,18 +119,18 @@ describe("an autoscaler", () => {
   });
 
   test("pauses if a user scales the target up from zero and then back to zero", async () => {
-    let queued = "0";
-    const read: ReadExtension = async () => ({ items: [{ timestamp: "2026-01-01T00:00:00Z", value: queued }] });
+    let queueLength = "0";
+    const read: ReadExtension = async () => ({ items: [{ timestamp: "2026-01-01T00:00:00Z", value: queueLength }] });
     const external = { metric: { name: "queued" }, target: { type: "AverageValue", averageValue: "10" } };
     const spec = { minReplicas: 0, metrics: [{ type: "External", external }] };
     await withAutoscaler(spec, read, async (cluster, replicas) => {
       const { clock, client } = cluster;
       await clock.runUntil(() => replicas() === 0, 400_000, "no pods");
       await clock.advance(1000);
-      await client.scale(deploymentKind, name, 1);
-      queued = "10";
+      await client.scale(deploymentKind, webRef, 1);
+      queueLength = "10";
       await clock.advance(60_000);
-      await client.scale(deploymentKind, name, 0);
+      await client.scale(deploymentKind, webRef, 0);
       await clock.advance(120_000);
       expect(replicas()).toBe(0);
       expect(conditions(cluster)).toContain("ScalingActive False ScalingDisabled");
@@ -215,14 +215,14 @@ describe("an autoscaler", () => {
       { type: "Pods", pods: { metric: { name: "a#b" }, target } },
       { type: "External", external: { metric: { name: "..\\neighbour\\queue|depth" }, target } },
     ];
-    const requested = new Set<string>();
+    const requestedPaths = new Set<string>();
     const read: ReadExtension = async (path) => {
-      requested.add(new URL(path, "https://adapter").pathname.split("/").slice(4).join("/"));
+      requestedPaths.add(new URL(path, "https://adapter").pathname.split("/").slice(4).join("/"));
       return { items: [] };
     };
     await withAutoscaler({ metrics }, read, async ({ clock }) => {
       await clock.advance(30_000);
-      expect([...requested]).toEqual([
+      expect([...requestedPaths]).toEqual([
         "namespaces/default/ingresses.networking.k8s.io/gate/hits",
         "namespaces/default/metrics/hits",
         "namespaces/default/nodes/boat/hits",
@@ -306,7 +306,7 @@ describe("an autoscaler", () => {
   test("does not scale pods that another autoscaler also selects", async () => {
     await withAutoscaler({}, undefined, async (cluster) => {
       const spec = { minReplicas: 1, maxReplicas: 8, scaleTargetRef, metrics: [cpu] };
-      await cluster.client.create(horizontalPodAutoscalerKind, { metadata: { ...name, name: "rival" }, spec });
+      await cluster.client.create(horizontalPodAutoscalerKind, { metadata: { ...webRef, name: "rival" }, spec });
       await cluster.clock.advance(60_000);
       expect(eventsOf(cluster)).toContain(
         "AmbiguousSelector: pods by selector app=web are controlled by multiple HPAs: [default/rival default/web]",

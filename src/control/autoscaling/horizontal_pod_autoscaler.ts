@@ -90,9 +90,9 @@ export function runAutoscalerController(
     selectors.set(key, selector);
     const nowMs = clock.now();
     const history = histories.get(key) ?? { proposals: [{ atMs: nowMs, replicas: current }], changes: [] };
-    const isDecided = replicasWithoutMetrics(autoscaler, current) !== undefined;
-    const { found, problem } = isDecided ? { found: [] } : findPods(metadata.namespace ?? "", selector);
-    const proposals = isDecided || problem ? [] : await propose(autoscaler, scale, found);
+    const canSkipMetrics = replicasWithoutMetrics(autoscaler, current) !== undefined;
+    const { found, problem } = canSkipMetrics ? { found: [] } : findPods(metadata.namespace ?? "", selector);
+    const proposals = canSkipMetrics || problem ? [] : await proposeReplicas(autoscaler, scale, found);
     const plan = planAutoscaler({ autoscaler, current, proposals, problem, history, nowMs });
     for (const { type, reason, message } of plan.events) events.report(autoscaler, type, reason, message);
 
@@ -177,21 +177,21 @@ export function runAutoscalerController(
     }
   };
 
-  const propose = (
+  const proposeReplicas = (
     { spec, metadata }: Observed<HorizontalPodAutoscaler>,
     scale: DeepReadonly<Scale>,
-    found: readonly ObservedPod[],
+    targetPods: readonly ObservedPod[],
   ): Promise<Proposal[]> => {
-    const scaled = {
+    const scaleTarget = {
       namespace: metadata.namespace ?? "",
       selector: scale.status?.selector ?? "",
-      pods: found,
+      pods: targetPods,
       wanted: scale.spec?.replicas ?? 0,
       present: scale.status?.replicas ?? 0,
       tolerance: toleranceOf(spec),
       nowMs: clock.now(),
     };
-    return Promise.all((spec.metrics ?? []).map((metric) => proposeByMetric(metric, scaled, metrics)));
+    return Promise.all((spec.metrics ?? []).map((metric) => proposeByMetric(metric, scaleTarget, metrics)));
   };
 
   const reportGetScaleFailure = async (autoscaler: Observed<HorizontalPodAutoscaler>, error: unknown) => {

@@ -60,8 +60,16 @@ export async function proposeByMetric(
     } catch (error) {
       const message = `failed to get ${resourceMetric.name} ${measure}: ${describeError(error)}`;
       return container === undefined
-        ? failed("FailedGetResourceMetric", message, `failed to get ${resourceMetric.name} resource metric value`)
-        : failed("FailedGetContainerResourceMetric", message, `failed to get ${container} container metric value`);
+        ? failureProposal(
+            "FailedGetResourceMetric",
+            message,
+            `failed to get ${resourceMetric.name} resource metric value`,
+          )
+        : failureProposal(
+            "FailedGetContainerResourceMetric",
+            message,
+            `failed to get ${container} container metric value`,
+          );
     }
   }
   if (pods !== undefined) {
@@ -77,7 +85,7 @@ export async function proposeByMetric(
       const status = { type: "Pods", pods: { metric: editable(metric), current } };
       return { replicas: load.replicas, name: `pods metric ${metric.name}`, status };
     } catch (error) {
-      return failed("FailedGetPodsMetric", describeError(error), "failed to get pods metric value");
+      return failureProposal("FailedGetPodsMetric", describeError(error), "failed to get pods metric value");
     }
   }
   if (object !== undefined) {
@@ -94,10 +102,14 @@ export async function proposeByMetric(
         type: "Object",
         object: { metric: editable(metric), current, describedObject: editable(describedObject) },
       };
-      const displayName = errorDetail === "" ? `${kind} metric ${metric.name}` : externalName(metric);
+      const displayName = errorDetail === "" ? `${kind} metric ${metric.name}` : externalMetricName(metric);
       return { replicas, name: displayName, status };
     } catch (error) {
-      return failed("FailedGetObjectMetric", describeError(error), `failed to get object metric value${errorDetail}`);
+      return failureProposal(
+        "FailedGetObjectMetric",
+        describeError(error),
+        `failed to get object metric value${errorDetail}`,
+      );
     }
   }
   if (external !== undefined) {
@@ -114,17 +126,17 @@ export async function proposeByMetric(
       });
       const { replicas, current } = replicasForSingleValue(milli, target, scaled);
       const status = { type: "External", external: { metric: editable(metric), current } };
-      return { replicas, name: externalName(metric), status };
+      return { replicas, name: externalMetricName(metric), status };
     } catch (error) {
       const summary = `failed to get ${name} external metric value: ${errorDetail}`;
-      return failed("FailedGetExternalMetric", describeError(error), summary);
+      return failureProposal("FailedGetExternalMetric", describeError(error), summary);
     }
   }
   const message = `unknown metric source type "${spec.type}"`;
   return { failure: { reason: "InvalidMetricSourceType", message, summary: message } };
 }
 
-function failed(reason: string, message: string, summaryPrefix: string): Proposal {
+function failureProposal(reason: string, message: string, summaryPrefix: string): Proposal {
   return { failure: { reason, message, summary: `${summaryPrefix}: ${message}` } };
 }
 
@@ -179,7 +191,7 @@ function formatMilli(milli: number, format: QuantityFormat = "DecimalSI"): strin
   return formatQuantity({ nanos: BigInt(Math.trunc(milli)) * 1_000_000n, format });
 }
 
-function externalName({ name, selector }: MetricSpecMetric): string {
+function externalMetricName({ name, selector }: MetricSpecMetric): string {
   return `external metric ${name}(${formatSelectorAsGo(selector)})`;
 }
 type MetricSpecMetric = { readonly name: string; readonly selector?: DeepReadonly<LabelSelector> | undefined };

@@ -39,10 +39,10 @@ export class Metrics {
     if (found.items.length === 0) throw new Error("no metrics returned from resource metrics API");
     const readings = new Map<string, Reading>();
     for (const { metadata, containers, timestamp, window } of found.items) {
-      const chosen = containers.filter(({ name }) => container === undefined || name === container);
-      if (container !== undefined && chosen.length === 0)
+      const selectedContainers = containers.filter(({ name }) => container === undefined || name === container);
+      if (container !== undefined && selectedContainers.length === 0)
         throw new Error(`container ${container} not present in metrics for pod ${namespace}/${metadata.name}`);
-      const amounts = chosen.map(({ usage }) => usage[resource]);
+      const amounts = selectedContainers.map(({ usage }) => usage[resource]);
       // Skip the pod if a container has no value, because a partial sum would understate its usage.
       if (amounts.includes(undefined)) continue;
       const milli = amounts.reduce((sum, amount) => sum + milliValue(parseQuantity(amount ?? "0")), 0);
@@ -81,8 +81,8 @@ export class Metrics {
     if (found === undefined) throw new Error(noMatchMessage(kind, group));
     const resource = group === "" ? found.plural : `${found.plural}.${group}`;
     // The metrics of the namespace itself are at namespaces/NAME/metrics.
-    const subject = kind === "Namespace" && group === "" ? "metrics" : `${resource}/${encodeURIComponent(name)}`;
-    const [first] = await this.#readCustomMetric(namespace, subject, metric, {});
+    const objectPath = kind === "Namespace" && group === "" ? "metrics" : `${resource}/${encodeURIComponent(name)}`;
+    const [first] = await this.#readCustomMetric(namespace, objectPath, metric, {});
     return milliOf(first?.value ?? "0");
   }
 
@@ -102,11 +102,11 @@ export class Metrics {
 
   async #readCustomMetric(
     namespace: string,
-    subject: string,
+    objectPath: string,
     { name, selector }: DeepReadonly<MetricIdentifier>,
     query: Record<string, string>,
   ) {
-    const metricPath = `namespaces/${namespace}/${subject}/${encodeURIComponent(name)}`;
+    const metricPath = `namespaces/${namespace}/${objectPath}/${encodeURIComponent(name)}`;
     const metricLabelSelector = selectorString(selector);
     const parameters = new URLSearchParams({
       ...query,
@@ -127,13 +127,13 @@ export class Metrics {
 
 const defaultWindowMs = 60_000;
 
-const items = <Item extends z.ZodType>(item: Item) =>
+const nullableList = <Item extends z.ZodType>(item: Item) =>
   z
     .array(item)
     .nullish()
     .transform((list) => list ?? []);
 const MetricValueList = z.object({
-  items: items(
+  items: nullableList(
     z.object({
       describedObject: z.object({ name: z.string() }),
       timestamp: z.string(),
@@ -142,7 +142,7 @@ const MetricValueList = z.object({
     }),
   ),
 });
-const ExternalMetricValueList = z.object({ items: items(z.object({ value: z.string() })) });
+const ExternalMetricValueList = z.object({ items: nullableList(z.object({ value: z.string() })) });
 
 const milliOf = (value: string) => milliValue(parseQuantity(value));
 

@@ -74,7 +74,7 @@ test("an average value target needs no resource requests", () => {
 
 test("CPU usage is ignored until the pod has been ready for a full sampling window", () => {
   const { pods, readings } = podsOf(["ready 900", "ready 100"]);
-  const young = pods.map((pod, index) =>
+  const withNewlyReadyPod = pods.map((pod, index) =>
     index > 0
       ? pod
       : {
@@ -86,7 +86,10 @@ test("CPU usage is ignored until the pod has been ready for a full sampling wind
           },
         },
   );
-  expect(replicasByPods(halfCpuTarget, 2, young, readings, nowMs)).toMatchObject({ replicas: 2, percent: 100 });
+  expect(replicasByPods(halfCpuTarget, 2, withNewlyReadyPod, readings, nowMs)).toMatchObject({
+    replicas: 2,
+    percent: 100,
+  });
 });
 
 test("a single-value metric scales in proportion to the ready pods", () => {

@@ -118,11 +118,11 @@ function isStarting(pod: ObservedPod, { atMs, windowMs }: Reading, nowMs: number
   const condition = podCondition(pod, "Ready");
   const startMs = timeMs(pod.status.startTime);
   if (condition === undefined || startMs === undefined) return true;
-  const sinceMs = timeMs(condition.lastTransitionTime) ?? 0;
+  const readyTransitionMs = timeMs(condition.lastTransitionTime) ?? 0;
   const isUnready = condition.status === "False";
-  if (startMs + cpuInitializationMs > nowMs) return isUnready || atMs < sinceMs + windowMs;
+  if (startMs + cpuInitializationMs > nowMs) return isUnready || atMs < readyTransitionMs + windowMs;
   // After the initialization period, only a pod that was never ready counts as starting.
-  return isUnready && startMs + initialReadinessDelayMs > sinceMs;
+  return isUnready && startMs + initialReadinessDelayMs > readyTransitionMs;
 }
 
 function compareWithTarget(
@@ -130,13 +130,13 @@ function compareWithTarget(
   usageByPod: ReadonlyMap<string, number>,
   requests: ReadonlyMap<string, number> | undefined,
 ): { readonly ratio: number; readonly averageMilli: number; readonly percent?: number } {
-  const counted = [...usageByPod].filter(([name]) => requests === undefined || requests.has(name));
-  const total = counted.reduce((sum, [, milli]) => sum + milli, 0);
-  const averageMilli = Math.trunc(total / counted.length);
+  const countedPods = [...usageByPod].filter(([name]) => requests === undefined || requests.has(name));
+  const total = countedPods.reduce((sum, [, milli]) => sum + milli, 0);
+  const averageMilli = Math.trunc(total / countedPods.length);
   if ("milli" in average) return { ratio: averageMilli / average.milli, averageMilli };
-  const requested = counted.reduce((sum, [name]) => sum + (requests?.get(name) ?? 0), 0);
-  if (requested === 0) throw new Error("no metrics returned matched known pods");
-  const percent = Math.trunc((total * 100) / requested);
+  const totalRequested = countedPods.reduce((sum, [name]) => sum + (requests?.get(name) ?? 0), 0);
+  if (totalRequested === 0) throw new Error("no metrics returned matched known pods");
+  const percent = Math.trunc((total * 100) / totalRequested);
   return { ratio: percent / average.percent, averageMilli, percent };
 }
 
@@ -157,10 +157,10 @@ function requestsOf({ resource = "", container }: PodTarget, pods: readonly Obse
       continue;
     }
     const longRunning = [...containers, ...initContainers.filter(({ restartPolicy }) => restartPolicy === "Always")];
-    const chosen = longRunning.filter((each) => container === undefined || each.name === container);
-    if (chosen.length === 0) throw new Error(`container ${container} not found in Pod ${name}`);
+    const selectedContainers = longRunning.filter((each) => container === undefined || each.name === container);
+    if (selectedContainers.length === 0) throw new Error(`container ${container} not found in Pod ${name}`);
     let sum = 0;
-    for (const each of chosen) {
+    for (const each of selectedContainers) {
       const request = tryParseQuantity(each.resources?.requests?.[resource] ?? "");
       if (request === undefined)
         throw new Error(`missing request for ${resource} in container ${each.name} of Pod ${name}`);

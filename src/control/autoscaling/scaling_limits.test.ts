@@ -4,28 +4,28 @@ import { limitReplicas, recordInHistory, type ScalingHistory } from "./scaling_l
 
 const nowMs = 10_000_000;
 const scaleTargetRef = { apiVersion: "apps/v1", kind: "Deployment", name: "web" };
-const before = (seconds: number) => nowMs - seconds * 1000;
+const timeAgo = (seconds: number) => nowMs - seconds * 1000;
 const emptyHistory: ScalingHistory = { proposals: [], changes: [] };
 const historyOfProposals = (...all: [secondsAgo: number, replicas: number][]): ScalingHistory => ({
-  proposals: all.map(([seconds, replicas]) => ({ atMs: before(seconds), replicas })),
+  proposals: all.map(([seconds, replicas]) => ({ atMs: timeAgo(seconds), replicas })),
   changes: [],
 });
 const historyOfChanges = (...all: [secondsAgo: number, by: number][]): ScalingHistory => ({
   proposals: [],
-  changes: all.map(([seconds, by]) => ({ atMs: before(seconds), by })),
+  changes: all.map(([seconds, by]) => ({ atMs: timeAgo(seconds), by })),
 });
 
 /** A behavior with the API server's defaults. */
 const withDefaults = (overrides: HorizontalPodAutoscalerBehavior = {}): HorizontalPodAutoscalerBehavior => {
-  const all = { type: "Percent", value: 100, periodSeconds: 15 };
+  const percentPolicy = { type: "Percent", value: 100, periodSeconds: 15 };
   return {
     scaleUp: {
       stabilizationWindowSeconds: 0,
       selectPolicy: "Max",
-      policies: [{ type: "Pods", value: 4, periodSeconds: 15 }, all],
+      policies: [{ type: "Pods", value: 4, periodSeconds: 15 }, percentPolicy],
       ...overrides.scaleUp,
     },
-    scaleDown: { selectPolicy: "Max", policies: [all], ...overrides.scaleDown },
+    scaleDown: { selectPolicy: "Max", policies: [percentPolicy], ...overrides.scaleDown },
   };
 };
 
@@ -38,7 +38,7 @@ type Case = [
   replicas: number,
   reasons: string,
 ];
-const onePod = [{ type: "Pods", value: 1, periodSeconds: 60 }];
+const onePodPerMinute = [{ type: "Pods", value: 1, periodSeconds: 60 }];
 const cases: Case[] = [
   [
     "applies a proposal within the limits immediately",
@@ -117,7 +117,7 @@ const cases: Case[] = [
   ],
   [
     "removes one pod per minute",
-    withDefaults({ scaleDown: { stabilizationWindowSeconds: 0, policies: onePod } }),
+    withDefaults({ scaleDown: { stabilizationWindowSeconds: 0, policies: onePodPerMinute } }),
     6,
     2,
     historyOfChanges([70, -1]),
@@ -126,7 +126,7 @@ const cases: Case[] = [
   ],
   [
     "does not remove a second pod within the minute",
-    withDefaults({ scaleDown: { stabilizationWindowSeconds: 0, policies: onePod } }),
+    withDefaults({ scaleDown: { stabilizationWindowSeconds: 0, policies: onePodPerMinute } }),
     5,
     2,
     historyOfChanges([50, -1]),
@@ -156,7 +156,7 @@ test("history older than an hour is dropped", () => {
   const history = recordInHistory({ ...historyOfProposals([3700, 5], [3500, 4]), changes: [] }, nowMs, 3, -2);
   expect(history).toEqual({
     proposals: [
-      { atMs: before(3500), replicas: 4 },
+      { atMs: timeAgo(3500), replicas: 4 },
       { atMs: nowMs, replicas: 3 },
     ],
     changes: [{ atMs: nowMs, by: -2 }],

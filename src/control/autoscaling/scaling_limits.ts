@@ -25,9 +25,9 @@ interface Explanation {
 }
 
 /** The default stabilization window, in seconds. */
-const defaultWindow = 300;
+const defaultWindowSeconds = 300;
 /** The maximum stabilization window, in seconds. Older history is dropped. */
-const maxWindow = 3600;
+const maxWindowSeconds = 3600;
 
 const readyForNewScale = { reason: "ReadyForNewScale", message: "recommended size matches current size" };
 const inRange = {
@@ -36,13 +36,16 @@ const inRange = {
   message: "the desired count is within the acceptable range",
 } as const;
 const limitedBy = (reason: string, message: string) => ({ status: "True", reason, message }) as const;
-const tooMany = limitedBy("TooManyReplicas", "the desired replica count is more than the maximum replica count");
-const tooFew = limitedBy("TooFewReplicas", "the desired replica count is less than the minimum replica count");
-const tooFastUp = limitedBy(
+const tooManyReplicas = limitedBy(
+  "TooManyReplicas",
+  "the desired replica count is more than the maximum replica count",
+);
+const tooFewReplicas = limitedBy("TooFewReplicas", "the desired replica count is less than the minimum replica count");
+const scaleUpLimit = limitedBy(
   "ScaleUpLimit",
   "the desired replica count is increasing faster than the maximum scale rate",
 );
-const tooFastDown = limitedBy(
+const scaleDownLimit = limitedBy(
   "ScaleDownLimit",
   "the desired replica count is decreasing faster than the maximum scale rate",
 );
@@ -67,35 +70,41 @@ export function limitReplicas(
     proposals.filter(({ atMs }) => atMs > nowMs - seconds * 1000).map(({ replicas }) => replicas);
   const { scaleUp, scaleDown } = behavior ?? {};
   if (scaleUp === undefined || scaleDown === undefined) {
-    const replicas = Math.max(desired, ...proposalsWithin(defaultWindow));
+    const replicas = Math.max(desired, ...proposalsWithin(defaultWindowSeconds));
     const rateBound = Math.max(2 * current, 4);
     return {
       ...clampReplicas(
         replicas,
         minReplicas,
         Math.min(maxReplicas, rateBound),
-        tooFew,
-        maxReplicas > rateBound ? tooFastUp : tooMany,
+        tooFewReplicas,
+        maxReplicas > rateBound ? scaleUpLimit : tooManyReplicas,
       ),
       stabilized: replicas === desired ? readyForNewScale : scaleDownStabilized,
     };
   }
   const lowerBound = Math.min(desired, ...proposalsWithin(scaleUp.stabilizationWindowSeconds ?? 0));
-  const upperBound = Math.max(desired, ...proposalsWithin(scaleDown.stabilizationWindowSeconds ?? defaultWindow));
+  const upperBound = Math.max(
+    desired,
+    ...proposalsWithin(scaleDown.stabilizationWindowSeconds ?? defaultWindowSeconds),
+  );
   const replicas = Math.min(Math.max(current, lowerBound), upperBound);
   const stabilized =
     replicas === desired ? readyForNewScale : desired >= current ? scaleUpStabilized : scaleDownStabilized;
-  const changedWithin = (seconds: number) =>
+  const netChangeWithin = (seconds: number) =>
     changes.filter(({ atMs }) => atMs > nowMs - seconds * 1000).reduce((sum, { by }) => sum + by, 0);
   if (replicas > current) {
-    const rateBound = Math.max(current, rateLimit(scaleUp, current, changedWithin, 1));
-    const reason = maxReplicas > rateBound ? tooFastUp : tooMany;
-    return { ...clampReplicas(replicas, 0, Math.min(maxReplicas, rateBound), tooFew, reason), stabilized };
+    const rateBound = Math.max(current, rateLimit(scaleUp, current, netChangeWithin, 1));
+    const reason = maxReplicas > rateBound ? scaleUpLimit : tooManyReplicas;
+    return { ...clampReplicas(replicas, 0, Math.min(maxReplicas, rateBound), tooFewReplicas, reason), stabilized };
   }
   if (replicas < current) {
-    const rateBound = Math.min(current, rateLimit(scaleDown, current, changedWithin, -1));
-    const reason = minReplicas < rateBound ? tooFastDown : tooFew;
-    return { ...clampReplicas(replicas, Math.max(minReplicas, rateBound), current, reason, tooMany), stabilized };
+    const rateBound = Math.min(current, rateLimit(scaleDown, current, netChangeWithin, -1));
+    const reason = minReplicas < rateBound ? scaleDownLimit : tooFewReplicas;
+    return {
+      ...clampReplicas(replicas, Math.max(minReplicas, rateBound), current, reason, tooManyReplicas),
+      stabilized,
+    };
   }
   return { replicas, limited: inRange, stabilized };
 }
@@ -104,11 +113,11 @@ function clampReplicas(
   replicas: number,
   low: number,
   high: number,
-  below: LimitResult["limited"],
-  above: LimitResult["limited"],
+  reasonIfBelow: LimitResult["limited"],
+  reasonIfAbove: LimitResult["limited"],
 ): Pick<LimitResult, "replicas" | "limited"> {
-  if (replicas < low) return { replicas: low, limited: below };
-  return replicas > high ? { replicas: high, limited: above } : { replicas, limited: inRange };
+  if (replicas < low) return { replicas: low, limited: reasonIfBelow };
+  return replicas > high ? { replicas: high, limited: reasonIfAbove } : { replicas, limited: inRange };
 }
 
 /**
@@ -118,12 +127,12 @@ function clampReplicas(
 function rateLimit(
   { selectPolicy, policies = [] }: DeepReadonly<HPAScalingRules>,
   current: number,
-  changedWithin: (seconds: number) => number,
+  netChangeWithin: (seconds: number) => number,
   direction: 1 | -1,
 ): number {
   if (selectPolicy === "Disabled") return current;
   const limits = policies.map(({ type, value, periodSeconds }) => {
-    const start = current - changedWithin(periodSeconds);
+    const start = current - netChangeWithin(periodSeconds);
     if (type === "Pods") return start + direction * value;
     const limit = start * (1 + (direction * value) / 100);
     // Round up, because a small replica count could otherwise never grow.
@@ -141,7 +150,7 @@ export function recordInHistory(
   proposal: number | undefined,
   change: number,
 ): ScalingHistory {
-  const isRecent = ({ atMs }: { readonly atMs: number }) => atMs > nowMs - maxWindow * 1000;
+  const isRecent = ({ atMs }: { readonly atMs: number }) => atMs > nowMs - maxWindowSeconds * 1000;
   return {
     proposals: [
       ...proposals.filter(isRecent),

@@ -46,19 +46,19 @@ export function planBudget(
 
   const disruptedPods: Record<string, string> = {};
   const spared: ObservedPod[] = [];
-  let againAfterMs: number | undefined;
+  let requeueAfterMs: number | undefined;
   let currentHealthy = 0;
   for (const pod of pods) {
     if (pod.metadata.deletionTimestamp !== undefined) continue;
     const { name } = pod.metadata;
-    const since = status.disruptedPods?.[name];
-    const leftMs = (timeMs(since) ?? Number.NEGATIVE_INFINITY) + evictionTimeoutMs - nowMs;
-    if (since !== undefined && leftMs > 0) {
-      disruptedPods[name] = since;
-      againAfterMs = Math.min(againAfterMs ?? leftMs, leftMs);
+    const evictionTime = status.disruptedPods?.[name];
+    const remainingMs = (timeMs(evictionTime) ?? Number.NEGATIVE_INFINITY) + evictionTimeoutMs - nowMs;
+    if (evictionTime !== undefined && remainingMs > 0) {
+      disruptedPods[name] = evictionTime;
+      requeueAfterMs = Math.min(requeueAfterMs ?? remainingMs, remainingMs);
       continue;
     }
-    if (since !== undefined) spared.push(pod);
+    if (evictionTime !== undefined) spared.push(pod);
     if (isPodReady(pod)) currentHealthy++;
   }
   return {
@@ -76,7 +76,7 @@ export function planBudget(
       rfc3339(nowMs),
     ),
     spared,
-    requeueAfterMs: againAfterMs,
+    requeueAfterMs,
   };
 }
 

@@ -1,5 +1,5 @@
 import { rfc3339 } from "../../env/clock.ts";
-import { type Disruption, disruptionTarget } from "../../kinds/core/pod/disruption_target.ts";
+import { type Disruption, disruptionTargetCondition } from "../../kinds/core/pod/disruption_target.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { DeleteOptions } from "../../kinds/meta/meta.ts";
 import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
@@ -25,7 +25,7 @@ export async function disruptPod(
   const { uid, generation } = pod.metadata;
   const conditions = cause && [
     {
-      ...disruptionTarget(pod.status.conditions, cause.reason, cause.message, rfc3339(clock.now())),
+      ...disruptionTargetCondition(pod.status.conditions, cause.reason, cause.message, rfc3339(clock.now())),
       observedGeneration: generation,
     },
   ];

@@ -8,17 +8,17 @@ import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { ControlContext } from "../context.ts";
 import { isPodActive, type ObservedPod, podCondition } from "../pod_state.ts";
 
-const staleMs = 120_000;
+const staleAfterMs = 120_000;
 
 /**
  * Returns the time until the pod's DisruptionTarget condition becomes stale, or undefined if the condition never needs
  * clearing. A condition set by a kubelet is never cleared, because the kubelet terminates the pod itself and may take a
  * long time.
  */
-export function untilStaleMs(pod: ObservedPod, nowMs: number): number | undefined {
+export function msUntilStale(pod: ObservedPod, nowMs: number): number | undefined {
   const { status, reason, lastTransitionTime } = podCondition(pod, "DisruptionTarget") ?? {};
   if (status !== "True" || reason === "TerminationByKubelet" || !isPodActive(pod)) return undefined;
-  return Math.max(0, (timeMs(lastTransitionTime) ?? 0) + staleMs - nowMs);
+  return Math.max(0, (timeMs(lastTransitionTime) ?? 0) + staleAfterMs - nowMs);
 }
 
 /**
@@ -30,14 +30,14 @@ export function runStaleDisruptionController(context: ControlContext, signal: Ab
   const pods = informers.of(podKind);
   const queue = new WorkQueue(clock);
   const enqueue = (pod: ObservedPod) => {
-    const waitMs = untilStaleMs(pod, clock.now());
+    const waitMs = msUntilStale(pod, clock.now());
     if (waitMs !== undefined) queue.addAfter(keyOf(pod), waitMs);
   };
   pods.on({ add: enqueue, update: enqueue });
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const pod = pods.byKey(key);
-    const waitMs = pod && untilStaleMs(pod, clock.now());
+    const waitMs = pod && msUntilStale(pod, clock.now());
     if (pod === undefined || waitMs === undefined) return {};
     if (waitMs > 0) return { requeueAfterMs: waitMs };
     const copy = editable(pod);

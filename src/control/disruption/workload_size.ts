@@ -34,10 +34,10 @@ export async function workloadSize(
     if (owner === undefined) unmanaged.push(name);
     if (owner === undefined || visited.has(owner.uid)) continue;
     visited.add(owner.uid);
-    const scaled = (await deploymentOf(client, owner, namespace)) ?? owner;
-    const size = await sizeOf(client, kinds, scaled, namespace);
+    const workloadRef = (await deploymentOf(client, owner, namespace)) ?? owner;
+    const size = await sizeOf(client, kinds, workloadRef, namespace);
     if (size === undefined) throw new Error(`found no controllers for pod ${JSON.stringify(name)}`);
-    sizes.set(scaled.uid, size);
+    sizes.set(workloadRef.uid, size);
   }
   return { desiredReplicas: [...sizes.values()].reduce((sum, size) => sum + size, 0), unmanaged };
 }

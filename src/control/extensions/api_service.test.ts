@@ -20,7 +20,7 @@ test("maintains an APIService and its Available condition for every served versi
     const spec = { group: "a.example.com", version: "v1", groupPriorityMinimum: 1, versionPriority: 1 };
     const metadata = { name: "v1.a.example.com" };
     await client.create(apiServiceKind, { metadata, spec: { ...spec, service: { namespace: "a", name: "a" } } });
-    const available = async () =>
+    const availabilityByName = async () =>
       new Map(
         (await client.list(apiServiceKind)).items.map((each) => [
           each.metadata.name,
@@ -28,12 +28,12 @@ test("maintains an APIService and its Available condition for every served versi
         ]),
       );
     await clock.advance(1000);
-    const first = await available();
+    const first = await availabilityByName();
     expect([first.get("v1.apps"), first.get("v1."), first.get(metadata.name)]).toEqual(["True", "True", "False (X)"]);
     expect(first.size).toBe(localApiServices(allKinds).size + 1);
     isUp = true;
     await client.delete(apiServiceKind, { name: "v1.apps" });
     await clock.advance(5000);
-    const second = await available();
+    const second = await availabilityByName();
     expect([second.get("v1.apps"), second.get(metadata.name)]).toEqual(["True", "True"]);
   }));

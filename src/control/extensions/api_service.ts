@@ -49,7 +49,7 @@ const priorities: Readonly<Record<string, number>> = {
 
 /** The APIServices for the groups and versions that this server serves itself, by name. */
 export function localApiServices(kinds: readonly AnyKind[]): ReadonlyMap<string, APIService> {
-  const found = new Map<string, APIService>();
+  const byName = new Map<string, APIService>();
   for (const { group, version, isFallback } of kinds) {
     // A fallback kind is served by Wherry only until an add-on takes it over. Create no APIService for it, because the
     // add-on creates one with the same name.
@@ -58,18 +58,18 @@ export function localApiServices(kinds: readonly AnyKind[]): ReadonlyMap<string,
     if (group === apiServiceKind.group) continue;
     const groupPriorityMinimum = priorities[group];
     const name = `${version}.${group}`;
-    const number = Number(/^v(\d+)$/.exec(version)?.[1] ?? 0);
-    found.set(name, {
+    const majorVersion = Number(/^v(\d+)$/.exec(version)?.[1] ?? 0);
+    byName.set(name, {
       metadata: { name, labels: { [autoManagedLabel]: groupPriorityMinimum === undefined ? "true" : "onstart" } },
       spec: {
         group,
         version,
         groupPriorityMinimum: groupPriorityMinimum ?? 1000,
-        versionPriority: groupPriorityMinimum === undefined ? 100 : Math.max(1, 15 * number),
+        versionPriority: groupPriorityMinimum === undefined ? 100 : Math.max(1, 15 * majorVersion),
       },
     });
   }
-  return found;
+  return byName;
 }
 
 /**
@@ -86,17 +86,17 @@ export function runApiServiceController(context: ApiServiceContext, signal: Abor
   signal.addEventListener("abort", unsubscribe, { once: true });
   const enqueue = ({ metadata }: Observed<APIService>) => queue.add(metadata.name);
   /** The list of kinds for which the APIServices were last synced. */
-  let registered: readonly AnyKind[] | undefined;
+  let lastSyncedKinds: readonly AnyKind[] | undefined;
   const onDelete = () => {
-    registered = undefined;
+    lastSyncedKinds = undefined;
     queue.add(localServicesKey);
   };
   apiServices.on({ add: enqueue, update: enqueue, delete: onDelete });
 
-  const registerLocal = async () => {
+  const syncLocalServices = async () => {
     const current = kinds.kinds;
-    if (current === registered) return;
-    registered = current;
+    if (current === lastSyncedKinds) return;
+    lastSyncedKinds = current;
     const local = localApiServices(current);
     for (const [name, apiService] of local)
       if (apiServices.get(undefined, name) === undefined)
@@ -110,28 +110,31 @@ export function runApiServiceController(context: ApiServiceContext, signal: Abor
 
   const reconcile = async (name: string) => {
     if (name === localServicesKey) {
-      await registerLocal().catch((error: unknown) => {
-        registered = undefined;
+      await syncLocalServices().catch((error: unknown) => {
+        lastSyncedKinds = undefined;
         throw error;
       });
       return;
     }
     const apiService = apiServices.get(undefined, name);
     if (apiService === undefined) return;
-    const found = await context.checkExtension(apiService);
+    const availability = await context.checkExtension(apiService);
     const current = apiService.status.conditions?.find(({ type }) => type === "Available");
     const isUnchanged =
-      current?.status === found.status && current.reason === found.reason && current.message === found.message;
+      current?.status === availability.status &&
+      current.reason === availability.reason &&
+      current.message === availability.message;
     if (!isUnchanged) {
-      const lastTransitionTime = current?.status === found.status ? current.lastTransitionTime : rfc3339(clock.now());
-      const conditions = [{ type: "Available", ...found, lastTransitionTime }];
+      const lastTransitionTime =
+        current?.status === availability.status ? current.lastTransitionTime : rfc3339(clock.now());
+      const conditions = [{ type: "Available", ...availability, lastTransitionTime }];
       const patch = { metadata: { resourceVersion: apiService.metadata.resourceVersion }, status: { conditions } };
       // Conditions are merged by type, so other conditions are preserved.
       const merge = "application/strategic-merge-patch+json";
       await client.patch(apiServiceKind, { name }, merge, patch, { subresource: "status" });
     }
     if (!apiService.spec.service) return;
-    return { requeueAfterMs: found.status === "True" ? availableRecheckMs : unavailableRetryMs };
+    return { requeueAfterMs: availability.status === "True" ? availableRecheckMs : unavailableRetryMs };
   };
 
   const { synced } = apiServices;

@@ -27,7 +27,7 @@ export function runCustomResourceDefinitions(
   signal: AbortSignal,
 ): Promise<void> {
   const { client, informers, clock } = context;
-  const builtIn = context.kinds.kinds.filter(({ custom }) => custom === undefined);
+  const builtInKinds = context.kinds.kinds.filter(({ custom }) => custom === undefined);
   const definitions = informers.of(customResourceDefinitionKind);
   const queue = new WorkQueue(clock);
   const enqueue = ({ metadata }: Definition) => queue.add(metadata.name);
@@ -47,7 +47,7 @@ export function runCustomResourceDefinitions(
     const definition = items.find(({ metadata }) => metadata.name === name);
     if (definition === undefined) return;
     if (definition.metadata.deletionTimestamp !== undefined) return deleteInstances(definition);
-    const { acceptedNames, conditions } = decideAcceptedNames(definition, items, builtIn);
+    const { acceptedNames, conditions } = decideAcceptedNames(definition, items, builtInKinds);
     const next = editable(definition);
     next.status.acceptedNames = acceptedNames;
     for (const condition of conditions) setCondition(next, condition, clock.now());
@@ -62,8 +62,8 @@ export function runCustomResourceDefinitions(
     // Use the storage version, which needs no conversion webhook.
     const kind = customKinds(definition).find(isStoredVersion);
     const { group, names } = definition.spec;
-    const overlaps = builtIn.some((each) => each.group === group && each.plural === names.plural);
-    if (kind !== undefined && !overlaps) {
+    const overlapsBuiltIn = builtInKinds.some((each) => each.group === group && each.plural === names.plural);
+    if (kind !== undefined && !overlapsBuiltIn) {
       await client.deleteCollection(kind, {});
       const { items } = await client.listAll(kind);
       if (items.length > 0) {
@@ -75,14 +75,16 @@ export function runCustomResourceDefinitions(
         return { requeueAfterMs: checkAgainMs };
       }
     }
-    const done = overlaps
+    const result = overlapsBuiltIn
       ? { reason: "OverlappingBuiltInResource", message: "instances overlap with built-in resources in storage" }
       : kind === undefined
         ? { reason: "NeverEstablished", message: "resource was never established" }
         : { reason: "InstanceDeletionCompleted", message: "removed all instances" };
-    const last = editable(await setTerminating(definition, { status: "False", ...done }));
-    last.metadata.finalizers = last.metadata.finalizers?.filter((finalizer) => finalizer !== cleanupFinalizer);
-    await client.update(customResourceDefinitionKind, last);
+    const finalized = editable(await setTerminating(definition, { status: "False", ...result }));
+    finalized.metadata.finalizers = finalized.metadata.finalizers?.filter(
+      (finalizer) => finalizer !== cleanupFinalizer,
+    );
+    await client.update(customResourceDefinitionKind, finalized);
     return undefined;
   };
 

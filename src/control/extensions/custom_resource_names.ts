@@ -12,7 +12,7 @@ type Definition = Observed<CustomResourceDefinition>;
 type Names = Definition["spec"]["names"];
 type Condition = Omit<CustomResourceDefinitionCondition, "lastTransitionTime">;
 
-export interface Naming {
+export interface NamingDecision {
   readonly acceptedNames: CustomResourceDefinitionNames;
   readonly conditions: readonly Condition[];
 }
@@ -25,22 +25,22 @@ export function decideAcceptedNames(
   definition: Definition,
   others: readonly Definition[],
   builtIn: readonly Pick<AnyKind, "group" | "plural" | "singular" | "shortNames" | "kind" | "listKind">[],
-): Naming {
+): NamingDecision {
   const { names: requestedNames, group } = definition.spec;
   const currentNames: Names = definition.status.acceptedNames ?? { kind: "", plural: "" };
   // Built-in names count as taken. A CRD with such a name would share the built-in kind's storage prefix and objects.
-  const taken: Names[] = [
+  const takenNames: Names[] = [
     ...builtIn.filter((kind) => kind.group === group).map((kind) => ({ ...kind, listKind: listKindOf(kind) })),
     ...others
       .filter(({ spec, metadata }) => spec.group === group && metadata.name !== definition.metadata.name)
       .flatMap(({ status }) => status.acceptedNames ?? []),
   ];
-  const resources = new Set(
-    taken.flatMap(({ plural, singular, shortNames = [] }) => [plural, singular, ...shortNames]),
+  const takenResourceNames = new Set(
+    takenNames.flatMap(({ plural, singular, shortNames = [] }) => [plural, singular, ...shortNames]),
   );
-  const kinds = new Set(taken.flatMap(({ kind, listKind }) => [kind, listKind]));
-  resources.delete("");
-  kinds.delete("");
+  const takenKindNames = new Set(takenNames.flatMap(({ kind, listKind }) => [kind, listKind]));
+  takenResourceNames.delete("");
+  takenKindNames.delete("");
 
   let conflict: { readonly reason: string; readonly message: string } | undefined;
   const acceptIfFree = <T>(reason: string, requested: T, before: T, inUse: readonly string[]): T => {
@@ -57,26 +57,31 @@ export function decideAcceptedNames(
       "PluralConflict",
       requestedNames.plural,
       currentNames.plural,
-      conflictsIn(resources, requestedNames.plural),
+      conflictsIn(takenResourceNames, requestedNames.plural),
     ),
     singular: acceptIfFree(
       "SingularConflict",
       requestedNames.singular,
       currentNames.singular,
-      conflictsIn(resources, requestedNames.singular),
+      conflictsIn(takenResourceNames, requestedNames.singular),
     ),
     shortNames: acceptIfFree(
       "ShortNamesConflict",
       requestedNames.shortNames,
       currentNames.shortNames,
-      shortNames.filter((name) => resources.has(name)),
+      shortNames.filter((name) => takenResourceNames.has(name)),
     ),
-    kind: acceptIfFree("KindConflict", requestedNames.kind, currentNames.kind, conflictsIn(kinds, requestedNames.kind)),
+    kind: acceptIfFree(
+      "KindConflict",
+      requestedNames.kind,
+      currentNames.kind,
+      conflictsIn(takenKindNames, requestedNames.kind),
+    ),
     listKind: acceptIfFree(
       "ListKindConflict",
       requestedNames.listKind,
       currentNames.listKind,
-      conflictsIn(kinds, requestedNames.listKind),
+      conflictsIn(takenKindNames, requestedNames.listKind),
     ),
     categories: requestedNames.categories,
   };

@@ -99,7 +99,7 @@ export function runStorageMigrations(context: Context, signal: AbortSignal): Pro
       failingSinceMs.set(uid, sinceMs);
       const errorText = describeError(error);
       if (!isTemporary(error) || clock.monotonicMs() - sinceMs >= retryTimeoutMs)
-        return fail(context, migration, errorText);
+        return markFailed(context, migration, errorText);
       await setMigrationState(context, migration, "Running", `retrying: ${errorText}`);
     }
     return { requeueAfterMs: retryMs };
@@ -128,13 +128,21 @@ async function migrate(
   }
   if (kind.verbs?.includes("patch") === false)
     throw new StatusError(405, "MethodNotAllowed", `the resource ${resource} is not stored, so it needs no migration`);
-  const before = await findDefinition(context, migration);
+  const definitionBefore = await findDefinition(context, migration);
   if (!isInState(migration.status, "Running"))
     await setMigrationState(context, migration, "Running", `rewriting ${resource}`);
-  if (before !== undefined) {
-    await setDefinitionMigrationState(context, before, "Running", `migration ${migration.metadata.name} is running`);
+  if (definitionBefore !== undefined) {
+    await setDefinitionMigrationState(
+      context,
+      definitionBefore,
+      "Running",
+      `migration ${migration.metadata.name} is running`,
+    );
     await sleep(clock, settleMs, signal);
-    if (kindOf(context, migration)?.versions?.storedVersion !== apiVersionOf(kind.group, storageVersionOf(before)))
+    if (
+      kindOf(context, migration)?.versions?.storedVersion !==
+      apiVersionOf(kind.group, storageVersionOf(definitionBefore))
+    )
       return false;
   }
   const { items, resourceVersion } = await client.listAll(kind);
@@ -142,16 +150,19 @@ async function migrate(
     if (isCancelled()) return false;
     await rewrite(context, kind, metadata);
   }
-  if (before !== undefined) {
-    const after = await client.get(customResourceDefinitionKind, { name: resource });
+  if (definitionBefore !== undefined) {
+    const definitionAfter = await client.get(customResourceDefinitionKind, { name: resource });
     // The storage version may have changed during the pass.
-    if (after.metadata.uid !== before.metadata.uid || after.metadata.generation !== before.metadata.generation)
+    if (
+      definitionAfter.metadata.uid !== definitionBefore.metadata.uid ||
+      definitionAfter.metadata.generation !== definitionBefore.metadata.generation
+    )
       return false;
     await setDefinitionMigrationState(
       context,
-      after,
+      definitionAfter,
       "Succeeded",
-      `all objects are stored as ${storageVersionOf(after)}`,
+      `all objects are stored as ${storageVersionOf(definitionAfter)}`,
     );
   }
   await setMigrationState(
@@ -206,7 +217,7 @@ async function setDefinitionMigrationState(
   if (!same(next.status, definition.status)) await client.updateStatus(customResourceDefinitionKind, next);
 }
 
-async function fail(context: Context, migration: Migration, errorText: string): Promise<void> {
+async function markFailed(context: Context, migration: Migration, errorText: string): Promise<void> {
   const definition = await findDefinition(context, migration);
   if (definition !== undefined) await setDefinitionMigrationState(context, definition, "Failed", errorText);
   await setMigrationState(context, migration, "Failed", `${errorText}. To try again, create a new migration`);

@@ -13,8 +13,8 @@ test("renewal is due after two thirds of the lifetime, or after half if the life
 
 test("renewal is postponed rather than dropping a reachable host that fails validation", () => {
   const current = { certificate: "", key: "", names: ["a", "b"], notBeforeMs: 0, notAfterMs: 90 * dayMs };
-  const order = (hosts: string[], host: string, isUnreachable: boolean, day: number) =>
-    hostsToOrder(hosts, [{ host, isUnreachable }], current, day >= 60, day * dayMs);
+  const order = (hosts: string[], failingHost: string, isUnreachable: boolean, day: number) =>
+    hostsToOrder(hosts, [{ host: failingHost, isUnreachable }], current, day >= 60, day * dayMs);
   expect(order(["a", "b"], "b", false, 61)).toEqual([]);
   expect(order(["a", "b"], "b", false, 68)).toEqual(["a"]);
   expect(order(["a", "b"], "b", true, 61)).toEqual(["a"]);
@@ -27,14 +27,14 @@ test("the internal CA does not issue a wildcard that covers another namespace's 
   const tls = [{ secretName: "tls", hosts: ["*.example.com"] }];
   const ingress = ingressOf("web", { annotations: { [tlsAnnotation]: "internal" }, tls, paths: [] });
   const { namespace = "" } = ingress.metadata;
-  const issued = (host: string, sharedWith?: string[]) => {
+  const issuedHosts = (host: string, sharedWith?: string[]) => {
     const claims: HostClaim[] = [
       { namespace, host: "own.example.com", kind: "route", since: "" },
       { namespace: "other", host, kind: "route", since: "", sharedWith },
     ];
     return [...certificateSpecs([ingress], new HostOwners(claims, [])).values()].flatMap(({ hosts }) => hosts);
   };
-  expect(issued("shop.example.com")).toEqual(["own.example.com"]);
-  expect(issued("shop.example.com", [namespace])).toEqual(["*.example.com"]);
-  expect(issued("a.shop.example.com")).toEqual(["*.example.com"]);
+  expect(issuedHosts("shop.example.com")).toEqual(["own.example.com"]);
+  expect(issuedHosts("shop.example.com", [namespace])).toEqual(["*.example.com"]);
+  expect(issuedHosts("a.shop.example.com")).toEqual(["*.example.com"]);
 });

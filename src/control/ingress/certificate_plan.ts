@@ -25,14 +25,14 @@ export function certificateSpecs(
   owners: HostOwners,
 ): Map<string, CertificateSpec> {
   const specs = new Map<string, CertificateSpec>();
-  const reserved = ingresses.flatMap(consoleHosts);
+  const reservedHosts = ingresses.flatMap(consoleHosts);
   for (const ingress of ingresses) {
     const mode = tlsModeOf(ingress);
     const { namespace = "" } = ingress.metadata;
     // A namespace must not get a certificate for another namespace's host. The web console's host is reserved for the
     // console's Ingress.
     const isAllowed = (host: string) =>
-      isConsoleIngress(ingress) || (!reserved.includes(host) && owners.allows(namespace, host));
+      isConsoleIngress(ingress) || (!reservedHosts.includes(host) && owners.allows(namespace, host));
     // The internal CA does not validate hosts. If a wildcard would cover another namespace's hosts, replace it with the
     // matching hosts of this namespace.
     const narrowWildcard = (host: string, issuer: TlsMode) =>
@@ -42,17 +42,17 @@ export function certificateSpecs(
     if (mode === undefined) continue;
     for (const { hosts = [], secretName = "" } of tlsOf(ingress)) {
       const key = `${namespace}/${secretName}`;
-      const before = specs.get(key);
-      const all = new Set([
-        ...(before?.hosts ?? []),
-        ...hosts.flatMap((host) => narrowWildcard(host.toLowerCase(), before?.mode ?? mode)).filter(isAllowed),
+      const existingSpec = specs.get(key);
+      const allHosts = new Set([
+        ...(existingSpec?.hosts ?? []),
+        ...hosts.flatMap((host) => narrowWildcard(host.toLowerCase(), existingSpec?.mode ?? mode)).filter(isAllowed),
       ]);
       specs.set(key, {
         namespace,
         secretName,
-        mode: before?.mode ?? mode,
-        hosts: [...all].sort(),
-        ingresses: [...new Set([...(before?.ingresses ?? []), ingress])],
+        mode: existingSpec?.mode ?? mode,
+        hosts: [...allHosts].sort(),
+        ingresses: [...new Set([...(existingSpec?.ingresses ?? []), ingress])],
       });
     }
   }
@@ -120,8 +120,8 @@ export function secretState(
     return { owner: "user", current, renewAtMs: current === undefined ? 0 : current.notAfterMs - takeOverBeforeMs };
   }
   const isOtherCa = mode === "auto" && (annotations?.[directoryAnnotation] ?? directoryUrl) !== directoryUrl;
-  const isReplaced = current === undefined || mode !== spec.mode || isOtherCa;
-  return { owner: "wherry", current, renewAtMs: isReplaced ? 0 : renewalTimeMs(current) };
+  const needsReplacement = current === undefined || mode !== spec.mode || isOtherCa;
+  return { owner: "wherry", current, renewAtMs: needsReplacement ? 0 : renewalTimeMs(current) };
 }
 
 /** Returns the reason why Wherry must not overwrite a Secret that it did not create, or undefined if it may. */
@@ -135,8 +135,8 @@ function takeOverObstacle(
   if (type !== "kubernetes.io/tls") return `has the type ${type ?? "Opaque"}`;
   if (current === undefined) return data?.["tls.crt"] ? "holds an unusable certificate" : undefined;
   if (current.names.length === 0) return "holds a certificate without hostnames";
-  const others = current.names.filter((name) => !hosts.includes(name));
-  return others.length > 0 ? `holds a certificate that is also valid for ${others.join(", ")}` : undefined;
+  const otherNames = current.names.filter((name) => !hosts.includes(name));
+  return otherNames.length > 0 ? `holds a certificate that is also valid for ${otherNames.join(", ")}` : undefined;
 }
 
 type Validity = Pick<ServedCertificate, "notBeforeMs" | "notAfterMs">;

@@ -46,7 +46,7 @@ export async function storeCertificate(
  * Records the CA's ACME directory URL in a Secret that an older Wherry release wrote, so that a later change of CA is
  * detected.
  */
-export async function recordDirectory(
+export async function recordAcmeDirectory(
   client: Client,
   { metadata }: Observed<Secret>,
   directoryUrl: string,

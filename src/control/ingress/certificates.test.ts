@@ -10,7 +10,7 @@ import { secretText } from "./secret_data.ts";
 setDefaultTimeout(60_000);
 
 const [host, otherHost] = ["shop.example.com", "www.example.com"];
-const managed = { labels: { "wherry.io/tls": "auto" } };
+const managedMetadata = { labels: { "wherry.io/tls": "auto" } };
 
 /** Starts a cluster and a test CA. Add a host to the returned `failing` set to make its validation fail. */
 async function setUp({ hasNode = true } = {}) {
@@ -39,21 +39,21 @@ test.concurrent("issues a certificate for an annotated Ingress, and reissues it 
   const { cluster, ca } = fixture;
   await cluster.addIngress("web", [host]);
   expect(await cluster.event("web")).toBe(`web CertificateMade: for ${host}`);
-  const { pem, names } = await cluster.issued("web");
+  const { pem, names } = await cluster.waitForCertificate("web");
   expect([names, cluster.secret("web")?.type]).toEqual([[host], "kubernetes.io/tls"]);
   expect(ca.calls).toEqual(["newAccount 201", `newOrder ${host}`]);
   expect(Object.keys((await cluster.client.get(secretKind, challengeSecret)).data ?? {})).toEqual([]);
   await cluster.client.delete(secretKind, { namespace: "default", name: "web-tls" });
-  expect((await cluster.issued("web", pem)).names).toEqual([host]);
+  expect((await cluster.waitForCertificate("web", pem)).names).toEqual([host]);
 });
 
 test.concurrent("renews a certificate when a third of its lifetime remains", async () => {
   await using fixture = await setUp();
   const old = await certificateFor([host], 61);
-  await fixture.cluster.addSecret("web", old, managed);
+  await fixture.cluster.addSecret("web", old, managedMetadata);
   await fixture.cluster.addIngress("web", [host]);
-  const { pem } = await fixture.cluster.issued("web", old.certificatePem);
-  await fixture.cluster.until(() => fixture.cluster.served === pem.trim());
+  const { pem } = await fixture.cluster.waitForCertificate("web", old.certificatePem);
+  await fixture.cluster.until(() => fixture.cluster.servedCertificate === pem.trim());
   expect(fixture.orders()).toEqual([host]);
 });
 
@@ -79,7 +79,7 @@ test.concurrent("a host's back-off survives a leader change until the retry anno
   expect(await cluster.event("web CertificateRefused")).toMatch(/validation of shop.* failed: .*wherry.io\/tls-retry/);
   await cluster.client.delete(ingressKind, { namespace: "default", name: "web" });
   await cluster.addIngress("web", [otherHost]);
-  expect((await cluster.issued("web")).names).toEqual([otherHost]);
+  expect((await cluster.waitForCertificate("web")).names).toEqual([otherHost]);
 
   failing.clear();
   cluster.startLeader({ directoryUrl: ca.directoryUrl });
@@ -93,7 +93,7 @@ test.concurrent("a host's back-off survives a leader change until the retry anno
     "application/merge-patch+json",
     patch,
   );
-  expect((await cluster.issued("renamed")).names).toEqual([host]);
+  expect((await cluster.waitForCertificate("renamed")).names).toEqual([host]);
 });
 
 test.concurrent("backs off until Retry-After on a rate limit, but only briefly on a CA error", async () => {
@@ -118,7 +118,7 @@ test.concurrent("a stalled order does not delay other certificates", async () =>
   await fixture.cluster.until(() => fixture.orders().length > 0);
   await fixture.cluster.addIngress("later", [otherHost]);
   await fixture.cluster.addIngress("inner", ["inner.home.arpa"], "internal");
-  await Promise.all([fixture.cluster.issued("later"), fixture.cluster.issued("inner")]);
+  await Promise.all([fixture.cluster.waitForCertificate("later"), fixture.cluster.waitForCertificate("inner")]);
   expect(fixture.cluster.events.filter((event) => event.startsWith("lost"))).toEqual([]);
 });
 
@@ -129,9 +129,9 @@ test.concurrent("a failing host does not block the other hosts of the same Secre
   const old = await certificateFor(hosts, 70);
   cluster.dns.set("gone.example.com", []);
   fixture.failing.add(otherHost);
-  await cluster.addSecret("web", old, managed);
+  await cluster.addSecret("web", old, managedMetadata);
   await cluster.addIngress("web", hosts);
-  expect((await cluster.issued("web", old.certificatePem)).names).toEqual([host]);
+  expect((await cluster.waitForCertificate("web", old.certificatePem)).names).toEqual([host]);
   expect(fixture.orders()).toEqual([`${host},${otherHost}`, host]);
   expect(await cluster.event("web CertificateWaits")).toContain("gone.example.com has no address in DNS");
 });
@@ -144,7 +144,7 @@ test.concurrent("takes over a user's Secret only shortly before its certificate 
   await cluster.addSecret("fresh", await certificateFor([host], 1));
   await cluster.addSecret("shared", await certificateFor(["*.example.com"], 89));
   for (const name of ["expiring", "fresh", "shared"]) await cluster.addIngress(name, [host]);
-  await cluster.issued("expiring", expiring.certificatePem);
+  await cluster.waitForCertificate("expiring", expiring.certificatePem);
   const previous = ["previous.crt", "previous.key"].map((key) => secretText(cluster.secret("expiring"), key));
   expect(previous).toEqual([expiring.certificatePem, expiring.privateKeyPem]);
   expect(await cluster.event("fresh")).toContain("CertificateKept: Secret fresh-tls was not issued by Wherry");
@@ -156,9 +156,9 @@ test.concurrent("certificates are reissued when the CA changes", async () => {
   await using fixture = await setUp();
   await using production = await fixture.startCa();
   await fixture.cluster.addIngress("web", [host]);
-  const staging = await fixture.cluster.issued("web");
+  const staging = await fixture.cluster.waitForCertificate("web");
   fixture.cluster.startLeader({ directoryUrl: production.directoryUrl });
-  const { pem } = await fixture.cluster.issued("web", staging.pem);
+  const { pem } = await fixture.cluster.waitForCertificate("web", staging.pem);
   expect(await pki.isIssuedBy(pem, production.caPem)).toBe(true);
 });
 
@@ -167,11 +167,11 @@ test.concurrent("reissues a certificate from an older Wherry release only if the
   const { cluster, ca } = fixture;
   const [known, unknown] = [await certificateFor([host], 1), await certificateFor([otherHost], 1)];
   ca.renewalInfo = (id) => (id === certificateId(unknown.certificatePem) ? 404 : new Date("2100-01-01"));
-  await cluster.addSecret("known", known, managed);
-  await cluster.addSecret("unknown", unknown, managed);
+  await cluster.addSecret("known", known, managedMetadata);
+  await cluster.addSecret("unknown", unknown, managedMetadata);
   await cluster.addIngress("known", [host]);
   await cluster.addIngress("unknown", [otherHost]);
-  await cluster.issued("unknown", unknown.certificatePem);
+  await cluster.waitForCertificate("unknown", unknown.certificatePem);
   await cluster.until(
     () => cluster.secret("known")?.metadata.annotations?.["wherry.io/acme-directory"] === ca.directoryUrl,
   );
@@ -183,13 +183,16 @@ test.concurrent("renews a certificate early, and only once, if the CA advises it
   const { cluster, ca } = fixture;
   const revoked = await certificateFor([host], 1);
   ca.renewalInfo = () => new Date(0);
-  await cluster.addSecret("web", revoked, { ...managed, annotations: { "wherry.io/acme-directory": ca.directoryUrl } });
+  await cluster.addSecret("web", revoked, {
+    ...managedMetadata,
+    annotations: { "wherry.io/acme-directory": ca.directoryUrl },
+  });
   await cluster.addIngress("web", [host]);
-  await cluster.issued("web", revoked.certificatePem);
+  await cluster.waitForCertificate("web", revoked.certificatePem);
   ca.renewalInfo = (id) =>
     id === certificateId(secretText(cluster.secret("web"), "tls.crt") ?? "") ? new Date(0) : 503;
   await cluster.addIngress("later", [otherHost]);
-  await cluster.issued("later");
+  await cluster.waitForCertificate("later");
   expect(fixture.orders()).toEqual([`${host} replaces ${certificateId(revoked.certificatePem)}`, otherHost]);
 });
 
@@ -201,7 +204,7 @@ test.concurrent("orders a certificate unless the host's AAAA record points to an
   cluster.dns.set("wrong.example.com", [nodeAddress, "2001:db8::2"]);
   cluster.dns.set("silent.example.com", [nodeAddress, "2001:db8::3"]);
   for (const name of ["only", "wrong", "silent"]) await cluster.addIngress(name, [`${name}.example.com`]);
-  await Promise.all([cluster.issued("only"), cluster.issued("silent")]);
+  await Promise.all([cluster.waitForCertificate("only"), cluster.waitForCertificate("silent")]);
   expect(await cluster.event("wrong")).toContain(
     "the AAAA record of wrong.example.com (2001:db8::2) points to another server",
   );

@@ -27,9 +27,9 @@ export const dayMs = 86_400_000;
 
 /** A certificate for `hosts` that was issued `ageDays` ago. */
 export async function certificateFor(hosts: readonly string[], ageDays: number, validDays = 90): Promise<KeyPair> {
-  const past = realPki({ ...realClock, now: () => realClock.now() - ageDays * dayMs }, realRandom);
-  const ca = await past.createCa("Earlier CA", 3650);
-  return past.issue(ca, { commonName: hosts[0] ?? "", dnsNames: hosts, usages: ["server"], validDays });
+  const pastPki = realPki({ ...realClock, now: () => realClock.now() - ageDays * dayMs }, realRandom);
+  const ca = await pastPki.createCa("Earlier CA", 3650);
+  return pastPki.issue(ca, { commonName: hosts[0] ?? "", dnsNames: hosts, usages: ["server"], validDays });
 }
 
 /**
@@ -71,13 +71,13 @@ export class CertificateCluster implements Disposable {
 
   /** Returns the fixed response body that the node serves for a host and path, such as an ACME challenge response. */
   responseTo(host: string, path: string): string | undefined {
-    const plain = this.#routes.current().http.listeners.find(({ port }) => port === 80);
-    const filter = routeFor(plain?.hosts ?? [], host, path)?.filters?.[0];
+    const httpListener = this.#routes.current().http.listeners.find(({ port }) => port === 80);
+    const filter = routeFor(httpListener?.hosts ?? [], host, path)?.filters?.[0];
     return filter?.type === "answer" ? filter.body : undefined;
   }
 
   /** The PEM of the first certificate that the node serves. */
-  get served(): string | undefined {
+  get servedCertificate(): string | undefined {
     return this.#routes.current().http.certificates[0]?.certificate;
   }
 
@@ -126,7 +126,10 @@ export class CertificateCluster implements Disposable {
   }
 
   /** Waits until the Ingress `name` has a certificate other than `previous`. */
-  async issued(name: string, previous?: string): Promise<{ readonly pem: string; readonly names: readonly string[] }> {
+  async waitForCertificate(
+    name: string,
+    previous?: string,
+  ): Promise<{ readonly pem: string; readonly names: readonly string[] }> {
     return this.until(() => {
       const secret = this.secret(name);
       const [pem, found] = [secretText(secret, "tls.crt"), secret && certificateIn(secret)];

@@ -3,7 +3,7 @@
 import { internalCaConfigMap, type TlsMode } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
-import { servedIngresses } from "../../ingress/ingress_classes.ts";
+import { createServingCheck } from "../../ingress/ingress_classes.ts";
 import { NamedSecrets } from "../../ingress/named_secrets.ts";
 import { oversizedIngresses } from "../../ingress/owners/namespace_limits.ts";
 import { ObservedHosts } from "../../ingress/owners/observed_hosts.ts";
@@ -44,11 +44,11 @@ export async function runCertificates(
   const enqueueAll = () => {
     // Wait for the caches to sync, because a host could otherwise appear to have no owner.
     if (!isSynced) return;
-    const servingOf = servedIngresses(classes.list());
-    const served = ingresses.list().filter((ingress) => servingOf(ingress) !== undefined);
-    const oversized = oversizedIngresses(served);
+    const servingOf = createServingCheck(classes.list());
+    const servedList = ingresses.list().filter((ingress) => servingOf(ingress) !== undefined);
+    const oversized = oversizedIngresses(servedList);
     specs = certificateSpecs(
-      served.filter((ingress) => !oversized.has(ingress)),
+      servedList.filter((ingress) => !oversized.has(ingress)),
       hosts.owners(),
     );
     for (const [key, { mode, namespace, secretName }] of specs) {
@@ -80,16 +80,16 @@ export async function runCertificates(
       events.reportState(spec, "Warning", "CertificateNotManaged", message);
       return eventRepeatMs;
     }
-    const leftMs = state.renewAtMs - clock.now();
-    const isCurrent = leftMs > 0 && uncoveredHosts(state.current, spec.hosts).length === 0;
+    const untilRenewalMs = state.renewAtMs - clock.now();
+    const isCurrent = untilRenewalMs > 0 && uncoveredHosts(state.current, spec.hosts).length === 0;
     if (state.owner === "user" && isCurrent) {
       const date = new Date(state.renewAtMs).toISOString().slice(0, 10);
       const message = `Secret ${spec.secretName} was not issued by Wherry. Its certificate is served until Wherry replaces it on ${date}. Delete the Secret to replace it now`;
       events.reportState(spec, "Normal", "CertificateKept", message);
-      return Math.min(leftMs, eventRepeatMs);
+      return Math.min(untilRenewalMs, eventRepeatMs);
     }
     if (spec.mode === "auto") return acme.sync(spec, secret, state);
-    if (isCurrent) return leftMs;
+    if (isCurrent) return untilRenewalMs;
     await storeCertificate(
       client,
       spec,

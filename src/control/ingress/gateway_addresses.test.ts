@@ -11,7 +11,7 @@ import { testCluster } from "../cluster.test_support.ts";
 import { controllerReference } from "../ownership.ts";
 import { runIngressController } from "./ingress_controller.ts";
 
-const merge = "application/merge-patch+json";
+const mergePatch = "application/merge-patch+json";
 
 test("with an address pool, each Gateway gets a dedicated address and node port", () =>
   simulate(1, async (sim) => {
@@ -42,9 +42,9 @@ test("with an address pool, each Gateway gets a dedicated address and node port"
 
     // Simulates the API server and the load balancer controller.
     const ports = service.spec.ports?.map((port) => ({ ...port, nodePort: 30_080 }));
-    await client.patch(serviceKind, service.metadata, merge, { spec: { ports } });
+    await client.patch(serviceKind, service.metadata, mergePatch, { spec: { ports } });
     const status = { loadBalancer: { ingress: [{ ip: "192.0.2.100" }] } };
-    await client.patch(serviceKind, service.metadata, merge, { status }, { subresource: "status" });
+    await client.patch(serviceKind, service.metadata, mergePatch, { status }, { subresource: "status" });
     await clock.advance(2000);
     const { addresses } = (await clock.complete(client.get(gatewayKind, gateway), 100)).status;
     expect(addresses).toEqual([{ type: "IPAddress", value: "192.0.2.100" }]);
@@ -63,11 +63,11 @@ test("deletes the leftover Services of Wherry's Gateways if the address pool has
         metadata: { namespace: "default", name },
         spec: { gatewayClassName, listeners: [{ name: "http", port: 80, protocol: "HTTP" }] },
       });
-    const [wherryGateway, foreign] = [await gatewayOf("own"), await gatewayOf("foreign", "other")];
+    const [wherryGateway, foreignGateway] = [await gatewayOf("own"), await gatewayOf("foreign", "other")];
     const userServiceName = gatewayServiceName(await gatewayOf("unowned"));
     for (const metadata of [
       { name: gatewayServiceName(wherryGateway), ownerReferences: [controllerReference(wherryGateway)] },
-      { name: gatewayServiceName(foreign), ownerReferences: [controllerReference(foreign)] },
+      { name: gatewayServiceName(foreignGateway), ownerReferences: [controllerReference(foreignGateway)] },
       { name: userServiceName },
     ])
       await client.create(serviceKind, {
@@ -77,5 +77,5 @@ test("deletes the leftover Services of Wherry's Gateways if the address pool has
     cluster.run(runIngressController);
     await clock.advance(2000);
     const names = services.list().map(({ metadata }) => metadata.name);
-    expect(names.sort()).toEqual([gatewayServiceName(foreign), userServiceName]);
+    expect(names.sort()).toEqual([gatewayServiceName(foreignGateway), userServiceName]);
   }));

@@ -52,19 +52,19 @@ function servicePort({ port, transport }: Pick<GatewayPort, "port" | "transport"
  * proxy listens on the Service's node ports, or forwards them to a route's backends.
  */
 function gatewayService({ gateway, ports }: GatewayReport): Service {
-  const requested = gateway.spec.addresses?.find(
+  const requestedAddress = gateway.spec.addresses?.find(
     ({ type = "IPAddress", value }) => type === "IPAddress" && value,
   )?.value;
   // Include the ports of all listeners, because a Service needs a port even if no listener is accepted.
-  const declared = gateway.spec.listeners.map(
+  const listenerPorts = gateway.spec.listeners.map(
     ({ port, protocol }) => ({ port, transport: protocol === "UDP" ? protocol : "TCP" }) as const,
   );
-  const unique = new Map([...declared, ...ports].map(servicePort).map((port) => [port.name, port]));
+  const portsByName = new Map([...listenerPorts, ...ports].map(servicePort).map((port) => [port.name, port]));
   return {
     metadata: serviceMetadata(
       gateway,
       gatewayServiceName(gateway),
-      requested ? { [requestedAddressAnnotation]: requested } : {},
+      requestedAddress ? { [requestedAddressAnnotation]: requestedAddress } : {},
     ),
     spec: {
       type: "LoadBalancer",
@@ -72,7 +72,7 @@ function gatewayService({ gateway, ports }: GatewayReport): Service {
       externalTrafficPolicy: "Local",
       // TCP comes first, because nodes that run an earlier release use the first Service port that matches a listener's
       // port number.
-      ports: [...unique.values()].sort((a, b) => a.port - b.port || (a.protocol < b.protocol ? -1 : 1)),
+      ports: [...portsByName.values()].sort((a, b) => a.port - b.port || (a.protocol < b.protocol ? -1 : 1)),
     },
   };
 }
@@ -155,7 +155,7 @@ export function unusedPortServices(
   services: readonly Observed<Service>[],
   ports: readonly GatewayPort[],
 ): Observed<Service>[] {
-  const used = new Set(
+  const usedServiceKeys = new Set(
     ports.map(
       ({ gateway, port, transport }) => `${gateway.metadata.namespace}/${portServiceName(gateway, port, transport)}`,
     ),
@@ -164,7 +164,7 @@ export function unusedPortServices(
     ({ metadata: { namespace, name, labels, ownerReferences } }) =>
       labels?.[managedBy.key] === managedBy.value &&
       ownerReferences?.some(({ kind, controller }) => kind === "Gateway" && controller) &&
-      !used.has(`${namespace}/${name}`),
+      !usedServiceKeys.has(`${namespace}/${name}`),
   );
 }
 
@@ -192,9 +192,9 @@ export function poolServices(
 function ensureService(client: Client, desired: Service): Promise<Observed<Service>> {
   return ensureObject(client, serviceKind, desired, (existing) => {
     const { labels = {}, annotations = {} } = existing.metadata;
-    const copied = new Set([copiedKeysAnnotation, ...(annotations[copiedKeysAnnotation]?.split(",") ?? [])]);
+    const copiedKeys = new Set([copiedKeysAnnotation, ...(annotations[copiedKeysAnnotation]?.split(",") ?? [])]);
     const withoutCopiedKeys = (map: Readonly<Record<string, string>>) =>
-      Object.fromEntries(Object.entries(map).filter(([key]) => !copied.has(key)));
+      Object.fromEntries(Object.entries(map).filter(([key]) => !copiedKeys.has(key)));
     const metadata = {
       labels: { ...withoutCopiedKeys(labels), ...desired.metadata?.labels },
       annotations: { ...withoutCopiedKeys(annotations), ...desired.metadata?.annotations },

@@ -11,7 +11,7 @@ import { runLoadBalancerController } from "../services/load_balancer.ts";
 import { HttpPorts } from "./http_ports.ts";
 import { runIngressController } from "./ingress_controller.ts";
 
-const merge = "application/merge-patch+json";
+const mergePatchType = "application/merge-patch+json";
 const listenersOf = (ports: readonly string[]) =>
   ports.map((name) => ({ name, protocol: name.split("-")[0] ?? "", port: Number(name.split("-")[1]) }));
 
@@ -43,23 +43,23 @@ test("a listener is Programmed only if its port is not already in use", () =>
         runLoadBalancerController({ ...context, httpPorts, loadBalancer: { serverPorts: [6443] } }, signal),
       ]);
     });
-    const create = async (namespace: string, ...ports: string[]) => {
+    const createGateway = async (namespace: string, ...ports: string[]) => {
       const spec = { gatewayClassName: "wherry", listeners: listenersOf(ports) };
       await client.create(gatewayKind, { metadata: { namespace, name: "edge" }, spec });
       await clock.advance(3000);
     };
-    const programmed = (namespace: string) =>
+    const programmedListeners = (namespace: string) =>
       gateways
         .get(namespace, "edge")
         ?.status.listeners?.flatMap(({ name, conditions }) =>
           conditions.some(({ type, status }) => type === "Programmed" && status === "True") ? name : [],
         );
 
-    await create("older", "HTTP-81");
-    await create("first", "TCP-5432", "TCP-7000", "TCP-22", "UDP-53", "TCP-6443", "HTTP-8080");
-    expect(programmed("first")).toEqual(["TCP-5432", "TCP-7000"]);
-    await create("second", "TCP-5432", "UDP-5432", "HTTP-7000", "TCP-81", "HTTP-6443");
-    expect(programmed("second")).toEqual(["UDP-5432"]);
+    await createGateway("older", "HTTP-81");
+    await createGateway("first", "TCP-5432", "TCP-7000", "TCP-22", "UDP-53", "TCP-6443", "HTTP-8080");
+    expect(programmedListeners("first")).toEqual(["TCP-5432", "TCP-7000"]);
+    await createGateway("second", "TCP-5432", "UDP-5432", "HTTP-7000", "TCP-81", "HTTP-6443");
+    expect(programmedListeners("second")).toEqual(["UDP-5432"]);
     expect(gateways.get("second", "edge")?.status.listeners?.[0]?.conditions[0]).toMatchObject({
       reason: "PortUnavailable",
       message: expect.stringContaining('namespace "first"'),
@@ -67,21 +67,23 @@ test("a listener is Programmed only if its port is not already in use", () =>
 
     // If an older Gateway adds the port later, the Gateway that already has the port keeps it.
     const setListeners = async (namespace: string, ...ports: string[]) => {
-      await client.patch(gatewayKind, { namespace, name: "edge" }, merge, { spec: { listeners: listenersOf(ports) } });
+      await client.patch(gatewayKind, { namespace, name: "edge" }, mergePatchType, {
+        spec: { listeners: listenersOf(ports) },
+      });
       await clock.advance(3000);
     };
     await setListeners("older", "HTTP-81", "UDP-5432");
-    expect([programmed("older"), programmed("second")]).toEqual([["HTTP-81"], ["UDP-5432"]]);
+    expect([programmedListeners("older"), programmedListeners("second")]).toEqual([["HTTP-81"], ["UDP-5432"]]);
 
     await setListeners("first", "HTTP-8080");
     expect(services.list("first")).toEqual([]);
-    expect(programmed("second")).toEqual(["TCP-5432", "UDP-5432", "HTTP-7000"]);
+    expect(programmedListeners("second")).toEqual(["TCP-5432", "UDP-5432", "HTTP-7000"]);
 
     // Without a load balancer address pool, a TCP or UDP listener cannot be restricted to one address, so its port is
     // closed.
     const spec = { addresses: [{ value: "192.0.2.1" }] };
-    await client.patch(gatewayKind, { namespace: "second", name: "edge" }, merge, { spec });
+    await client.patch(gatewayKind, { namespace: "second", name: "edge" }, mergePatchType, { spec });
     await clock.advance(3000);
-    expect(programmed("second")).toEqual(["HTTP-7000"]);
+    expect(programmedListeners("second")).toEqual(["HTTP-7000"]);
     expect(services.list("second")).toEqual([]);
   }));

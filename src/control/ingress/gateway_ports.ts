@@ -30,8 +30,8 @@ export interface GatewayPortsView {
   readonly serviceErrors: ReadonlyMap<string, string>;
 }
 
-const unavailable = (message: string): PortProblem => ({ state: "unavailable", message });
-const pending = (message: string): PortProblem => ({ state: "pending", message });
+const unavailableProblem = (message: string): PortProblem => ({ state: "unavailable", message });
+const pendingProblem = (message: string): PortProblem => ({ state: "pending", message });
 
 /**
  * Returns "NAMESPACE/NAME" of the Service that exposes the port, or undefined if the ingress proxy listens on the port
@@ -56,7 +56,7 @@ export class GatewayPorts {
   readonly #view: GatewayPortsView;
   readonly #services: ReadonlyMap<string | undefined, Observed<Service>>;
   /** The ready nodes that run the ingress proxy. */
-  readonly #nodes: readonly Observed<Node>[];
+  readonly #proxyNodes: readonly Observed<Node>[];
   /** The reserved host ports that are recorded on the `kubernetes` Service. See held_ports.ts. */
   readonly #reservedPorts: ReadonlySet<string> | undefined;
 
@@ -65,7 +65,7 @@ export class GatewayPorts {
     this.#services = new Map(
       view.services.map((entry) => [`${entry.metadata.namespace}/${entry.metadata.name}`, entry]),
     );
-    this.#nodes = view.nodes.filter(
+    this.#proxyNodes = view.nodes.filter(
       ({ status: { conditions = [] } }) =>
         conditions.some(({ type }) => type === ingressReady) &&
         conditions.some(({ type, status }) => type === "Ready" && status === "True"),
@@ -77,7 +77,8 @@ export class GatewayPorts {
   problem(port: GatewayPort): PortProblem | undefined {
     if (this.#view.hasAddressPool || !needsAddressPool(port)) return this.#portProblem(port);
     const cause = "without --load-balancer-pool, spec.addresses cannot restrict a port to some of the nodes' addresses";
-    if (port.nodePort === undefined) return unavailable(`${cause}: remove spec.addresses to open the port on all`);
+    if (port.nodePort === undefined)
+      return unavailableProblem(`${cause}: remove spec.addresses to open the port on all`);
     // Earlier Wherry releases served HTTP listeners despite spec.addresses, so keep serving them and only report the
     // problem.
     return this.#portProblem(port) ?? { state: "partial", message: `${cause}, so this port is open on all` };
@@ -87,17 +88,20 @@ export class GatewayPorts {
     const { nodePort } = port;
     const serviceProblem = this.#serviceProblem(port);
     if (serviceProblem !== undefined) return serviceProblem;
-    if (this.#nodes.length === 0) return pending("no ready node runs the ingress proxy");
+    if (this.#proxyNodes.length === 0) return pendingProblem("no ready node runs the ingress proxy");
     if (nodePort === undefined) return this.#view.hasAddressPool ? undefined : this.#coverageProblem(port);
     const portUser = this.#describePortUser(port, portName({ port: nodePort }));
     if (portUser !== undefined)
-      return unavailable(`port ${nodePort} of the nodes is taken by ${portUser}: choose another port`);
-    const problems = this.#nodes.flatMap((node) => {
+      return unavailableProblem(`port ${nodePort} of the nodes is taken by ${portUser}: choose another port`);
+    const problems = this.#proxyNodes.flatMap((node) => {
       const problem = unavailablePorts(node).get(nodePort) ?? this.#hostPortProblem(node, nodePort);
       return problem === undefined ? [] : `on node ${node.metadata.name} ${problem}`;
     });
     if (problems.length === 0) return undefined;
-    return { state: problems.length < this.#nodes.length ? "partial" : "unavailable", message: problems.join("; ") };
+    return {
+      state: problems.length < this.#proxyNodes.length ? "partial" : "unavailable",
+      message: problems.join("; "),
+    };
   }
 
   /** Returns the Gateway's addresses, sorted. */
@@ -106,10 +110,12 @@ export class GatewayPorts {
       const service = this.#services.get(`${gateway.metadata.namespace}/${gatewayServiceName(gateway)}`);
       return service === undefined ? [] : addressesOf(service);
     }
-    const forwarded = ports.filter(({ nodePort }) => nodePort === undefined);
+    const forwardedPorts = ports.filter(({ nodePort }) => nodePort === undefined);
     const proxyAddresses =
-      forwarded.length > 0 && forwarded.length === ports.length ? [] : servingAddresses(this.#view.nodes);
-    return [...new Set([...proxyAddresses, ...forwarded.flatMap((port) => this.#forwardingAddresses(port))])].sort();
+      forwardedPorts.length > 0 && forwardedPorts.length === ports.length ? [] : servingAddresses(this.#view.nodes);
+    return [
+      ...new Set([...proxyAddresses, ...forwardedPorts.flatMap((port) => this.#forwardingAddresses(port))]),
+    ].sort();
   }
 
   #serviceProblem(port: GatewayPort): PortProblem | undefined {
@@ -119,26 +125,28 @@ export class GatewayPorts {
     const name = portName({ port: port.port, protocol: port.transport });
     if (service !== undefined && publishedPortsOf(service).some((entry) => portName(entry) === name)) return undefined;
     const error = this.#view.serviceErrors.get(key);
-    if (error !== undefined) return pending(`cannot write the Service ${key}: ${error}`);
+    if (error !== undefined) return pendingProblem(`cannot write the Service ${key}: ${error}`);
     const condition = service?.status.conditions?.find(
       ({ type, status }) => type === "AddressAssigned" && status === "False",
     );
-    if (condition?.reason === "PortTaken") return unavailable(`${condition.message}: choose another port`);
-    return pending(condition?.message ?? `waiting for the LoadBalancer Service ${key} to get an address`);
+    if (condition?.reason === "PortTaken") return unavailableProblem(`${condition.message}: choose another port`);
+    return pendingProblem(condition?.message ?? `waiting for the LoadBalancer Service ${key} to get an address`);
   }
 
   /** The Service's addresses, except those of nodes that do not serve Gateways. */
   #forwardingAddresses(port: GatewayPort): string[] {
     const service = this.#services.get(serviceKeyOf(port, false));
-    const others = this.#view.nodes.filter((node) => !this.#nodes.includes(node)).flatMap(nodeAddresses);
-    return service === undefined ? [] : addressesOf(service).filter((address) => !others.includes(address));
+    const excludedAddresses = this.#view.nodes
+      .filter((node) => !this.#proxyNodes.includes(node))
+      .flatMap(nodeAddresses);
+    return service === undefined ? [] : addressesOf(service).filter((address) => !excludedAddresses.includes(address));
   }
 
   /** Returns a problem if a forwarded TCP or UDP port is not open on every node that serves Gateways. */
   #coverageProblem(port: GatewayPort): PortProblem | undefined {
     const addresses = this.#forwardingAddresses(port);
-    if (addresses.length === 0) return pending("no node that runs the ingress proxy has the port");
-    const isEverywhere = servingAddresses(this.#nodes).every((address) => addresses.includes(address));
+    if (addresses.length === 0) return pendingProblem("no node that runs the ingress proxy has the port");
+    const isEverywhere = servingAddresses(this.#proxyNodes).every((address) => addresses.includes(address));
     return isEverywhere ? undefined : { state: "partial", message: `the port is open only on ${addresses.join(", ")}` };
   }
 
@@ -147,13 +155,13 @@ export class GatewayPorts {
     // Ports 80 and 443 are exempt. Agent nodes serve Ingresses there even if the API server uses one of these ports,
     // and server nodes report the conflict themselves.
     if (this.#reservedPorts?.has(port) && port !== "443/TCP" && port !== "80/TCP") return "the Wherry server";
-    const entries = [port, ...this.#nodes.flatMap(nodeAddresses).map((address) => frontendName(address, port))];
+    const entries = [port, ...this.#proxyNodes.flatMap(nodeAddresses).map((address) => frontendName(address, port))];
     const portUser = this.#view.services.find((service) => {
       const { namespace, name } = service.metadata;
       if (isApiService(service) || (namespace === gateway.metadata.namespace && name === gatewayServiceName(gateway)))
         return false;
-      const held = heldPortsOf(service);
-      if (entries.some((entry) => held?.has(entry))) return true;
+      const heldPorts = heldPortsOf(service);
+      if (entries.some((entry) => heldPorts?.has(entry))) return true;
       return nodePortsOf(service).includes(port) && !isHeldForHttp(this.#reservedPorts, port, namespace);
     });
     return portUser && `a Service in namespace "${portUser.metadata.namespace}"`;

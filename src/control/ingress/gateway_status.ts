@@ -8,7 +8,12 @@ import {
   withRemark,
 } from "../../ingress/gateway/gateway_objects.ts";
 import type { RouteReport } from "../../ingress/gateway/placement.ts";
-import { type GatewayReport, insecureValidation, isTrue, type ListenerReport } from "../../ingress/gateway/reports.ts";
+import {
+  type GatewayReport,
+  insecureValidationType,
+  isTrue,
+  type ListenerReport,
+} from "../../ingress/gateway/reports.ts";
 import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts";
 import type { Gateway, GatewayListenerStatus } from "../../kinds/gateway/gateway.ts";
 import type { GatewayClass } from "../../kinds/gateway/gateway_class.ts";
@@ -26,16 +31,16 @@ type Conditions = readonly DeepReadonly<Condition>[];
  */
 function conditionsOf(
   desired: readonly GatewayCondition[],
-  before: Conditions,
+  existing: Conditions,
   generation: number | bigint,
   nowMs: number,
 ): DeepReadonly<Condition>[] {
   const updated = desired.map((condition) => {
-    const old = before.find(({ type }) => type === condition.type);
+    const old = existing.find(({ type }) => type === condition.type);
     const lastTransitionTime = old?.status === condition.status ? old.lastTransitionTime : rfc3339(nowMs);
     return { ...condition, lastTransitionTime, observedGeneration: Number(generation) };
   });
-  return [...updated, ...before.filter(({ type }) => !desired.some((condition) => condition.type === type))];
+  return [...updated, ...existing.filter(({ type }) => !desired.some((condition) => condition.type === type))];
 }
 
 /**
@@ -123,12 +128,12 @@ function addressProblem({ spec }: Observed<Gateway>, addresses: readonly string[
 
 function listenerStatuses(
   listeners: readonly ListenerReport[],
-  before: readonly DeepReadonly<GatewayListenerStatus>[] | undefined,
+  existing: readonly DeepReadonly<GatewayListenerStatus>[] | undefined,
   generation: number | bigint,
   nowMs: number,
 ) {
   return listeners.map(({ conditions: desired, ...listener }) => {
-    const old = before?.find(({ name }) => name === listener.name);
+    const old = existing?.find(({ name }) => name === listener.name);
     return { ...listener, conditions: conditionsOf(desired, old?.conditions ?? [], generation, nowMs) };
   });
 }
@@ -141,16 +146,16 @@ export function gatewayStatus(
   const { metadata, status } = gateway;
   const generation = metadata.generation ?? 0;
   const problem = addressProblem(gateway, addresses);
-  const all = desired.map((entry) =>
+  const finalConditions = desired.map((entry) =>
     entry.type === "Programmed" && entry.reason !== "Invalid" ? (problem ?? entry) : entry,
   );
-  const isCurrent = ({ type }: DeepReadonly<Condition>) =>
-    type !== insecureValidation || isTrue({ conditions: desired }, type);
+  const stillApplies = ({ type }: DeepReadonly<Condition>) =>
+    type !== insecureValidationType || isTrue({ conditions: desired }, type);
   return {
     ...status,
     // The CRD allows at most 16 addresses.
     addresses: addresses.slice(0, 16).map((value) => ({ type: "IPAddress", value })),
-    conditions: conditionsOf(all, status?.conditions?.filter(isCurrent) ?? [], generation, nowMs),
+    conditions: conditionsOf(finalConditions, status?.conditions?.filter(stillApplies) ?? [], generation, nowMs),
     listeners: listenerStatuses(listeners, status?.listeners, generation, nowMs),
     // Omit attachedListenerSets if the Gateway does not use ListenerSets. An older CRD would prune the field, and the
     // status would then be rewritten forever.
@@ -180,15 +185,15 @@ export function routeStatus(
   { route, parents }: RouteReport,
   nowMs: number,
 ): DeepReadonly<Route<unknown>["status"]> | undefined {
-  const before = route.status?.parents ?? [];
-  if (parents.length === 0 && !before.some(isWherryEntry)) return undefined;
+  const existing = route.status?.parents ?? [];
+  if (parents.length === 0 && !existing.some(isWherryEntry)) return undefined;
   const updated = parents.map(({ parentRef, conditions: desired }) => {
     const key = keyOf(parentRef);
-    const old = before.find((entry) => isWherryEntry(entry) && keyOf(entry.parentRef) === key);
+    const old = existing.find((entry) => isWherryEntry(entry) && keyOf(entry.parentRef) === key);
     const conditions = conditionsOf(desired, old?.conditions ?? [], route.metadata.generation ?? 0, nowMs);
     return { parentRef, controllerName: gatewayController, conditions };
   });
-  return { ...route.status, parents: [...before.filter((entry) => !isWherryEntry(entry)), ...updated] };
+  return { ...route.status, parents: [...existing.filter((entry) => !isWherryEntry(entry)), ...updated] };
 }
 
 /** Returns the policy's new status, or undefined if Wherry has no entries to add or remove. */
@@ -196,8 +201,8 @@ export function policyStatus(
   { policy, ancestors }: PolicyReport,
   nowMs: number,
 ): DeepReadonly<BackendTLSPolicy["status"]> | undefined {
-  const before = policy.status?.ancestors ?? [];
-  if (ancestors.length === 0 && !before.some(isWherryEntry)) return undefined;
+  const existing = policy.status?.ancestors ?? [];
+  if (ancestors.length === 0 && !existing.some(isWherryEntry)) return undefined;
   const updated = ancestors.map(({ gateway: { metadata }, conditions: desired }) => {
     const ancestorRef = {
       group: gatewayGroup,
@@ -205,11 +210,11 @@ export function policyStatus(
       namespace: metadata.namespace ?? "",
       name: metadata.name,
     };
-    const old = before.find((entry) => isWherryEntry(entry) && keyOf(entry.ancestorRef) === keyOf(ancestorRef));
+    const old = existing.find((entry) => isWherryEntry(entry) && keyOf(entry.ancestorRef) === keyOf(ancestorRef));
     const conditions = conditionsOf(desired, old?.conditions ?? [], policy.metadata.generation ?? 0, nowMs);
     return { ancestorRef, controllerName: gatewayController, conditions };
   });
-  return { ...policy.status, ancestors: [...before.filter((entry) => !isWherryEntry(entry)), ...updated] };
+  return { ...policy.status, ancestors: [...existing.filter((entry) => !isWherryEntry(entry)), ...updated] };
 }
 
 function keyOf({

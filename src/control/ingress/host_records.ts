@@ -16,14 +16,14 @@ import { Failures } from "../failures.ts";
  * safe because it only delays a release.
  */
 export class HostReleases {
-  #dueMs = new Map<string, number>();
+  #releaseAtMsByHost = new Map<string, number>();
 
   /** The hosts to release now, and the time until the next one is due. */
   update(unused: ReadonlySet<string>, nowMs: number): { released: Set<string>; nextInMs: number | undefined } {
-    const dueOf = (host: string) => this.#dueMs.get(host) ?? nowMs + hostReleaseMinutes * 60_000;
-    this.#dueMs = new Map([...unused].map((host) => [host, dueOf(host)]));
-    const released = new Set([...unused].filter((host) => dueOf(host) <= nowMs));
-    const next = [...this.#dueMs.values()].filter((dueMs) => dueMs > nowMs).sort((a, b) => a - b)[0];
+    const releaseTimeOf = (host: string) => this.#releaseAtMsByHost.get(host) ?? nowMs + hostReleaseMinutes * 60_000;
+    this.#releaseAtMsByHost = new Map([...unused].map((host) => [host, releaseTimeOf(host)]));
+    const released = new Set([...unused].filter((host) => releaseTimeOf(host) <= nowMs));
+    const next = [...this.#releaseAtMsByHost.values()].filter((dueMs) => dueMs > nowMs).sort((a, b) => a - b)[0];
     return { released, nextInMs: next === undefined ? undefined : next - nowMs };
   }
 }

@@ -10,7 +10,7 @@ import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { runIngressController } from "./ingress_controller.ts";
 
-const merge = "application/merge-patch+json";
+const mergePatch = "application/merge-patch+json";
 
 function nodeOf(name: string, address: string, isReady: boolean) {
   return {
@@ -49,12 +49,12 @@ test("an Ingress lists the ready nodes' addresses until its class changes", () =
     await clock.runUntil(() => addresses() === "192.0.2.1", 1000, "the ready node's address");
     const setReady = async (name: string, address: string, isReady: boolean) => {
       const { status } = nodeOf(name, address, isReady);
-      await client.patch(nodeKind, { name }, merge, { status }, { subresource: "status" });
+      await client.patch(nodeKind, { name }, mergePatch, { status }, { subresource: "status" });
       await clock.advance(1000);
       return addresses();
     };
     const annotate = (value: string) =>
-      client.patch(ingressKind, { namespace: "default", name: "web" }, merge, {
+      client.patch(ingressKind, { namespace: "default", name: "web" }, mergePatch, {
         metadata: { annotations: { "wherry.io/addresses": value } },
       });
     const both = "192.0.2.1,192.0.2.2";
@@ -90,19 +90,19 @@ test("the built-in class neither overrides an existing default nor is re-created
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;
     await client.create(namespaceKind, { metadata: { name: "kube-system" } });
-    const isDefault = "ingressclass.kubernetes.io/is-default-class";
+    const defaultClassAnnotation = "ingressclass.kubernetes.io/is-default-class";
     const other = {
-      metadata: { name: "other", annotations: { [isDefault]: "true" } },
+      metadata: { name: "other", annotations: { [defaultClassAnnotation]: "true" } },
       spec: { controller: "x.example/y" },
     };
     await client.create(ingressClassKind, other);
-    const first = new AbortController();
-    cluster.run((context) => runIngressController(context, first.signal));
+    const firstRun = new AbortController();
+    cluster.run((context) => runIngressController(context, firstRun.signal));
     const classes = informers.of(ingressClassKind);
     await clock.runUntil(() => classes.get(undefined, "wherry") !== undefined, 1000, "the class");
-    expect(classes.get(undefined, "wherry")?.metadata.annotations?.[isDefault]).toBeUndefined();
+    expect(classes.get(undefined, "wherry")?.metadata.annotations?.[defaultClassAnnotation]).toBeUndefined();
     await clock.advance(1000);
-    first.abort();
+    firstRun.abort();
     await client.delete(ingressClassKind, { name: "wherry" });
     runIngressController(cluster, sim.signal);
     await clock.advance(5000);
@@ -122,7 +122,7 @@ test("reports an event when a change to the backend Service makes it invalid", (
     await client.create(ingressKind, { metadata, spec: { defaultBackend } });
     await clock.advance(20_000);
     expect(events.list()).toEqual([]);
-    await client.patch(serviceKind, metadata, merge, { spec: { externalName: "localhost" } });
+    await client.patch(serviceKind, metadata, mergePatch, { spec: { externalName: "localhost" } });
     await clock.runUntil(() => events.list().some(({ message }) => message?.includes("loopback")), 10_000, "the event");
   }));
 

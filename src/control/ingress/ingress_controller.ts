@@ -105,36 +105,36 @@ export async function runIngressController(context: IngressContext, signal: Abor
 
   const reconcileServices = async (gateways: readonly GatewayReport[], failures: Failures) => {
     const errors = new Map<string, string>();
-    const write = (port: GatewayPort | undefined, work: () => Promise<void>) =>
+    const writeService = (port: GatewayPort | undefined, work: () => Promise<void>) =>
       failures.attempt(() =>
         work().catch((error: unknown) => {
           errors.set((port && serviceKeyOf(port, hasAddressPool)) ?? "", describeError(error));
           throw error;
         }),
       );
-    const forwarded = hasAddressPool
+    const forwardedPorts = hasAddressPool
       ? []
       : gateways
           .flatMap((report) => report.ports)
           .filter((port) => port.nodePort === undefined && !needsAddressPool(port));
     const formerPoolServices = hasAddressPool ? [] : poolServices(services.list(), gateways);
-    for (const { metadata } of [...formerPoolServices, ...unusedPortServices(services.list(), forwarded)])
+    for (const { metadata } of [...formerPoolServices, ...unusedPortServices(services.list(), forwardedPorts)])
       await failures.attempt(() => client.delete(serviceKind, metadata));
-    for (const port of forwarded) await write(port, () => reconcilePortService(client, port));
+    for (const port of forwardedPorts) await writeService(port, () => reconcilePortService(client, port));
     for (const report of hasAddressPool ? gateways : [])
-      await write(report.ports[0], () => reconcileGatewayService(client, report, nodes.list()));
+      await writeService(report.ports[0], () => reconcileGatewayService(client, report, nodes.list()));
     serviceErrors = errors;
   };
 
   const reconcile: ControllerOptions["reconcile"] = async () => {
     if (!hasEnsuredClasses) await ensureClasses(context, classes.list());
     hasEnsuredClasses = true;
-    const hostPods = pods.list().filter(hasHostPorts);
+    const hostPortPods = pods.list().filter(hasHostPorts);
     const gatewayPorts = new GatewayPorts({
       hasAddressPool,
       services: services.list(),
       nodes: nodes.list(),
-      hostPods,
+      hostPods: hostPortPods,
       serviceErrors,
     });
     ports = gatewayPorts;
@@ -152,11 +152,11 @@ export async function runIngressController(context: IngressContext, signal: Abor
     ];
     const failures = new Failures();
     const nodeState = { addresses, portProblems };
-    const againAfterMs = await statuses.update(observed.ingresses, ingresses.list(), nodeState, failures);
+    const statusRetryMs = await statuses.update(observed.ingresses, ingresses.list(), nodeState, failures);
     await reconcileServices(observed.gateways.gateways, failures);
     await writeGatewayStatuses(context, observed.gateways, (report) => gatewayPorts.addresses(report), failures);
     failures.throwFirst();
-    return { requeueAfterMs: againAfterMs ?? resyncMs };
+    return { requeueAfterMs: statusRetryMs ?? resyncMs };
   };
 
   const releases = new HostReleases();

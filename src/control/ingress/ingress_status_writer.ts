@@ -18,10 +18,12 @@ const addressesAnnotation = "wherry.io/addresses";
  * Returns the addresses to list in the Ingress's status. If the annotation is "one", the listed address stays the same
  * for as long as its node serves Ingresses.
  */
-function listedAddresses({ metadata, status }: Observed<Ingress>, serving: readonly string[]): readonly string[] {
-  if (metadata.annotations?.[addressesAnnotation] !== "one") return serving;
-  const currentAddress = serving.find((address) => status?.loadBalancer?.ingress?.some(({ ip }) => ip === address));
-  return currentAddress === undefined ? serving.slice(0, 1) : [currentAddress];
+function listedAddresses({ metadata, status }: Observed<Ingress>, nodeAddresses: readonly string[]): readonly string[] {
+  if (metadata.annotations?.[addressesAnnotation] !== "one") return nodeAddresses;
+  const currentAddress = nodeAddresses.find((address) =>
+    status?.loadBalancer?.ingress?.some(({ ip }) => ip === address),
+  );
+  return currentAddress === undefined ? nodeAddresses.slice(0, 1) : [currentAddress];
 }
 
 function addressesProblem(ingress: Observed<Ingress>): IngressFinding[] {
@@ -37,7 +39,7 @@ export class IngressStatusWriter {
   readonly #events: EventRecorder;
   readonly #findings = new StableFindings();
   /** The UIDs of the Ingresses whose addresses this controller has written. */
-  readonly #managed = new Set<string>();
+  readonly #managedUids = new Set<string>();
   /** The UIDs of the Ingresses for which a rejection has been reported. */
   #reportedRejections = new Set<string>();
 
@@ -57,7 +59,7 @@ export class IngressStatusWriter {
       portProblems.map((message): IngressFinding => ({ ingress, type: "Warning", reason: "PortTaken", message })),
     );
     const problems = [...findings, ...portFindings, ...served.flatMap(addressesProblem)];
-    const { ready, againAfterMs } = this.#findings.settled(problems, this.#context.clock.monotonicMs());
+    const { ready, againAfterMs } = this.#findings.update(problems, this.#context.clock.monotonicMs());
     for (const { ingress, type, reason, message } of ready) this.#events.report(ingress, type, reason, message);
     const isRejection = ({ reason }: IngressFinding) => rejectionReasons.includes(reason);
     for (const { ingress } of ready.filter(isRejection)) this.#reportedRejections.add(ingress.metadata.uid);
@@ -66,16 +68,16 @@ export class IngressStatusWriter {
       if (this.#reportedRejections.has(ingress.metadata.uid) && !stillRejected.has(ingress.metadata.uid))
         this.#events.report(ingress, "Normal", rejectionEndedReason, "all hosts of this Ingress are served now");
     this.#reportedRejections = this.#reportedRejections.intersection(stillRejected);
-    const uids = new Set(served.map(({ metadata }) => metadata.uid));
+    const servedUids = new Set(served.map(({ metadata }) => metadata.uid));
     for (const ingress of served) {
-      this.#managed.add(ingress.metadata.uid);
+      this.#managedUids.add(ingress.metadata.uid);
       const listed = rejected.has(ingress.metadata.uid) ? [] : listedAddresses(ingress, addresses);
       await failures.attempt(() => this.#write(ingress, listed));
     }
     for (const ingress of allIngresses)
-      if (this.#managed.has(ingress.metadata.uid) && !uids.has(ingress.metadata.uid))
+      if (this.#managedUids.has(ingress.metadata.uid) && !servedUids.has(ingress.metadata.uid))
         await failures.attempt(() => this.#write(ingress, []));
-    if (failures.isEmpty) for (const uid of this.#managed) if (!uids.has(uid)) this.#managed.delete(uid);
+    if (failures.isEmpty) for (const uid of this.#managedUids) if (!servedUids.has(uid)) this.#managedUids.delete(uid);
     return againAfterMs;
   }
 

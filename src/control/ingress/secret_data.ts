@@ -8,7 +8,7 @@ export interface SecretRef {
   readonly name: string;
 }
 
-const merge = "application/merge-patch+json";
+const mergePatch = "application/merge-patch+json";
 
 export async function readSecret(client: Client, secretRef: SecretRef): Promise<Observed<Secret> | undefined> {
   return client.get(secretKind, secretRef).catch((error: unknown) => {
@@ -31,7 +31,7 @@ export async function mergeIntoSecret(
   const labelMetadata = labels ? { labels: { ...labels } } : {};
   for (;;) {
     try {
-      return await client.patch(secretKind, secretRef, merge, { metadata: labelMetadata, data });
+      return await client.patch(secretKind, secretRef, mergePatch, { metadata: labelMetadata, data });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }

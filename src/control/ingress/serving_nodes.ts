@@ -19,8 +19,8 @@ export function servingAddresses(nodes: readonly Observed<Node>[]): string[] {
       metadata.labels?.[excludedLabel] !== undefined
     )
       return [];
-    const ofType = (type: string) => status.addresses?.find((entry) => entry.type === type)?.address;
-    return ofType("ExternalIP") ?? ofType("InternalIP") ?? [];
+    const addressOfType = (type: string) => status.addresses?.find((entry) => entry.type === type)?.address;
+    return addressOfType("ExternalIP") ?? addressOfType("InternalIP") ?? [];
   });
   return [...new Set(addresses)].sort();
 }

@@ -33,10 +33,10 @@ test(
       const routes = new ObservedRoutes({ ...cluster, ...backends }, () => {}, sim.signal);
       const events = informers.of(eventKind);
       cluster.run(runIngressController);
-      const warned = () => events.list().filter(({ reason }) => reason === "ConfigurationTooLarge");
-      await clock.runUntil(() => warned().length === 2, 20_000, "the events");
+      const warningEvents = () => events.list().filter(({ reason }) => reason === "ConfigurationTooLarge");
+      await clock.runUntil(() => warningEvents().length === 2, 20_000, "the events");
       expect(
-        warned()
+        warningEvents()
           .map(({ involvedObject }) => involvedObject.name)
           .sort(),
       ).toEqual(["i26", "i27"]);

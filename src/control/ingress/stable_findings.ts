@@ -19,17 +19,17 @@ export class StableFindings {
    * Takes the current findings. Returns those to report now (`ready`), and the time until the next one is due
    * (`againAfterMs`).
    */
-  settled(
+  update(
     findings: readonly IngressFinding[],
     nowMs: number,
   ): { readonly ready: readonly IngressFinding[]; readonly againAfterMs: number | undefined } {
-    const present = new Set<string>();
+    const currentKeys = new Set<string>();
     const ready: IngressFinding[] = [];
     let againAfterMs: number | undefined;
     for (const finding of findings) {
       const key = JSON.stringify([finding.ingress.metadata.uid, finding.reason, finding.message]);
-      if (present.has(key)) continue;
-      present.add(key);
+      if (currentKeys.has(key)) continue;
+      currentKeys.add(key);
       let dueMs = this.#dueMs.get(key) ?? nowMs + settleMs;
       if (dueMs <= nowMs) {
         ready.push(finding);
@@ -38,7 +38,7 @@ export class StableFindings {
       this.#dueMs.set(key, dueMs);
       if (Number.isFinite(dueMs)) againAfterMs = Math.min(againAfterMs ?? dueMs - nowMs, dueMs - nowMs);
     }
-    for (const key of this.#dueMs.keys()) if (!present.has(key)) this.#dueMs.delete(key);
+    for (const key of this.#dueMs.keys()) if (!currentKeys.has(key)) this.#dueMs.delete(key);
     return { ready, againAfterMs };
   }
 }

@@ -11,9 +11,9 @@ const secondsUntilUnready = (isUnresponsive: boolean) =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     let reachable = true;
-    const probed: string[] = [];
+    const probedAddresses: string[] = [];
     const isHostUnresponsive = async (address: string) => {
-      probed.push(address);
+      probedAddresses.push(address);
       return isUnresponsive;
     };
     cluster.run((context, signal) =>
@@ -23,21 +23,27 @@ const secondsUntilUnready = (isUnresponsive: boolean) =>
     const conditions = [{ type: "Ready", status: "True" }];
     const node = await client.create(nodeKind, { metadata: { name: "a" } });
     const addresses = [{ type: "InternalIP", address: "192.0.2.11" }];
-    const type = "application/merge-patch+json";
-    await client.patch(nodeKind, node.metadata, type, { status: { conditions, addresses } }, { subresource: "status" });
+    const patchType = "application/merge-patch+json";
+    await client.patch(
+      nodeKind,
+      node.metadata,
+      patchType,
+      { status: { conditions, addresses } },
+      { subresource: "status" },
+    );
     const container = { name: "c", image: "nginx:1" };
     const pod = await client.create(podKind, {
       metadata: { namespace: "default", name: "web" },
       spec: { nodeName: "a", containers: [container] },
     });
-    await client.patch(podKind, pod.metadata, type, { status: { conditions } }, { subresource: "status" });
+    await client.patch(podKind, pod.metadata, patchType, { status: { conditions } }, { subresource: "status" });
     await clock.advance(20_000);
     expect(isPodReady(await client.get(podKind, pod.metadata))).toBe(true);
-    expect(probed).toEqual([]);
+    expect(probedAddresses).toEqual([]);
     reachable = false;
     let seconds = 0;
     for (; isPodReady(await client.get(podKind, pod.metadata)) && seconds < 60; seconds++) await clock.advance(1000);
-    expect(new Set(probed)).toEqual(new Set(["192.0.2.11"]));
+    expect(new Set(probedAddresses)).toEqual(new Set(["192.0.2.11"]));
     return seconds;
   });
 

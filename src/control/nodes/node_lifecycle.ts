@@ -19,7 +19,7 @@ const graceMs = 50_000;
  * The grace period for a server (a control plane node) that is disconnected from the other servers while its host still
  * responds. Usually the server is restarting, and its pods are still running.
  */
-const lostGraceMs = 7_000;
+const serverGraceMs = 7_000;
 /**
  * The grace period for an agent (a worker node) that is not connected to any server. It is long enough for a restart of
  * the agent, or of the server in a single-server cluster.
@@ -36,20 +36,20 @@ const lostServerPollMs = 1000;
 const leaseNamespace = "kube-node-lease";
 const heartbeatConditions = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"];
 
-const notReady = "node.kubernetes.io/not-ready";
-const unreachable = "node.kubernetes.io/unreachable";
-const unschedulable = "node.kubernetes.io/unschedulable";
-const pressures: Readonly<Record<string, string>> = {
+const notReadyTaintKey = "node.kubernetes.io/not-ready";
+const unreachableTaintKey = "node.kubernetes.io/unreachable";
+const unschedulableTaintKey = "node.kubernetes.io/unschedulable";
+const taintKeyByCondition: Readonly<Record<string, string>> = {
   MemoryPressure: "node.kubernetes.io/memory-pressure",
   DiskPressure: "node.kubernetes.io/disk-pressure",
   PIDPressure: "node.kubernetes.io/pid-pressure",
   NetworkUnavailable: "node.kubernetes.io/network-unavailable",
 };
 const managedTaintKeys: ReadonlySet<string> = new Set([
-  notReady,
-  unreachable,
-  unschedulable,
-  ...Object.values(pressures),
+  notReadyTaintKey,
+  unreachableTaintKey,
+  unschedulableTaintKey,
+  ...Object.values(taintKeyByCondition),
 ]);
 
 const conditionOf = (node: Observed<Node>, type: string) => node.status.conditions?.find((each) => each.type === type);
@@ -63,15 +63,15 @@ export function desiredTaints(node: Observed<Node>, nowMs: number): DeepReadonly
   const desired: Taint[] = [];
   const add = (key: string, ...effects: string[]) => {
     for (const effect of effects) {
-      const before = existing.find((taint) => taint.key === key && taint.effect === effect);
-      desired.push(editable(before ?? { key, effect, timeAdded: rfc3339(nowMs) }));
+      const existingTaint = existing.find((taint) => taint.key === key && taint.effect === effect);
+      desired.push(editable(existingTaint ?? { key, effect, timeAdded: rfc3339(nowMs) }));
     }
   };
   const ready = conditionOf(node, "Ready")?.status;
-  if (ready === "Unknown") add(unreachable, "NoSchedule", "NoExecute");
-  else if (ready !== "True") add(notReady, "NoSchedule", "NoExecute");
-  if (node.spec.unschedulable) add(unschedulable, "NoSchedule");
-  for (const [type, key] of Object.entries(pressures))
+  if (ready === "Unknown") add(unreachableTaintKey, "NoSchedule", "NoExecute");
+  else if (ready !== "True") add(notReadyTaintKey, "NoSchedule", "NoExecute");
+  if (node.spec.unschedulable) add(unschedulableTaintKey, "NoSchedule");
+  for (const [type, key] of Object.entries(taintKeyByCondition))
     if (conditionOf(node, type)?.status === "True") add(key, "NoSchedule");
   return [...existing.filter(({ key }) => !managedTaintKeys.has(key)), ...desired];
 }
@@ -80,17 +80,17 @@ export function desiredTaints(node: Observed<Node>, nowMs: number): DeepReadonly
 export function unknownConditions(node: Observed<Node>, nowMs: number): DeepReadonly<NodeCondition>[] {
   const now = rfc3339(nowMs);
   const others = (node.status.conditions ?? []).filter(({ type }) => !heartbeatConditions.includes(type));
-  const lost = heartbeatConditions.map((type): DeepReadonly<NodeCondition> => {
-    const before = conditionOf(node, type);
-    if (before?.status === "Unknown") return before;
+  const unknown = heartbeatConditions.map((type): DeepReadonly<NodeCondition> => {
+    const current = conditionOf(node, type);
+    if (current?.status === "Unknown") return current;
     const [reason, message] =
-      before === undefined
+      current === undefined
         ? ["NodeStatusNeverUpdated", "Kubelet never posted node status."]
         : ["NodeStatusUnknown", "Kubelet stopped posting node status."];
-    const heartbeat = before?.lastHeartbeatTime ?? node.metadata.creationTimestamp;
+    const heartbeat = current?.lastHeartbeatTime ?? node.metadata.creationTimestamp;
     return { type, status: "Unknown", reason, message, lastHeartbeatTime: heartbeat, lastTransitionTime: now };
   });
-  return [...others, ...lost];
+  return [...others, ...unknown];
 }
 
 /**
@@ -117,15 +117,15 @@ export function runNodeLifecycleController(
   const { client, informers, clock, isServerReachable = () => undefined, isHostUnresponsive } = context;
   const nodes = informers.of(nodeKind);
   const pods = informers.of(podKind);
-  const byNode = "everyPodOfNode";
-  pods.addIndex(byNode, (pod) => (pod.spec.nodeName ? [pod.spec.nodeName] : []));
+  const nodeIndexName = "everyPodOfNode";
+  pods.addIndex(nodeIndexName, (pod) => (pod.spec.nodeName ? [pod.spec.nodeName] : []));
   const events = eventRecorder(context, "node-controller");
   const queue = new WorkQueue(clock);
   /** The monotonic time of each node's last heartbeat. */
   const lastHeartbeatMs = new Map<string, number>();
-  const renewals = new Map<string, string>();
+  const lastRenewTimes = new Map<string, string>();
   /** The servers that were removed from the cluster. Their Node objects remain until a user deletes them. */
-  const removed = new Set<string>();
+  const removedServers = new Set<string>();
   const recordHeartbeat = (name: string) => lastHeartbeatMs.set(name, clock.monotonicMs());
 
   nodes.on({
@@ -140,16 +140,16 @@ export function runNodeLifecycleController(
     },
     delete: (node) => {
       lastHeartbeatMs.delete(node.metadata.name);
-      renewals.delete(node.metadata.name);
-      removed.delete(node.metadata.name);
+      lastRenewTimes.delete(node.metadata.name);
+      removedServers.delete(node.metadata.name);
     },
   });
   /** Leases must be polled, because the API server keeps renewals in memory and sends no watch events for them. */
   const pollLease = async (name: string) => {
     try {
       const { spec } = await client.get(leaseKind, { namespace: leaseNamespace, name });
-      if (spec.renewTime !== renewals.get(name)) recordHeartbeat(name);
-      if (spec.renewTime !== undefined) renewals.set(name, spec.renewTime);
+      if (spec.renewTime !== lastRenewTimes.get(name)) recordHeartbeat(name);
+      if (spec.renewTime !== undefined) lastRenewTimes.set(name, spec.renewTime);
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }
@@ -158,23 +158,23 @@ export function runNodeLifecycleController(
   const reconcile: ControllerOptions["reconcile"] = async (name) => {
     let node = nodes.get(undefined, name);
     if (node === undefined) return;
-    const connected = context.isAgentConnected?.(name);
-    const reachable = connected === undefined ? isServerReachable(name) : undefined;
-    if (connected ?? reachable) recordHeartbeat(name);
-    else if (connected === undefined) await pollLease(name);
+    const agentConnected = context.isAgentConnected?.(name);
+    const serverReachable = agentConnected === undefined ? isServerReachable(name) : undefined;
+    if (agentConnected ?? serverReachable) recordHeartbeat(name);
+    else if (agentConnected === undefined) await pollLease(name);
     const wasServer = node.metadata.labels?.[controlPlaneLabel] !== undefined;
-    if (!wasServer || context.isMember?.(name) !== false || (connected ?? reachable) !== undefined)
-      removed.delete(name);
-    else if (!removed.has(name)) {
+    if (!wasServer || context.isMember?.(name) !== false || (agentConnected ?? serverReachable) !== undefined)
+      removedServers.delete(name);
+    else if (!removedServers.has(name)) {
       // A removed server cannot renew its Lease, so skip the grace period.
-      removed.add(name);
+      removedServers.add(name);
       lastHeartbeatMs.set(name, Number.NEGATIVE_INFINITY);
     }
     const silentMs = clock.monotonicMs() - (lastHeartbeatMs.get(name) ?? 0);
     const address = node.status.addresses?.find(({ type }) => type === "InternalIP")?.address;
-    const isGone = async () => address !== undefined && (await isHostUnresponsive?.(address)) === true;
-    const limitMs = connected === undefined ? graceMs : agentGraceMs;
-    const isLost = reachable === false ? silentMs >= lostGraceMs || (await isGone()) : silentMs >= limitMs;
+    const isHostDown = async () => address !== undefined && (await isHostUnresponsive?.(address)) === true;
+    const limitMs = agentConnected === undefined ? graceMs : agentGraceMs;
+    const isLost = serverReachable === false ? silentMs >= serverGraceMs || (await isHostDown()) : silentMs >= limitMs;
     if (isLost) {
       const conditions = unknownConditions(node, clock.now());
       if (!same(conditions, node.status.conditions ?? [])) {
@@ -194,13 +194,13 @@ export function runNodeLifecycleController(
     // Mark the pods as not ready only if Ready is Unknown. A kubelet that reports NotReady is still running, and
     // updates its pods' readiness itself.
     if (conditionOf(node, "Ready")?.status === "Unknown") await markPodsNotReady(name);
-    if (connected !== undefined) return { requeueAfterMs: agentPollMs };
-    if (reachable === undefined || name === context.leaderName) return { requeueAfterMs: leasePollMs };
+    if (agentConnected !== undefined) return { requeueAfterMs: agentPollMs };
+    if (serverReachable === undefined || name === context.leaderName) return { requeueAfterMs: leasePollMs };
     return { requeueAfterMs: isLost ? lostServerPollMs : serverPollMs };
   };
 
   const markPodsNotReady = async (nodeName: string) => {
-    for (const pod of pods.byIndex(byNode, nodeName)) {
+    for (const pod of pods.byIndex(nodeIndexName, nodeName)) {
       if (!isPodReady(pod)) continue;
       const copy = editable(pod);
       for (const condition of copy.status.conditions ?? []) {

@@ -13,8 +13,8 @@ const intervalMs = 20_000;
 const quarantineMs = 40_000;
 const [minPullAgeMs, maxPullAgeMs] = [40_000, 20 * 60_000];
 const maxTerminated = 12_500;
-const outOfService = "node.kubernetes.io/out-of-service";
-const nodeGone: DisruptionCause = { reason: "DeletionByPodGC", message: "PodGC: node no longer exists" };
+const outOfServiceTaint = "node.kubernetes.io/out-of-service";
+const nodeGoneCause: DisruptionCause = { reason: "DeletionByPodGC", message: "PodGC: node no longer exists" };
 
 export interface PodGarbage {
   readonly pod: ObservedPod;
@@ -80,26 +80,26 @@ export async function runPodGarbageCollector(context: ControlContext, signal: Ab
   while (!signal.aborted) {
     await sleep(clock, intervalMs, signal);
     const now = clock.monotonicMs();
-    const missing = new Set(pods.list().flatMap(({ spec }) => spec.nodeName || []));
-    for (const { metadata } of nodes.list()) missing.delete(metadata.name);
-    for (const name of goneSince.keys()) if (!missing.has(name)) goneSince.delete(name);
-    for (const name of missing) if (!goneSince.has(name)) goneSince.set(name, now);
+    const missingNodes = new Set(pods.list().flatMap(({ spec }) => spec.nodeName || []));
+    for (const { metadata } of nodes.list()) missingNodes.delete(metadata.name);
+    for (const name of goneSince.keys()) if (!missingNodes.has(name)) goneSince.delete(name);
+    for (const name of missingNodes) if (!goneSince.has(name)) goneSince.set(name, now);
     const nodeState: NodeState = {
       isGone: (name) => now - (goneSince.get(name) ?? now) >= quarantineMs,
       isOutOfService(name) {
         const { spec, status } = nodes.get(undefined, name) ?? {};
         const ready = status?.conditions?.some((each) => each.type === "Ready" && each.status === "True");
-        return ready !== true && spec?.taints?.some(({ key }) => key === outOfService) === true;
+        return ready !== true && spec?.taints?.some(({ key }) => key === outOfServiceTaint) === true;
       },
     };
-    const pulls = pods.list().filter((pod) => isAbandonedPull(pod, clock.now()));
+    const abandonedPullPods = pods.list().filter((pod) => isAbandonedPull(pod, clock.now()));
     for (const { pod, lost } of [
       ...planPodGarbage(pods.list(), nodeState),
-      ...pulls.map((pod) => ({ pod, lost: false })),
+      ...abandonedPullPods.map((pod) => ({ pod, lost: false })),
     ]) {
       if (signal.aborted) return;
       try {
-        await disruptPod(context, pod, lost ? nodeGone : undefined, { gracePeriodSeconds: 0, failed: true });
+        await disruptPod(context, pod, lost ? nodeGoneCause : undefined, { gracePeriodSeconds: 0, failed: true });
       } catch (error) {
         if (!signal.aborted)
           log.warn("cannot delete a pod of a lost node", { pod: pod.metadata.name, error: describeError(error) });

@@ -48,14 +48,15 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
   const pendingEvictions = new Map<string, number>();
   const nameOf = ({ key, value = "" }: DeepReadonly<Taint>) => `${key}=${value}`;
 
-  const noExecute = (node: Observed<Node>) => (node.spec.taints ?? []).filter(({ effect }) => effect === "NoExecute");
+  const noExecuteTaints = (node: Observed<Node>) =>
+    (node.spec.taints ?? []).filter(({ effect }) => effect === "NoExecute");
   const trackTaints = (node: Observed<Node>) => {
     const { name } = node.metadata;
-    const before = taintFirstSeenMs.get(name);
-    const taints = noExecute(node);
-    if (taints.length === 0 && before === undefined) return;
+    const previouslySeen = taintFirstSeenMs.get(name);
+    const taints = noExecuteTaints(node);
+    if (taints.length === 0 && previouslySeen === undefined) return;
     const firstSeenByTaint = new Map(
-      taints.map((taint) => [nameOf(taint), before?.get(nameOf(taint)) ?? clock.monotonicMs()]),
+      taints.map((taint) => [nameOf(taint), previouslySeen?.get(nameOf(taint)) ?? clock.monotonicMs()]),
     );
     if (taints.length > 0) taintFirstSeenMs.set(name, firstSeenByTaint);
     else taintFirstSeenMs.delete(name);
@@ -79,18 +80,18 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
     if (pod === undefined || node === undefined || !isPodActive(pod)) return {};
     const { uid } = pod.metadata;
     const nowMs = clock.monotonicMs();
-    const arrivedMs = pendingEvictions.get(uid) ?? nowMs;
-    const someReady = anyReady();
+    const podFirstSeenMs = pendingEvictions.get(uid) ?? nowMs;
+    const isAnyNodeReady = anyReady();
     let waitMs: number | undefined;
     let isSuspended = false;
-    for (const taint of noExecute(node)) {
+    for (const taint of noExecuteTaints(node)) {
       const allowedMs = toleratedMs(pod, taint);
       if (allowedMs === undefined) continue;
-      if (nodeLostTaintKeys.has(taint.key) && !someReady) {
+      if (nodeLostTaintKeys.has(taint.key) && !isAnyNodeReady) {
         isSuspended = true;
         continue;
       }
-      const sinceMs = Math.max(arrivedMs, taintFirstSeenMs.get(node.metadata.name)?.get(nameOf(taint)) ?? nowMs);
+      const sinceMs = Math.max(podFirstSeenMs, taintFirstSeenMs.get(node.metadata.name)?.get(nameOf(taint)) ?? nowMs);
       waitMs = Math.min(waitMs ?? Number.POSITIVE_INFINITY, sinceMs + allowedMs - nowMs);
     }
     if (waitMs === undefined && !isSuspended) {
@@ -98,7 +99,7 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
         events.report(pod, "Normal", "TaintManagerEviction", `Cancelling deletion of Pod ${namespace}/${name}`);
       return {};
     }
-    pendingEvictions.set(uid, arrivedMs);
+    pendingEvictions.set(uid, podFirstSeenMs);
     if (waitMs === undefined) return { requeueAfterMs: 10_000 };
     if (waitMs > 0) return { requeueAfterMs: waitMs };
     await evict(pod);

@@ -8,8 +8,8 @@ import type { KindRegistry } from "../../kinds/registry.ts";
 import type { ControlContext } from "../context.ts";
 import { setOwners } from "../ownership.ts";
 
-const foreground = "foregroundDeletion";
-const orphan = "orphan";
+const foregroundFinalizer = "foregroundDeletion";
+const orphanFinalizer = "orphan";
 const byOwnerUid = "ownerUid";
 
 /** The state of one of an object's owners, named as in Kubernetes' garbage collector. */
@@ -33,14 +33,14 @@ export function planCollection(
   states: ReadonlyMap<string, OwnerState>,
   hasDependents: boolean,
 ): CollectionPlan {
-  const gone = [...states].filter(([, state]) => state !== "solid").map(([uid]) => uid);
-  if (states.size === 0 || gone.length === 0) return { action: "keep" };
-  if (gone.length < states.size) return { action: "release", from: gone };
-  const waiting = [...states.values()].includes("waiting");
-  if (waiting && hasDependents) return { action: "delete", policy: "Foreground" };
+  const nonSolidOwners = [...states].filter(([, state]) => state !== "solid").map(([uid]) => uid);
+  if (states.size === 0 || nonSolidOwners.length === 0) return { action: "keep" };
+  if (nonSolidOwners.length < states.size) return { action: "release", from: nonSolidOwners };
+  const hasWaitingOwner = [...states.values()].includes("waiting");
+  if (hasWaitingOwner && hasDependents) return { action: "delete", policy: "Foreground" };
   const { finalizers = [] } = object.metadata;
-  if (finalizers.includes(orphan)) return { action: "delete", policy: "Orphan" };
-  return { action: "delete", policy: finalizers.includes(foreground) ? "Foreground" : "Background" };
+  if (finalizers.includes(orphanFinalizer)) return { action: "delete", policy: "Orphan" };
+  return { action: "delete", policy: finalizers.includes(foregroundFinalizer) ? "Foreground" : "Background" };
 }
 
 interface ObjectLocation {
@@ -65,7 +65,7 @@ export function runGarbageCollector(
 
   const watchKind = (kind: AnyKind) => {
     const informer = informers.of(kind);
-    watched.set(nameOf(kind), { kind, informer });
+    watched.set(kindKey(kind), { kind, informer });
     informer.addIndex(byOwnerUid, ({ metadata }) => (metadata.ownerReferences ?? []).map(({ uid }) => uid));
     const track = (object: AnyObserved) => {
       const { uid, ownerReferences = [], deletionTimestamp } = object.metadata;
@@ -103,7 +103,7 @@ export function runGarbageCollector(
     const served = new Map(
       context.kinds.kinds
         .filter((kind) => isCollected(kind) && isStoredVersion(kind))
-        .map((kind) => [nameOf(kind), kind]),
+        .map((kind) => [kindKey(kind), kind]),
     );
     for (const [name, { kind }] of watched) {
       if (served.has(name)) continue;
@@ -121,8 +121,8 @@ export function runGarbageCollector(
     if (location === undefined || object?.metadata.uid !== uid) return;
     const { deletionTimestamp, finalizers = [] } = object.metadata;
     if (deletionTimestamp !== undefined) {
-      if (finalizers.includes(orphan)) await orphanDependents(location.kind, object);
-      else if (finalizers.includes(foreground)) await finishForegroundDeletion(location.kind, object);
+      if (finalizers.includes(orphanFinalizer)) await orphanDependents(location.kind, object);
+      else if (finalizers.includes(foregroundFinalizer)) await finishForegroundDeletion(location.kind, object);
       return;
     }
     if ((object.metadata.ownerReferences ?? []).length > 0) await collect(location.kind, object);
@@ -164,8 +164,8 @@ export function runGarbageCollector(
         continue;
       }
       const owner = location?.informer.byKey(location.key) ?? (await find(kind, object.metadata.namespace, name));
-      const reachable = !kind.namespaced || owner?.metadata.namespace === object.metadata.namespace;
-      if (owner?.metadata.uid !== uid || !reachable) states.set(uid, "absent");
+      const isInScope = !kind.namespaced || owner?.metadata.namespace === object.metadata.namespace;
+      if (owner?.metadata.uid !== uid || !isInScope) states.set(uid, "absent");
       else states.set(uid, isDeletingDependents(owner) ? "waiting" : "solid");
     }
     return states;
@@ -200,7 +200,7 @@ export function runGarbageCollector(
     const { uid } = owner.metadata;
     // An ownership cycle would deadlock, so do not wait for a dependent that is itself waiting for this owner.
     const blocking = blockersOf(uid).filter((dependent) => !waitsFor(dependent, uid));
-    if (blocking.length === 0) await removeFinalizer(kind, owner, foreground);
+    if (blocking.length === 0) await removeFinalizer(kind, owner, foregroundFinalizer);
     for (const { metadata } of blocking) if (metadata.deletionTimestamp === undefined) queue.add(metadata.uid);
   };
 
@@ -210,21 +210,21 @@ export function runGarbageCollector(
    */
   const orphanDependents = async (kind: AnyKind, owner: AnyObserved) => {
     const { uid, namespace } = owner.metadata;
-    for (const { kind: each } of watched.values()) {
-      if (kind.namespaced && !each.namespaced) continue;
-      const { items } = await client.listAll(each, kind.namespaced ? { namespace } : {});
+    for (const { kind: dependentKind } of watched.values()) {
+      if (kind.namespaced && !dependentKind.namespaced) continue;
+      const { items } = await client.listAll(dependentKind, kind.namespaced ? { namespace } : {});
       for (const item of items) {
         const owners = item.metadata.ownerReferences ?? [];
         const remaining = owners.filter((reference) => reference.uid !== uid);
         if (remaining.length === owners.length) continue;
         try {
-          await setOwners(client, each, item, remaining);
+          await setOwners(client, dependentKind, item, remaining);
         } catch (error) {
           if (!isNotFound(error)) throw error;
         }
       }
     }
-    await removeFinalizer(kind, owner, orphan);
+    await removeFinalizer(kind, owner, orphanFinalizer);
   };
 
   const removeFinalizer = async (kind: AnyKind, object: AnyObserved, finalizer: string) => {
@@ -245,12 +245,12 @@ export function runGarbageCollector(
   return runController({ ...context, name: "garbage-collector", queue, synced, workers: 5, reconcile }, signal);
 }
 
-function nameOf({ apiVersion, plural }: AnyKind): string {
+function kindKey({ apiVersion, plural }: AnyKind): string {
   return `${apiVersion}/${plural}`;
 }
 
 function isDeletingDependents({ metadata }: AnyObserved): boolean {
-  return metadata.deletionTimestamp !== undefined && metadata.finalizers?.includes(foreground) === true;
+  return metadata.deletionTimestamp !== undefined && metadata.finalizers?.includes(foregroundFinalizer) === true;
 }
 
 /**

@@ -25,7 +25,7 @@ export interface RemainingObjects {
 
 /** The conditions of a terminating namespace, with Kubernetes' reasons and messages. */
 export function namespaceConditions(
-  before: Observed<Namespace>["status"]["conditions"],
+  oldConditions: Observed<Namespace>["status"]["conditions"],
   remainders: readonly RemainingObjects[],
   nowMs: number,
 ): NamespaceCondition[] {
@@ -76,7 +76,7 @@ export function namespaceConditions(
   ];
   return desired.map(([type, isFailing, reason, message]) => {
     const status = isFailing ? "True" : "False";
-    const old = before?.find((condition) => condition.type === type);
+    const old = oldConditions?.find((condition) => condition.type === type);
     const since = old?.status === status ? old.lastTransitionTime : undefined;
     return { type, status, reason, message, lastTransitionTime: since ?? rfc3339(nowMs) };
   });
@@ -96,12 +96,12 @@ export function runNamespaceController(
     if (namespace.metadata.deletionTimestamp !== undefined) queue.add(keyOf(namespace));
   };
   /** The UIDs of the terminating namespaces whose objects have been saved for `wherry undelete`. */
-  const saved = new Set<string>();
-  namespaces.on({ add: enqueue, update: enqueue, delete: ({ metadata }) => void saved.delete(metadata.uid) });
+  const savedUids = new Set<string>();
+  namespaces.on({ add: enqueue, update: enqueue, delete: ({ metadata }) => void savedUids.delete(metadata.uid) });
 
   const deleteAllOf = async (kind: AnyKind, namespace: string): Promise<RemainingObjects> => {
     const resource = `${kind.plural}.${kind.group}`;
-    const none = new Map<string, number>();
+    const noFinalizers = new Map<string, number>();
     try {
       await client.deleteCollection(kind, { namespace }, { propagationPolicy: "Background" });
       const { items } = await client.listAll(kind, { namespace });
@@ -112,8 +112,8 @@ export function runNamespaceController(
     } catch (error) {
       // A kind that is no longer served, or cannot be listed or deleted, does not block the deletion.
       if (error instanceof StatusError && (error.code === 404 || error.code === 405))
-        return { resource, count: 0, finalizers: none };
-      return { resource, count: 0, finalizers: none, error: describeError(error) };
+        return { resource, count: 0, finalizers: noFinalizers };
+      return { resource, count: 0, finalizers: noFinalizers, error: describeError(error) };
     }
   };
 
@@ -123,9 +123,9 @@ export function runNamespaceController(
     if (!namespace.spec.finalizers?.includes(finalizer)) return;
     const kinds = context.kinds.kinds.filter((kind) => kind.namespaced && isStoredVersion(kind) && canBeEmptied(kind));
     // If the namespace has conditions, an earlier pass has already deleted objects, so it is too late to save them.
-    if (!saved.has(namespace.metadata.uid) && !namespace.status.conditions?.length) {
+    if (!savedUids.has(namespace.metadata.uid) && !namespace.status.conditions?.length) {
       await context.deletions?.keepNamespace(namespace, kinds);
-      saved.add(namespace.metadata.uid);
+      savedUids.add(namespace.metadata.uid);
     }
     // Delete pods first, because a terminating pod still needs its ServiceAccount, policies and claims.
     let remainders = [await deleteAllOf(podKind, name)];

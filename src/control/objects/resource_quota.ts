@@ -2,7 +2,7 @@ import { type ControllerOptions, runController } from "../../client/controller.t
 import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { type CountedObject, countedResources, countQuota, overdueAtMs } from "../../kinds/core/quota/usage.ts";
+import { type CountedObject, countedResources, countQuota, quotaReleaseTimeMs } from "../../kinds/core/quota/usage.ts";
 import { type ResourceQuota, resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import type { ResourceName } from "../../kinds/meta/status_error.ts";
@@ -12,9 +12,9 @@ import type { ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
 
 /** The interval of a full recount, which corrects any wrong usage. */
-const recountMs = 300_000;
+const recountIntervalMs = 300_000;
 /** The delay between a pod's deletion and the recount. Pods are deleted in bursts, so one recount can cover many. */
-const settleMs = 1000;
+const recountDelayMs = 1000;
 
 /**
  * Recounts a quota's usage when the quota is created or changed. Between recounts, the API server updates `status.used`
@@ -30,22 +30,22 @@ export function runResourceQuotaController(
   const quotas = informers.of(resourceQuotaKind);
   const pods = informers.of(podKind);
   const queue = new WorkQueue(clock);
-  const enqueue = (quota: Observed<ResourceQuota>) => {
+  const enqueueIfLimitsChanged = (quota: Observed<ResourceQuota>) => {
     const { spec, status } = quota;
     if (!same(spec.hard ?? {}, status.hard ?? {})) queue.add(keyOf(quota));
   };
-  quotas.on({ add: (quota) => queue.add(keyOf(quota)), update: enqueue });
+  quotas.on({ add: (quota) => queue.add(keyOf(quota)), update: enqueueIfLimitsChanged });
   const recountAfter = ({ metadata }: ObservedPod, delayMs: number) => {
     for (const quota of quotas.list(metadata.namespace)) queue.addAfter(keyOf(quota), delayMs);
   };
   pods.on({
     update: (pod, old) => {
       if (pod.metadata.deletionTimestamp !== old.metadata.deletionTimestamp)
-        recountAfter(pod, overdueAtMs(pod) - clock.now());
+        recountAfter(pod, quotaReleaseTimeMs(pod) - clock.now());
     },
     // If the pod outlived its grace period, the API server does not subtract its usage, because a recount may already
     // have done so. Recount to cover that case.
-    delete: (pod) => recountAfter(pod, settleMs),
+    delete: (pod) => recountAfter(pod, recountDelayMs),
   });
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
@@ -54,7 +54,7 @@ export function runResourceQuotaController(
     // conflict.
     const quota = await client.get(resourceQuotaKind, { namespace, name });
     const objects: (readonly [ResourceName, CountedObject & Observed<object>])[] = [];
-    let againMs = recountMs;
+    let nextRecountMs = recountIntervalMs;
     for (const resource of countedResources(Object.keys(quota.spec.hard ?? {}))) {
       const kind = context.kinds.kinds.find(
         ({ group, plural }) => group === resource.group && plural === resource.plural,
@@ -62,13 +62,14 @@ export function runResourceQuotaController(
       if (kind === undefined) continue;
       for (const object of (await client.listAll(kind, { namespace })).items) {
         objects.push([resource, object]);
-        const overdueMs = overdueAtMs(object) - clock.now();
-        if (kind.plural === podKind.plural && overdueMs > 0) againMs = Math.min(againMs, overdueMs);
+        const msUntilRelease = quotaReleaseTimeMs(object) - clock.now();
+        if (kind.plural === podKind.plural && msUntilRelease > 0)
+          nextRecountMs = Math.min(nextRecountMs, msUntilRelease);
       }
     }
     const status = countQuota(quota.spec, objects, clock.now());
     if (!same(status, quota.status)) await client.updateStatus(resourceQuotaKind, { ...editable(quota), status });
-    return { requeueAfterMs: againMs };
+    return { requeueAfterMs: nextRecountMs };
   };
 
   return runController(

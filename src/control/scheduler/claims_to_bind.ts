@@ -19,10 +19,10 @@ export class ClaimsToBind {
 
   constructor(options: ClaimsToBindOptions) {
     this.#options = options;
-    const check = () => {
+    const runChecks = () => {
       for (const each of [...this.#checks]) each();
     };
-    options.claims.on({ update: check, delete: check });
+    options.claims.on({ update: runChecks, delete: runChecks });
   }
 
   /**
@@ -30,35 +30,36 @@ export class ClaimsToBind {
    * selected node. The provisioner signals such a failure by removing the selected-node annotation. `claims` must be
    * the versions that the scheduler last wrote.
    */
-  bound(claims: readonly Claim[], signal: AbortSignal): Promise<void> {
+  waitUntilBound(claims: readonly Claim[], signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
-      const settle = (result: () => void) => {
-        this.#checks.delete(check);
-        signal.removeEventListener("abort", aborted);
+      const settle = (finish: () => void) => {
+        this.#checks.delete(runChecks);
+        signal.removeEventListener("abort", onAbort);
         timer.cancel();
-        result();
+        finish();
       };
       const fail = (message: string) => settle(() => reject(new Error(message)));
-      const aborted = () => fail("the scheduler is shutting down");
-      const check = () => {
+      const onAbort = () => fail("the scheduler is shutting down");
+      const runChecks = () => {
         let isDone = true;
-        for (const written of claims) {
-          const { namespace, name, uid } = written.metadata;
+        for (const writtenClaim of claims) {
+          const { namespace, name, uid } = writtenClaim.metadata;
           const claim = this.#options.claims.get(namespace, name);
           if (claim?.metadata.uid !== uid) return fail(`persistentvolumeclaim "${name}" not found`);
           if (hasAnnotation(claim, volumeAnnotations.bindCompleted)) continue;
           isDone = false;
-          const hadSelectedNode = hasAnnotation(written, volumeAnnotations.selectedNode) && isNewer(claim, written);
+          const hadSelectedNode =
+            hasAnnotation(writtenClaim, volumeAnnotations.selectedNode) && isNewer(claim, writtenClaim);
           if (hadSelectedNode && !hasAnnotation(claim, volumeAnnotations.selectedNode))
             return fail(`provisioning failed for PVC "${name}"`);
         }
         if (isDone) settle(resolve);
       };
       const timer = this.#options.clock.schedule(timeoutMs, () => fail("binding volumes: context deadline exceeded"));
-      if (signal.aborted) return aborted();
-      signal.addEventListener("abort", aborted, { once: true });
-      this.#checks.add(check);
-      check();
+      if (signal.aborted) return onAbort();
+      signal.addEventListener("abort", onAbort, { once: true });
+      this.#checks.add(runChecks);
+      runChecks();
     });
   }
 }

@@ -10,19 +10,19 @@ import { type NodeView, nodeView, withoutPods, withPod } from "./node_view.ts";
 export class ClusterState {
   readonly #views = new Map<string, NodeView>();
   /** The version of each pod that was counted, and its node, keyed by pod UID. */
-  readonly #placed = new Map<string, { readonly pod: ObservedPod; readonly nodeName: string }>();
+  readonly #placements = new Map<string, { readonly pod: ObservedPod; readonly nodeName: string }>();
   /** Caches of the sorted node names and their views. Undefined means that the cache must be rebuilt. */
   #names: readonly string[] | undefined;
-  #inOrder: readonly NodeView[] | undefined;
+  #sortedViews: readonly NodeView[] | undefined;
 
   /** The nodes that are not being deleted, sorted by name. */
   get views(): readonly NodeView[] {
     this.#names ??= [...this.#views.keys()].sort();
-    this.#inOrder ??= this.#names.flatMap((name) => {
+    this.#sortedViews ??= this.#names.flatMap((name) => {
       const view = this.#views.get(name);
       return view === undefined || view.node.metadata.deletionTimestamp !== undefined ? [] : [view];
     });
-    return this.#inOrder;
+    return this.#sortedViews;
   }
 
   setNode(node: Observed<Node>): void {
@@ -35,35 +35,35 @@ export class ClusterState {
   removeNode(name: string): void {
     this.#views.delete(name);
     this.#names = undefined;
-    this.#inOrder = undefined;
+    this.#sortedViews = undefined;
   }
 
   /** Counts the pod against the node, replacing any earlier version of the pod. */
   place(pod: ObservedPod, nodeName: string): void {
     this.remove(pod.metadata.uid);
-    this.#placed.set(pod.metadata.uid, { pod, nodeName });
+    this.#placements.set(pod.metadata.uid, { pod, nodeName });
     const view = this.#views.get(nodeName);
     if (view !== undefined) this.#set(nodeName, withPod(view, pod));
   }
 
   remove(uid: string): void {
-    const before = this.#placed.get(uid);
-    if (before === undefined) return;
-    this.#placed.delete(uid);
-    const view = this.#views.get(before.nodeName);
+    const placement = this.#placements.get(uid);
+    if (placement === undefined) return;
+    this.#placements.delete(uid);
+    const view = this.#views.get(placement.nodeName);
     if (view !== undefined)
       this.#set(
-        before.nodeName,
-        withoutPods(view, (pod) => pod === before.pod),
+        placement.nodeName,
+        withoutPods(view, (pod) => pod === placement.pod),
       );
   }
 
   #podsOf(name: string): ObservedPod[] {
-    return [...this.#placed.values()].filter(({ nodeName }) => nodeName === name).map(({ pod }) => pod);
+    return [...this.#placements.values()].filter(({ nodeName }) => nodeName === name).map(({ pod }) => pod);
   }
 
   #set(name: string, view: NodeView): void {
     this.#views.set(name, view);
-    this.#inOrder = undefined;
+    this.#sortedViews = undefined;
   }
 }

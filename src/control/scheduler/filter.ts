@@ -22,31 +22,33 @@ export type FilterResult =
 /**
  * The pods that have preempted other pods and are waiting for them to terminate, keyed by their nominated node's name.
  */
-export type Nominated = ReadonlyMap<string, readonly ObservedPod[]>;
+export type NominatedPods = ReadonlyMap<string, readonly ObservedPod[]>;
 
 /** Returns the feasible nodes, or the reason why there are none. */
 export function fittingNodes(
   pod: ObservedPod,
   nodes: readonly NodeView[],
   plugins: readonly SchedulerPlugin[],
-  nominated: Nominated = new Map(),
+  nominated: NominatedPods = new Map(),
 ): FilterResult {
-  const none = { by: new Set<string>(), filterFailures: new Map<string, FilterFailure>() };
-  if (nodes.length === 0) return { rejection: { ...none, message: "no nodes available to schedule pods" } };
+  const emptyRejection = { by: new Set<string>(), filterFailures: new Map<string, FilterFailure>() };
+  if (nodes.length === 0) return { rejection: { ...emptyRejection, message: "no nodes available to schedule pods" } };
   const rules = prepareRules(pod, nodes, plugins);
   if ("rejection" in rules) {
     const message = `${unavailablePrefix(nodes)}: ${rules.rejection}. not found`;
-    return { rejection: { ...none, message, by: new Set([rules.name]) } };
+    return { rejection: { ...emptyRejection, message, by: new Set([rules.name]) } };
   }
   // The pod must fit both with and without the nominated pods, because those pods may never be bound to their nominated
   // nodes.
-  const withNominated = nodes.map((view) => (nominated.get(view.node.metadata.name) ?? []).reduce(withPod, view));
-  const nominatedRules = nominated.size > 0 ? prepareRules(pod, withNominated, plugins) : undefined;
+  const viewsWithNominatedPods = nodes.map((view) =>
+    (nominated.get(view.node.metadata.name) ?? []).reduce(withPod, view),
+  );
+  const nominatedRules = nominated.size > 0 ? prepareRules(pod, viewsWithNominatedPods, plugins) : undefined;
   const fitting: NodeView[] = [];
   const filterFailures = new Map<string, FilterFailure>();
   const rejectingPlugins = new Set<string>();
   for (const [at, view] of nodes.entries()) {
-    const nominatedView = withNominated[at];
+    const nominatedView = viewsWithNominatedPods[at];
     const nominatedFailure =
       nominatedRules && !("rejection" in nominatedRules) && nominatedView
         ? filterFailureOf(nominatedRules, nominatedView)

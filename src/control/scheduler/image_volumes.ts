@@ -28,7 +28,7 @@ export function imageVolumes(host: PluginHost): SchedulerPlugin {
       if (service === undefined || pod.metadata.ownerReferences?.some(({ kind }) => kind === "DaemonSet"))
         return undefined;
       const namespace = namespaces.get(undefined, service.namespace);
-      const recorded = volumes.list().flatMap((volume) => {
+      const serviceVolumes = volumes.list().flatMap((volume) => {
         if (namespace !== undefined && isFromDeletedNamespace(volume, namespace)) return [];
         const record = imageVolumeOf(volume);
         const belongsToService = record !== undefined && isSameService(record, service) && isClaimed(volume);
@@ -36,8 +36,8 @@ export function imageVolumes(host: PluginHost): SchedulerPlugin {
       });
       // Find the volumes that no running replica uses. A slot is the set of image volumes for one replica, so these are
       // on the nodes that have more slots than running replicas.
-      const unused = recorded.filter(({ node }) => {
-        const slots = new Set(recorded.filter((other) => other.node === node).map(({ slot }) => slot));
+      const unusedVolumes = serviceVolumes.filter(({ node }) => {
+        const slots = new Set(serviceVolumes.filter((other) => other.node === node).map(({ slot }) => slot));
         const runningReplicas = nodes
           .find((view) => view.node.metadata.name === node)
           ?.pods.filter(
@@ -45,13 +45,13 @@ export function imageVolumes(host: PluginHost): SchedulerPlugin {
           );
         return slots.size > (runningReplicas?.length ?? 0);
       });
-      if (unused.length === 0) return undefined;
-      const claimLocations = unused.map(({ claim, node }) => `${claim} on ${node}`).join(", ");
+      if (unusedVolumes.length === 0) return undefined;
+      const claimLocations = unusedVolumes.map(({ claim, node }) => `${claim} on ${node}`).join(", ");
       const reasons = [
         `node(s) didn't have the service's image volumes (delete the claims to start empty: ${claimLocations})`,
       ];
       return (view) =>
-        unused.some(({ node }) => node === view.node.metadata.name) ? undefined : { reasons, resolvable: false };
+        unusedVolumes.some(({ node }) => node === view.node.metadata.name) ? undefined : { reasons, resolvable: false };
     },
   };
 }

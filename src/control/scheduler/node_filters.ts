@@ -44,13 +44,13 @@ export function toleratesTaints({ spec }: ObservedPod, node: ObservedNode): bool
  * The nodes that the pod's affinity restricts it to by name, as for a DaemonSet pod. Undefined if it has no such
  * restriction.
  */
-function namedNodes({ spec }: ObservedPod): ReadonlySet<string> | undefined {
+function allowedNodeNames({ spec }: ObservedPod): ReadonlySet<string> | undefined {
   const terms = spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [];
   const names = new Set<string>();
   for (const term of terms) {
-    const named = namesOf(term);
-    if (named === undefined) return undefined;
-    for (const name of named) names.add(name);
+    const termNames = namesOf(term);
+    if (termNames === undefined) return undefined;
+    for (const name of termNames) names.add(name);
   }
   return terms.length === 0 ? undefined : names;
 }
@@ -66,10 +66,10 @@ function namesOf({ matchFields = [] }: DeepReadonly<NodeSelectorTerm>): readonly
  * Rejects the nodes that the pod's affinity excludes by name. Runs before all other filters, so that no other reason is
  * reported for those nodes.
  */
-const nodeNames: SchedulerPlugin = {
+const nodeNameFilter: SchedulerPlugin = {
   name: "NodeAffinity",
   prepare(pod) {
-    const names = namedNodes(pod);
+    const names = allowedNodeNames(pod);
     const filterFailure: FilterFailure = {
       reasons: ["node(s) didn't satisfy plugin(s) [NodeAffinity]"],
       resolvable: false,
@@ -79,7 +79,7 @@ const nodeNames: SchedulerPlugin = {
   mayHelp: (_, { what, before }) => what === "node" && before === undefined,
 };
 
-const nodePorts: SchedulerPlugin = {
+const hostPortFilter: SchedulerPlugin = {
   name: "NodePorts",
   prepare(pod) {
     if (!hasPorts(pod)) return undefined;
@@ -87,28 +87,28 @@ const nodePorts: SchedulerPlugin = {
       reasons: ["node(s) didn't have free ports for the requested pod ports"],
       resolvable: true,
     };
-    return ({ pods }) => (portsTaken(pod, pods) ? filterFailure : undefined);
+    return ({ pods }) => (hasPortConflict(pod, pods) ? filterFailure : undefined);
   },
   mayHelp: (pod, change) =>
     change.what === "node"
       ? change.before === undefined
       : change.before !== undefined &&
-        portsTaken(pod, [change.before]) &&
-        !portsTaken(pod, change.now ? [change.now] : []),
+        hasPortConflict(pod, [change.before]) &&
+        !hasPortConflict(pod, change.now ? [change.now] : []),
 };
 
 function hasPorts({ spec }: ObservedPod): boolean {
   return [...spec.containers, ...(spec.initContainers ?? [])].some(({ ports = [] }) => ports.length > 0);
 }
 
-function portsTaken({ spec }: ObservedPod, others: readonly ObservedPod[]): boolean {
+function hasPortConflict({ spec }: ObservedPod, others: readonly ObservedPod[]): boolean {
   return hostPortTaken(
     spec,
     others.map((other) => other.spec),
   );
 }
 
-const nodeResources: SchedulerPlugin = {
+const resourceFilter: SchedulerPlugin = {
   name: "NodeResourcesFit",
   prepare: (pod) => (view) => insufficientResources(pod, view),
   mayHelp(pod, change) {
@@ -144,7 +144,7 @@ function insufficientResources(pod: ObservedPod, view: NodeView): FilterFailure 
  * The filters on a node's properties and resources, in Kubernetes' order. The first one that fails provides the reason.
  */
 export const nodeFilters: readonly SchedulerPlugin[] = [
-  nodeNames,
+  nodeNameFilter,
   nodePropertyFilter(
     "NodeUnschedulable",
     "node(s) were unschedulable",
@@ -155,6 +155,6 @@ export const nodeFilters: readonly SchedulerPlugin[] = [
   nodePropertyFilter("NodeAffinity", "node(s) didn't match Pod's node affinity/selector", (pod, node) =>
     matchesNodeSelection(pod.spec, node),
   ),
-  nodePorts,
-  nodeResources,
+  hostPortFilter,
+  resourceFilter,
 ];

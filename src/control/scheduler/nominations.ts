@@ -1,5 +1,5 @@
 import type { ObservedPod } from "../pod_state.ts";
-import type { Nominated } from "./filter.ts";
+import type { NominatedPods } from "./filter.ts";
 import { type NodeView, withPod } from "./node_view.ts";
 
 /** Nodes that are reserved for pods while their preemption victims terminate. */
@@ -23,7 +23,7 @@ export class Nominations {
   }
 
   /** The other nominated pods of equal or higher priority, for which `pod` must leave resources free. */
-  competingWith(pod: ObservedPod): Nominated {
+  competingWith(pod: ObservedPod): NominatedPods {
     const nominated = new Map<string, ObservedPod[]>();
     for (const nomination of this.#byUid.values()) {
       if (nomination.pod.metadata.uid === pod.metadata.uid || priorityOf(nomination.pod) < priorityOf(pod)) continue;

@@ -12,7 +12,7 @@ import type { Preemption } from "./preemption.ts";
 export const schedulerName = "default-scheduler";
 
 /** A reservation, with the name of the plugin that made it. */
-export interface Reserved {
+export interface PluginReservation {
   readonly by: SchedulerPlugin["name"];
   readonly reservation: Reservation;
 }
@@ -24,11 +24,15 @@ export function schedulingActions(context: ControlContext, signal: AbortSignal) 
   const events = eventRecorder(context, schedulerName);
 
   /** Binds the pod, and returns whether that succeeded. On failure, the reservations are released. */
-  const bind = async (pod: ObservedPod, nodeName: string, reserved: readonly Reserved[]): Promise<boolean> => {
+  const bind = async (
+    pod: ObservedPod,
+    nodeName: string,
+    reservations: readonly PluginReservation[],
+  ): Promise<boolean> => {
     const { namespace = "", name, uid } = pod.metadata;
     let step = "";
     try {
-      for (const { by, reservation } of reserved) {
+      for (const { by, reservation } of reservations) {
         step = `running PreBind plugin "${by}"`;
         await reservation.preBind?.(signal);
       }
@@ -37,7 +41,7 @@ export function schedulingActions(context: ControlContext, signal: AbortSignal) 
       events.report(pod, "Normal", "Scheduled", `Successfully assigned ${namespace}/${name} to ${nodeName}`);
       return true;
     } catch (error) {
-      for (const { reservation } of [...reserved].reverse()) reservation.release();
+      for (const { reservation } of [...reservations].reverse()) reservation.release();
       if (isNotFound(error) || signal.aborted) return false;
       log.warn("cannot bind a pod to its node; retrying", {
         pod: keyOf(pod),
@@ -56,8 +60,9 @@ export function schedulingActions(context: ControlContext, signal: AbortSignal) 
     nominatedNodeName: string | undefined,
   ): Promise<void> => {
     events.report(pod, "Warning", "FailedScheduling", message);
-    const before = podCondition(pod, "PodScheduled");
-    const isRecorded = before?.status === "False" && before.reason === "Unschedulable" && before.message === message;
+    const oldCondition = podCondition(pod, "PodScheduled");
+    const isRecorded =
+      oldCondition?.status === "False" && oldCondition.reason === "Unschedulable" && oldCondition.message === message;
     if (isRecorded && (pod.status.nominatedNodeName || undefined) === nominatedNodeName) return;
     const condition = {
       type: "PodScheduled",
@@ -65,13 +70,13 @@ export function schedulingActions(context: ControlContext, signal: AbortSignal) 
       reason: "Unschedulable",
       message,
       observedGeneration: pod.metadata.generation,
-      lastTransitionTime: (before?.status === "False" && before.lastTransitionTime) || rfc3339(clock.now()),
+      lastTransitionTime: (oldCondition?.status === "False" && oldCondition.lastTransitionTime) || rfc3339(clock.now()),
     };
     await patchStatus(pod, { conditions: [condition], nominatedNodeName: nominatedNodeName ?? null });
   };
 
   /** Clears the pod's nomination, because a higher-priority pod was nominated to the node. */
-  const withdraw = (pod: ObservedPod): Promise<void> => patchStatus(pod, { nominatedNodeName: null });
+  const clearNomination = (pod: ObservedPod): Promise<void> => patchStatus(pod, { nominatedNodeName: null });
 
   const patchStatus = async (pod: ObservedPod, status: object): Promise<void> => {
     const { uid } = pod.metadata;
@@ -107,5 +112,5 @@ export function schedulingActions(context: ControlContext, signal: AbortSignal) 
     return failed === undefined;
   };
 
-  return { bind, refuse: reportUnschedulable, withdraw, preempt };
+  return { bind, refuse: reportUnschedulable, withdraw: clearNomination, preempt };
 }

@@ -66,7 +66,7 @@ export interface PluginHost extends ControlContext {
    * Retries the pods that this plugin rejected and that match the `filter` predicate. Set `atOnce` to skip their
    * backoff.
    */
-  retry(concerns?: (pod: ObservedPod) => boolean, options?: { readonly atOnce?: boolean }): void;
+  retry(filter?: (pod: ObservedPod) => boolean, options?: { readonly atOnce?: boolean }): void;
 }
 
 export type PluginFactory = (host: PluginHost) => SchedulerPlugin;

@@ -68,13 +68,13 @@ const withAffinity = (...terms: PodAffinityTerm[]) => ({
   affinity: { podAffinity: { requiredDuringSchedulingIgnoredDuringExecution: terms } },
 });
 
-const unavailable = (counted: string) => `0/3 nodes are available: ${counted}.`;
+const unavailableMessage = (reasons: string) => `0/3 nodes are available: ${reasons}.`;
 
 test("pods with anti-affinity never share a domain, whichever is scheduled first", () => {
   const antiAffinePod = aPod("new", db, withAntiAffinity(term("host")));
   expect(scheduleOrExplain(antiAffinePod, { a: [aPod("x", db)], b: [aPod("y", db)] })).toBe("c");
   expect(scheduleOrExplain(antiAffinePod, { a: [aPod("x", db)], b: [aPod("y", db)], c: [aPod("z", db)] })).toStartWith(
-    unavailable("3 node(s) didn't match pod anti-affinity rules"),
+    unavailableMessage("3 node(s) didn't match pod anti-affinity rules"),
   );
   expect(scheduleOrExplain(aPod("new", db, withAntiAffinity(term("zone"))), { a: [aPod("x", db)] })).toBe("c");
   const podsWithAntiAffinity = {
@@ -82,28 +82,28 @@ test("pods with anti-affinity never share a domain, whichever is scheduled first
     c: [aPod("y", {}, withAntiAffinity(term("zone")))],
   };
   expect(scheduleOrExplain(aPod("new", db), podsWithAntiAffinity)).toStartWith(
-    unavailable("3 node(s) didn't satisfy existing pods anti-affinity rules"),
+    unavailableMessage("3 node(s) didn't satisfy existing pods anti-affinity rules"),
   );
   expect(scheduleOrExplain(aPod("new", { app: "web" }), podsWithAntiAffinity)).toBe("b");
 });
 
 test("a term's namespaces and namespaceSelector determine which pods it matches", () => {
-  const elsewhere = {
+  const otherNamespacePods = {
     a: [aPod("x", db, {}, "other")],
     b: [aPod("y", db, {}, "other")],
     c: [aPod("z", db, {}, "other")],
   };
-  expect(scheduleOrExplain(aPod("new", db, withAntiAffinity(term("host"))), elsewhere)).toBe("a");
+  expect(scheduleOrExplain(aPod("new", db, withAntiAffinity(term("host"))), otherNamespacePods)).toBe("a");
   expect(
-    scheduleOrExplain(aPod("new", db, withAntiAffinity(term("host", { namespaces: ["other"] }))), elsewhere),
+    scheduleOrExplain(aPod("new", db, withAntiAffinity(term("host", { namespaces: ["other"] }))), otherNamespacePods),
   ).toStartWith("0/3");
   expect(
-    scheduleOrExplain(aPod("new", db, withAntiAffinity(term("host", { namespaceSelector: {} }))), elsewhere),
+    scheduleOrExplain(aPod("new", db, withAntiAffinity(term("host", { namespaceSelector: {} }))), otherNamespacePods),
   ).toStartWith("0/3");
-  const ofTeam = (team: string) =>
+  const podAvoidingTeam = (team: string) =>
     aPod("new", db, withAntiAffinity(term("host", { namespaceSelector: { matchLabels: { team } } })));
-  expect(scheduleOrExplain(ofTeam("other-team"), elsewhere)).toStartWith("0/3");
-  expect(scheduleOrExplain(ofTeam("default-team"), elsewhere)).toBe("a");
+  expect(scheduleOrExplain(podAvoidingTeam("other-team"), otherNamespacePods)).toStartWith("0/3");
+  expect(scheduleOrExplain(podAvoidingTeam("default-team"), otherNamespacePods)).toBe("a");
 });
 
 test("scoring sums the weighted affinity preferences of both the new pod and existing pods", () => {
@@ -136,17 +136,17 @@ test("a pod that is pinned to nodes by name gets no taint reasons for other node
   const taints = { taints: [{ key: "own", effect: "NoSchedule" }] };
   expect(scheduleOrExplain(aPod("new", {}, { affinity: { nodeAffinity } }), {}, { a: taints })).toBe("b");
   expect(scheduleOrExplain(aPod("new", {}, { affinity: { nodeAffinity } }), {}, { a: taints, b: taints })).toStartWith(
-    unavailable("1 node(s) had untolerated taint(s), 2 node(s) didn't satisfy plugin(s) [NodeAffinity]"),
+    unavailableMessage("1 node(s) had untolerated taint(s), 2 node(s) didn't satisfy plugin(s) [NodeAffinity]"),
   );
 });
 
 test("a pod with affinity joins its peers, unless it is the first of its group", () => {
   const follower = aPod("new", { app: "web" }, withAffinity(term("zone")));
   expect(scheduleOrExplain(follower, { c: [aPod("x", db)] })).toBe("c");
-  expect(scheduleOrExplain(follower, {})).toStartWith(unavailable("3 node(s) didn't match pod affinity rules"));
+  expect(scheduleOrExplain(follower, {})).toStartWith(unavailableMessage("3 node(s) didn't match pod affinity rules"));
   expect(scheduleOrExplain(aPod("new", db, withAffinity(term("zone"))), {})).toBe("a");
   expect(scheduleOrExplain(aPod("new", db, withAffinity(term("rack"))), {})).toStartWith(
-    unavailable("3 node(s) didn't match pod affinity rules"),
+    unavailableMessage("3 node(s) didn't match pod affinity rules"),
   );
 });
 
@@ -159,24 +159,24 @@ test("topology spread keeps the difference between domains within maxSkew", () =
   };
   const pod = (overrides: Partial<TopologySpreadConstraint> = {}, spec: Partial<Live<Pod>["spec"]> = {}) =>
     aPod("new", db, { topologySpreadConstraints: [{ ...constraint, ...overrides }], ...spec });
-  const east = { a: [aPod("x", db)], b: [aPod("y", db)] };
-  expect(scheduleOrExplain(pod(), east)).toBe("c");
+  const eastPods = { a: [aPod("x", db)], b: [aPod("y", db)] };
+  expect(scheduleOrExplain(pod(), eastPods)).toBe("c");
   expect(scheduleOrExplain(pod({ maxSkew: 3 }), { a: [aPod("x", db)], c: [aPod("z", db), aPod("u", db)] })).toBe("b");
   const softSpreadPod = pod({ whenUnsatisfiable: "ScheduleAnyway" });
-  expect(scheduleOrExplain(softSpreadPod, { ...east, c: [aPod("z", {}), aPod("w", {}), aPod("v", {})] })).toBe("c");
-  expect(scheduleOrExplain(softSpreadPod, east, { c: { unschedulable: true } })).toBe("a");
+  expect(scheduleOrExplain(softSpreadPod, { ...eastPods, c: [aPod("z", {}), aPod("w", {}), aPod("v", {})] })).toBe("c");
+  expect(scheduleOrExplain(softSpreadPod, eastPods, { c: { unschedulable: true } })).toBe("a");
   // The node selector excludes zone west, so it counts only with nodeAffinityPolicy Ignore.
   const eastSelector = { nodeSelector: { zone: "east" } };
-  expect(scheduleOrExplain(pod({}, eastSelector), east)).toBe("a");
-  expect(scheduleOrExplain(pod({ nodeAffinityPolicy: "Ignore" }, eastSelector), east)).toStartWith("0/3");
+  expect(scheduleOrExplain(pod({}, eastSelector), eastPods)).toBe("a");
+  expect(scheduleOrExplain(pod({ nodeAffinityPolicy: "Ignore" }, eastSelector), eastPods)).toStartWith("0/3");
   // A taint excludes a domain only with nodeTaintsPolicy Honor.
   const taintedWest = { c: { taints: [{ key: "own", effect: "NoSchedule" }] } };
-  expect(scheduleOrExplain(pod(), east, taintedWest)).toStartWith("0/3");
-  expect(scheduleOrExplain(pod({ nodeTaintsPolicy: "Honor" }), east, taintedWest)).toBe("a");
+  expect(scheduleOrExplain(pod(), eastPods, taintedWest)).toStartWith("0/3");
+  expect(scheduleOrExplain(pod({ nodeTaintsPolicy: "Honor" }), eastPods, taintedWest)).toBe("a");
   expect(scheduleOrExplain(pod({ topologyKey: "rack" }), {})).toStartWith(
-    unavailable("3 node(s) didn't match pod topology spread constraints (missing required label)"),
+    unavailableMessage("3 node(s) didn't match pod topology spread constraints (missing required label)"),
   );
-  expect(scheduleOrExplain(pod({ minDomains: 3 }), { ...east, c: [aPod("z", db)] })).toStartWith(
-    unavailable("3 node(s) didn't match pod topology spread constraints"),
+  expect(scheduleOrExplain(pod({ minDomains: 3 }), { ...eastPods, c: [aPod("z", db)] })).toStartWith(
+    unavailableMessage("3 node(s) didn't match pod topology spread constraints"),
   );
 });

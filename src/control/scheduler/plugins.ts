@@ -9,9 +9,9 @@ import { volumeLimits } from "./volume_limits.ts";
 import { volumeRestrictions } from "./volume_restrictions.ts";
 
 const asFactory =
-  (rule: SchedulerPlugin): PluginFactory =>
+  (plugin: SchedulerPlugin): PluginFactory =>
   () =>
-    rule;
+    plugin;
 
 /** All plugins, in Kubernetes' order. The first plugin that rejects a node provides the reason. */
 export const plugins: readonly PluginFactory[] = [

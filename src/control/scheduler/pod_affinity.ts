@@ -48,10 +48,10 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
     prepare(pod, nodes) {
       const affinity = affinityTerms(pod);
       const antiAffinity = antiAffinityTerms(pod);
-      const none: readonly Term[] = [];
+      const noTerms: readonly Term[] = [];
       // An existing pod satisfies the affinity only if it matches all terms.
-      const found = domainsOf(affinity.length > 0 ? nodes : noNodes, (other) =>
-        affinity.every((term) => matches(term, pod, other)) ? affinity : none,
+      const affinityDomains = domainsOf(affinity.length > 0 ? nodes : noNodes, (other) =>
+        affinity.every((term) => matches(term, pod, other)) ? affinity : noTerms,
       );
       const antiAffinityDomains = domainsOf(antiAffinity.length > 0 ? nodes : noNodes, (other) =>
         antiAffinity.filter((term) => matches(term, pod, other)),
@@ -61,10 +61,10 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
       );
       if (affinity.length === 0 && antiAffinityDomains.isEmpty && existingAntiAffinityDomains.isEmpty) return undefined;
       // The first pod of a group with affinity to itself has no match yet, and may go anywhere.
-      const isFirstOfGroup = found.isEmpty && affinity.every((term) => matches(term, pod, pod));
+      const isFirstOfGroup = affinityDomains.isEmpty && affinity.every((term) => matches(term, pod, pod));
       return (view) => {
         if (affinity.some(({ topologyKey }) => domainOf(view, topologyKey) === undefined)) return affinityFailure;
-        if (!isFirstOfGroup && !affinity.every((term) => found.sumAt(view, term) > 0)) return affinityFailure;
+        if (!isFirstOfGroup && !affinity.every((term) => affinityDomains.sumAt(view, term) > 0)) return affinityFailure;
         if (antiAffinity.some((term) => antiAffinityDomains.sumAt(view, term) > 0)) return antiAffinityFailure;
         return existingAntiAffinityDomains.hasPositiveSum(view) ? existingAntiAffinityFailure : undefined;
       };
@@ -77,10 +77,11 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
       const { before, now } = change;
       const isMatched = (term: Term, other: ObservedPod | undefined) =>
         other !== undefined && matches(term, pod, other);
-      const excludes = (other: ObservedPod | undefined) =>
+      const hasAntiAffinityToPod = (other: ObservedPod | undefined) =>
         other !== undefined && antiAffinityTerms(other).some((term) => matches(term, other, pod));
       return (
-        terms.some((term) => isMatched(term, before) !== isMatched(term, now)) || (excludes(before) && !excludes(now))
+        terms.some((term) => isMatched(term, before) !== isMatched(term, now)) ||
+        (hasAntiAffinityToPod(before) && !hasAntiAffinityToPod(now))
       );
     },
   };
@@ -94,7 +95,7 @@ export function affinityScores(
 ): ((view: NodeView) => number) | undefined {
   const matches = termMatcher(labelsOf);
   const podPreferences = preferencesOf(pod);
-  const preferences = new Domains();
+  const scores = new Domains();
   const nodesToScan = podPreferences.length > 0 || nodes.some(hasAffinityPods) ? nodes : noNodes;
   forEachGroup(
     nodesToScan,
@@ -105,9 +106,9 @@ export function affinityScores(
         .filter((term) => matches(term, other, pod))
         .map((term) => ({ term, weight: 1 })),
     ],
-    (view, { term, weight }, count) => preferences.add(view, term, weight * count),
+    (view, { term, weight }, count) => scores.add(view, term, weight * count),
   );
-  return preferences.isEmpty ? undefined : (view) => preferences.sumOf(view);
+  return scores.isEmpty ? undefined : (view) => scores.sumOf(view);
 }
 
 const hasAffinityPods = ({ podsWithAffinity }: NodeView) => podsWithAffinity > 0;
@@ -145,11 +146,11 @@ function groupsOn(nodes: readonly NodeView[]): ReadonlyMap<string, PodGroup> {
 function forEachGroup<T>(
   nodes: readonly NodeView[],
   evaluate: (other: ObservedPod) => readonly T[],
-  report: (view: NodeView, found: T, count: number) => void,
+  report: (view: NodeView, result: T, count: number) => void,
 ): void {
   for (const { sample, views, counts } of groupsOn(nodes).values())
-    for (const found of evaluate(sample))
-      for (const [at, view] of views.entries()) report(view, found, counts[at] ?? 0);
+    for (const result of evaluate(sample))
+      for (const [at, view] of views.entries()) report(view, result, counts[at] ?? 0);
 }
 
 const noNodes: readonly NodeView[] = [];

@@ -79,27 +79,31 @@ test("reports the missing resource if preempting all lower-priority pods is not 
 
 test("a pod with preemptionPolicy Never does not preempt other pods", () => {
   const pod = aPod("high", 10, 3);
-  const never = { ...pod, spec: { ...pod.spec, preemptionPolicy: "Never" } };
-  expect(preempt(never, { n: [aPod("low", 1, 2)] })).toBe(
+  const nonPreemptingPod = { ...pod, spec: { ...pod.spec, preemptionPolicy: "Never" } };
+  expect(preempt(nonPreemptingPod, { n: [aPod("low", 1, 2)] })).toBe(
     "0/1 nodes are available: 1 Insufficient cpu. no new claims to deallocate, preemption: not eligible due to preemptionPolicy=Never.",
   );
 });
 
 test("disruption budgets are respected if possible, and violated otherwise", () => {
-  const guarded = aPod("guarded", 1, 2);
-  const free = aPod("free", 2, 2);
+  const protectedPod = aPod("guarded", 1, 2);
+  const unprotectedPod = aPod("free", 2, 2);
   const budgets = [budget("guarded", 0)];
-  expect(preempt(aPod("high", 10, 2), { n: [guarded, free] }, budgets)).toBe("n: free");
-  expect(preempt(aPod("high", 10, 2), { n: [guarded, free] }, [budget("guarded", 1)])).toBe("n: guarded");
-  expect(preempt(aPod("high", 10, 4), { n: [guarded, free] }, budgets)).toBe("n: free guarded");
+  expect(preempt(aPod("high", 10, 2), { n: [protectedPod, unprotectedPod] }, budgets)).toBe("n: free");
+  expect(preempt(aPod("high", 10, 2), { n: [protectedPod, unprotectedPod] }, [budget("guarded", 1)])).toBe(
+    "n: guarded",
+  );
+  expect(preempt(aPod("high", 10, 4), { n: [protectedPod, unprotectedPod] }, budgets)).toBe("n: free guarded");
   // Another node is preferred, even though its victims have a higher priority.
-  expect(preempt(aPod("high", 10, 4), { a: [guarded], b: [aPod("many", 5, 1), free] }, budgets)).toBe("b: many free");
+  expect(preempt(aPod("high", 10, 4), { a: [protectedPod], b: [aPod("many", 5, 1), unprotectedPod] }, budgets)).toBe(
+    "b: many free",
+  );
 });
 
 test("picks the node by victim priority, then victim count, then victim age", () => {
-  const high = aPod("high", 10, 4);
-  expect(preempt(high, { a: [aPod("x", 3, 1)], b: [aPod("y", 1, 1), aPod("z", 2, 1)] })).toBe("b: z y");
-  expect(preempt(high, { a: [aPod("x", 1, 1), aPod("y", 1, 1)], b: [aPod("z", 1, 1)] })).toBe("b: z");
-  const young = aPod("z", 1, 1, { started: "2026-01-02T00:00:00Z" });
-  expect(preempt(high, { a: [aPod("x", 1, 1)], b: [young] })).toBe("b: z");
+  const highPriorityPod = aPod("high", 10, 4);
+  expect(preempt(highPriorityPod, { a: [aPod("x", 3, 1)], b: [aPod("y", 1, 1), aPod("z", 2, 1)] })).toBe("b: z y");
+  expect(preempt(highPriorityPod, { a: [aPod("x", 1, 1), aPod("y", 1, 1)], b: [aPod("z", 1, 1)] })).toBe("b: z");
+  const newestPod = aPod("z", 1, 1, { started: "2026-01-02T00:00:00Z" });
+  expect(preempt(highPriorityPod, { a: [aPod("x", 1, 1)], b: [newestPod] })).toBe("b: z");
 });

@@ -53,7 +53,7 @@ export function planPreemption(pod: ObservedPod, rejection: Unschedulable, conte
   if (
     nominatedView &&
     rejection.filterFailures.get(nominatedView.node.metadata.name)?.resolvable !== false &&
-    nominatedView.pods.some(isTerminatingVictim(pod))
+    nominatedView.pods.some(isTerminatingVictimOf(pod))
   )
     return { message: "not eligible due to a terminating pod on the nominated node.", waits: true };
   const reasons: string[] = [];
@@ -76,7 +76,7 @@ export function planPreemption(pod: ObservedPod, rejection: Unschedulable, conte
 
 const priorityOf = ({ spec }: ObservedPod) => spec.priority ?? 0;
 
-function isTerminatingVictim(pod: ObservedPod): (other: ObservedPod) => boolean {
+function isTerminatingVictimOf(pod: ObservedPod): (other: ObservedPod) => boolean {
   return (other) =>
     other.metadata.deletionTimestamp !== undefined &&
     priorityOf(other) < priorityOf(pod) &&
@@ -95,11 +95,11 @@ function candidateOn(
 ): Candidate | { readonly reasons: readonly string[] } {
   const lowerPriority = view.pods.filter((other) => priorityOf(other) < priorityOf(pod));
   if (lowerPriority.length === 0) return { reasons: ["No preemption victims found for incoming pod"] };
-  const failureOn = (changed: NodeView) =>
+  const failureOn = (modifiedView: NodeView) =>
     filterFailureOn(
       pod,
-      changed,
-      nodes.map((each) => (each === view ? changed : each)),
+      modifiedView,
+      nodes.map((each) => (each === view ? modifiedView : each)),
       plugins,
     );
   const removable = new Set(lowerPriority);
@@ -122,11 +122,13 @@ function candidateOn(
 }
 
 /** A pod that has not started sorts after all others. */
-const startOf = ({ status }: ObservedPod) => status.startTime ?? "9999";
+const startTimeOf = ({ status }: ObservedPod) => status.startTime ?? "9999";
 
 /** Highest priority first. Among equal priorities, the pod that has run longer comes first. */
 function byImportance(a: ObservedPod, b: ObservedPod): number {
-  return priorityOf(b) - priorityOf(a) || (startOf(a) < startOf(b) ? -1 : startOf(a) > startOf(b) ? 1 : 0);
+  return (
+    priorityOf(b) - priorityOf(a) || (startTimeOf(a) < startTimeOf(b) ? -1 : startTimeOf(a) > startTimeOf(b) ? 1 : 0)
+  );
 }
 
 /**
@@ -151,20 +153,22 @@ function splitByBudget(pods: readonly ObservedPod[], budgets: PreemptionContext[
 
 /** Whether `a` is less disruptive than `b`. False on a tie, so that the earlier candidate wins. */
 function isLessDisruptive(a: Candidate, b: Candidate): boolean {
-  const [highA, highB] = [a.victims[0], b.victims[0]];
+  const [topVictimA, topVictimB] = [a.victims[0], b.victims[0]];
   // The offset keeps each term non-negative, so that a victim with a negative priority cannot lower the sum.
-  const sum = ({ victims }: Candidate) => victims.reduce((total, pod) => total + priorityOf(pod) + 2 ** 31, 0);
+  const prioritySum = ({ victims }: Candidate) => victims.reduce((total, pod) => total + priorityOf(pod) + 2 ** 31, 0);
   const earliestStartTime = ({ victims }: Candidate) => {
     const first = victims[0];
     const highestPriorityVictims = victims.filter(
       (pod) => first !== undefined && priorityOf(pod) === priorityOf(first),
     );
-    return highestPriorityVictims.map(startOf).sort()[0] ?? "";
+    return highestPriorityVictims.map(startTimeOf).sort()[0] ?? "";
   };
   const difference =
     a.violations - b.violations ||
-    (highA && highB ? priorityOf(highA) - priorityOf(highB) : a.victims.length - b.victims.length) ||
-    sum(a) - sum(b) ||
+    (topVictimA && topVictimB
+      ? priorityOf(topVictimA) - priorityOf(topVictimB)
+      : a.victims.length - b.victims.length) ||
+    prioritySum(a) - prioritySum(b) ||
     a.victims.length - b.victims.length;
   return difference < 0 || (difference === 0 && earliestStartTime(a) > earliestStartTime(b));
 }

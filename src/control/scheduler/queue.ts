@@ -93,9 +93,9 @@ export class SchedulingQueue {
   }
 
   /** Requeues the unschedulable pods that a change may have made schedulable. */
-  wake(isAffected: (key: string, rejectedBy: ReadonlySet<string>) => boolean, atOnce = false): void {
-    const waiting = [...this.#unschedulable.values(), ...(atOnce ? this.#backingOff.values() : [])];
-    for (const { entry } of waiting) if (isAffected(entry.key, entry.rejectedBy)) this.#wake(entry, atOnce);
+  wake(isAffected: (key: string, rejectedBy: ReadonlySet<string>) => boolean, skipBackoff = false): void {
+    const waiting = [...this.#unschedulable.values(), ...(skipBackoff ? this.#backingOff.values() : [])];
+    for (const { entry } of waiting) if (isAffected(entry.key, entry.rejectedBy)) this.#wake(entry, skipBackoff);
   }
 
   close(): void {
@@ -117,11 +117,11 @@ export class SchedulingQueue {
     return taken ?? this.#unschedulable.get(key)?.entry ?? this.#backingOff.get(key)?.entry;
   }
 
-  #wake(entry: Entry, atOnce: boolean): void {
+  #wake(entry: Entry, skipBackoff: boolean): void {
     const { key } = entry;
     this.remove(key);
     const delayMs = entry.notBeforeMs - this.#clock.monotonicMs();
-    if (atOnce || delayMs <= 0) {
+    if (skipBackoff || delayMs <= 0) {
       this.#activate(entry);
       return;
     }
@@ -136,10 +136,10 @@ export class SchedulingQueue {
     const entries = this.#active.get(entry.priority) ?? new Map<string, Entry>();
     entries.set(entry.key, entry);
     this.#active.set(entry.priority, entries);
-    const waiting = this.#resolveNext;
-    if (waiting === undefined) return;
+    const resolve = this.#resolveNext;
+    if (resolve === undefined) return;
     this.#resolveNext = undefined;
-    waiting(this.#take());
+    resolve(this.#take());
   }
 
   #take(): string | undefined {

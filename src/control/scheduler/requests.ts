@@ -26,13 +26,13 @@ export function podRequests(pod: ObservedPod): Amounts {
   const cached = requestsCache.get(pod);
   if (cached !== undefined) return cached;
   const { overhead, resources, containers, initContainers = [] } = pod.spec;
-  const effectiveRequests = containerRequestsOf(pod);
+  const effectiveRequestsOf = containerRequestsOf(pod);
   const total = new Map<string, number>();
-  for (const container of containers) add(total, effectiveRequests(container));
+  for (const container of containers) add(total, effectiveRequestsOf(container));
   const sidecars = new Map<string, number>();
   const peak = new Map<string, number>();
   for (const container of initContainers) {
-    const containerRequests = effectiveRequests(container);
+    const containerRequests = effectiveRequestsOf(container);
     if (container.restartPolicy === "Always") {
       add(sidecars, containerRequests);
       raiseTo(peak, sidecars);
@@ -57,8 +57,8 @@ export function podRequests(pod: ObservedPod): Amounts {
  * desired resources.
  */
 function containerRequestsOf(pod: ObservedPod): (container: DeepReadonly<Container>) => Amounts {
-  const pending = podCondition(pod, "PodResizePending")?.reason;
-  if (pending !== "Infeasible" && pending !== "Deferred") return requestsOf;
+  const resizePendingReason = podCondition(pod, "PodResizePending")?.reason;
+  if (resizePendingReason !== "Infeasible" && resizePendingReason !== "Deferred") return requestsOf;
   const { containerStatuses = [], initContainerStatuses = [] } = pod.status;
   const allocated = new Map(
     [...containerStatuses, ...initContainerStatuses].map(({ name, resources }) => [name, resources]),
@@ -67,7 +67,7 @@ function containerRequestsOf(pod: ObservedPod): (container: DeepReadonly<Contain
     const resources = allocated.get(container.name);
     if (resources === undefined) return requestsOf(container);
     const effectiveRequests = new Map(requestsOf({ resources }));
-    if (pending === "Deferred") raiseTo(effectiveRequests, requestsOf(container));
+    if (resizePendingReason === "Deferred") raiseTo(effectiveRequests, requestsOf(container));
     return effectiveRequests;
   };
 }
@@ -83,15 +83,15 @@ const defaultRequests: Amounts = new Map([
   ["memory", 200 * 1024 * 1024],
 ]);
 
-const loads = new WeakMap<ObservedPod, Amounts>();
+const loadCache = new WeakMap<ObservedPod, Amounts>();
 
 /** The CPU and memory requests used for scoring. */
 export function podLoad(pod: ObservedPod): Amounts {
-  let load = loads.get(pod);
+  let load = loadCache.get(pod);
   if (load === undefined) {
     const requests = podRequests(pod);
     load = new Map([...defaultRequests].map(([name, amount]) => [name, requests.get(name) || amount]));
-    loads.set(pod, load);
+    loadCache.set(pod, load);
   }
   return load;
 }
@@ -101,6 +101,6 @@ export function add(sum: Map<string, number>, amounts: Amounts, times = 1): void
 }
 
 /** Raises each amount in `target` to at least the one in `amounts`. */
-function raiseTo(sum: Map<string, number>, amounts: Amounts): void {
-  for (const [name, amount] of amounts) sum.set(name, Math.max(sum.get(name) ?? 0, amount));
+function raiseTo(target: Map<string, number>, amounts: Amounts): void {
+  for (const [name, amount] of amounts) target.set(name, Math.max(target.get(name) ?? 0, amount));
 }

@@ -45,7 +45,7 @@ function aNode(name: string, spec: Live<Node>["spec"] = {}, labels: Record<strin
   };
 }
 
-const requesting = (cpu: string, memory = "1Mi"): Partial<Live<Pod>["spec"]> => ({
+const specWithRequests = (cpu: string, memory = "1Mi"): Partial<Live<Pod>["spec"]> => ({
   containers: [{ name: "main", resources: { requests: { cpu, memory } } }],
 });
 
@@ -72,13 +72,13 @@ test("a pod with an infeasible resize is counted by its allocated resources", ()
       { name: "main", image: "", imageID: "", ready: true, restartCount: 0, resources: { requests: { cpu: "100m" } } },
     ],
   });
-  const pod = aPod("p", requesting("100"));
+  const pod = aPod("p", specWithRequests("100"));
   expect(podRequests(pod).get("cpu")).toBe(100_000);
   expect(podRequests({ ...pod, status: status("Infeasible") }).get("cpu")).toBe(100);
   expect(podRequests({ ...pod, status: status("Deferred") }).get("cpu")).toBe(100_000);
   // During a deferred resize, a resource that is shrinking still counts at its allocated amount.
-  const less = aPod("p", requesting("50m"));
-  expect(podRequests({ ...less, status: status("Deferred") }).get("cpu")).toBe(100);
+  const shrinkingPod = aPod("p", specWithRequests("50m"));
+  expect(podRequests({ ...shrinkingPod, status: status("Deferred") }).get("cpu")).toBe(100);
 });
 
 const affinity = (operator: string, values: string[]) => ({
@@ -110,15 +110,15 @@ const cases: readonly [
   ["an empty node takes a pod", aPod("p"), aNode("n"), [], undefined],
   [
     "insufficient CPU",
-    aPod("p", requesting("1500m")),
+    aPod("p", specWithRequests("1500m")),
     aNode("n"),
-    [aPod("q", requesting("1"))],
+    [aPod("q", specWithRequests("1"))],
     "Insufficient cpu",
     noVictims,
   ],
   [
     "more than the node has",
-    aPod("p", requesting("3", "5Gi")),
+    aPod("p", specWithRequests("3", "5Gi")),
     aNode("n"),
     [],
     "Insufficient cpu, 1 Insufficient memory",
@@ -132,7 +132,7 @@ const cases: readonly [
     "Insufficient example.com/gpu",
     notHelpful,
   ],
-  ["exactly what is left", aPod("p", requesting("1")), aNode("n"), [aPod("q", requesting("1"))], undefined],
+  ["exactly what is left", aPod("p", specWithRequests("1")), aNode("n"), [aPod("q", specWithRequests("1"))], undefined],
   ["a full node", aPod("p"), aNode("n"), [aPod("a"), aPod("b"), aPod("c")], "Too many pods", noVictims],
   [
     "a node selector that matches",
@@ -214,7 +214,7 @@ test("the unschedulable message counts the nodes for each reason", () => {
   const views = [aNode("a", { unschedulable: true }), aNode("b", { unschedulable: true }), aNode("c")].map((node) =>
     nodeView(node, []),
   );
-  expect(chooseNode(aPod("p", requesting("9")), views).message).toBe(
+  expect(chooseNode(aPod("p", specWithRequests("9")), views).message).toBe(
     "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable. no new claims to deallocate, preemption: 0/3 nodes are available: 3 Preemption is not helpful for scheduling.",
   );
   expect(chooseNode(aPod("p"), []).message).toBe("no nodes available to schedule pods");
@@ -222,7 +222,7 @@ test("the unschedulable message counts the nodes for each reason", () => {
 
 test("pods of one owner are spread, and other pods prefer the least allocated node", () => {
   const ownerReferences = [{ apiVersion: "apps/v1", kind: "ReplicaSet", name: "rs", uid: "rs", controller: true }];
-  const busy = nodeView(aNode("a"), [aPod("x", requesting("1"))]);
+  const busy = nodeView(aNode("a"), [aPod("x", specWithRequests("1"))]);
   const sibling = nodeView(aNode("b"), [aPod("y", {}, { ownerReferences })]);
   expect(chooseNode(aPod("p"), [busy, sibling]).nodeName).toBe("b");
   expect(chooseNode(aPod("p", {}, { ownerReferences }), [busy, sibling]).nodeName).toBe("a");
@@ -232,25 +232,25 @@ test("no node is ever overcommitted, for any mix of pods", () => {
   const random = new SeededRandom(5);
   for (let run = 0; run < 50; run++) {
     const nodes = ["a", "b", "c"].map((name) => aNode(name));
-    const placed = new Map<string, Observed<Pod>[]>(nodes.map(({ metadata }) => [metadata.name, []]));
+    const podsByNode = new Map<string, Observed<Pod>[]>(nodes.map(({ metadata }) => [metadata.name, []]));
     for (let n = 0; n < 15; n++) {
-      const pod = aPod(`p${n}`, requesting(`${random.between(1, 15) * 100}m`, `${random.between(1, 3000)}Mi`));
+      const pod = aPod(`p${n}`, specWithRequests(`${random.between(1, 15) * 100}m`, `${random.between(1, 3000)}Mi`));
       const { nodeName } = chooseNode(
         pod,
-        nodes.map((node) => nodeView(node, placed.get(node.metadata.name) ?? [])),
+        nodes.map((node) => nodeView(node, podsByNode.get(node.metadata.name) ?? [])),
       );
-      if (nodeName !== undefined) placed.get(nodeName)?.push(pod);
+      if (nodeName !== undefined) podsByNode.get(nodeName)?.push(pod);
     }
     for (const node of nodes) {
-      const view = nodeView(node, placed.get(node.metadata.name) ?? []);
+      const view = nodeView(node, podsByNode.get(node.metadata.name) ?? []);
       expect(view.pods.length).toBeLessThanOrEqual(3);
       for (const [name, amount] of view.requested) expect(amount).toBeLessThanOrEqual(view.allocatable.get(name) ?? 0);
     }
   }
 });
 
-const cpu: ReadonlySet<string> = new Set(["NodeResourcesFit"]);
-const always = () => true;
+const resourcesFilter: ReadonlySet<string> = new Set(["NodeResourcesFit"]);
+const matchAll = () => true;
 
 test("the queue orders pods by priority and retries unschedulable pods after a back-off", () =>
   simulate(1, async ({ clock }) => {
@@ -259,7 +259,7 @@ test("the queue orders pods by priority and retries unschedulable pods after a b
     queue.add("high", "2", 10);
     expect(await queue.next()).toBe("high");
     expect(await queue.next()).toBe("low");
-    queue.markUnschedulable("low", cpu);
+    queue.markUnschedulable("low", resourcesFilter);
     let dequeued: string | undefined;
     queue.next().then((key) => {
       dequeued = key;
@@ -268,16 +268,16 @@ test("the queue orders pods by priority and retries unschedulable pods after a b
     queue.wake((_, rejectedBy) => rejectedBy.has("VolumeBinding"));
     await clock.advance(5000);
     expect(dequeued).toBeUndefined();
-    queue.wake((key, rejectedBy) => key === "low" && rejectedBy === cpu);
+    queue.wake((key, rejectedBy) => key === "low" && rejectedBy === resourcesFilter);
     await clock.advance(0);
     expect(dequeued).toBe("low");
-    queue.markUnschedulable("low", cpu);
-    queue.wake(always);
+    queue.markUnschedulable("low", resourcesFilter);
+    queue.wake(matchAll);
     // The back-off doubles after the second failed attempt.
     const startMs = clock.monotonicMs();
     expect(await clock.complete(queue.next(), 5000)).toBe("low");
     expect(clock.monotonicMs() - startMs).toBe(2000);
-    queue.markUnschedulable("low", cpu);
+    queue.markUnschedulable("low", resourcesFilter);
     expect(await clock.complete(queue.next(), 400_000)).toBe("low");
     expect(clock.monotonicMs() - startMs).toBe(302_000);
     queue.close();
@@ -291,10 +291,10 @@ test("waking with atOnce skips the back-off", () =>
     queue.add("high", "2", 10);
     for (const key of ["high", "low"]) {
       expect(await queue.next()).toBe(key);
-      queue.markUnschedulable(key, cpu);
+      queue.markUnschedulable(key, resourcesFilter);
     }
-    queue.wake(always);
-    queue.wake(always, true);
+    queue.wake(matchAll);
+    queue.wake(matchAll, true);
     expect([await queue.next(), await queue.next()]).toEqual(["high", "low"]);
     queue.close();
   }));
@@ -459,8 +459,8 @@ test("a pending pod is retried only after a relevant change", () =>
       ...pod("there"),
       metadata: { namespace: "default", name: "there", labels: { app: "a" } },
     });
-    const apart = [{ topologyKey: "host", labelSelector: { matchLabels: { app: "a" } } }];
-    const affinity = { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: apart } };
+    const antiAffinityTerms = [{ topologyKey: "host", labelSelector: { matchLabels: { app: "a" } } }];
+    const affinity = { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: antiAffinityTerms } };
     await clock.advance(100);
     await client.create(podKind, highPriorityPod("apart", "100m", { affinity, preemptionPolicy: "Never" }));
     await client.create(podKind, highPriorityPod("fast", "100m", { nodeSelector: { disk: "fast" } }));

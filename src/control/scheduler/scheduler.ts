@@ -107,11 +107,11 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     },
     delete: (pod) => {
       const { uid } = pod.metadata;
-      const released = ifOccupyingNode(pod) ?? nominations.remove(uid);
+      const podThatFreedResources = ifOccupyingNode(pod) ?? nominations.remove(uid);
       assumed.delete(uid);
       state.remove(uid);
       queue.remove(keyOf(pod));
-      if (released) onClusterChange({ what: "pod", before: released, now: undefined });
+      if (podThatFreedResources) onClusterChange({ what: "pod", before: podThatFreedResources, now: undefined });
     },
   });
   nodes.on({
@@ -140,11 +140,11 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     assumed.add(uid);
     state.place(pod, nodeName);
     nominations.remove(uid);
-    const reserved = plugins.flatMap((plugin) => {
+    const reservations = plugins.flatMap((plugin) => {
       const reservation = plugin.reserve?.(pod, nodeName);
       return reservation ? [{ by: plugin.name, reservation }] : [];
     });
-    if (await actions.bind(pod, nodeName, reserved)) return;
+    if (await actions.bind(pod, nodeName, reservations)) return;
     // If the binding succeeded despite the error, the informer reports it.
     if (!assumed.delete(uid)) return;
     state.remove(uid);
@@ -156,26 +156,26 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
   };
 
   const handleUnschedulable = async (pod: ObservedPod, rejection: Unschedulable) => {
-    const before = nominations.nodeOf(pod);
+    const previousNomination = nominations.nodeOf(pod);
     const plan =
       rejection.filterFailures.size > 0
         ? planPreemption(pod, rejection, {
             nodes: nominations.addToViews(state.views, pod),
             plugins,
             budgets: budgets.list(),
-            nominated: before,
+            nominated: previousNomination,
           })
         : undefined;
     if (plan?.nodeName === undefined) {
-      const nominatedNode = plan?.waits ? before : undefined;
+      const nominatedNode = plan?.waits ? previousNomination : undefined;
       if (nominatedNode === undefined) nominations.remove(pod.metadata.uid);
       await actions.refuse(pod, unschedulableMessage(rejection, plan), nominatedNode);
       return;
     }
-    const outranked = nominations.outrankedBy(pod, plan.nodeName);
+    const outrankedPods = nominations.outrankedBy(pod, plan.nodeName);
     nominations.set(pod, plan.nodeName);
     await Promise.all(
-      outranked.map((other) => {
+      outrankedPods.map((other) => {
         nominations.remove(other.metadata.uid);
         queue.changed(keyOf(other));
         return actions.withdraw(other);
@@ -190,7 +190,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
   else signal.addEventListener("abort", close, { once: true });
   await syncedOrAborted([informers.synced()], signal);
   const labelsOf = (namespace: string) => namespaces.get(undefined, namespace)?.metadata.labels;
-  for (let tried = 1; ; tried++) {
+  for (let attemptCount = 1; ; attemptCount++) {
     const key = await queue.next();
     if (key === undefined) return;
     const pod = pods.byKey(key);
@@ -206,7 +206,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
         fitting.find(({ node }) => node.metadata.name === nominatedNode) ?? bestNode(pod, fitting, views, labelsOf);
       if (best) void assumeAndBind(pod, best.node.metadata.name);
     }
-    if (tried % podsPerYield === 0) await sleep(clock, 0, signal);
+    if (attemptCount % podsPerYield === 0) await sleep(clock, 0, signal);
   }
 }
 

@@ -14,27 +14,27 @@ import { spreadSkew } from "./topology_spread.ts";
  */
 export function bestNode(
   pod: ObservedPod,
-  fitting: readonly NodeView[],
-  all: readonly NodeView[] = fitting,
+  feasibleNodes: readonly NodeView[],
+  allNodes: readonly NodeView[] = feasibleNodes,
   labelsOf: NamespaceLabels = () => undefined,
 ): NodeView | undefined {
-  if (fitting.length < 2) return fitting[0];
-  const skewOf = spreadSkew(pod, all) ?? ((view: NodeView) => siblingCount(pod, view));
-  const preferences = affinityScores(pod, all, labelsOf);
+  if (feasibleNodes.length < 2) return feasibleNodes[0];
+  const skewOf = spreadSkew(pod, allNodes) ?? ((view: NodeView) => siblingCount(pod, view));
+  const preferences = affinityScores(pod, allNodes, labelsOf);
   const components: readonly [weight: number, values: readonly number[]][] = [
-    [1, fitting.map((view) => resourceScore(pod, view))],
-    [1, imageLocalityScores(pod, fitting, all)],
-    [2, inverted(fitting.map(skewOf))],
-    [3, inverted(fitting.map((view) => untoleratedPreferences(pod, view)))],
-    [2, normalized(fitting.map((view) => preferredAffinity(pod, view)))],
-    [2, preferences ? minMaxScaled(fitting.map(preferences)) : []],
+    [1, feasibleNodes.map((view) => resourceScore(pod, view))],
+    [1, imageLocalityScores(pod, feasibleNodes, allNodes)],
+    [2, scaleAndInvert(feasibleNodes.map(skewOf))],
+    [3, scaleAndInvert(feasibleNodes.map((view) => untoleratedPreferences(pod, view)))],
+    [2, scaleTo100(feasibleNodes.map((view) => preferredAffinity(pod, view)))],
+    [2, preferences ? minMaxScaled(feasibleNodes.map(preferences)) : []],
   ];
   let best: NodeView | undefined;
   let bestScore = -1;
-  fitting.forEach((view, n) => {
+  feasibleNodes.forEach((view, n) => {
     const score = components.reduce((sum, [weight, values]) => sum + weight * (values[n] ?? 0), 0);
-    const first = best === undefined || view.node.metadata.name < best.node.metadata.name;
-    if (score > bestScore || (score === bestScore && first)) {
+    const winsTie = best === undefined || view.node.metadata.name < best.node.metadata.name;
+    if (score > bestScore || (score === bestScore && winsTie)) {
       best = view;
       bestScore = score;
     }
@@ -47,11 +47,11 @@ export function bestNode(
  * LeastAllocated and BalancedAllocation).
  */
 function resourceScore(pod: ObservedPod, { allocatable, load }: NodeView): number {
-  const used = (name: string) => {
-    const all = allocatable.get(name) ?? 0;
-    return all === 0 ? 1 : Math.min(1, ((load.get(name) ?? 0) + (podLoad(pod).get(name) ?? 0)) / all);
+  const usedFraction = (name: string) => {
+    const capacity = allocatable.get(name) ?? 0;
+    return capacity === 0 ? 1 : Math.min(1, ((load.get(name) ?? 0) + (podLoad(pod).get(name) ?? 0)) / capacity);
   };
-  const [cpu, memory] = [used("cpu"), used("memory")];
+  const [cpu, memory] = [usedFraction("cpu"), usedFraction("memory")];
   return (2 - cpu - memory) * 50 + (1 - Math.abs(cpu - memory) / 2) * 100;
 }
 
@@ -66,13 +66,19 @@ const largeImageBytes = 1000 * 1024 * 1024;
  * Scores by the size of the pod's images that each node already has. Each size is weighted by the fraction of nodes
  * that have the image, so that a single node does not attract all pods.
  */
-function imageLocalityScores({ spec }: ObservedPod, fitting: readonly NodeView[], all: readonly NodeView[]): number[] {
+function imageLocalityScores(
+  { spec }: ObservedPod,
+  feasibleNodes: readonly NodeView[],
+  allNodes: readonly NodeView[],
+): number[] {
   const containers = [...spec.containers, ...(spec.initContainers ?? [])];
   const names = containers.map(({ image = "" }) => normalizeImageName(image));
-  const nodeFractions = names.map((name) => all.filter(({ node }) => imagesOf(node).has(name)).length / all.length);
+  const nodeFractions = names.map(
+    (name) => allNodes.filter(({ node }) => imagesOf(node).has(name)).length / allNodes.length,
+  );
   if (nodeFractions.every((part) => part === 0)) return [];
   const maxBytes = largeImageBytes * containers.length;
-  return fitting.map(({ node }) => {
+  return feasibleNodes.map(({ node }) => {
     const bytes = names.reduce((sum, name, at) => sum + (imagesOf(node).get(name) ?? 0) * (nodeFractions[at] ?? 0), 0);
     return (
       ((Math.min(Math.max(bytes, smallImageBytes), maxBytes) - smallImageBytes) * 100) / (maxBytes - smallImageBytes)
@@ -80,16 +86,16 @@ function imageLocalityScores({ spec }: ObservedPod, fitting: readonly NodeView[]
   });
 }
 
-const images = new WeakMap<Observed<Node>, ReadonlyMap<string, number>>();
+const imageSizeCache = new WeakMap<Observed<Node>, ReadonlyMap<string, number>>();
 
 function imagesOf(node: Observed<Node>): ReadonlyMap<string, number> {
-  let cached = images.get(node);
+  let cached = imageSizeCache.get(node);
   if (cached === undefined) {
     const entries = (node.status.images ?? []).flatMap(({ names = [], sizeBytes = 0 }) =>
       names.map((name) => [normalizeImageName(name), Number(sizeBytes)] as const),
     );
     cached = new Map(entries);
-    images.set(node, cached);
+    imageSizeCache.set(node, cached);
   }
   return cached;
 }
@@ -120,18 +126,18 @@ function preferredAffinity(pod: ObservedPod, view: NodeView): number {
 }
 
 /** Scales the values so that the largest becomes 100. */
-function normalized(values: readonly number[]): number[] {
+function scaleTo100(values: readonly number[]): number[] {
   const largest = Math.max(...values, 0);
   return values.map((value) => (largest === 0 ? 0 : (value * 100) / largest));
 }
 
 /** Scales the values so that the largest becomes 0, and 0 becomes 100. */
-function inverted(values: readonly number[]): number[] {
-  return normalized(values).map((value) => 100 - value);
+function scaleAndInvert(values: readonly number[]): number[] {
+  return scaleTo100(values).map((value) => 100 - value);
 }
 
 /** Scales the values so that the smallest becomes 0, and the largest 100. */
 function minMaxScaled(values: readonly number[]): number[] {
   const min = Math.min(...values);
-  return normalized(values.map((value) => value - min));
+  return scaleTo100(values.map((value) => value - min));
 }

@@ -13,10 +13,10 @@ export class StorageCapacity {
   readonly #informers: Informers;
 
   /** `onChange` is called when more capacity may be available. */
-  constructor(informers: Informers, changed: () => void) {
+  constructor(informers: Informers, onChange: () => void) {
     this.#informers = informers;
-    informers.of(csiDriverKind).on({ add: changed, update: changed });
-    informers.of(csiStorageCapacityKind).on({ add: changed, update: changed });
+    informers.of(csiDriverKind).on({ add: onChange, update: onChange });
+    informers.of(csiStorageCapacityKind).on({ add: onChange, update: onChange });
   }
 
   /** Whether the driver has the capacity for the claim on this node. True if the driver does not report capacity. */

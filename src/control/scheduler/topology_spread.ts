@@ -9,11 +9,11 @@ import { selects } from "./selector_cache.ts";
 
 type Constraint = DeepReadonly<TopologySpreadConstraint>;
 
-const noDomain: FilterFailure = {
+const missingLabelFailure: FilterFailure = {
   reasons: ["node(s) didn't match pod topology spread constraints (missing required label)"],
   resolvable: false,
 };
-const skewExceeded: FilterFailure = {
+const skewFailure: FilterFailure = {
   reasons: ["node(s) didn't match pod topology spread constraints"],
   resolvable: true,
 };
@@ -26,15 +26,15 @@ export const topologySpread: SchedulerPlugin = {
     if (constraints.length === 0) return undefined;
     const rules = constraints.map((constraint) => {
       const counts = countDomains(pod, constraint, constraints, nodes);
-      const fewest = counts.size < (constraint.minDomains ?? 1) ? 0 : Math.min(...counts.values());
-      const maxCount = constraint.maxSkew + fewest - (isCounted(constraint, pod, pod) ? 1 : 0);
+      const minCount = counts.size < (constraint.minDomains ?? 1) ? 0 : Math.min(...counts.values());
+      const maxCount = constraint.maxSkew + minCount - (isCounted(constraint, pod, pod) ? 1 : 0);
       return { topologyKey: constraint.topologyKey, counts, maxCount };
     });
     return (view) => {
       for (const { topologyKey, counts, maxCount } of rules) {
         const domain = domainOf(view, topologyKey);
-        if (domain === undefined) return noDomain;
-        if ((counts.get(domain) ?? 0) > maxCount) return skewExceeded;
+        if (domain === undefined) return missingLabelFailure;
+        if ((counts.get(domain) ?? 0) > maxCount) return skewFailure;
       }
       return undefined;
     };
@@ -42,9 +42,11 @@ export const topologySpread: SchedulerPlugin = {
   mayHelp(pod, change) {
     const constraints = constraintsOf(pod, "DoNotSchedule");
     if (change.what === "node") return constraints.some(({ topologyKey }) => changesDomain(change, topologyKey));
-    const counted = (other: ObservedPod | undefined, constraint: Constraint) =>
+    const isCountedPod = (other: ObservedPod | undefined, constraint: Constraint) =>
       other !== undefined && isCounted(constraint, pod, other);
-    return constraints.some((constraint) => counted(change.before, constraint) !== counted(change.now, constraint));
+    return constraints.some(
+      (constraint) => isCountedPod(change.before, constraint) !== isCountedPod(change.now, constraint),
+    );
   },
 };
 
@@ -86,7 +88,7 @@ function countDomains(
 ): ReadonlyMap<string, number> {
   const { topologyKey, nodeAffinityPolicy = "Honor", nodeTaintsPolicy = "Ignore" } = constraint;
   const counts = new Map<string, number>();
-  const counted = new Map<string, boolean>();
+  const isMatchByKey = new Map<string, boolean>();
   for (const view of nodes) {
     const domain = domainOf(view, topologyKey);
     if (domain === undefined || constraints.some((each) => domainOf(view, each.topologyKey) === undefined)) continue;
@@ -94,10 +96,10 @@ function countDomains(
     if (nodeTaintsPolicy === "Honor" && !toleratesTaints(pod, view.node)) continue;
     let count = counts.get(domain) ?? 0;
     for (const [key, others] of view.equivalent) {
-      let isMatch = counted.get(key);
+      let isMatch = isMatchByKey.get(key);
       if (isMatch === undefined) {
         isMatch = isCounted(constraint, pod, others.sample);
-        counted.set(key, isMatch);
+        isMatchByKey.set(key, isMatch);
       }
       if (isMatch) count += others.count;
     }

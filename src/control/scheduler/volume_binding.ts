@@ -50,7 +50,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
    */
   const reservedVolumes = new Map<string, string>();
   /** The pod that was last passed to `prepare`, with a function that returns its plan for a node. Used by `reserve`. */
-  let plans: { readonly uid: string; readonly on: (nodeName: string) => Plan | undefined } | undefined;
+  let preparedPod: { readonly uid: string; readonly on: (nodeName: string) => Plan | undefined } | undefined;
 
   const usesClaims = (pod: ObservedPod) => claimsOf(pod).length > 0;
   const claimChanged = ({ metadata }: Claim) =>
@@ -84,17 +84,17 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
     const bind: { claim: Claim; volume: StoredVolume }[] = [];
     const provision: Claim[] = [];
     for (const claim of unbound) {
-      const selected = claim.metadata.annotations?.[volumeAnnotations.selectedNode];
+      const selectedNode = claim.metadata.annotations?.[volumeAnnotations.selectedNode];
       const volume =
-        selected === undefined
-          ? bestVolume(claim, volumes.list(), { taken, reaches: (each) => isAccessibleFrom(each, view.node) })
+        selectedNode === undefined
+          ? bestVolume(claim, volumes.list(), { taken, isAccessible: (each) => isAccessibleFrom(each, view.node) })
           : undefined;
       const storageClass = classes.get(undefined, classOf(claim));
       if (volume !== undefined) {
         taken.add(volume.metadata.name);
         bind.push({ claim, volume });
-      } else if (selected === view.node.metadata.name) provision.push(claim);
-      else if (selected !== undefined || storageClass === undefined || !canProvision(storageClass, view))
+      } else if (selectedNode === view.node.metadata.name) provision.push(claim);
+      else if (selectedNode !== undefined || storageClass === undefined || !canProvision(storageClass, view))
         return filterFailure("node(s) didn't find available persistent volumes to bind");
       else if (!capacity.suffices(claim, storageClass, view))
         return filterFailure("node(s) did not have enough free storage");
@@ -123,7 +123,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
     }
     if (bound.length + unbound.length === 0) return undefined;
     unbound.sort((a, b) => compareQuantities(requestOf(a), requestOf(b)));
-    plans = {
+    preparedPod = {
       uid: pod.metadata.uid,
       on: (nodeName) => {
         const view = nodes.find(({ node }) => node.metadata.name === nodeName);
@@ -147,7 +147,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   };
 
   const reserve = (pod: ObservedPod, nodeName: string): Reservation | undefined => {
-    const plan = plans?.uid === pod.metadata.uid ? plans.on(nodeName) : undefined;
+    const plan = preparedPod?.uid === pod.metadata.uid ? preparedPod.on(nodeName) : undefined;
     if (plan === undefined || plan.bind.length + plan.provision.length === 0) return undefined;
     const names = plan.bind.map(({ volume }) => volume.metadata.name);
     for (const name of names) reservedVolumes.set(name, pod.metadata.uid);
@@ -157,12 +157,12 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
     return {
       release,
       async preBind(signal) {
-        const provisioned = await Promise.all(plan.provision.map((claim) => selectNode(claim, nodeName)));
+        const claimsToProvision = await Promise.all(plan.provision.map((claim) => selectNode(claim, nodeName)));
         await Promise.all(plan.bind.map(({ claim, volume }) => preBindVolume(volume, claim)));
-        const all = [...plan.bind.map(({ claim }) => claim), ...provisioned];
-        await claimsToBind.bound(all, signal);
+        const plannedClaims = [...plan.bind.map(({ claim }) => claim), ...claimsToProvision];
+        await claimsToBind.waitUntilBound(plannedClaims, signal);
         // A claim may have been bound to another volume, or provisioned on another node.
-        await Promise.all(all.map((claim) => checkNodeAffinity(claim, nodeName)));
+        await Promise.all(plannedClaims.map((claim) => checkNodeAffinity(claim, nodeName)));
         release();
       },
     };

@@ -31,7 +31,7 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
    * Maps each of the pod's volumes to its driver. Includes volumes that are not provisioned yet. A volume that several
    * pods share has a single entry.
    */
-  const volumesOf = (pod: ObservedPod, into = new Map<string, string>()) => {
+  const volumesOf = (pod: ObservedPod, driverByVolume = new Map<string, string>()) => {
     const { namespace } = pod.metadata;
     for (const name of claimsOf(pod)) {
       const claim = claims.get(namespace, name);
@@ -39,9 +39,9 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
       const csi = volumes.byKey(claim.spec.volumeName ?? "")?.spec.csi;
       const driver = csi?.driver ?? classes.byKey(classOf(claim))?.provisioner;
       if (driver === undefined) continue;
-      into.set(csi ? attachedVolumeName(driver, csi.volumeHandle) : `${driver} ${namespace}/${name}`, driver);
+      driverByVolume.set(csi ? attachedVolumeName(driver, csi.volumeHandle) : `${driver} ${namespace}/${name}`, driver);
     }
-    return into;
+    return driverByVolume;
   };
 
   return {
@@ -54,11 +54,11 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
       );
       return ({ node, pods }) => {
         const nodeName = node.metadata.name;
-        const missing = requiredDrivers.find(
+        const missingDriver = requiredDrivers.find(
           (driver) => !csiNodes.byKey(nodeName)?.spec.drivers?.some(({ name }) => name === driver),
         );
-        if (missing !== undefined)
-          return { reasons: [`${missing} CSI driver is not installed on the node`], resolvable: true };
+        if (missingDriver !== undefined)
+          return { reasons: [`${missingDriver} CSI driver is not installed on the node`], resolvable: true };
         const limits = new Map(
           csiNodes
             .byKey(nodeName)
@@ -74,12 +74,13 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
           if (spec.nodeName === nodeName && csi)
             nodeVolumes.set(attachedVolumeName(csi.driver, csi.volumeHandle), csi.driver);
         }
-        const countOf = (driver: string, of: Iterable<string>) => [...of].filter((each) => each === driver).length;
+        const countOf = (driver: string, volumeDrivers: Iterable<string>) =>
+          [...volumeDrivers].filter((each) => each === driver).length;
         const exceedsLimit = [...limits].some(([driver, limit]) => {
-          const additional = [...podVolumes].flatMap(([name, of]) =>
-            of === driver && !nodeVolumes.has(name) ? [of] : [],
+          const newVolumes = [...podVolumes].flatMap(([name, volumeDriver]) =>
+            volumeDriver === driver && !nodeVolumes.has(name) ? [volumeDriver] : [],
           );
-          return additional.length > 0 && additional.length + countOf(driver, nodeVolumes.values()) > limit;
+          return newVolumes.length > 0 && newVolumes.length + countOf(driver, nodeVolumes.values()) > limit;
         });
         return exceedsLimit ? { reasons: ["node(s) exceed max volume count"], resolvable: true } : undefined;
       };

@@ -8,7 +8,7 @@ import { testCluster } from "../cluster.test_support.ts";
 import { type AddressLeasesView, planAddressLeases, runAddressLeases } from "./address_leases.ts";
 import { AddressPool } from "./load_balancer_pool.ts";
 
-const anywhere = (...addresses: string[]) => new Map(addresses.map((address) => [address, undefined]));
+const unrestrictedAddresses = (...addresses: string[]) => new Map(addresses.map((address) => [address, undefined]));
 const nodesNamed = (names: string, ...networks: string[]) =>
   [...names].map((name) => ({ name, networks: networks.length === 0 ? undefined : networks }));
 const plan = (view: Partial<AddressLeasesView>) =>
@@ -17,20 +17,20 @@ const plan = (view: Partial<AddressLeasesView>) =>
   );
 
 test("addresses are spread over the nodes, and stay with their current holder", () => {
-  expect(plan({ addresses: anywhere("1", "2", "3") })).toEqual(["1 a b", "2 b c", "3 c a"]);
+  expect(plan({ addresses: unrestrictedAddresses("1", "2", "3") })).toEqual(["1 a b", "2 b c", "3 c a"]);
   const present = [{ address: "1", holder: "c", standby: "a" }];
-  expect(plan({ addresses: anywhere("1"), present })).toEqual(["1 c a"]);
-  expect(plan({ addresses: anywhere("1"), present, nodes: nodesNamed("ab") })).toEqual(["1 a b"]);
-  expect(plan({ addresses: anywhere("1"), present, nodes: nodesNamed("b") })).toEqual(["1 b -"]);
-  expect(plan({ addresses: anywhere("1"), present, nodes: [] })).toEqual([]);
+  expect(plan({ addresses: unrestrictedAddresses("1"), present })).toEqual(["1 c a"]);
+  expect(plan({ addresses: unrestrictedAddresses("1"), present, nodes: nodesNamed("ab") })).toEqual(["1 a b"]);
+  expect(plan({ addresses: unrestrictedAddresses("1"), present, nodes: nodesNamed("b") })).toEqual(["1 b -"]);
+  expect(plan({ addresses: unrestrictedAddresses("1"), present, nodes: [] })).toEqual([]);
 });
 
 test("an address is assigned to a node on its network, if there is one", () => {
   const nodes = [...nodesNamed("a", "198.51.100.0/24"), ...nodesNamed("b", "192.0.2.0/24", "10.0.0.0/8")];
-  const addresses = anywhere("192.0.2.100", "203.0.113.1");
+  const addresses = unrestrictedAddresses("192.0.2.100", "203.0.113.1");
   expect(plan({ addresses, nodes })).toEqual(["192.0.2.100 b -", "203.0.113.1 a b"]);
   // A node that has not reported its networks is eligible.
-  expect(plan({ addresses: anywhere("192.0.2.100"), nodes: [...nodes, ...nodesNamed("c")] })).toEqual([
+  expect(plan({ addresses: unrestrictedAddresses("192.0.2.100"), nodes: [...nodes, ...nodesNamed("c")] })).toEqual([
     "192.0.2.100 b c",
   ]);
 });

@@ -41,13 +41,13 @@ export function planAddressLeases({ addresses, nodes, present }: AddressLeasesVi
   const load = new Map<string, number>();
   const assignments: AddressLease[] = [];
   for (const address of [...addresses.keys()].sort()) {
-    const wanted = addresses.get(address);
+    const allowedNodes = addresses.get(address);
     const onNetwork = nodes.filter(
       ({ networks }) => networks?.some((network) => isInNetwork(address, network)) ?? true,
     );
     // An address outside every node's networks is assumed to be routed, so any node can hold it.
     const reachable = (onNetwork.length > 0 ? onNetwork : nodes).map(({ name }) => name);
-    const withEndpoints = reachable.filter((node) => wanted?.has(node) ?? true);
+    const withEndpoints = reachable.filter((node) => allowedNodes?.has(node) ?? true);
     const eligible = withEndpoints.length > 0 ? withEndpoints : reachable;
     const choose = (candidates: readonly string[], ...preferred: (string | undefined)[]) =>
       preferred.find((node) => node !== undefined && candidates.includes(node)) ??
@@ -72,7 +72,7 @@ const serverPollMs = 500;
  * How long a node may be unreachable before its addresses are reassigned. This is long enough for a server restart. It
  * does not delay failover, because the standby takes over without waiting for this controller.
  */
-const lostMs = 2000;
+const nodeGracePeriodMs = 2000;
 
 /** Maintains the Leases that record which node announces each pool address. */
 export async function runAddressLeases(
@@ -101,16 +101,17 @@ export async function runAddressLeases(
     if (isServerReachable(name) ?? isReady) lastSeenMs.set(name, nowMs);
     // A new leader has not heard from every node yet, so each node starts with a full grace period.
     else if (!lastSeenMs.has(name)) lastSeenMs.set(name, nowMs);
-    return nowMs - (lastSeenMs.get(name) ?? 0) < lostMs;
+    return nowMs - (lastSeenMs.get(name) ?? 0) < nodeGracePeriodMs;
   };
 
   /** Maps each pool address to the nodes that may announce it. A shared address must suit all of its Services. */
-  const addresses = () => {
+  const assignedAddresses = () => {
     const found = new Map<string, ReadonlySet<string> | undefined>();
     for (const service of services.list())
       for (const address of isManagedLoadBalancer(service) ? addressesOf(service) : []) {
         if (!pool?.has(address)) continue;
-        const withEndpoints = service.spec.externalTrafficPolicy === "Local" ? endpointNodes.of(service) : undefined;
+        const withEndpoints =
+          service.spec.externalTrafficPolicy === "Local" ? endpointNodes.nodesOf(service) : undefined;
         const other = found.get(address);
         found.set(
           address,
@@ -124,7 +125,7 @@ export async function runAddressLeases(
 
   const reconcile: ControllerOptions["reconcile"] = async () => {
     const present = leases.list();
-    const wanted = addresses();
+    const wanted = assignedAddresses();
     if (wanted.size === 0 && present.length === 0) return undefined;
     const liveNodes = nodes.list().filter(isAlive);
     const assignments = planAddressLeases({
@@ -168,9 +169,9 @@ export async function runAddressLeases(
 }
 
 /** Ignores errors caused by a stale cache. The pending watch event triggers another reconcile. */
-async function ignoreStaleCache(written: Promise<unknown>): Promise<void> {
+async function ignoreStaleCache(write: Promise<unknown>): Promise<void> {
   try {
-    await written;
+    await write;
   } catch (error) {
     if (!isAlreadyExists(error) && !isConflict(error) && !isNotFound(error)) throw error;
   }

@@ -30,12 +30,12 @@ test("the DNS Service has each ready node as an endpoint, unless it is given a s
     await clock.runUntil(() => addresses() === "a 10.42.0.1", 1000, "the ready node");
     expect(services.get("kube-system", "kube-dns")?.spec).toMatchObject({ clusterIP: "10.43.0.10", type: "ClusterIP" });
     const status = { conditions: [{ type: "Ready", status: "True" }] };
-    const merge = "application/merge-patch+json";
-    await client.patch(nodeKind, { name: "b" }, merge, { status }, { subresource: "status" });
+    const mergePatch = "application/merge-patch+json";
+    await client.patch(nodeKind, { name: "b" }, mergePatch, { status }, { subresource: "status" });
     await clock.runUntil(() => addresses() === "a 10.42.0.1,b 10.42.1.1", 1000, "the other node");
 
     const selector = { "k8s-app": "kube-dns" };
-    await client.patch(serviceKind, target, merge, { spec: { selector } });
+    await client.patch(serviceKind, target, mergePatch, { spec: { selector } });
     await clock.advance(100);
     await client.delete(endpointsKind, target);
     await clock.advance(1000);

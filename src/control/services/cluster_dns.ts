@@ -67,7 +67,7 @@ export function runClusterDnsController(
   const endpoints = informers.of(endpointsKind);
   const nodes = informers.of(nodeKind);
   const queue = new WorkQueue(clock);
-  let deletedMs = Number.NEGATIVE_INFINITY;
+  let deletedAtMs = Number.NEGATIVE_INFINITY;
   const isDnsObject = ({ metadata }: Observed<Service | Endpoints>) =>
     metadata.name === name && metadata.namespace === namespace;
   const enqueue = () => queue.add(name);
@@ -76,7 +76,7 @@ export function runClusterDnsController(
     add: enqueueIfDns,
     update: enqueueIfDns,
     delete(service) {
-      if (isDnsObject(service)) deletedMs = clock.monotonicMs();
+      if (isDnsObject(service)) deletedAtMs = clock.monotonicMs();
       enqueue();
     },
   });
@@ -88,8 +88,8 @@ export function runClusterDnsController(
     const service = services.get(namespace, name);
     if (service === undefined) {
       if (services.list().some(({ spec }) => spec.clusterIP === clusterDns)) return undefined;
-      const leftMs = deletedMs + recreateDelayMs - clock.monotonicMs();
-      if (leftMs > 0) return { requeueAfterMs: leftMs };
+      const remainingMs = deletedAtMs + recreateDelayMs - clock.monotonicMs();
+      if (remainingMs > 0) return { requeueAfterMs: remainingMs };
       await ignoreAlreadyExists(client.create(serviceKind, dnsService(clusterDns)));
       return undefined;
     }

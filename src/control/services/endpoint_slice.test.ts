@@ -109,11 +109,11 @@ test("an unready pod is not a ready endpoint, unless publishNotReadyAddresses is
       { ready: true, serving: false, terminating: false },
       { ready: false, serving: false, terminating: false },
     ]);
-    const [all, web] = endpoints.list();
-    expect(all?.subsets?.[0]?.addresses).toMatchObject([{ ip: "10.42.0.9", hostname: "zero" }]);
-    expect(all?.metadata.labels).toMatchObject({ "service.kubernetes.io/headless": "" });
-    expect(web?.subsets?.[0]).toMatchObject({ notReadyAddresses: [{ ip: "10.42.0.9" }] });
-    expect(web?.subsets?.[0]?.addresses).toBeUndefined();
+    const [headlessEndpoints, webEndpoints] = endpoints.list();
+    expect(headlessEndpoints?.subsets?.[0]?.addresses).toMatchObject([{ ip: "10.42.0.9", hostname: "zero" }]);
+    expect(headlessEndpoints?.metadata.labels).toMatchObject({ "service.kubernetes.io/headless": "" });
+    expect(webEndpoints?.subsets?.[0]).toMatchObject({ notReadyAddresses: [{ ip: "10.42.0.9" }] });
+    expect(webEndpoints?.subsets?.[0]?.addresses).toBeUndefined();
   }));
 
 test("named target ports with different numbers are in different slices", () =>

@@ -29,7 +29,7 @@ export function runEndpointSliceController(context: ControlContext, signal: Abor
   const byService = "service";
   slices.addIndex(byService, ownServiceKeys);
   const queue = new WorkQueue(clock);
-  const pending = new Expectations(slices);
+  const expectations = new Expectations(slices);
 
   const enqueue = (service: ObservedService) => queue.add(keyOf(service));
   services.on({ add: enqueue, update: enqueue, delete: enqueue });
@@ -51,19 +51,21 @@ export function runEndpointSliceController(context: ControlContext, signal: Abor
     const service = services.get(namespace, name);
     if (service === undefined) {
       // The garbage collector deletes the Service's slices.
-      pending.forget(key);
+      expectations.forget(key);
       return;
     }
     if (!hasManagedEndpoints(service) || service.metadata.deletionTimestamp !== undefined) return;
-    if (!pending.isSettled(key)) return { requeueAfterMs: 1000 };
-    const existing = slices.byIndex(byService, key).filter(({ metadata }) => !pending.isBeingDeleted(metadata.uid));
+    if (!expectations.isSettled(key)) return { requeueAfterMs: 1000 };
+    const existing = slices
+      .byIndex(byService, key)
+      .filter(({ metadata }) => !expectations.isBeingDeleted(metadata.uid));
     const plan = planEndpointSlices({
       service,
       pods: podsOf(service, pods),
       slices: existing,
       node: (nodeName) => nodes.get(undefined, nodeName),
     });
-    await writeSlices(client, pending, key, plan);
+    await writeSlices(client, expectations, key, plan);
     return undefined;
   };
 
@@ -76,18 +78,18 @@ export function runEndpointSliceController(context: ControlContext, signal: Abor
  */
 export async function writeSlices(
   client: Client,
-  pending: Expectations<EndpointSlice>,
+  expectations: Expectations<EndpointSlice>,
   key: string,
   plan: EndpointSlicePlan,
 ): Promise<void> {
   for (const slice of plan.update) await client.update(endpointSliceKind, slice);
-  for (const slice of plan.create) pending.created(key, await client.create(endpointSliceKind, slice));
+  for (const slice of plan.create) expectations.created(key, await client.create(endpointSliceKind, slice));
   for (const { metadata } of plan.remove) {
-    pending.deleting(metadata.uid);
+    expectations.deleting(metadata.uid);
     try {
       await client.delete(endpointSliceKind, metadata, { preconditions: { uid: metadata.uid } });
     } catch (error) {
-      pending.deletionFailed(metadata.uid);
+      expectations.deletionFailed(metadata.uid);
       if (!isNotFound(error)) throw error;
     }
   }

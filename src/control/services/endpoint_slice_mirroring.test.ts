@@ -73,8 +73,8 @@ test("Endpoints are not mirrored if the Service has a selector or they have the 
     withoutSelector.spec.selector = undefined;
     await client.update(serviceKind, withoutSelector);
     await clock.runUntil(() => slices.list().length === 1, 1000, "the copy of a Service that lost its selector");
-    const marked = editable(await client.get(endpointsKind, db));
-    marked.metadata.labels = { "endpointslice.kubernetes.io/skip-mirror": "true" };
-    await client.update(endpointsKind, marked);
+    const withSkipLabel = editable(await client.get(endpointsKind, db));
+    withSkipLabel.metadata.labels = { "endpointslice.kubernetes.io/skip-mirror": "true" };
+    await client.update(endpointsKind, withSkipLabel);
     await clock.runUntil(() => slices.list().length === 0, 1000, "its end");
   }));

@@ -37,7 +37,7 @@ export function runEndpointSliceMirroring(context: ControlContext, signal: Abort
   const mirroredKeys = serviceKeysOf(managedBy);
   slices.addIndex(byService, mirroredKeys);
   const queue = new WorkQueue(clock);
-  const pending = new Expectations(slices);
+  const expectations = new Expectations(slices);
 
   const enqueue = (object: Parameters<typeof keyOf>[0]) => queue.add(keyOf(object));
   services.on({ add: enqueue, update: enqueue, delete: enqueue });
@@ -58,13 +58,15 @@ export function runEndpointSliceMirroring(context: ControlContext, signal: Abort
       source.metadata.labels?.[skipLabel] !== "true" &&
       service.spec.type !== "ExternalName" &&
       !hasManagedEndpoints(service);
-    const existing = slices.byIndex(byService, key).filter(({ metadata }) => !pending.isBeingDeleted(metadata.uid));
+    const existing = slices
+      .byIndex(byService, key)
+      .filter(({ metadata }) => !expectations.isBeingDeleted(metadata.uid));
     if (!isMirrored && existing.length === 0) {
-      pending.forget(key);
+      expectations.forget(key);
       return;
     }
-    if (!pending.isSettled(key)) return { requeueAfterMs: 1000 };
-    await writeSlices(client, pending, key, planMirror(isMirrored ? source : undefined, existing));
+    if (!expectations.isSettled(key)) return { requeueAfterMs: 1000 };
+    await writeSlices(client, expectations, key, planMirror(isMirrored ? source : undefined, existing));
     return undefined;
   };
 

@@ -81,14 +81,14 @@ export function arrangeEndpoints(
         missing.delete(key);
       }
     }
-    const hasAny = reusedSlices.some(({ endpoints }) => endpoints.length > 0);
-    let mayStayEmpty = !hasAny && group.endpoints.size === 0;
+    const hasEndpoints = reusedSlices.some(({ endpoints }) => endpoints.length > 0);
+    let needsPlaceholder = !hasEndpoints && group.endpoints.size === 0;
     for (const { slice, endpoints } of reusedSlices) {
-      if (endpoints.length === 0 && !mayStayEmpty) {
+      if (endpoints.length === 0 && !needsPlaceholder) {
         unusedSlices.add(slice);
         continue;
       }
-      if (endpoints.length === 0) mayStayEmpty = false;
+      if (endpoints.length === 0) needsPlaceholder = false;
       const desired = sliceOf(group, endpoints);
       if (isUpToDate(slice, desired)) continue;
       const copy = editable(slice);
@@ -113,8 +113,8 @@ function groupsOf({ service, pods, node }: EndpointSliceView): EndpointGroup[] {
   const groups: EndpointGroup[] = [];
   const isServing = (pod: ObservedPod) => isPodReady(pod) && pod.metadata.deletionTimestamp === undefined;
   const usesUnreadyPods = servesUnready(service) && !pods.some(isServing);
-  for (const text of service.spec.ipFamilies ?? ["IPv4"]) {
-    const family = text === "IPv6" ? "IPv6" : "IPv4";
+  for (const ipFamilyName of service.spec.ipFamilies ?? ["IPv4"]) {
+    const family = ipFamilyName === "IPv6" ? "IPv6" : "IPv4";
     const byPorts = new Map<string, EndpointGroup>();
     for (const pod of pods) {
       const address = addressOf(pod, family);

@@ -8,7 +8,7 @@ import { injectFaults, testCluster } from "../cluster.test_support.ts";
 import { runLoadBalancerController } from "./load_balancer.ts";
 import { AddressPool } from "./load_balancer_pool.ts";
 
-const merge = "application/merge-patch+json";
+const mergePatch = "application/merge-patch+json";
 const node = (name: string, address: string) => ({
   metadata: { name, annotations: reportAnnotations({ ports: [], networks: [] }) },
   status: {
@@ -41,12 +41,12 @@ test("a Service waits for a pool address until another Service releases it", () 
     });
 
     await client.create(serviceKind, service("second"));
-    const reason = () =>
+    const falseConditions = () =>
       statusOf("second")
         ?.conditions?.filter(({ status }) => status === "False")
         .map((condition) => `${condition.type} ${condition.status} ${condition.reason}`)
         .join();
-    await clock.runUntil(() => reason() === "AddressAssigned False PoolExhausted", 1000, "the condition");
+    await clock.runUntil(() => falseConditions() === "AddressAssigned False PoolExhausted", 1000, "the condition");
     await clock.advance(60_000);
     const { items } = await client.list(eventKind, { namespace: "default" });
     expect(items.map(({ type, reason: why, message, count }) => `${type} ${why} ${count}: ${message}`)).toEqual([
@@ -55,7 +55,11 @@ test("a Service waits for a pool address until another Service releases it", () 
     ]);
 
     await client.delete(serviceKind, { namespace: "default", name: "first" });
-    await clock.runUntil(() => hasAddress("second") && reason() === "", 1000, "the address that is free again");
+    await clock.runUntil(
+      () => hasAddress("second") && falseConditions() === "",
+      1000,
+      "the address that is free again",
+    );
   }));
 
 test("removes its condition when a Service stops being a LoadBalancer", () =>
@@ -66,13 +70,13 @@ test("removes its condition when a Service stops being a LoadBalancer", () =>
     );
     const { client, clock, informers } = cluster;
     const services = informers.of(serviceKind);
-    const conditions = () => services.get("default", "web")?.status.conditions?.length ?? 0;
+    const conditionCount = () => services.get("default", "web")?.status.conditions?.length ?? 0;
     await client.create(nodeKind, node("a", "192.0.2.11"));
     await client.create(serviceKind, service("web"));
     await client.create(serviceKind, service("metal", { loadBalancerClass: "metallb.io/metallb" }));
-    await clock.runUntil(() => conditions() === 1, 1000, "the condition");
-    await client.patch(serviceKind, { namespace: "default", name: "web" }, merge, { spec: { type: "ClusterIP" } });
-    await clock.runUntil(() => conditions() === 0, 1000, "no condition");
+    await clock.runUntil(() => conditionCount() === 1, 1000, "the condition");
+    await client.patch(serviceKind, { namespace: "default", name: "web" }, mergePatch, { spec: { type: "ClusterIP" } });
+    await clock.runUntil(() => conditionCount() === 0, 1000, "no condition");
     expect(cluster.api.calls.filter((call) => call.includes("metal"))).toEqual([]);
   }));
 
@@ -87,20 +91,20 @@ test("no two Services get the same address, even if requests fail", async () => 
       );
       const { client, clock, informers } = cluster;
       const services = informers.of(serviceKind);
-      const assigned = () =>
+      const assignedAddresses = () =>
         services.list().flatMap(({ status }) => (status.loadBalancer?.ingress ?? []).map(({ ip }) => ip ?? ""));
       for (let at = 0; at < 8; at++) {
         await client.create(serviceKind, service(`s${at}`)).catch(() => undefined);
         await clock.advance(sim.random.between(0, 200));
-        expect(new Set(assigned()).size).toBe(assigned().length);
+        expect(new Set(assignedAddresses()).size).toBe(assignedAddresses().length);
       }
       stopFaults();
       await clock.runUntil(
-        () => assigned().length === Math.min(5, services.list().length),
+        () => assignedAddresses().length === Math.min(5, services.list().length),
         60_000,
         "all addresses given",
       );
-      expect(new Set(assigned()).size).toBe(assigned().length);
+      expect(new Set(assignedAddresses()).size).toBe(assignedAddresses().length);
     });
 });
 
@@ -114,8 +118,10 @@ test("a Service cannot switch to a port that the host already uses", () =>
     const services = informers.of(serviceKind);
     const stateAfter = async (port: number, hostPorts: string[]) => {
       const annotations = reportAnnotations({ ports: hostPorts, networks: [] });
-      await client.patch(nodeKind, { name: "a" }, merge, { metadata: { annotations } });
-      await client.patch(serviceKind, { namespace: "default", name: "git" }, merge, { spec: { ports: [{ port }] } });
+      await client.patch(nodeKind, { name: "a" }, mergePatch, { metadata: { annotations } });
+      await client.patch(serviceKind, { namespace: "default", name: "git" }, mergePatch, {
+        spec: { ports: [{ port }] },
+      });
       await clock.advance(1000);
       const { conditions, loadBalancer } = services.get("default", "git")?.status ?? {};
       return conditions?.find(({ status }) => status === "False")?.reason ?? loadBalancer?.ingress?.[0]?.ip;

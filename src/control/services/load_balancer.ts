@@ -40,9 +40,9 @@ interface LoadBalancerContext extends ControlContext {
 }
 
 /** A Service has this condition, set to False, while it has no address or lacks the address that it requested. */
-const conditionType = "AddressAssigned";
+const addressAssignedCondition = "AddressAssigned";
 
-const managedConditionTypes = [conditionType, heldPortsCondition, portConflictCondition];
+const managedConditionTypes = [addressAssignedCondition, heldPortsCondition, portConflictCondition];
 /** The maximum number of conflicts to list in a message, because a Service can have thousands of ports. */
 const maxReportedConflicts = 3;
 /**
@@ -63,32 +63,32 @@ function desiredStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefi
   const conflict = conflictMessage(plan);
   // The PortsHeld condition records the ports that nodes may forward to the Service. A load balancer with addresses
   // gets the condition even if it holds no ports, so that nodes forward none of its ports.
-  const hasRecord = held.size > 0 || addresses.length > 0 || isApiService(service);
+  const needsPortsHeldCondition = held.size > 0 || addresses.length > 0 || isApiService(service);
   const desired = [
-    ...(problem ? [{ type: conditionType, status: "False", ...problem }] : []),
+    ...(problem ? [{ type: addressAssignedCondition, status: "False", ...problem }] : []),
     ...(conflict ? [{ type: portConflictCondition, status: "False", reason: "PortTaken", message: conflict }] : []),
-    ...(hasRecord
+    ...(needsPortsHeldCondition
       ? [{ type: heldPortsCondition, status: "True", reason: "Held", message: formatHeldPorts(held) }]
       : []),
   ];
   const current = (status.conditions ?? []).filter(({ type }) => managedConditionTypes.includes(type));
   const texts = (conditions: readonly { readonly reason?: string; readonly message?: string }[]) =>
     conditions.map(({ reason, message = "" }) => `${reason} ${message}`).sort();
-  const hasAddresses = same(addressesOf(service), addresses);
-  if (hasAddresses && same(texts(current), texts(desired))) return undefined;
-  const copy = editable(status);
-  if (!hasAddresses)
-    copy.loadBalancer = addresses.length === 0 ? {} : { ingress: addresses.map((ip) => ({ ip, ipMode: "VIP" })) };
-  copy.conditions = [
-    ...(copy.conditions ?? []).filter(({ type }) => !managedConditionTypes.includes(type)),
+  const areAddressesCurrent = same(addressesOf(service), addresses);
+  if (areAddressesCurrent && same(texts(current), texts(desired))) return undefined;
+  const newStatus = editable(status);
+  if (!areAddressesCurrent)
+    newStatus.loadBalancer = addresses.length === 0 ? {} : { ingress: addresses.map((ip) => ({ ip, ipMode: "VIP" })) };
+  newStatus.conditions = [
+    ...(newStatus.conditions ?? []).filter(({ type }) => !managedConditionTypes.includes(type)),
     ...desired.map((condition) => ({
       ...condition,
       observedGeneration: metadata.generation,
       lastTransitionTime: current.find(({ type }) => type === condition.type)?.lastTransitionTime ?? rfc3339(nowMs),
     })),
   ];
-  if (copy.conditions.length === 0) delete copy.conditions;
-  return copy;
+  if (newStatus.conditions.length === 0) delete newStatus.conditions;
+  return newStatus;
 }
 
 /**
@@ -123,7 +123,7 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
       services: services.list(),
       nodes: nodes.list(),
       hostPods: pods.list().filter(usesHostAddress),
-      nodesWithEndpoints: endpointNodes.of,
+      nodesWithEndpoints: endpointNodes.nodesOf,
       ...loadBalancer,
       peerAddresses: loadBalancer.peerAddresses?.() ?? [],
       hasNamespace: (name) => namespaces.get(undefined, name) !== undefined,

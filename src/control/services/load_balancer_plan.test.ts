@@ -19,28 +19,28 @@ const metadataOf = (name: string, namespace?: string) => ({
 interface ServiceOptions {
   readonly ports?: readonly number[];
   /** The load balancer IP that the Service already has. */
-  readonly has?: string;
+  readonly currentIp?: string;
   readonly annotations?: Record<string, string>;
   readonly spec?: Service["spec"];
 }
 
-function service(name: string, { ports = [80], has, annotations, spec }: ServiceOptions = {}): Observed<Service> {
+function service(name: string, { ports = [80], currentIp, annotations, spec }: ServiceOptions = {}): Observed<Service> {
   return {
     apiVersion: "v1",
     kind: "Service",
     metadata: { ...metadataOf(name, "shop"), ...(annotations === undefined ? {} : { annotations }) },
     spec: { type: "LoadBalancer", ports: ports.map((port) => ({ port, protocol: "TCP" })), ...spec },
-    status: has === undefined ? {} : { loadBalancer: { ingress: [{ ip: has }] } },
+    status: currentIp === undefined ? {} : { loadBalancer: { ingress: [{ ip: currentIp }] } },
   };
 }
 
-const report = (...ports: string[]) => reportAnnotations({ ports, networks: [] });
+const portReportAnnotations = (...ports: string[]) => reportAnnotations({ ports, networks: [] });
 
 function node(name: string, address: string, ready = true, labels: Record<string, string> = {}): Observed<Node> {
   return {
     apiVersion: "v1",
     kind: "Node",
-    metadata: { ...metadataOf(name), labels, annotations: report("22/TCP") },
+    metadata: { ...metadataOf(name), labels, annotations: portReportAnnotations("22/TCP") },
     spec: {},
     status: {
       addresses: [{ type: "InternalIP", address }],
@@ -97,7 +97,7 @@ describe("without a pool", () => {
       `first ${both}`,
       "second PortTaken: port 80/TCP of the nodes is taken by Service shop/first",
     ]);
-    const holder = service("second", { has: "192.0.2.11" });
+    const holder = service("second", { currentIp: "192.0.2.11" });
     expect(plan([first, holder])[0]).toStartWith("first PortTaken");
     expect(plan([service("api", { ports: [6443] })])).toEqual([
       "api PortTaken: port 6443/TCP of the nodes is taken by the Wherry server",
@@ -109,7 +109,7 @@ describe("without a pool", () => {
   });
 
   test("a Service can use an Ingress port only if it already had the port", () => {
-    const [first, second] = [service("first", { has: "192.0.2.11" }), service("second", { ports: [8080, 443] })];
+    const [first, second] = [service("first", { currentIp: "192.0.2.11" }), service("second", { ports: [8080, 443] })];
     expect(plan([first, second], { httpPorts: [80, 443] })).toEqual([
       "first 192.0.2.11 192.0.2.12",
       "second PortTaken: port 443/TCP of the nodes is taken by Ingresses or Gateways",
@@ -128,12 +128,12 @@ describe("without a pool", () => {
 
   test("a Service cannot take a host process's port, unless the process is one of its pods", () => {
     const selector = { app: "git" };
-    const git = (has?: string) =>
-      service("git", { ...(has ? { has } : {}), spec: { selector, ports: [{ port: 22 }] } });
-    const why = "git PortTaken: its ports are taken by a process on a (22/TCP), a process on b (22/TCP)";
-    expect(plan([git()])).toEqual([why]);
-    const inside = hostPortPod("a", 0, selector);
-    const pod = { ...inside, spec: { ...inside.spec, hostNetwork: true } };
+    const git = (currentIp?: string) =>
+      service("git", { ...(currentIp ? { currentIp } : {}), spec: { selector, ports: [{ port: 22 }] } });
+    const expectedProblem = "git PortTaken: its ports are taken by a process on a (22/TCP), a process on b (22/TCP)";
+    expect(plan([git()])).toEqual([expectedProblem]);
+    const basePod = hostPortPod("a", 0, selector);
+    const pod = { ...basePod, spec: { ...basePod.spec, hostNetwork: true } };
     expect(plan([git()], { hostPods: [pod] })).toEqual(["git 192.0.2.11"]);
     // A Service keeps a port that it already holds.
     expect(plan([git("192.0.2.12")])).toEqual(["git 192.0.2.12"]);
@@ -150,13 +150,13 @@ describe("without a pool", () => {
 
 describe("with a pool", () => {
   const pool = AddressPool.parse(["192.0.2.100-192.0.2.102"]);
-  const ip = { "metallb.io/loadBalancerIPs": "192.0.2.102" };
-  const key = { "metallb.io/allow-shared-ip": "mail" };
+  const requestedIpAnnotation = { "metallb.io/loadBalancerIPs": "192.0.2.102" };
+  const sharingKeyAnnotation = { "metallb.io/allow-shared-ip": "mail" };
 
   test("each Service gets a separate address, and keeps it", () => {
     const [first, second] = [service("first"), service("second")];
     expect(plan([first, second], { pool })).toEqual(["first 192.0.2.100", "second 192.0.2.101"]);
-    expect(plan([first, service("second", { has: "192.0.2.100" })], { pool })).toEqual([
+    expect(plan([first, service("second", { currentIp: "192.0.2.100" })], { pool })).toEqual([
       "first 192.0.2.101",
       "second 192.0.2.100",
     ]);
@@ -164,21 +164,21 @@ describe("with a pool", () => {
 
   test("an address can be requested with loadBalancerIP or MetalLB's annotation", () => {
     const byField = service("field", { spec: { loadBalancerIP: "192.0.2.101", ports: [{ port: 80 }] } });
-    expect(plan([byField, service("note", { annotations: ip })], { pool })).toEqual([
+    expect(plan([byField, service("note", { annotations: requestedIpAnnotation })], { pool })).toEqual([
       "field 192.0.2.101",
       "note 192.0.2.102",
     ]);
-    const old = { "metallb.universe.tf/loadBalancerIPs": "2001:db8::1, 192.0.2.101" };
-    expect(plan([service("old", { annotations: old })], { pool })).toEqual(["old 192.0.2.101"]);
+    const legacyAnnotation = { "metallb.universe.tf/loadBalancerIPs": "2001:db8::1, 192.0.2.101" };
+    expect(plan([service("old", { annotations: legacyAnnotation })], { pool })).toEqual(["old 192.0.2.101"]);
   });
 
   test("reports a request for an unavailable address without changing any assignment", () => {
-    const elsewhere = service("far", {
-      has: "192.0.2.100",
+    const outsidePool = service("far", {
+      currentIp: "192.0.2.100",
       spec: { loadBalancerIP: "198.51.100.1", ports: [{ port: 80 }] },
     });
-    const late = service("late", { annotations: ip });
-    expect(plan([late, elsewhere, service("holder", { has: "192.0.2.102" })], { pool })).toEqual([
+    const late = service("late", { annotations: requestedIpAnnotation });
+    expect(plan([late, outsidePool, service("holder", { currentIp: "192.0.2.102" })], { pool })).toEqual([
       "far 192.0.2.100 AddressRefused: 198.51.100.1 is not in the pool 192.0.2.100-192.0.2.102: request an address from the pool, or add this one to --load-balancer-pool",
       "holder 192.0.2.102",
       "late AddressRefused: Service shop/holder has 192.0.2.102; to share it, both need the same value of the annotation metallb.io/allow-shared-ip",
@@ -194,30 +194,30 @@ describe("with a pool", () => {
   });
 
   test("Services share an address if their sharing keys match and their ports differ", () => {
-    const mail = service("mail", { ports: [25], annotations: key });
-    const web = service("web", { ports: [443], annotations: key });
+    const mail = service("mail", { ports: [25], annotations: sharingKeyAnnotation });
+    const web = service("web", { ports: [443], annotations: sharingKeyAnnotation });
     expect(plan([mail, web], { pool })).toEqual(["mail 192.0.2.100", "web 192.0.2.100"]);
-    const samePort = service("again", { ports: [25], annotations: key });
+    const samePort = service("again", { ports: [25], annotations: sharingKeyAnnotation });
     expect(plan([mail, samePort], { pool })).toEqual(["again 192.0.2.101", "mail 192.0.2.100"]);
     const requested = service("wish", {
       ports: [25],
-      annotations: { ...key, "metallb.io/loadBalancerIPs": "192.0.2.100" },
+      annotations: { ...sharingKeyAnnotation, "metallb.io/loadBalancerIPs": "192.0.2.100" },
     });
     expect(plan([mail, requested], { pool })[1]).toBe(
       "wish AddressRefused: Service shop/mail has 192.0.2.100 with port 25/TCP",
     );
     const local = { externalTrafficPolicy: "Local", selector: { app: "web" }, ports: [{ port: 80 }] };
-    expect(plan([mail, service("near", { annotations: key, spec: local })], { pool })).toEqual([
+    expect(plan([mail, service("near", { annotations: sharingKeyAnnotation, spec: local })], { pool })).toEqual([
       "mail 192.0.2.100",
       "near 192.0.2.101",
     ]);
   });
 
   test("two Services that request each other's address keep their current addresses", () => {
-    const requesting = (name: string, has: string, requested: string) =>
-      service(name, { has, annotations: { "metallb.io/loadBalancerIPs": requested } });
+    const serviceRequestingIp = (name: string, currentIp: string, requested: string) =>
+      service(name, { currentIp, annotations: { "metallb.io/loadBalancerIPs": requested } });
     const results = plan(
-      [requesting("a", "192.0.2.100", "192.0.2.101"), requesting("b", "192.0.2.101", "192.0.2.100")],
+      [serviceRequestingIp("a", "192.0.2.100", "192.0.2.101"), serviceRequestingIp("b", "192.0.2.101", "192.0.2.100")],
       { pool },
     );
     expect(results.map((text) => text.split(" ")[1])).toEqual(["192.0.2.100", "192.0.2.101"]);

@@ -48,8 +48,8 @@ export interface AddressResult {
 }
 
 export function isManagedLoadBalancer({ spec }: ObservedService): boolean {
-  const { type, loadBalancerClass: other } = spec;
-  return type === "LoadBalancer" && (other === undefined || other === loadBalancerClass);
+  const { type, loadBalancerClass: requestedClass } = spec;
+  return type === "LoadBalancer" && (requestedClass === undefined || requestedClass === loadBalancerClass);
 }
 
 /**
@@ -67,12 +67,12 @@ export function planAddresses(
     (service) => isManagedLoadBalancer(service) && service.metadata.deletionTimestamp === undefined,
   );
   const hasAddress = (service: ObservedService) => addressesOf(service).length > 0;
-  const holdsAll = (service: ObservedService) =>
+  const holdsAllPorts = (service: ObservedService) =>
     addressesOf(service).some((address) => portsOf(service).every((port) => owners.holds(service, address, port)));
   // Services that already hold all of their ports are planned first. Otherwise a Service that shares their pool address
   // could displace them.
   const ranks = new Map(
-    managedServices.map((service) => [service, Number(hasAddress(service)) + Number(holdsAll(service))]),
+    managedServices.map((service) => [service, Number(hasAddress(service)) + Number(holdsAllPorts(service))]),
   );
   managedServices.sort((a, b) => (ranks.get(b) ?? 0) - (ranks.get(a) ?? 0) || olderFirst(a, b));
   return view.pool === undefined
@@ -85,70 +85,73 @@ function planNodeAddresses(
   view: LoadBalancerView,
   owners: PortOwners,
 ): AddressResult[] {
-  const usable = view.nodes.filter(({ metadata }) => metadata.labels?.[excludedLabel] === undefined);
-  const ready = usable.filter(isReady);
+  const usableNodes = view.nodes.filter(({ metadata }) => metadata.labels?.[excludedLabel] === undefined);
+  const readyNodes = usableNodes.filter(isReady);
   // If no node is ready, as during a cluster restart, use all nodes so that Services do not lose their addresses.
-  const nodes = ready.length > 0 ? ready : usable;
+  const nodes = readyNodes.length > 0 ? readyNodes : usableNodes;
   const decide = (service: ObservedService, ports: readonly string[]): AddressResult => {
-    const held = addressesOf(service);
-    const added = ports.filter((port) => !owners.holds(service, undefined, port));
+    const currentAddresses = addressesOf(service);
+    const newPorts = ports.filter((port) => !owners.holds(service, undefined, port));
     for (const port of ports) {
       const holder = owners.holderOf(service, undefined, port);
       if (holder !== undefined)
-        return rejected(service, "PortTaken", `port ${port} of the nodes is taken by ${holder}`);
+        return rejectionResult(service, "PortTaken", `port ${port} of the nodes is taken by ${holder}`);
     }
     // Check the Ingress and Gateway ports last, because `httpPorts` also includes listeners that failed to get their
     // port.
-    const httpPortConflict = view.httpPorts?.find((port) => added.includes(`${port}/TCP`));
+    const httpPortConflict = view.httpPorts?.find((port) => newPorts.includes(`${port}/TCP`));
     if (httpPortConflict !== undefined) {
       const isUsedOnEveryHost = nodes.length > 0 && nodes.every((node) => unavailablePorts(node).has(httpPortConflict));
       const holder = isUsedOnEveryHost ? "a process on each host" : "Ingresses or Gateways";
-      return rejected(service, "PortTaken", `port ${httpPortConflict}/TCP of the nodes is taken by ${holder}`);
+      return rejectionResult(service, "PortTaken", `port ${httpPortConflict}/TCP of the nodes is taken by ${holder}`);
     }
     const endpointNodes = service.spec.externalTrafficPolicy === "Local" ? view.nodesWithEndpoints(service) : undefined;
     const candidates = nodes.filter(({ metadata }) => endpointNodes?.has(metadata.name) ?? true);
     const conflicts: string[] = [];
-    const free = candidates.filter((node) => {
+    const availableNodes = candidates.filter((node) => {
       const { name } = node.metadata;
       const pods = view.hostPods.filter(({ spec }) => spec.nodeName === name);
-      const isHeld = held.includes(nodeAddress(node) ?? "");
+      const hasNodeAddress = currentAddresses.includes(nodeAddress(node) ?? "");
       // Another namespace's pod cannot take a port that the Service holds on this node.
       const contestedPorts = ({ metadata }: ObservedPod) =>
-        isHeld && metadata.namespace !== service.metadata.namespace ? added : ports;
+        hasNodeAddress && metadata.namespace !== service.metadata.namespace ? newPorts : ports;
       const pod = pods.find((entry) => hasPortConflict(entry, service, contestedPorts(entry)));
       if (pod !== undefined) conflicts.push(`${describeHolder("pod", pod.metadata, service)} on ${name}`);
-      const checked = isHeld ? ports.filter((entry) => added.includes(entry) || isTunnelPort(node, entry)) : ports;
-      if (pod !== undefined || (isHeld && checked.length === 0)) return pod === undefined;
+      const portsToCheck = hasNodeAddress
+        ? ports.filter((entry) => newPorts.includes(entry) || isTunnelPort(node, entry))
+        : ports;
+      if (pod !== undefined || (hasNodeAddress && portsToCheck.length === 0)) return pod === undefined;
       const report = hostReportOf(node);
-      const port = checked.find((entry) => report?.ports.includes(entry));
+      const port = portsToCheck.find((entry) => report?.ports.includes(entry));
       // The process that uses the port may be one of the Service's own host-network pods.
       const isTaken = port !== undefined && !pods.some((entry) => entry.spec.hostNetwork && selects(service, entry));
       if (isTaken) conflicts.push(`a process on ${name} (${port})`);
       return report !== undefined && !isTaken;
     });
-    const addresses = [...new Set(free.flatMap((node) => nodeAddress(node) ?? []))].sort();
+    const addresses = [...new Set(availableNodes.flatMap((node) => nodeAddress(node) ?? []))].sort();
     if (addresses.length > 0) {
       for (const port of ports) owners.hold(service, undefined, port);
       return { service, addresses };
     }
-    if (conflicts.length > 0) return rejected(service, "PortTaken", `its ports are taken by ${conflicts.join(", ")}`);
+    if (conflicts.length > 0)
+      return rejectionResult(service, "PortTaken", `its ports are taken by ${conflicts.join(", ")}`);
     const why =
       endpointNodes === undefined
         ? "no node is ready"
         : "no ready node runs a ready pod of this Service, and externalTrafficPolicy is Local";
-    return rejected(service, "NoNode", why);
+    return rejectionResult(service, "NoNode", why);
   };
   return managedServices.map((service) => {
     const result = decide(service, portsOf(service));
-    const kept = portsOf(service).filter((port) => owners.holds(service, undefined, port));
-    if (result.problem?.reason !== "PortTaken" || kept.length === 0) return result;
+    const heldPorts = portsOf(service).filter((port) => owners.holds(service, undefined, port));
+    if (result.problem?.reason !== "PortTaken" || heldPorts.length === 0) return result;
     // If one port is rejected, keep the addresses for the ports that the Service already holds. Nodes forward only the
     // held ports.
-    return { ...result, addresses: decide(service, kept).addresses };
+    return { ...result, addresses: decide(service, heldPorts).addresses };
   });
 }
 
-const rejected = (service: ObservedService, reason: string, message: string): AddressResult => ({
+const rejectionResult = (service: ObservedService, reason: string, message: string): AddressResult => ({
   service,
   addresses: [],
   problem: { reason, message },
@@ -223,43 +226,45 @@ function planPool(
   };
   const assign = (service: ObservedService, address: string) =>
     servicesByAddress.set(address, [...(servicesByAddress.get(address) ?? []), service]);
-  const decide = (service: ObservedService, held: string | undefined): AddressResult => {
-    const requested = requestedAddressOf(service);
-    const keep = (problem?: AddressResult["problem"]): AddressResult => {
-      if (held !== undefined) assign(service, held);
-      return { service, addresses: held === undefined ? [] : [held], problem };
+  const decide = (service: ObservedService, currentAddress: string | undefined): AddressResult => {
+    const requestedAddress = requestedAddressOf(service);
+    const keepCurrentAddress = (problem?: AddressResult["problem"]): AddressResult => {
+      if (currentAddress !== undefined) assign(service, currentAddress);
+      return { service, addresses: currentAddress === undefined ? [] : [currentAddress], problem };
     };
-    if (requested === undefined) {
-      if (held !== undefined) return keep();
+    if (requestedAddress === undefined) {
+      if (currentAddress !== undefined) return keepCurrentAddress();
       const isFree = (address: string) => whyUnavailable(service, address) === undefined;
-      const shared = sharingKeyOf(service) && [...servicesByAddress.keys()].find(isFree);
-      const found = shared || pool.find(isFree);
-      if (found === undefined)
-        return keep({ reason: "PoolExhausted", message: `every address of the pool ${pool} is taken` });
-      assign(service, found);
-      return { service, addresses: [found] };
+      const sharedAddress = sharingKeyOf(service) && [...servicesByAddress.keys()].find(isFree);
+      const freeAddress = sharedAddress || pool.find(isFree);
+      if (freeAddress === undefined)
+        return keepCurrentAddress({ reason: "PoolExhausted", message: `every address of the pool ${pool} is taken` });
+      assign(service, freeAddress);
+      return { service, addresses: [freeAddress] };
     }
-    const why = requested.includes(":") ? `${requested} is not an IPv4 address` : whyUnavailable(service, requested);
-    if (why !== undefined) return keep({ reason: "AddressRefused", message: why });
-    assign(service, requested);
-    return { service, addresses: [requested] };
+    const why = requestedAddress.includes(":")
+      ? `${requestedAddress} is not an IPv4 address`
+      : whyUnavailable(service, requestedAddress);
+    if (why !== undefined) return keepCurrentAddress({ reason: "AddressRefused", message: why });
+    assign(service, requestedAddress);
+    return { service, addresses: [requestedAddress] };
   };
   // Reserve the current addresses first, so that neither an explicit request nor a new Service takes them.
-  const held = new Map<ObservedService, string>();
+  const currentAddresses = new Map<ObservedService, string>();
   for (const service of managedServices) {
-    const kept = addressesOf(service).find((address) => whyUnavailable(service, address) === undefined);
-    if (kept === undefined) continue;
-    held.set(service, kept);
-    assign(service, kept);
+    const keptAddress = addressesOf(service).find((address) => whyUnavailable(service, address) === undefined);
+    if (keptAddress === undefined) continue;
+    currentAddresses.set(service, keptAddress);
+    assign(service, keptAddress);
   }
   return managedServices.map((service) => {
-    const kept = held.get(service);
-    if (kept !== undefined) {
-      const others = (servicesByAddress.get(kept) ?? []).filter((entry) => entry !== service);
-      if (others.length > 0) servicesByAddress.set(kept, others);
-      else servicesByAddress.delete(kept);
+    const keptAddress = currentAddresses.get(service);
+    if (keptAddress !== undefined) {
+      const others = (servicesByAddress.get(keptAddress) ?? []).filter((entry) => entry !== service);
+      if (others.length > 0) servicesByAddress.set(keptAddress, others);
+      else servicesByAddress.delete(keptAddress);
     }
-    return decide(service, kept);
+    return decide(service, keptAddress);
   });
 }
 
@@ -270,10 +275,15 @@ function annotationOf({ metadata }: ObservedService, names: readonly string[]): 
 
 /** The address that the Service requests. From a dual-stack list, the first IPv4 address is used. */
 function requestedAddressOf(service: ObservedService): string | undefined {
-  const listed = annotationOf(service, addressAnnotations)
+  const listedAddresses = annotationOf(service, addressAnnotations)
     .split(",")
     .map((address) => address.trim());
-  return listed.find((address) => address.includes(".")) || listed[0] || service.spec.loadBalancerIP || undefined;
+  return (
+    listedAddresses.find((address) => address.includes(".")) ||
+    listedAddresses[0] ||
+    service.spec.loadBalancerIP ||
+    undefined
+  );
 }
 
 const sharingKeyOf = (service: ObservedService) => annotationOf(service, sharingAnnotations);

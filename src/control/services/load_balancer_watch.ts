@@ -24,7 +24,7 @@ export function watchLoadBalancers({ informers, clock }: ControlContext): LoadBa
   const enqueue = () => queue.add("all");
   services.on({ add: enqueue, update: enqueue, delete: enqueue });
   nodes.on({ add: enqueue, update: enqueue, delete: enqueue });
-  endpointNodes.changed(enqueue);
+  endpointNodes.onChange(enqueue);
   return {
     services,
     nodes,

@@ -70,23 +70,23 @@ export class PortOwners {
   constructor({ services, nodes, serverPorts, usesNodes }: PortView) {
     this.#nodeAddresses = new Set(nodes.flatMap(({ status }) => status.addresses?.map(({ address }) => address) ?? []));
     this.#serverPorts = new Set(serverPorts.map((port) => portName({ port })));
-    const inOrder = services.filter((service) => !isApiService(service)).sort(olderFirst);
+    const oldestFirst = services.filter((service) => !isApiService(service)).sort(olderFirst);
     const balancerAddresses = (service: ObservedService) => (usesNodes(service) ? [undefined] : addressesOf(service));
-    for (const service of inOrder) {
-      const record = heldPortsOf(service);
-      if (record === undefined) continue;
+    for (const service of oldestFirst) {
+      const recordedPorts = heldPortsOf(service);
+      if (recordedPorts === undefined) continue;
       const addresses = new Set([...balancerAddresses(service), ...(service.spec.externalIPs ?? [])]);
       const ports = new Set(portsOf(service));
-      for (const entry of record) {
+      for (const entry of recordedPorts) {
         const [, address, port = ""] = /^(?:(.*):)?(.*)$/.exec(entry) ?? [];
         if (addresses.has(address) && ports.has(port)) this.hold(service, address, port);
       }
     }
-    for (const service of inOrder)
+    for (const service of oldestFirst)
       for (const port of nodePortsOf(service)) this.#add(port, { service, address: undefined, isNodePort: true });
     // A Service with addresses but no PortsHeld condition got them from an earlier release, so it holds all of its
     // ports.
-    for (const service of inOrder)
+    for (const service of oldestFirst)
       if (heldPortsOf(service) === undefined && addressesOf(service).length > 0)
         for (const address of balancerAddresses(service))
           for (const port of portsOf(service)) this.hold(service, address, port);

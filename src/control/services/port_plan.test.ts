@@ -86,14 +86,14 @@ class Cluster {
 describe("an older Service cannot take a port that a newer Service already uses", () => {
   const exposures = { balancer: balancer(30080), "external IP": external(a, 30080), "node port": nodePort(30080) };
   // The API server itself rejects a node port that is already allocated.
-  for (const [holderKind, held] of Object.entries(exposures))
-    for (const [requestKind, requested] of Object.entries(exposures))
+  for (const [holderKind, holderSpec] of Object.entries(exposures))
+    for (const [requestKind, requestedSpec] of Object.entries(exposures))
       if (holderKind !== "node port" || requestKind !== "node port")
         test(`the port is in use as ${holderKind} and is requested as ${requestKind}`, () => {
-          const cluster = new Cluster().put("thief", balancer(7101)).put("shop", held);
+          const cluster = new Cluster().put("thief", balancer(7101)).put("shop", holderSpec);
           const { shop } = cluster.plan();
           expect(shop?.rejection).toBeUndefined();
-          cluster.put("thief", { ...requested, ports: [{ port: 7101 }, ...(requested.ports ?? [])] });
+          cluster.put("thief", { ...requestedSpec, ports: [{ port: 7101 }, ...(requestedSpec.ports ?? [])] });
           for (const plan of [cluster.plan(), cluster.plan()]) {
             expect(plan.shop).toEqual(shop);
             expect(plan.thief?.rejection).toContain('a Service in namespace "shop"');
@@ -121,10 +121,13 @@ test.each([
 });
 
 test("a load balancer holds its port on a host's secondary address only with wherry.io/all-addresses", () => {
-  const held = (annotations: Record<string, string>) =>
+  const portsHeldByThief = (annotations: Record<string, string>) =>
     new Cluster().put("shop", balancer(81), annotations).put("thief", external(secondaryAddress, 81)).plan().thief
       ?.held;
-  expect([held({}), held({ "wherry.io/all-addresses": "true" })]).toEqual([[`${secondaryAddress}:81/TCP`], []]);
+  expect([portsHeldByThief({}), portsHeldByThief({ "wherry.io/all-addresses": "true" })]).toEqual([
+    [`${secondaryAddress}:81/TCP`],
+    [],
+  ]);
 });
 
 test.each([82, 80, 22, 6443])("a load balancer that adds the taken port %d keeps serving its existing port", (port) => {
@@ -212,12 +215,17 @@ test.each([4789, 51_820])("a Service loses the UDP port %d of a node when a tunn
 test("a conflict message names the port's actual user instead of a Gateway listener that requested the port", () => {
   const cluster = new Cluster().put("shop", balancer(7000));
   cluster.plan();
-  const taken = { type: ingressReady, status: "True", reason: "PortTaken", message: "port 22 is in use by sshd" };
+  const portTakenCondition = {
+    type: ingressReady,
+    status: "True",
+    reason: "PortTaken",
+    message: "port 22 is in use by sshd",
+  };
   cluster.view = {
     httpPorts: [22, 6443, 7000],
     nodes: nodes.map((node) => ({
       ...node,
-      status: { ...node.status, conditions: [...(node.status.conditions ?? []), taken] },
+      status: { ...node.status, conditions: [...(node.status.conditions ?? []), portTakenCondition] },
     })),
   };
   const holderOf = (spec: Spec) => cluster.put("late", spec).plan().late?.rejection?.split("taken by ")[1];

@@ -71,9 +71,9 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
       for (const address of addresses) owners.hold(service, address, port);
     }
   }
-  const api = view.services.find(isApiService);
-  const external = new ExternalIps(view, owners, heldPortsOf(api) !== undefined);
-  const httpEntries = httpRecord(view, services, heldPortsOf(api));
+  const kubernetesService = view.services.find(isApiService);
+  const externalIps = new ExternalIps(view, owners, heldPortsOf(kubernetesService) !== undefined);
+  const httpEntries = httpRecord(view, services, heldPortsOf(kubernetesService));
   const plans = services.map((service): ServicePlan => {
     const nodePortConflicts = nodePortsOf(service).flatMap((port) => {
       const holder =
@@ -81,13 +81,13 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
         (isHeldForHttp(httpEntries, port, service.metadata.namespace) ? "Ingresses or Gateways" : undefined);
       return holder === undefined ? [] : `node port ${port} is taken by ${holder}`;
     });
-    const conflicts = [...nodePortConflicts, ...external.grant(service)];
+    const conflicts = [...nodePortConflicts, ...externalIps.grant(service)];
     return { ...resultOf(service), held: owners.heldBy(service), conflicts };
   });
-  if (api === undefined) return plans;
+  if (kubernetesService === undefined) return plans;
   const held = new Set([...serverPorts.map((port) => portName({ port })), ...httpEntries]);
   if (pool !== undefined) held.add(addressPoolEntry);
-  return [...plans, { ...resultOf(api), held, conflicts: [] }];
+  return [...plans, { ...resultOf(kubernetesService), held, conflicts: [] }];
 }
 
 /**
@@ -97,12 +97,12 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
 function httpRecord(
   { httpPorts = [], hostPods, hasNamespace = () => true }: PortPlanView,
   services: readonly ObservedService[],
-  before: ReadonlySet<string> = new Set(),
+  oldRecord: ReadonlySet<string> = new Set(),
 ): Set<string> {
   const usersOf = (port: string): string[] => {
     const prefix = httpPortEntry(port, "");
-    if (before.has(httpPortEntry(port)))
-      return [...before].flatMap((entry) => (entry.startsWith(prefix) ? entry.slice(prefix.length) : []));
+    if (oldRecord.has(httpPortEntry(port)))
+      return [...oldRecord].flatMap((entry) => (entry.startsWith(prefix) ? entry.slice(prefix.length) : []));
     const pods = hostPods.filter(({ spec }) =>
       [...spec.containers, ...(spec.initContainers ?? [])].some(({ ports }) =>
         ports?.some(({ hostPort = 0, protocol }) => portName({ port: hostPort, protocol }) === port),
@@ -120,14 +120,14 @@ class ExternalIps {
   readonly #view: PortPlanView;
   readonly #owners: PortOwners;
   readonly #hasRecords: boolean;
-  readonly #onAllAddresses: readonly ObservedService[];
+  readonly #servicesOnAllAddresses: readonly ObservedService[];
   readonly #clusterIps: ReadonlySet<string | undefined>;
 
   constructor(view: PortPlanView, owners: PortOwners, hasRecords: boolean) {
     this.#view = view;
     this.#owners = owners;
     this.#hasRecords = hasRecords;
-    this.#onAllAddresses = view.services.filter(hasAllAddresses);
+    this.#servicesOnAllAddresses = view.services.filter(hasAllAddresses);
     this.#clusterIps = new Set(view.services.map(({ spec }) => spec.clusterIP));
   }
 
@@ -184,7 +184,7 @@ class ExternalIps {
       nodes.find((entry) => hostReportOf(entry)?.otherAddresses?.includes(address));
     if (node === undefined || this.#owners.holds(service, undefined, port)) return undefined;
     // Only load balancers with the wherry.io/all-addresses annotation also listen on a host's secondary addresses.
-    const balancer = this.#onAllAddresses.find((entry) => this.#owners.holds(entry, undefined, port));
+    const balancer = this.#servicesOnAllAddresses.find((entry) => this.#owners.holds(entry, undefined, port));
     if (balancer !== undefined) return describeHolder("Service", balancer.metadata, service);
     if (httpPorts.some((entry) => portName({ port: entry }) === port)) return "Ingresses or Gateways";
     const pods = hostPods.filter(({ spec }) => spec.nodeName === node.metadata.name);

@@ -11,11 +11,11 @@ test("a ServiceCIDR becomes ready, and is not removed until its last address is 
     cluster.run((context, signal) => runServiceCidrController({ ...context, clusterCidr: "10.42.0.0/16" }, signal));
     const { client, clock, informers } = cluster;
     const ranges = informers.of(serviceCidrKind);
-    const ready = (name: string) => ranges.get(undefined, name)?.status?.conditions?.[0];
+    const readyCondition = (name: string) => ranges.get(undefined, name)?.status?.conditions?.[0];
     await client.create(serviceCidrKind, { metadata: { name: "more" }, spec: { cidrs: ["10.99.0.0/24"] } });
     await client.create(serviceCidrKind, { metadata: { name: "pods" }, spec: { cidrs: ["10.42.7.0/24"] } });
-    await clock.runUntil(() => ready("more")?.status === "True", 1000, "the Ready condition");
-    await clock.runUntil(() => ready("pods")?.reason === "OverlapsPodNetwork", 1000, "the overlap");
+    await clock.runUntil(() => readyCondition("more")?.status === "True", 1000, "the Ready condition");
+    await clock.runUntil(() => readyCondition("pods")?.reason === "OverlapsPodNetwork", 1000, "the overlap");
     const labels = { "ipaddress.kubernetes.io/managed-by": "ipallocator.k8s.io" };
     await client.create(ipAddressKind, {
       metadata: { name: "10.99.0.5", labels },
@@ -24,7 +24,7 @@ test("a ServiceCIDR becomes ready, and is not removed until its last address is 
 
     await client.delete(serviceCidrKind, { name: "more" });
     await clock.advance(20_000);
-    expect(ready("more")).toMatchObject({ status: "False", reason: "Terminating" });
+    expect(readyCondition("more")).toMatchObject({ status: "False", reason: "Terminating" });
     await client.delete(ipAddressKind, { name: "10.99.0.5" });
     await clock.runUntil(() => ranges.get(undefined, "more") === undefined, 10_000, "the deletion");
   }));

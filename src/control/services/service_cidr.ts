@@ -45,11 +45,11 @@ export function runServiceCidrController(
    * Whether any allocated address is in this terminating range and in no active range. No address can be allocated
    * during the check, because the allocator's transaction fails once the range is terminating.
    */
-  const isNeeded = async (range: Observed<ServiceCIDR>) => {
-    const others = ranges.list().filter(({ metadata }) => metadata.deletionTimestamp === undefined);
+  const isInUse = async (range: Observed<ServiceCIDR>) => {
+    const activeRanges = ranges.list().filter(({ metadata }) => metadata.deletionTimestamp === undefined);
     const { items } = await client.listAll(ipAddressKind, { labelSelector: serviceAddressSelector });
     return items.some(
-      ({ metadata: { name } }) => contains(range, name) && !others.some((entry) => contains(entry, name)),
+      ({ metadata: { name } }) => contains(range, name) && !activeRanges.some((entry) => contains(entry, name)),
     );
   };
 
@@ -66,7 +66,7 @@ export function runServiceCidrController(
       return undefined;
     }
     if (!finalizers.includes(finalizer)) return undefined;
-    if (await isNeeded(range)) {
+    if (await isInUse(range)) {
       const message =
         "There are still IPAddresses referencing the ServiceCIDR, please remove them or create a new ServiceCIDR";
       await setReady(range, "False", "Terminating", message);

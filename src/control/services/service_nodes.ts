@@ -6,9 +6,9 @@ import type { ObservedService } from "./service_pods.ts";
 export interface EndpointNodes {
   readonly synced: Promise<unknown>;
   /** The nodes on which the Service has a ready endpoint. */
-  of(service: ObservedService): ReadonlySet<string>;
+  nodesOf(service: ObservedService): ReadonlySet<string>;
   /** Calls the listener whenever these nodes may have changed for any Service. */
-  changed(listener: () => void): void;
+  onChange(listener: () => void): void;
 }
 
 /**
@@ -23,14 +23,14 @@ export function watchEndpointNodes(informers: Informers): EndpointNodes {
   });
   return {
     synced: slices.synced,
-    of: ({ metadata: { namespace, name } }) =>
+    nodesOf: ({ metadata: { namespace, name } }) =>
       new Set(
         slices
           .byIndex(byService, `${namespace}/${name}`)
           .flatMap(({ endpoints }) => endpoints)
           .flatMap(({ nodeName, conditions }) => (nodeName && conditions?.ready !== false ? [nodeName] : [])),
       ),
-    changed(listener) {
+    onChange(listener) {
       slices.on({ add: listener, update: listener, delete: listener });
     },
   };

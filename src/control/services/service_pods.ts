@@ -24,7 +24,7 @@ export function isHeadless(service: ObservedService): boolean {
  * The name of the label index. Pods are indexed by each of their labels. A Service is indexed by just one label of its
  * selector, because every matching pod has that label.
  */
-const byLabel = "label";
+const labelIndex = "label";
 
 function labelKeys(namespace: string | undefined, labels: Readonly<Record<string, string>> | undefined): string[] {
   return Object.entries(labels ?? {}).map(([name, value]) => `${namespace}/${name}=${value}`);
@@ -39,16 +39,16 @@ const serviceKeys = ({ metadata, spec }: ObservedService) => labelKeys(metadata.
  */
 export function podsOf(service: ObservedService, pods: Informer<Pod>): ObservedPod[] {
   return serviceKeys(service)
-    .flatMap((key) => pods.byIndex(byLabel, key))
+    .flatMap((key) => pods.byIndex(labelIndex, key))
     .filter((pod) => matchesMap(service.spec.selector, pod.metadata.labels));
 }
 
 /** Enqueues every Service whose endpoints may be affected when a pod changes. */
 export function queueServicesOfPods(pods: Informer<Pod>, services: Informer<Service>, queue: WorkQueue): void {
-  pods.addIndex(byLabel, podKeys);
-  services.addIndex(byLabel, serviceKeys);
+  pods.addIndex(labelIndex, podKeys);
+  services.addIndex(labelIndex, serviceKeys);
   const enqueue = (pod: ObservedPod) => {
-    for (const service of podKeys(pod).flatMap((key) => services.byIndex(byLabel, key)))
+    for (const service of podKeys(pod).flatMap((key) => services.byIndex(labelIndex, key)))
       if (hasManagedEndpoints(service) && matchesMap(service.spec.selector, pod.metadata.labels))
         queue.add(keyOf(service));
   };

@@ -14,7 +14,7 @@ const reason = "UnsupportedProtocol";
  * Returns a message about the ports that are not forwarded, or undefined if there are none. A Service without a
  * ClusterIP uses only DNS, so any protocol works for it.
  */
-export function unservedPorts({ spec }: Observed<Service>): string | undefined {
+export function unservedPortsMessage({ spec }: Observed<Service>): string | undefined {
   if (spec.type === "ExternalName" || spec.clusterIP === "None") return undefined;
   const ports = (spec.ports ?? []).filter(({ protocol }) => protocol === "SCTP").map(({ port }) => `${port}/SCTP`);
   if (ports.length === 0) return undefined;
@@ -30,7 +30,7 @@ export function runUnservedPorts(context: ControlContext, signal: AbortSignal): 
   const queue = new WorkQueue(clock);
   const enqueue = (service: Observed<Service>) => {
     const hasCondition = service.status.conditions?.some(({ type }) => type === conditionType) === true;
-    if (hasCondition || unservedPorts(service) !== undefined)
+    if (hasCondition || unservedPortsMessage(service) !== undefined)
       queue.add(`${service.metadata.namespace}/${service.metadata.name}`);
   };
   services.on({ add: enqueue, update: enqueue });
@@ -38,7 +38,7 @@ export function runUnservedPorts(context: ControlContext, signal: AbortSignal): 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const service = services.byKey(key);
     if (service === undefined) return;
-    const message = unservedPorts(service);
+    const message = unservedPortsMessage(service);
     const before = service.status.conditions?.find(({ type }) => type === conditionType);
     if (before?.message === message) return;
     const copy = editable(service);

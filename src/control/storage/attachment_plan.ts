@@ -26,7 +26,7 @@ export interface AttachmentsOfNode {
   /** The attachments to this node. */
   readonly attachments: readonly Attachment[];
   /** Returns the volume's attachments to other nodes. */
-  elsewhere(volume: string): readonly Attachment[];
+  attachmentsOnOtherNodes(volume: string): readonly Attachment[];
   /** Milliseconds since the attachment was last needed. */
   unwantedForMs(attachment: Attachment): number;
 }
@@ -42,34 +42,37 @@ export interface AttachmentPlan {
 }
 
 /** After this long, a volume is force-detached from a node that is not ready. */
-export const forceAfterMs = 360_000;
-const outOfService = "node.kubernetes.io/out-of-service";
+export const forceDetachAfterMs = 360_000;
+const outOfServiceTaint = "node.kubernetes.io/out-of-service";
 
 export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
   const { nodeName, node, wanted, attachments } = observed;
   const byName = new Map(attachments.map((attachment) => [attachment.metadata.name, attachment]));
   const wantedNames = new Set<string>();
   /** Maps an attachment's name to the volume's name in the Node status. The PersistentVolume may no longer exist. */
-  const names = new Map<string, string>();
+  const volumeNamesByAttachment = new Map<string, string>();
   const inUse = new Set<string>();
-  for (const { name } of node?.status.volumesAttached ?? []) names.set(attachmentOf(name, nodeName) ?? "", name);
+  for (const { name } of node?.status.volumesAttached ?? [])
+    volumeNamesByAttachment.set(attachmentOf(name, nodeName) ?? "", name);
   for (const name of node?.status.volumesInUse ?? []) {
-    names.set(attachmentOf(name, nodeName) ?? "", name);
+    volumeNamesByAttachment.set(attachmentOf(name, nodeName) ?? "", name);
     inUse.add(attachmentOf(name, nodeName) ?? "");
   }
   const attach: DesiredVolume[] = [];
-  const taken: AttachmentPlan["taken"][number][] = [];
-  for (const needed of wanted) {
-    const name = attachmentName(needed.driver, needed.handle, nodeName);
+  const attachedElsewhere: AttachmentPlan["taken"][number][] = [];
+  for (const desiredVolume of wanted) {
+    const name = attachmentName(desiredVolume.driver, desiredVolume.handle, nodeName);
     wantedNames.add(name);
-    names.set(name, attachedVolumeName(needed.driver, needed.handle));
+    volumeNamesByAttachment.set(name, attachedVolumeName(desiredVolume.driver, desiredVolume.handle));
     if (byName.has(name)) continue;
-    const otherAttachments = isExclusive(needed.volume) ? observed.elsewhere(needed.volume.metadata.name) : [];
-    if (otherAttachments.length === 0) attach.push(needed);
-    else taken.push({ wanted: needed, by: otherAttachments });
+    const otherAttachments = isExclusive(desiredVolume.volume)
+      ? observed.attachmentsOnOtherNodes(desiredVolume.volume.metadata.name)
+      : [];
+    if (otherAttachments.length === 0) attach.push(desiredVolume);
+    else attachedElsewhere.push({ wanted: desiredVolume, by: otherAttachments });
   }
 
-  const isOutOfService = node?.spec.taints?.some(({ key }) => key === outOfService) ?? false;
+  const isOutOfService = node?.spec.taints?.some(({ key }) => key === outOfServiceTaint) ?? false;
   const isHealthy = node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") ?? false;
   const detach: Attachment[] = [];
   const attached: string[] = [];
@@ -77,19 +80,22 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
   for (const attachment of attachments) {
     // The driver is already detaching the volume.
     if (attachment.metadata.deletionTimestamp !== undefined) continue;
-    const name = names.get(attachment.metadata.name);
+    const name = volumeNamesByAttachment.get(attachment.metadata.name);
     if (!wantedNames.has(attachment.metadata.name)) {
       const mayBeUsed = node === undefined || inUse.has(attachment.metadata.name);
-      const leftMs = isHealthy ? Number.POSITIVE_INFINITY : forceAfterMs - observed.unwantedForMs(attachment);
-      if (!mayBeUsed || isOutOfService || leftMs <= 0) {
+      const untilForceDetachMs = isHealthy
+        ? Number.POSITIVE_INFINITY
+        : forceDetachAfterMs - observed.unwantedForMs(attachment);
+      if (!mayBeUsed || isOutOfService || untilForceDetachMs <= 0) {
         detach.push(attachment);
         continue;
       }
-      if (Number.isFinite(leftMs)) requeueAfterMs = Math.min(requeueAfterMs ?? leftMs, leftMs);
+      if (Number.isFinite(untilForceDetachMs))
+        requeueAfterMs = Math.min(requeueAfterMs ?? untilForceDetachMs, untilForceDetachMs);
     }
     if (attachment.status.attached && name !== undefined) attached.push(name);
   }
-  return { attach, taken, detach, attached: attached.sort(), requeueAfterMs };
+  return { attach, taken: attachedElsewhere, detach, attached: attached.sort(), requeueAfterMs };
 }
 
 /** Whether the volume can be attached to only one node at a time. */

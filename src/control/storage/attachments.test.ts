@@ -13,8 +13,8 @@ import { type TestCluster, testCluster } from "../cluster.test_support.ts";
 import { runAttachments } from "./attachments.ts";
 
 const driver = "boats.example.com";
-const name = attachedVolumeName(driver, "handle-data");
-const attachment = (node: string) => ({ name: attachmentName(driver, "handle-data", node) });
+const volumeName = attachedVolumeName(driver, "handle-data");
+const attachmentRef = (node: string) => ({ name: attachmentName(driver, "handle-data", node) });
 
 /** A fixture with two nodes, the claim `data` with its volume, and pods that use the claim. */
 class Fixture {
@@ -25,18 +25,18 @@ class Fixture {
   }
 
   /** Advances the virtual clock until the promise settles. */
-  do<T>(promise: Promise<T>): Promise<T> {
+  complete<T>(promise: Promise<T>): Promise<T> {
     return this.cluster.clock.complete(promise, 1000);
   }
 
-  async build(accessModes = ["ReadWriteOnce"]): Promise<void> {
+  async createNodesAndVolume(accessModes = ["ReadWriteOnce"]): Promise<void> {
     const { client } = this.cluster;
     for (const node of ["east", "west"]) {
       const status = { conditions: [{ type: "Ready", status: "True" }] };
-      await this.do(client.create(nodeKind, { metadata: { name: node }, status }));
+      await this.complete(client.create(nodeKind, { metadata: { name: node }, status }));
     }
     const claimRef = { namespace: "default", name: "data" };
-    const claim = await this.do(
+    const claim = await this.complete(
       client.create(persistentVolumeClaimKind, { metadata: claimRef, spec: { accessModes, volumeName: "pv" } }),
     );
     const spec = {
@@ -44,44 +44,46 @@ class Fixture {
       csi: { driver, volumeHandle: "handle-data" },
       claimRef: { ...claimRef, uid: claim.metadata.uid },
     };
-    await this.do(client.create(persistentVolumeKind, { metadata: { name: "pv" }, spec }));
+    await this.complete(client.create(persistentVolumeKind, { metadata: { name: "pv" }, spec }));
   }
 
   /** Creates a running pod that uses the claim. */
-  async pod(pod: string, nodeName: string): Promise<void> {
+  async createPod(pod: string, nodeName: string): Promise<void> {
     const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "data" } }];
     const spec = { nodeName, containers: [{ name: "main", image: "nginx" }], volumes };
     const main = { name: "main", image: "nginx", imageID: "", ready: true, restartCount: 0, state: { running: {} } };
     const status = { phase: "Running", containerStatuses: [main] };
-    await this.do(this.cluster.client.create(podKind, { metadata: { namespace: "default", name: pod }, spec, status }));
+    await this.complete(
+      this.cluster.client.create(podKind, { metadata: { namespace: "default", name: pod }, spec, status }),
+    );
   }
 
-  async remove(pod: string): Promise<void> {
+  async deletePod(pod: string): Promise<void> {
     const options = { gracePeriodSeconds: 0 };
-    await this.do(this.cluster.client.delete(podKind, { namespace: "default", name: pod }, options));
+    await this.complete(this.cluster.client.delete(podKind, { namespace: "default", name: pod }, options));
   }
 
   /** Sets `volumesInUse`, as the kubelet does. */
-  async inUse(node: string, volumesInUse: string[]): Promise<void> {
-    const found = editable(await this.do(this.cluster.client.get(nodeKind, { name: node })));
+  async setVolumesInUse(node: string, volumesInUse: string[]): Promise<void> {
+    const found = editable(await this.complete(this.cluster.client.get(nodeKind, { name: node })));
     found.status = { ...found.status, volumesInUse };
-    await this.do(this.cluster.client.updateStatus(nodeKind, found));
+    await this.complete(this.cluster.client.updateStatus(nodeKind, found));
   }
 
   /** Sets the attachment's status, as the external-attacher does. */
   async attached(node: string, status: { attached: boolean; attachError?: { message: string } }): Promise<void> {
-    await this.until(() => this.attachments().includes(node), `the wish of ${node}`);
-    const found = editable(await this.do(this.cluster.client.get(volumeAttachmentKind, attachment(node))));
-    await this.do(this.cluster.client.updateStatus(volumeAttachmentKind, { ...found, status }));
+    await this.until(() => this.attachmentNodes().includes(node), `the wish of ${node}`);
+    const found = editable(await this.complete(this.cluster.client.get(volumeAttachmentKind, attachmentRef(node))));
+    await this.complete(this.cluster.client.updateStatus(volumeAttachmentKind, { ...found, status }));
   }
 
   /** The nodes that have a VolumeAttachment. */
-  attachments(): string[] {
+  attachmentNodes(): string[] {
     return this.cluster.api.stored(volumeAttachmentKind).map(({ spec }) => spec.nodeName);
   }
 
   /** The volumes that the Node's status lists as attached. */
-  reported(node: string): string[] {
+  reportedVolumes(node: string): string[] {
     const found = this.cluster.api.stored(nodeKind).find(({ metadata }) => metadata.name === node);
     return found?.status.volumesAttached?.map((volume) => volume.name) ?? [];
   }
@@ -107,114 +109,116 @@ const withFixture = (seed: number, scenario: (fixture: Fixture) => Promise<void>
 
 test("a volume is attached for a pod, and detached when the node has stopped using it", () =>
   withFixture(1, async (fixture) => {
-    await fixture.build();
-    await fixture.pod("one", "east");
-    await fixture.until(() => fixture.attachments().length === 1, "the VolumeAttachment");
+    await fixture.createNodesAndVolume();
+    await fixture.createPod("one", "east");
+    await fixture.until(() => fixture.attachmentNodes().length === 1, "the VolumeAttachment");
     expect(fixture.cluster.api.stored(volumeAttachmentKind)[0]).toMatchObject({
-      metadata: attachment("east"),
+      metadata: attachmentRef("east"),
       spec: { attacher: driver, nodeName: "east", source: { persistentVolumeName: "pv" } },
     });
-    expect(fixture.reported("east")).toEqual([]);
+    expect(fixture.reportedVolumes("east")).toEqual([]);
     await fixture.attached("east", { attached: true });
-    await fixture.until(() => fixture.reported("east").length === 1, "the Node's status");
-    expect(fixture.reported("east")).toEqual([name]);
+    await fixture.until(() => fixture.reportedVolumes("east").length === 1, "the Node's status");
+    expect(fixture.reportedVolumes("east")).toEqual([volumeName]);
     const expected = 'Normal SuccessfulAttachVolume: AttachVolume.Attach succeeded for volume "pv" ';
     await fixture.until(() => fixture.events("one").includes(expected), "the event");
 
-    await fixture.inUse("east", [name]);
-    await fixture.remove("one");
+    await fixture.setVolumesInUse("east", [volumeName]);
+    await fixture.deletePod("one");
     await fixture.cluster.clock.advance(3_600_000);
-    expect(fixture.attachments()).toEqual(["east"]);
-    await fixture.inUse("east", []);
-    await fixture.until(() => fixture.attachments().length === 0, "the detachment");
-    expect(fixture.reported("east")).toEqual([]);
+    expect(fixture.attachmentNodes()).toEqual(["east"]);
+    await fixture.setVolumesInUse("east", []);
+    await fixture.until(() => fixture.attachmentNodes().length === 0, "the detachment");
+    expect(fixture.reportedVolumes("east")).toEqual([]);
   }));
 
 test("a volume is detached even if its PersistentVolume was deleted while the node still used it", () =>
   withFixture(7, async (fixture) => {
-    await fixture.build();
-    await fixture.pod("one", "east");
+    await fixture.createNodesAndVolume();
+    await fixture.createPod("one", "east");
     await fixture.attached("east", { attached: true });
-    await fixture.inUse("east", [name]);
-    await fixture.remove("one");
-    await fixture.do(fixture.cluster.client.delete(persistentVolumeKind, { name: "pv" }));
+    await fixture.setVolumesInUse("east", [volumeName]);
+    await fixture.deletePod("one");
+    await fixture.complete(fixture.cluster.client.delete(persistentVolumeKind, { name: "pv" }));
     await fixture.cluster.clock.advance(10_000);
-    expect(fixture.reported("east")).toEqual([name]);
-    await fixture.inUse("east", []);
-    await fixture.until(() => fixture.attachments().length === 0, "the detachment");
+    expect(fixture.reportedVolumes("east")).toEqual([volumeName]);
+    await fixture.setVolumesInUse("east", []);
+    await fixture.until(() => fixture.attachmentNodes().length === 0, "the detachment");
   }));
 
 test("a ReadWriteOnce volume moves to another node only after the first node releases it", () =>
   withFixture(2, async (fixture) => {
-    await fixture.build();
-    await fixture.pod("one", "east");
+    await fixture.createNodesAndVolume();
+    await fixture.createPod("one", "east");
     await fixture.attached("east", { attached: true });
-    await fixture.inUse("east", [name]);
-    await fixture.pod("two", "west");
+    await fixture.setVolumesInUse("east", [volumeName]);
+    await fixture.createPod("two", "west");
     const expected =
       'Warning FailedAttachVolume: Multi-Attach error for volume "pv" Volume is already used by pod(s) one';
     await fixture.until(() => fixture.events("two").includes(expected), "the event");
-    expect(fixture.attachments()).toEqual(["east"]);
-    await fixture.remove("one");
-    await fixture.inUse("east", []);
-    await fixture.until(() => fixture.attachments().join() === "west", "the move");
+    expect(fixture.attachmentNodes()).toEqual(["east"]);
+    await fixture.deletePod("one");
+    await fixture.setVolumesInUse("east", []);
+    await fixture.until(() => fixture.attachmentNodes().join() === "west", "the move");
   }));
 
 test("a ReadWriteMany volume is attached to several nodes at once", () =>
   withFixture(3, async (fixture) => {
-    await fixture.build(["ReadWriteMany"]);
-    await fixture.pod("one", "east");
-    await fixture.pod("two", "west");
-    await fixture.until(() => fixture.attachments().length === 2, "both");
+    await fixture.createNodesAndVolume(["ReadWriteMany"]);
+    await fixture.createPod("one", "east");
+    await fixture.createPod("two", "west");
+    await fixture.until(() => fixture.attachmentNodes().length === 2, "both");
   }));
 
 test("no VolumeAttachment is created for a driver with attachRequired false", () =>
   withFixture(4, async (fixture) => {
     const { client } = fixture.cluster;
-    await fixture.do(client.create(csiDriverKind, { metadata: { name: driver }, spec: { attachRequired: false } }));
-    await fixture.build();
-    await fixture.pod("one", "east");
+    await fixture.complete(
+      client.create(csiDriverKind, { metadata: { name: driver }, spec: { attachRequired: false } }),
+    );
+    await fixture.createNodesAndVolume();
+    await fixture.createPod("one", "east");
     await fixture.cluster.clock.advance(10_000);
-    expect(fixture.attachments()).toEqual([]);
+    expect(fixture.attachmentNodes()).toEqual([]);
   }));
 
 test("an attach error or timeout is reported on the pod", () =>
   withFixture(5, async (fixture) => {
-    await fixture.build();
-    await fixture.pod("one", "east");
+    await fixture.createNodesAndVolume();
+    await fixture.createPod("one", "east");
     const timeoutMessage = `timed out waiting for external-attacher of ${driver} CSI driver to attach volume handle-data`;
-    const failed = 'Warning FailedAttachVolume: AttachVolume.Attach failed for volume "pv" : ';
-    await fixture.until(() => fixture.events("one").includes(failed + timeoutMessage), "the time-out", 150_000);
+    const failurePrefix = 'Warning FailedAttachVolume: AttachVolume.Attach failed for volume "pv" : ';
+    await fixture.until(() => fixture.events("one").includes(failurePrefix + timeoutMessage), "the time-out", 150_000);
     await fixture.attached("east", { attached: false, attachError: { message: "no such quay" } });
-    await fixture.until(() => fixture.events("one").includes(`${failed}no such quay`), "the driver's error");
+    await fixture.until(() => fixture.events("one").includes(`${failurePrefix}no such quay`), "the driver's error");
   }));
 
 test("a volume is force-detached from an unreachable or out-of-service node", () =>
   withFixture(6, async (fixture) => {
     const { client, clock } = fixture.cluster;
-    await fixture.build();
+    await fixture.createNodesAndVolume();
     const makeUnreachable = async (node: string, taints: { key: string; effect: string }[]) => {
-      await fixture.inUse(node, [name]);
-      const found = editable(await fixture.do(client.get(nodeKind, { name: node })));
+      await fixture.setVolumesInUse(node, [volumeName]);
+      const found = editable(await fixture.complete(client.get(nodeKind, { name: node })));
       const conditions = [{ type: "Ready", status: "Unknown" }];
-      const unreachableNode = await fixture.do(
+      const unreachableNode = await fixture.complete(
         client.updateStatus(nodeKind, { ...found, status: { ...found.status, conditions } }),
       );
-      await fixture.do(
+      await fixture.complete(
         client.update(nodeKind, editable({ ...unreachableNode, spec: { ...unreachableNode.spec, taints } })),
       );
     };
-    await fixture.pod("one", "east");
+    await fixture.createPod("one", "east");
     await fixture.attached("east", { attached: true });
     await makeUnreachable("east", []);
-    await fixture.remove("one");
+    await fixture.deletePod("one");
     await clock.advance(350_000);
-    expect(fixture.attachments()).toEqual(["east"]);
-    await fixture.until(() => fixture.attachments().length === 0, "the detachment", 20_000);
+    expect(fixture.attachmentNodes()).toEqual(["east"]);
+    await fixture.until(() => fixture.attachmentNodes().length === 0, "the detachment", 20_000);
 
-    await fixture.pod("two", "west");
+    await fixture.createPod("two", "west");
     await fixture.attached("west", { attached: true });
     await makeUnreachable("west", [{ key: "node.kubernetes.io/out-of-service", effect: "NoExecute" }]);
-    await fixture.remove("two");
-    await fixture.until(() => fixture.attachments().length === 0, "the detachment", 2000);
+    await fixture.deletePod("two");
+    await fixture.until(() => fixture.attachmentNodes().length === 0, "the detachment", 2000);
   }));

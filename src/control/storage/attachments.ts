@@ -79,7 +79,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
   });
 
   const desiredVolumesOn = (nodeName: string): DesiredVolume[] => {
-    const wanted = new Map<string, DesiredVolume & { readonly pods: ObservedPod[] }>();
+    const desiredByName = new Map<string, DesiredVolume & { readonly pods: ObservedPod[] }>();
     for (const pod of pods.byIndex(byNode, nodeName)) {
       if (!usesVolumes(pod)) continue;
       for (const name of claimsOf(pod)) {
@@ -88,12 +88,18 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
         const csi = volume?.spec.csi;
         if (volume === undefined || csi === undefined || volume.spec.claimRef?.uid !== claim?.metadata.uid) continue;
         if (csi.driver === replicatedDriver || drivers.byKey(csi.driver)?.spec.attachRequired === false) continue;
-        const existing = wanted.get(volume.metadata.name);
+        const existing = desiredByName.get(volume.metadata.name);
         if (existing !== undefined) existing.pods.push(pod);
-        else wanted.set(volume.metadata.name, { volume, driver: csi.driver, handle: csi.volumeHandle, pods: [pod] });
+        else
+          desiredByName.set(volume.metadata.name, {
+            volume,
+            driver: csi.driver,
+            handle: csi.volumeHandle,
+            pods: [pod],
+          });
       }
     }
-    return [...wanted.values()];
+    return [...desiredByName.values()];
   };
 
   const unwantedForMs = ({ metadata: { name } }: Attachment) => {
@@ -103,20 +109,33 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
     return now - since;
   };
 
-  const report = (wanted: DesiredVolume, type: "Normal" | "Warning", reason: string, message: string) => {
-    for (const pod of wanted.pods) events.report(pod, type, reason, message);
+  const report = (desired: DesiredVolume, type: "Normal" | "Warning", reason: string, message: string) => {
+    for (const pod of desired.pods) events.report(pod, type, reason, message);
   };
 
   const reconcile: ControllerOptions["reconcile"] = async (nodeName) => {
-    const own = attachments.byIndex(byNode, nodeName).filter(({ metadata }) => managedNamePattern.test(metadata.name));
+    const managedAttachments = attachments
+      .byIndex(byNode, nodeName)
+      .filter(({ metadata }) => managedNamePattern.test(metadata.name));
     const wanted = desiredVolumesOn(nodeName);
-    if (own.length === 0 && wanted.length === 0 && !nodes.byKey(nodeName)?.status.volumesAttached?.length)
+    if (
+      managedAttachments.length === 0 &&
+      wanted.length === 0 &&
+      !nodes.byKey(nodeName)?.status.volumesAttached?.length
+    )
       return undefined;
-    const elsewhere = (volume: string) =>
+    const attachmentsOnOtherNodes = (volume: string) =>
       attachments.byIndex(byVolume, volume).filter(({ spec }) => spec.nodeName !== nodeName);
     for (const { driver, handle } of wanted) unwantedSince.delete(attachmentName(driver, handle, nodeName));
     const planFor = (nodeVersion: typeof node) =>
-      planAttachments({ nodeName, node: nodeVersion, wanted, attachments: own, elsewhere, unwantedForMs });
+      planAttachments({
+        nodeName,
+        node: nodeVersion,
+        wanted,
+        attachments: managedAttachments,
+        attachmentsOnOtherNodes,
+        unwantedForMs,
+      });
     let node = nodes.byKey(nodeName);
     let plan = planFor(node);
     if (plan.detach.length > 0 && node !== undefined) {
@@ -125,8 +144,8 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
       plan = planFor(node);
     }
 
-    const before = new Set(node?.status.volumesAttached?.map(({ name }) => name));
-    if (node !== undefined && !same([...before].sort(), plan.attached)) {
+    const previouslyAttached = new Set(node?.status.volumesAttached?.map(({ name }) => name));
+    if (node !== undefined && !same([...previouslyAttached].sort(), plan.attached)) {
       const copy = editable(node);
       copy.status = { ...copy.status, volumesAttached: plan.attached.map((name) => ({ name, devicePath: "" })) };
       await client.updateStatus(nodeKind, copy);
@@ -145,42 +164,45 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
           if (!isAlreadyExists(error)) throw error;
         });
 
-    let againMs = plan.requeueAfterMs;
+    let requeueAfterMs = plan.requeueAfterMs;
     for (const { wanted: desired, by } of plan.taken)
       report(desired, "Warning", "FailedAttachVolume", multiAttachMessage(desired, by));
     for (const desired of wanted) {
       const subject = `for volume "${desired.volume.metadata.name}"`;
       const name = attachedVolumeName(desired.driver, desired.handle);
       if (plan.attached.includes(name)) {
-        if (!before.has(name))
+        if (!previouslyAttached.has(name))
           report(desired, "Normal", "SuccessfulAttachVolume", `AttachVolume.Attach succeeded ${subject} `);
         continue;
       }
       const attachment = attachments.byKey(attachmentName(desired.driver, desired.handle, nodeName));
       if (attachment === undefined || attachment.status.attached) continue;
-      const failed = (why: string) =>
+      const reportFailure = (why: string) =>
         report(desired, "Warning", "FailedAttachVolume", `AttachVolume.Attach failed ${subject} : ${why}`);
       const problem = attachment.status.attachError?.message;
       const leftMs = Date.parse(attachment.metadata.creationTimestamp ?? "") + attachTimeoutMs - clock.now();
-      if (problem) failed(problem);
-      else if (leftMs > 0) againMs = Math.min(againMs ?? leftMs, leftMs);
+      if (problem) reportFailure(problem);
+      else if (leftMs > 0) requeueAfterMs = Math.min(requeueAfterMs ?? leftMs, leftMs);
       else {
-        failed(
+        reportFailure(
           `timed out waiting for external-attacher of ${desired.driver} CSI driver to attach volume ${desired.handle}`,
         );
-        againMs = attachTimeoutMs;
+        requeueAfterMs = attachTimeoutMs;
       }
     }
-    return { requeueAfterMs: againMs };
+    return { requeueAfterMs };
   };
 
   /** The Multi-Attach error message. It names only pods in the claim's namespace. */
-  const multiAttachMessage = ({ volume, pods: own }: DesiredVolume, by: readonly Attachment[]) => {
+  const multiAttachMessage = (
+    { volume, pods: waitingPods }: DesiredVolume,
+    otherAttachments: readonly Attachment[],
+  ) => {
     const claim = volume.spec.claimRef;
-    const nodesOfOthers = new Set(by.map(({ spec }) => spec.nodeName));
+    const nodesOfOthers = new Set(otherAttachments.map(({ spec }) => spec.nodeName));
     const others = pods
       .byIndex(byClaim, `${claim?.namespace}/${claim?.name}`)
-      .filter((pod) => !own.includes(pod) && nodesOfOthers.has(pod.spec.nodeName ?? ""))
+      .filter((pod) => !waitingPods.includes(pod) && nodesOfOthers.has(pod.spec.nodeName ?? ""))
       .map(({ metadata }) => metadata.name);
     const why =
       others.length > 0

@@ -38,16 +38,19 @@ export interface ClaimContext {
   readonly waitingPods: readonly string[];
 }
 
-const normal = (reason: string, message: string): ClaimEvent => ({ type: "Normal", reason, message });
-const warning = (reason: string, message: string): ClaimEvent => ({ type: "Warning", reason, message });
+const normalEvent = (reason: string, message: string): ClaimEvent => ({ type: "Normal", reason, message });
+const warningEvent = (reason: string, message: string): ClaimEvent => ({ type: "Warning", reason, message });
 
 export function planClaim(claim: Claim, context: ClaimContext): ClaimPlan {
   if (hasAnnotation(claim, volumeAnnotations.bindCompleted)) return planBound(claim, context.volumes);
-  return claim.spec.volumeName ? planNamed(claim, context.volumes) : planUnbound(claim, context);
+  return claim.spec.volumeName ? planPreBound(claim, context.volumes) : planUnbound(claim, context);
 }
 
 function planBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
-  const lose = (reason: string, message: string): ClaimPlan => ({ action: "lose", notice: warning(reason, message) });
+  const lose = (reason: string, message: string): ClaimPlan => ({
+    action: "lose",
+    notice: warningEvent(reason, message),
+  });
   const { volumeName } = claim.spec;
   if (!volumeName)
     return lose("ClaimLost", "Bound claim has lost reference to PersistentVolume. Data on the volume is lost!");
@@ -60,22 +63,25 @@ function planBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
 }
 
 /** Plans a claim whose `spec.volumeName` was set by the user. */
-function planNamed(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
+function planPreBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
   const volume = volumes.find(({ metadata }) => metadata.name === claim.spec.volumeName);
   if (volume === undefined) return { action: "wait", notice: undefined };
   const { name, deletionTimestamp } = volume.metadata;
   if (deletionTimestamp !== undefined)
-    return { action: "wait", notice: warning("FailedBinding", `volume "${name}" is being deleted.`) };
+    return { action: "wait", notice: warningEvent("FailedBinding", `volume "${name}" is being deleted.`) };
   if (volume.spec.claimRef !== undefined) {
     if (isReservedFor(volume, claim)) return { action: "bind", volume };
     return {
       action: "wait",
-      notice: warning("FailedBinding", `volume "${name}" already bound to a different claim.`),
+      notice: warningEvent("FailedBinding", `volume "${name}" already bound to a different claim.`),
     };
   }
-  const why = mismatch(volume, claim);
-  if (why === undefined) return { action: "bind", volume };
-  return { action: "wait", notice: warning("VolumeMismatch", `Cannot bind to requested volume "${name}": ${why}`) };
+  const mismatchReason = mismatch(volume, claim);
+  if (mismatchReason === undefined) return { action: "bind", volume };
+  return {
+    action: "wait",
+    notice: warningEvent("VolumeMismatch", `Cannot bind to requested volume "${name}": ${mismatchReason}`),
+  };
 }
 
 function planUnbound(claim: Claim, { volumes, classes, waitingPods }: ClaimContext): ClaimPlan {
@@ -89,22 +95,25 @@ function planUnbound(claim: Claim, { volumes, classes, waitingPods }: ClaimConte
     const fallback = claim.spec.storageClassName === undefined ? defaultClass(classes) : undefined;
     if (fallback !== undefined) return { action: "setClass", className: fallback.metadata.name };
     const message = "no persistent volumes available for this claim and no storage class is set";
-    return { action: "wait", notice: normal("FailedBinding", message) };
+    return { action: "wait", notice: normalEvent("FailedBinding", message) };
   }
   if (isDelayed && !hasAnnotation(claim, volumeAnnotations.selectedNode))
     return { action: "wait", notice: waitingForPodEvent(waitingPods) };
-  const fail = (message: string): ClaimPlan => ({ action: "wait", notice: warning("ProvisioningFailed", message) });
+  const fail = (message: string): ClaimPlan => ({
+    action: "wait",
+    notice: warningEvent("ProvisioningFailed", message),
+  });
   if (storageClass === undefined) return fail(`storageclass.storage.k8s.io "${className}" not found`);
   const { provisioner } = storageClass;
   if (provisioner.startsWith("kubernetes.io/")) return fail(`no volume plugin matched name: ${provisioner}`);
   const message = `Waiting for a volume to be created either by the external provisioner '${provisioner}' or manually by the system administrator. If volume creation is delayed, please verify that the provisioner is running and correctly registered.`;
-  return { action: "provision", provisioner, notice: normal("ExternalProvisioning", message) };
+  return { action: "provision", provisioner, notice: normalEvent("ExternalProvisioning", message) };
 }
 
 function waitingForPodEvent(pods: readonly string[]): ClaimEvent {
   if (pods.length === 0)
-    return normal("WaitForFirstConsumer", "waiting for first consumer to be created before binding");
-  return normal(
+    return normalEvent("WaitForFirstConsumer", "waiting for first consumer to be created before binding");
+  return normalEvent(
     "WaitForPodScheduled",
     `waiting for pod${pods.length > 1 ? "s" : ""} ${pods.join(",")} to be scheduled`,
   );

@@ -18,8 +18,8 @@ export function runEphemeralVolumes(context: ControlContext, signal: AbortSignal
   const queue = new WorkQueue(clock);
   pods.addIndex(byClaim, claimKeysOf);
   const enqueue = (pod: ObservedPod) => {
-    const isWanted = pod.metadata.deletionTimestamp === undefined && !isPodTerminal(pod);
-    if (isWanted && pod.spec.volumes?.some(({ ephemeral }) => ephemeral !== undefined)) queue.add(keyOf(pod));
+    const isActive = pod.metadata.deletionTimestamp === undefined && !isPodTerminal(pod);
+    if (isActive && pod.spec.volumes?.some(({ ephemeral }) => ephemeral !== undefined)) queue.add(keyOf(pod));
   };
   pods.on({ add: enqueue });
   // When a claim is deleted, reconcile the pods that refer to it. Either it was an unrelated claim that blocked the
@@ -38,17 +38,17 @@ export function runEphemeralVolumes(context: ControlContext, signal: AbortSignal
       const template = volume.ephemeral?.volumeClaimTemplate;
       const name = claimOf(pod.metadata.name, volume) ?? "";
       if (template === undefined) continue;
-      const found = claims.get(namespace, name);
-      if (found?.metadata.ownerReferences?.some((owner) => owner.uid === uid)) continue;
+      const existingClaim = claims.get(namespace, name);
+      if (existingClaim?.metadata.ownerReferences?.some((owner) => owner.uid === uid)) continue;
       const { labels, annotations } = template.metadata ?? {};
       const metadata = { namespace, name, labels, annotations, ownerReferences: [controllerReference(pod)] };
       const claim = editable({ metadata, spec: template.spec });
-      if (found === undefined) {
+      if (existingClaim === undefined) {
         await client.create(persistentVolumeClaimKind, claim);
         continue;
       }
-      const why = `PVC ${namespace}/${name} was not created for pod ${key} (pod is not owner)`;
-      events.report(pod, "Warning", "FailedBinding", `ephemeral volume ${volume.name}: ${why}`);
+      const reason = `PVC ${namespace}/${name} was not created for pod ${key} (pod is not owner)`;
+      events.report(pod, "Warning", "FailedBinding", `ephemeral volume ${volume.name}: ${reason}`);
     }
   };
 

@@ -86,9 +86,9 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
   };
 
   const reconcileClaim = async (claim: Claim) => {
-    const selected = claim.metadata.annotations?.[volumeAnnotations.selectedNode];
-    if (selected !== undefined) {
-      const node = nodes.get(undefined, selected);
+    const selectedNode = claim.metadata.annotations?.[volumeAnnotations.selectedNode];
+    if (selectedNode !== undefined) {
+      const node = nodes.get(undefined, selectedNode);
       // Clearing the selection is safe even if the node is still provisioning. The volume's name is fixed, so only one
       // node can create the volume.
       if (node === undefined || !isReady(node)) await setNode(claim, undefined);
@@ -96,8 +96,8 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
     }
     const storageClass = classes.get(undefined, classOf(claim));
     if (storageClass === undefined || storageClass.volumeBindingMode === "WaitForFirstConsumer") return;
-    const chosen = emptiestNode(nodes.list(), volumes.list());
-    if (chosen !== undefined) await setNode(claim, chosen);
+    const chosenNode = emptiestNode(nodes.list(), volumes.list());
+    if (chosenNode !== undefined) await setNode(claim, chosenNode);
   };
 
   const reconcileVolume = async (volume: StoredVolume) => {
@@ -153,7 +153,7 @@ function emptiestNode(nodes: readonly Observed<Node>[], volumes: readonly Stored
     .filter((node) => isReady(node) && !node.spec.unschedulable)
     .map(({ metadata: { name } }) => ({
       name,
-      count: nodeNames.filter((volumeLocation) => volumeLocation === name).length,
+      count: nodeNames.filter((nodeName) => nodeName === name).length,
     }))
     .sort((a, b) => a.count - b.count || (a.name < b.name ? -1 : 1));
   return best?.name;

@@ -42,14 +42,14 @@ export function runStorageProtectionController(context: ControlContext, signal: 
     const volume = key.includes("/") ? undefined : volumes.byKey(key);
     if (claim?.metadata.deletionTimestamp !== undefined) {
       const isUsed = pods.byIndex(byClaim, key).some((pod) => pod.spec.nodeName && !isPodTerminal(pod));
-      const finalizers = without(claim.metadata.finalizers, claimProtection);
+      const finalizers = withoutFinalizer(claim.metadata.finalizers, claimProtection);
       if (isUsed || finalizers === undefined) return;
       await context.deletions?.keepClaim(claim);
       const changed = editable(claim);
       await client.update(persistentVolumeClaimKind, { ...changed, metadata: { ...changed.metadata, finalizers } });
     }
     if (volume?.metadata.deletionTimestamp !== undefined) {
-      const finalizers = without(volume.metadata.finalizers, volumeProtection);
+      const finalizers = withoutFinalizer(volume.metadata.finalizers, volumeProtection);
       if (volume.status.phase === "Bound" || finalizers === undefined) return;
       const changed = editable(volume);
       await client.update(persistentVolumeKind, { ...changed, metadata: { ...changed.metadata, finalizers } });
@@ -61,6 +61,6 @@ export function runStorageProtectionController(context: ControlContext, signal: 
 }
 
 /** Removes a finalizer from the list. Returns undefined if it is not in the list. */
-function without(finalizers: readonly string[] | undefined, finalizer: string): string[] | undefined {
+function withoutFinalizer(finalizers: readonly string[] | undefined, finalizer: string): string[] | undefined {
   return finalizers?.includes(finalizer) ? finalizers.filter((each) => each !== finalizer) : undefined;
 }

@@ -17,7 +17,7 @@ import { type Claim, hasAnnotation, isReservedFor, type StoredVolume } from "./v
 import { planVolume } from "./volume_plan.ts";
 
 /** A pending claim's event is repeated at this interval, because events expire after an hour. */
-const repeatMs = 600_000;
+const eventRepeatMs = 600_000;
 const byClaimRef = "claimRef";
 
 /**
@@ -37,7 +37,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
   const events = eventRecorder(context, "persistentvolume-controller");
   // Claims and volumes share this queue. A claim's key is "NAMESPACE/NAME", and a volume's key is its name.
   const queue = new WorkQueue(clock);
-  const reported = new Map<string, { readonly text: string; readonly atMs: number }>();
+  const lastEvents = new Map<string, { readonly text: string; readonly atMs: number }>();
   pods.addIndex(byClaim, claimKeysOf);
   volumes.addIndex(byClaimRef, ({ spec: { claimRef } }) =>
     claimRef === undefined ? [] : [`${claimRef.namespace}/${claimRef.name}`],
@@ -70,20 +70,20 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
     add: enqueueClaim,
     update: enqueueClaim,
     delete: (claim) => {
-      reported.delete(claim.metadata.uid);
+      lastEvents.delete(claim.metadata.uid);
       enqueueClaim(claim);
     },
   });
   classes.on({ add: enqueuePending, update: enqueuePending });
   pods.on({ add: enqueueClaimsOf });
 
-  const report = (claim: Claim, notice: ClaimEvent | undefined) => {
-    if (notice === undefined) return;
-    const { type, reason, message } = notice;
-    const before = reported.get(claim.metadata.uid);
+  const report = (claim: Claim, event: ClaimEvent | undefined) => {
+    if (event === undefined) return;
+    const { type, reason, message } = event;
+    const lastEvent = lastEvents.get(claim.metadata.uid);
     const atMs = clock.monotonicMs();
-    if (before?.text === message && atMs - before.atMs < repeatMs) return;
-    reported.set(claim.metadata.uid, { text: message, atMs });
+    if (lastEvent?.text === message && atMs - lastEvent.atMs < eventRepeatMs) return;
+    lastEvents.set(claim.metadata.uid, { text: message, atMs });
     events.report(claim, type, reason, message);
   };
 
@@ -114,7 +114,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
   /** Binds the claim and the volume to each other. Idempotent: steps that are already done are skipped. */
   const bind = async (claim: Claim, volume: StoredVolume) => {
     const { namespace = "", name, uid } = claim.metadata;
-    let bound = volume;
+    let boundVolume = volume;
     if (volume.spec.claimRef?.uid !== uid) {
       const copy = editable(volume);
       const { resourceVersion } = claim.metadata;
@@ -122,10 +122,10 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
       if (volume.spec.claimRef === undefined)
         copy.metadata.annotations = { ...copy.metadata.annotations, [volumeAnnotations.boundByController]: "yes" };
       copy.spec.claimRef = { apiVersion, kind, namespace, name, uid, resourceVersion };
-      bound = await client.update(persistentVolumeKind, copy);
+      boundVolume = await client.update(persistentVolumeKind, copy);
     }
-    await setVolumePhase(bound, "Bound");
-    let named = claim;
+    await setVolumePhase(boundVolume, "Bound");
+    let boundClaim = claim;
     if (claim.spec.volumeName !== volume.metadata.name || !hasAnnotation(claim, volumeAnnotations.bindCompleted)) {
       const copy = editable(claim);
       const controllerAnnotation = claim.spec.volumeName ? {} : { [volumeAnnotations.boundByController]: "yes" };
@@ -135,9 +135,9 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
         [volumeAnnotations.bindCompleted]: "yes",
       };
       copy.spec.volumeName = volume.metadata.name;
-      named = await client.update(persistentVolumeClaimKind, copy);
+      boundClaim = await client.update(persistentVolumeClaimKind, copy);
     }
-    await setClaimStatus(named, "Bound", bound);
+    await setClaimStatus(boundClaim, "Bound", boundVolume);
   };
 
   const reconcileClaim = async (key: string, claim: Claim) => {
@@ -150,7 +150,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
     switch (plan.action) {
       case "bind":
         await bind(claim, plan.volume);
-        reported.delete(claim.metadata.uid);
+        lastEvents.delete(claim.metadata.uid);
         return undefined;
       case "setClass": {
         const copy = editable(claim);
@@ -162,28 +162,28 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
         const { provisioner } = plan;
         if (claim.metadata.annotations?.[volumeAnnotations.provisioner] !== provisioner) {
           const copy = editable(claim);
-          const named = {
+          const provisionerAnnotations = {
             [volumeAnnotations.provisioner]: provisioner,
             [volumeAnnotations.betaProvisioner]: provisioner,
           };
-          copy.metadata.annotations = { ...copy.metadata.annotations, ...named };
+          copy.metadata.annotations = { ...copy.metadata.annotations, ...provisionerAnnotations };
           await client.update(persistentVolumeClaimKind, copy);
         }
         report(claim, plan.notice);
-        return { requeueAfterMs: repeatMs };
+        return { requeueAfterMs: eventRepeatMs };
       }
       case "wait":
         report(claim, plan.notice);
         await setClaimStatus(claim, "Pending");
-        return { requeueAfterMs: repeatMs };
+        return { requeueAfterMs: eventRepeatMs };
       case "lose": {
         // The volume cache may lag behind the claim cache, so check with the API before reporting data loss.
         const { volumeName } = claim.spec;
-        const current = volumeName
+        const liveVolume = volumeName
           ? await undefinedIfNotFound(client.get(persistentVolumeKind, { name: volumeName }))
           : undefined;
-        if (current !== undefined && (current.spec.claimRef === undefined || isReservedFor(current, claim))) {
-          await bind(claim, current);
+        if (liveVolume !== undefined && (liveVolume.spec.claimRef === undefined || isReservedFor(liveVolume, claim))) {
+          await bind(claim, liveVolume);
           return undefined;
         }
         report(claim, plan.notice);
@@ -215,11 +215,11 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
       case "mismatch": {
         const claimKey = `${name.namespace}/${name.name}`;
         const why = "due to incompatible volumeMode.";
-        const toVolume = `Cannot bind PersistentVolume to requested PersistentVolumeClaim "${claimKey}" ${why}`;
-        const toClaim = `Cannot bind PersistentVolume "${volume.metadata.name}" to requested PersistentVolumeClaim "${claimKey}" ${why}`;
+        const volumeMessage = `Cannot bind PersistentVolume to requested PersistentVolumeClaim "${claimKey}" ${why}`;
+        const claimMessage = `Cannot bind PersistentVolume "${volume.metadata.name}" to requested PersistentVolumeClaim "${claimKey}" ${why}`;
         await setVolumePhase(volume, "Available");
-        events.report(volume, "Warning", "VolumeMismatch", toVolume);
-        if (claim) events.report(claim, "Warning", "VolumeMismatch", toClaim);
+        events.report(volume, "Warning", "VolumeMismatch", volumeMessage);
+        if (claim) events.report(claim, "Warning", "VolumeMismatch", claimMessage);
         return;
       }
       case "unbind": {

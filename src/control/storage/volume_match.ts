@@ -29,7 +29,7 @@ export function isReservedFor({ spec: { claimRef } }: StoredVolume, { metadata }
   return !claimRef.uid || claimRef.uid === metadata.uid;
 }
 
-export function sameMode({ spec: claim }: Claim, { spec: volume }: StoredVolume): boolean {
+export function hasSameVolumeMode({ spec: claim }: Claim, { spec: volume }: StoredVolume): boolean {
   return (claim.volumeMode ?? "Filesystem") === (volume.volumeMode ?? "Filesystem");
 }
 
@@ -44,7 +44,7 @@ export function mismatch(volume: StoredVolume, claim: Claim): string | undefined
   if (classOf(volume) !== classOf(claim)) return "storageClassName does not match";
   if ((volume.spec.volumeAttributesClassName ?? "") !== (claim.spec.volumeAttributesClassName ?? ""))
     return "volumeAttributesClassName does not match";
-  if (!sameMode(claim, volume)) return "incompatible volumeMode";
+  if (!hasSameVolumeMode(claim, volume)) return "incompatible volumeMode";
   return supportsAccessModes(volume, claim) ? undefined : "incompatible accessMode";
 }
 
@@ -55,7 +55,7 @@ export interface VolumeSearch {
    */
   readonly onlyPreBound?: boolean;
   /** Whether the volume is accessible from the node. */
-  readonly reaches?: (volume: StoredVolume) => boolean;
+  readonly isAccessible?: (volume: StoredVolume) => boolean;
   /** The names of volumes that are tentatively assigned to other claims. */
   readonly taken?: ReadonlySet<string>;
 }
@@ -69,29 +69,29 @@ export function bestVolume(
   volumes: readonly StoredVolume[],
   search: VolumeSearch = {},
 ): StoredVolume | undefined {
-  const { onlyPreBound = false, reaches = () => true, taken } = search;
+  const { onlyPreBound = false, isAccessible = () => true, taken } = search;
   const requested = requestOf(claim);
-  const possible = volumes.filter(
+  const candidates = volumes.filter(
     (volume) =>
       !taken?.has(volume.metadata.name) &&
       volume.metadata.deletionTimestamp === undefined &&
       supportsAccessModes(volume, claim) &&
-      sameMode(claim, volume) &&
+      hasSameVolumeMode(claim, volume) &&
       (volume.spec.volumeAttributesClassName ?? "") === (claim.spec.volumeAttributesClassName ?? "") &&
       compareQuantities(capacityOf(volume), requested) >= 0,
   );
-  const preBound = possible.find((volume) => isReservedFor(volume, claim));
-  if (preBound !== undefined) return reaches(preBound) ? preBound : undefined;
+  const preBound = candidates.find((volume) => isReservedFor(volume, claim));
+  if (preBound !== undefined) return isAccessible(preBound) ? preBound : undefined;
   if (onlyPreBound) return undefined;
-  const free = possible.filter(
+  const availableVolumes = candidates.filter(
     (volume) =>
       volume.spec.claimRef === undefined &&
       volume.status.phase === "Available" &&
       classOf(volume) === classOf(claim) &&
       (claim.spec.selector === undefined || matchesSelector(claim.spec.selector, volume.metadata.labels)) &&
-      reaches(volume),
+      isAccessible(volume),
   );
-  const [best] = free.sort(
+  const [best] = availableVolumes.sort(
     (a, b) =>
       (a.spec.accessModes?.length ?? 0) - (b.spec.accessModes?.length ?? 0) ||
       compareQuantities(capacityOf(a), capacityOf(b)) ||

@@ -5,7 +5,7 @@
 
 import { deletableHostPath } from "../../additions/wherry_api/storage/local_path.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
-import { type Claim, hasAnnotation, type StoredVolume, sameMode } from "./volume_match.ts";
+import { type Claim, hasAnnotation, hasSameVolumeMode, type StoredVolume } from "./volume_match.ts";
 
 export type VolumePlan =
   | { readonly action: "phase"; readonly phase: "Available" | "Bound" | "Released" }
@@ -27,11 +27,11 @@ export function planVolume(volume: StoredVolume, claim: Claim | undefined): Volu
   if (claimRef === undefined) return { action: "phase", phase: "Available" };
   if (!claimRef.uid) {
     // The volume is pre-bound to a claim that may not exist yet.
-    if (claim === undefined || sameMode(claim, volume)) return { action: "phase", phase: "Available" };
+    if (claim === undefined || hasSameVolumeMode(claim, volume)) return { action: "phase", phase: "Available" };
     return { action: "mismatch" };
   }
   if (claim === undefined) return planReleased(volume);
-  if (!claim.spec.volumeName) return { action: sameMode(claim, volume) ? "lookAtClaim" : "mismatch" };
+  if (!claim.spec.volumeName) return { action: hasSameVolumeMode(claim, volume) ? "lookAtClaim" : "mismatch" };
   if (claim.spec.volumeName === volume.metadata.name) return { action: "phase", phase: "Bound" };
   // The volume was provisioned for a claim that has since been bound to another volume.
   if (hasAnnotation(volume, volumeAnnotations.provisionedBy) && persistentVolumeReclaimPolicy === "Delete")

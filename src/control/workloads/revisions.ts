@@ -49,13 +49,13 @@ export function planRevision(template: DeepReadonly<PodTemplateSpec>, revisions:
 export function excessRevisions(
   revisions: readonly Revision[],
   limit: number | undefined,
-  live: (revision: Revision) => boolean = () => false,
+  isInUse: (revision: Revision) => boolean = () => false,
 ): Revision[] {
   if (limit === undefined || limit < 0) return [];
   const excess = Math.max(0, revisions.length - limit);
   return [...revisions]
     .sort(byNumber)
-    .filter((revision) => !live(revision))
+    .filter((revision) => !isInUse(revision))
     .slice(0, excess);
 }
 
@@ -81,14 +81,14 @@ export async function applyRevisionStep(
     return { revision: await client.update(controllerRevisionKind, renumbered), collisionCount };
   }
   while (true) {
-    const wanted = newRevision({ ...owner, collisionCount }, step.number);
+    const desired = newRevision({ ...owner, collisionCount }, step.number);
     try {
-      return { revision: await client.create(controllerRevisionKind, wanted), collisionCount };
+      return { revision: await client.create(controllerRevisionKind, desired), collisionCount };
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;
     }
     const { namespace } = owner.set.metadata;
-    const existing = await client.get(controllerRevisionKind, { namespace, name: wanted.metadata.name });
+    const existing = await client.get(controllerRevisionKind, { namespace, name: desired.metadata.name });
     // This controller created the revision earlier, and the cache is stale.
     if (controllerOf(existing)?.uid === owner.set.metadata.uid && sameTemplate(templateOf(existing), owner.template))
       return { revision: existing, collisionCount };

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { realDiffTool } from "./diff_tool.ts";
 
 test("compare runs the tool on two temporary directories and returns its exit code", async () => {
-  const before = process.env.TMPDIR;
+  const originalTmpDir = process.env.TMPDIR;
   const directory = mkdtempSync(join(tmpdir(), "wherry-comparer-"));
   process.env.TMPDIR = directory;
   try {
@@ -17,14 +17,14 @@ test("compare runs the tool on two temporary directories and returns its exit co
       ]),
     ];
     const out = join(directory, "out");
-    const show = `sh -c 'cat "$0"/* "$1"/* > ${out}; exit 1'`;
-    expect(await realDiffTool.compare(show, live, merged)).toBe(1);
+    const toolCommand = `sh -c 'cat "$0"/* "$1"/* > ${out}; exit 1'`;
+    expect(await realDiffTool.compare(toolCommand, live, merged)).toBe(1);
     expect(readFileSync(out, "utf8")).toBe("old\nnew\nfresh\n");
     expect(await realDiffTool.compare("diff -rq >/dev/null", live, live)).toBe(0);
     expect(readdirSync(directory)).toEqual(["out"]);
   } finally {
-    if (before === undefined) delete process.env.TMPDIR;
-    else process.env.TMPDIR = before;
+    if (originalTmpDir === undefined) delete process.env.TMPDIR;
+    else process.env.TMPDIR = originalTmpDir;
     rmSync(directory, { recursive: true });
   }
 });

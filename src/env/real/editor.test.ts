@@ -4,15 +4,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realEditor } from "./editor.ts";
 
-const before = process.env.TMPDIR;
+const originalTmpdir = process.env.TMPDIR;
 let directory = "";
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), "wherry-editor-"));
   process.env.TMPDIR = directory;
 });
 afterEach(() => {
-  if (before === undefined) delete process.env.TMPDIR;
-  else process.env.TMPDIR = before;
+  if (originalTmpdir === undefined) delete process.env.TMPDIR;
+  else process.env.TMPDIR = originalTmpdir;
   rmSync(directory, { recursive: true });
 });
 

@@ -31,8 +31,8 @@ export function realEnv(options: RealEnvOptions): Env {
     log,
     // The HTTP server and the peer link are imported on first use, because an agent node needs neither.
     http: {
-      listen: async (listen, handler) =>
-        (await import("./http/server.ts")).realHttpServer(log.with({ area: "http" })).listen(listen, handler),
+      listen: async (listenOptions, handler) =>
+        (await import("./http/server.ts")).realHttpServer(log.with({ area: "http" })).listen(listenOptions, handler),
       ipv6Addresses: () => stableIpv6Addresses(realKernelFiles.read("/proc/net/if_inet6") ?? ""),
     },
     httpClient: clusterHttpClient(log.with({ area: "outbound" })),
@@ -40,11 +40,9 @@ export function realEnv(options: RealEnvOptions): Env {
     mailer: realMailer,
     pki: realPki(realClock, realRandom),
     peers: {
-      async open(...network) {
+      async open(...args) {
         const { realPeerLink } = await import("./peer/link.ts");
-        return realPeerLink({ clock: realClock, random: realRandom, log: log.with({ area: "peers" }) }).open(
-          ...network,
-        );
+        return realPeerLink({ clock: realClock, random: realRandom, log: log.with({ area: "peers" }) }).open(...args);
       },
     },
   };

@@ -18,7 +18,7 @@ const mail = {
   limitMs: 10_000,
 };
 
-async function identity() {
+async function issueServerCertificate() {
   const ca = await pki.createCa("mail-ca", 1);
   const names = { commonName: "mail", dnsNames: ["localhost"], ipAddresses: ["127.0.0.1"] };
   const { certificatePem: cert, privateKeyPem: key } = await pki.issue(ca, {
@@ -34,7 +34,7 @@ for (const [scheme, startsEncrypted] of [
   ["smtps", true],
 ] as const)
   test(`mail is sent over ${scheme} with TLS and authentication, but not to an untrusted server`, async () => {
-    const { caPem, ...serverIdentity } = await identity();
+    const { caPem, ...serverIdentity } = await issueServerCertificate();
     const server = await startMailServer(serverIdentity, startsEncrypted);
     try {
       const url = `${scheme}://127.0.0.1:${server.port}`;

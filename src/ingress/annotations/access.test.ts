@@ -25,12 +25,18 @@ function translate(annotations: AnnotationValues) {
   };
 }
 
-const basic = { "auth-type": "basic", "auth-secret": "users" };
-const url = { "auth-url": "https://sso.example.com/check" };
+const basicAuth = { "auth-type": "basic", "auth-secret": "users" };
+const authUrl = { "auth-url": "https://sso.example.com/check" };
 
 test("filters run in nginx's order", () => {
   const ranges = { "whitelist-source-range": "10.0.0.0/8, 2001:db8::/32", "denylist-source-range": "10.0.0.1" };
-  const { filters, events } = translate({ ...basic, "auth-realm": "Staff", ...url, ...ranges, "limit-rps": "2" });
+  const { filters, events } = translate({
+    ...basicAuth,
+    "auth-realm": "Staff",
+    ...authUrl,
+    ...ranges,
+    "limit-rps": "2",
+  });
   expect(events).toEqual([]);
   expect(filters).toMatchObject([
     { type: "rateLimit", rates: [{ requests: 2, perMs: 1000, burst: 10 }] },
@@ -58,12 +64,12 @@ test.each<[AnnotationValues, string]>([
   [{ "limit-connections": "-1" }, '"-1"'],
   [{ "auth-type": "digest" }, '"digest"'],
   [{ "auth-type": "basic" }, "auth-secret is missing"],
-  [{ ...basic, "auth-secret": "none" }, 'Secret "none" does not exist'],
-  [{ ...basic, "auth-secret": "keyless" }, 'no key "auth"'],
-  [{ ...basic, "auth-secret": "a,b=c" }, '"a,b=c"'],
-  [{ ...basic, "auth-secret-type": "list" }, '"list"'],
-  [{ ...basic, "auth-secret": "other/staff", "auth-secret-type": "auth-map" }, "another namespace"],
-  [{ ...basic, "auth-secret": "none", satisfy: "any", "allowlist-source-range": "10.0.0.1" }, "does not exist"],
+  [{ ...basicAuth, "auth-secret": "none" }, 'Secret "none" does not exist'],
+  [{ ...basicAuth, "auth-secret": "keyless" }, 'no key "auth"'],
+  [{ ...basicAuth, "auth-secret": "a,b=c" }, '"a,b=c"'],
+  [{ ...basicAuth, "auth-secret-type": "list" }, '"list"'],
+  [{ ...basicAuth, "auth-secret": "other/staff", "auth-secret-type": "auth-map" }, "another namespace"],
+  [{ ...basicAuth, "auth-secret": "none", satisfy: "any", "allowlist-source-range": "10.0.0.1" }, "does not exist"],
   [{ "auth-url": "" }, "it is empty"],
   [{ "auth-url": "sso.example.com/check" }, '"sso.example.com/check"'],
   [{ "auth-url": "http://user:pw@sso.example.com/" }, "is not of the form"],
@@ -73,14 +79,14 @@ test.each<[AnnotationValues, string]>([
   [{ "auth-url": "http://sso.example.com$http_x/" }, "a client could choose the server"],
   [{ "auth-url": "http://sso.example.com/$ssl_cipher" }, "$ssl_cipher"],
   [{ "auth-url": "http://no-auth.shop.svc/" }, 'no Service "no-auth"'],
-  [{ ...url, "auth-method": "get" }, '"get"'],
-  [{ ...url, "auth-response-headers": "X-User X-Mail" }, '"x-user x-mail"'],
-  [{ ...url, "auth-response-headers": "Content-Length" }, '"content-length"'],
-  [{ ...url, "auth-proxy-set-headers": "none" }, 'ConfigMap "none" does not exist'],
-  [{ ...url, "auth-proxy-set-headers": "other/extra" }, "another namespace"],
-  [{ ...url, "auth-snippet": "return 200;" }, '"return"'],
-  [{ ...url, "auth-snippet": "proxy_set_header Transfer-Encoding chunked;" }, "cannot be set"],
-  [{ ...url, "auth-snippet": 'proxy_set_header X-A "a\r\nX-B: b";' }, "control character"],
+  [{ ...authUrl, "auth-method": "get" }, '"get"'],
+  [{ ...authUrl, "auth-response-headers": "X-User X-Mail" }, '"x-user x-mail"'],
+  [{ ...authUrl, "auth-response-headers": "Content-Length" }, '"content-length"'],
+  [{ ...authUrl, "auth-proxy-set-headers": "none" }, 'ConfigMap "none" does not exist'],
+  [{ ...authUrl, "auth-proxy-set-headers": "other/extra" }, "another namespace"],
+  [{ ...authUrl, "auth-snippet": "return 200;" }, '"return"'],
+  [{ ...authUrl, "auth-snippet": "proxy_set_header Transfer-Encoding chunked;" }, "cannot be set"],
+  [{ ...authUrl, "auth-snippet": 'proxy_set_header X-A "a\r\nX-B: b";' }, "control character"],
   [{ "auth-signin": "https://sso.example.com/" }, "set auth-url"],
   [{ "enable-global-auth": "true" }, "set auth-url"],
   [{ "auth-tls-secret": "shop/none" }, "does not exist"],
@@ -102,11 +108,11 @@ test.each<[AnnotationValues, string]>([
   [{ "limit-rate": "100" }, "limit-rate"],
   [{ satisfy: "either" }, '"either"'],
   [{ "auth-secret": "users" }, "no password is required"],
-  [{ ...basic, "auth-secret": "blank" }, "lists no user"],
+  [{ ...basicAuth, "auth-secret": "blank" }, "lists no user"],
   [{ "auth-method": "POST" }, "auth-url is not set"],
-  [{ ...url, "auth-signin": "https://sso.example.com/$nothing" }, "$nothing"],
-  [{ ...url, "auth-cache-key": "$nothing" }, "$nothing"],
-  [{ ...url, "auth-cache-key": "$remote_user", "auth-cache-duration": "200" }, '"200"'],
+  [{ ...authUrl, "auth-signin": "https://sso.example.com/$nothing" }, "$nothing"],
+  [{ ...authUrl, "auth-cache-key": "$nothing" }, "$nothing"],
+  [{ ...authUrl, "auth-cache-key": "$remote_user", "auth-cache-duration": "200" }, '"200"'],
 ])("serves the annotations %j and reports an event", (annotations, reason) => {
   const { response, events } = translate(annotations);
   expect([response, events]).toEqual(["web", [expect.stringContaining(reason)]]);
@@ -122,21 +128,25 @@ test.each<AnnotationValues>([
 });
 
 test("an event names the users with unusable password hashes without revealing the hashes", () => {
-  const { response, events } = translate({ ...basic, "auth-secret": "mixed" });
+  const { response, events } = translate({ ...basicAuth, "auth-secret": "mixed" });
   expect(response).toBe("web");
   expect(events).toEqual([expect.stringMatching(/"bob" has plain text.*"cy" has .* \$y\$ hash.*"di" has .* cost/)]);
   expect(events.join()).not.toMatch(/hunter2|salt|"ann"/);
 });
 
 test("an htpasswd file in another namespace is used without naming its users in events", () => {
-  const { filters, events } = translate({ ...basic, "auth-secret": "other/staff" });
+  const { filters, events } = translate({ ...basicAuth, "auth-secret": "other/staff" });
   expect(filters).toMatchObject([{ type: "basicAuth", users: ["eve:hunter2"] }]);
   expect(events[0]).toStartWith("SecretInOtherNamespace");
   expect(events.join()).not.toContain('"eve"');
 });
 
 test("cache durations are read like nginx's proxy_cache_valid", () => {
-  const { filters } = translate({ ...url, "auth-cache-key": "k", "auth-cache-duration": "200 202 10m, 30s,any 1h" });
+  const { filters } = translate({
+    ...authUrl,
+    "auth-cache-key": "k",
+    "auth-cache-duration": "200 202 10m, 30s,any 1h",
+  });
   const durations = [
     { statuses: [200, 202], ms: 600_000 },
     { statuses: [200, 301, 302], ms: 30_000 },

@@ -6,7 +6,7 @@ import { clientCertificateFilter } from "./client_certificates.ts";
 import type { AnnotationContext } from "./context.ts";
 import { authServiceOf } from "./forward_auth.ts";
 import type { Annotations } from "./reader.ts";
-import { commaSeparated, defined, wholeNumber } from "./values.ts";
+import { commaSeparated, optionalProperty, wholeNumber } from "./values.ts";
 
 const defaultBurstMultiplier = 5;
 
@@ -39,9 +39,9 @@ function combineChecks(annotations: Annotations, checks: Checks): (HttpAccessFil
     return [
       {
         type: "satisfyAny",
-        ...defined("allowed", allowed),
-        ...defined("denied", denied),
-        ...defined("basicAuth", basicAuth),
+        ...optionalProperty("allowed", allowed),
+        ...optionalProperty("denied", denied),
+        ...optionalProperty("basicAuth", basicAuth),
         ...service,
       },
     ];
@@ -65,15 +65,15 @@ function rangesOf(annotations: Annotations, name: string): { valid: string[]; pr
  * Returns the name of the annotation that applies, out of its two spellings. As in ingress-nginx, "allowlist" wins over
  * "whitelist" unless it is empty.
  */
-function spellingOf(annotations: Annotations, allowlist: string, whitelist: string): string | undefined {
+function effectiveSpelling(annotations: Annotations, allowlist: string, whitelist: string): string | undefined {
   const present = [allowlist, whitelist].filter((name) => annotations.has(name));
-  const used = present.find((name) => annotations.peek(name) !== undefined) ?? present[0];
-  for (const name of present.filter((spelling) => spelling !== used)) {
+  const effectiveName = present.find((name) => annotations.peek(name) !== undefined) ?? present[0];
+  for (const name of present.filter((spelling) => spelling !== effectiveName)) {
     const value = annotations.take(name);
     if (value !== undefined && value !== annotations.peek(allowlist))
       annotations.ignore(name, `${allowlist} applies instead`);
   }
-  return used;
+  return effectiveName;
 }
 
 /**
@@ -81,7 +81,7 @@ function spellingOf(annotations: Annotations, allowlist: string, whitelist: stri
  * admit an additional client.
  */
 function allowedRanges(annotations: Annotations): string[] | undefined {
-  const name = spellingOf(annotations, "allowlist-source-range", "whitelist-source-range");
+  const name = effectiveSpelling(annotations, "allowlist-source-range", "whitelist-source-range");
   if (name === undefined) return undefined;
   const { valid, problem } = rangesOf(annotations, name);
   if (valid.length === 0) annotations.markUnenforceable(name, problem);
@@ -108,7 +108,7 @@ function rateLimitOf(annotations: Annotations, { ingress }: AnnotationContext): 
   const exempt = exemptRanges(annotations);
   if (rates.length === 0 && connections === undefined) return undefined;
   const zone = `${ingress.metadata.namespace}/${ingress.metadata.name}`;
-  return { type: "rateLimit", zone, rates, ...defined("connections", connections), exempt };
+  return { type: "rateLimit", zone, rates, ...optionalProperty("connections", connections), exempt };
 }
 
 const parseCount = (text: string): number | undefined => (text.length <= 9 ? wholeNumber(text) : undefined);
@@ -124,7 +124,7 @@ function limitOf(annotations: Annotations, name: string): number | undefined {
 }
 
 function exemptRanges(annotations: Annotations): string[] {
-  const name = spellingOf(annotations, "limit-allowlist", "limit-whitelist");
+  const name = effectiveSpelling(annotations, "limit-allowlist", "limit-whitelist");
   if (name === undefined || annotations.take(name) === undefined) return [];
   const { valid, problem } = rangesOf(annotations, name);
   if (problem !== undefined) annotations.ignore(name, `${problem}; the other entries apply`);

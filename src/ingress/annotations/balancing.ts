@@ -4,7 +4,7 @@ import type { HttpBackend } from "../http_state.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
 import { type RuleVariables, takeTemplate, templateOf } from "./templates.ts";
-import { defined, matching, token } from "./values.ts";
+import { optionalProperty, patternParser, token } from "./values.ts";
 
 export interface BalancingSettings {
   readonly cookie: AffinityCookie | undefined;
@@ -12,8 +12,8 @@ export interface BalancingSettings {
 }
 
 const sameSiteValues = ["None", "Lax", "Strict"] as const;
-const cookiePath = matching(/^\/[!-:<-~]*$/);
-const seconds = (text: string) => (/^-?\d{1,10}$/.test(text) ? Number(text) : undefined);
+const parseCookiePath = patternParser(/^\/[!-:<-~]*$/);
+const parseSeconds = (text: string) => (/^-?\d{1,10}$/.test(text) ? Number(text) : undefined);
 
 export function balancingSettings(annotations: Annotations, context: AnnotationContext): BalancingSettings {
   const algorithm = annotations.take("load-balance");
@@ -32,10 +32,11 @@ export function balancingOf(
   { cookie, hashBy }: BalancingSettings,
   rule: RuleVariables,
 ): Pick<HttpBackend, "affinityCookie" | "hashBy"> {
-  if (cookie === undefined) return defined("hashBy", hashBy === undefined ? undefined : templateOf(hashBy, rule));
+  if (cookie === undefined)
+    return optionalProperty("hashBy", hashBy === undefined ? undefined : templateOf(hashBy, rule));
   // The cookie's path defaults to the rule's path. If that is a regular expression, use "/", because a browser would
   // never send a cookie with such a path.
-  const rulePath = /[\\^$*+?()[\]{}|]/.test(rule.location_path) ? undefined : cookiePath(rule.location_path);
+  const rulePath = /[\\^$*+?()[\]{}|]/.test(rule.location_path) ? undefined : parseCookiePath(rule.location_path);
   return { affinityCookie: { path: rulePath ?? "/", ...cookie } };
 }
 
@@ -44,22 +45,22 @@ export function balancingOf(
  * `affinity` is set.
  */
 function cookieOf(annotations: Annotations): AffinityCookie | undefined {
-  const isEnabled = annotations.read("affinity", matching(/^cookie$/)) !== undefined;
-  const mode = annotations.read("affinity-mode", matching(/^(?:balanced|persistent)$/));
+  const isEnabled = annotations.read("affinity", patternParser(/^cookie$/)) !== undefined;
+  const mode = annotations.read("affinity-mode", patternParser(/^(?:balanced|persistent)$/));
   if (isEnabled && mode === "balanced")
     annotations.ignore("affinity-mode", '"balanced": sessions stay on their pod when pods are added');
   if (annotations.flag("session-cookie-change-on-failure") === false && isEnabled)
     annotations.ignore("session-cookie-change-on-failure", '"false": a session moves if its pod cannot be reached');
-  const sameSite = (text: string) => sameSiteValues.find((value) => value.toLowerCase() === text.toLowerCase());
+  const parseSameSite = (text: string) => sameSiteValues.find((value) => value.toLowerCase() === text.toLowerCase());
   const cookie = {
     name: annotations.read("session-cookie-name", token) ?? "INGRESSCOOKIE",
-    ...defined("path", annotations.read("session-cookie-path", cookiePath)),
-    ...defined("domain", annotations.read("session-cookie-domain", matching(/^[\w.-]+$/))),
-    ...defined("maxAgeSeconds", annotations.read("session-cookie-max-age", seconds)),
-    ...defined("expiresSeconds", annotations.read("session-cookie-expires", seconds)),
-    ...defined("secure", annotations.flag("session-cookie-secure")),
-    ...defined("sameSite", annotations.read("session-cookie-samesite", sameSite)),
-    ...defined("conditionalSameSiteNone", annotations.flag("session-cookie-conditional-samesite-none")),
+    ...optionalProperty("path", annotations.read("session-cookie-path", parseCookiePath)),
+    ...optionalProperty("domain", annotations.read("session-cookie-domain", patternParser(/^[\w.-]+$/))),
+    ...optionalProperty("maxAgeSeconds", annotations.read("session-cookie-max-age", parseSeconds)),
+    ...optionalProperty("expiresSeconds", annotations.read("session-cookie-expires", parseSeconds)),
+    ...optionalProperty("secure", annotations.flag("session-cookie-secure")),
+    ...optionalProperty("sameSite", annotations.read("session-cookie-samesite", parseSameSite)),
+    ...optionalProperty("conditionalSameSiteNone", annotations.flag("session-cookie-conditional-samesite-none")),
   };
   return isEnabled ? cookie : undefined;
 }

@@ -2,7 +2,7 @@ import { hashesByUser, hashScheme, htpasswdLines } from "../htpasswd_file.ts";
 import type { BasicAuth } from "../http_access.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
-import { decodeBase64Text, foreignProblem, type ObjectReference, parseReference } from "./references.ts";
+import { crossNamespaceProblem, decodeBase64Text, type ObjectReference, parseReference } from "./references.ts";
 
 const maxReportedUsers = 10;
 
@@ -12,32 +12,33 @@ const maxReportedUsers = 10;
  */
 export function basicAuthOf(annotations: Annotations, context: AnnotationContext): BasicAuth | undefined {
   const type = annotations.take("auth-type");
-  const secret = annotations.take("auth-secret");
+  const secretName = annotations.take("auth-secret");
   const secretType = annotations.take("auth-secret-type") ?? "auth-file";
   const realm = annotations.take("auth-realm") ?? "";
   const blockIngress = (name: string, reason: string) => void annotations.markUnenforceable(name, reason);
   if (type === undefined) {
-    if (secret !== undefined) annotations.ignore("auth-secret", 'no password is required unless auth-type is "basic"');
+    if (secretName !== undefined)
+      annotations.ignore("auth-secret", 'no password is required unless auth-type is "basic"');
     return undefined;
   }
   if (type !== "basic") return blockIngress("auth-type", `${JSON.stringify(type)} is not supported; use "basic"`);
   if (secretType !== "auth-file" && secretType !== "auth-map")
     return blockIngress("auth-secret-type", `${JSON.stringify(secretType)} is neither "auth-file" nor "auth-map"`);
-  if (secret === undefined) return blockIngress("auth-type", "auth-secret is missing");
-  const reference = parseReference(secret, context);
+  if (secretName === undefined) return blockIngress("auth-type", "auth-secret is missing");
+  const reference = parseReference(secretName, context);
   if ("problem" in reference) return blockIngress("auth-secret", reference.problem);
   // Reject an auth-map in another namespace, because it would turn every key of an arbitrary Secret into a password. An
   // auth-file in another namespace is still accepted for compatibility.
   if (reference.isForeign && secretType === "auth-map")
-    return blockIngress("auth-secret", foreignProblem("Secret", reference));
+    return blockIngress("auth-secret", crossNamespaceProblem("Secret", reference));
   const use = secretType === "auth-map" ? "auth-map" : "auth-file";
-  const found = context.objects.secret(reference.namespace, reference.name, use);
-  if (found === undefined) return blockIngress("auth-secret", `Secret "${secret}" does not exist`);
-  const { data = {} } = found;
+  const secretObject = context.objects.secret(reference.namespace, reference.name, use);
+  if (secretObject === undefined) return blockIngress("auth-secret", `Secret "${secretName}" does not exist`);
+  const { data = {} } = secretObject;
   const file =
     secretType === "auth-map" ? mapAsFile(data) : data.auth === undefined ? undefined : decodeBase64Text(data.auth);
   if (file === undefined)
-    return blockIngress("auth-secret", `Secret "${secret}" has no key "auth" with an htpasswd file`);
+    return blockIngress("auth-secret", `Secret "${secretName}" has no key "auth" with an htpasswd file`);
   const users = htpasswdLines(file);
   reportUsers(users, reference, context);
   return { type: "basicAuth", realm, users };
@@ -57,7 +58,7 @@ function mapAsFile(data: Readonly<Record<string, string>>): string {
 function reportUsers(lines: readonly string[], reference: ObjectReference, { report }: AnnotationContext): void {
   const { namespace, name, isForeign } = reference;
   const hashes = hashesByUser(lines);
-  const unusable = [...hashes].flatMap(([user, hash]) => {
+  const userProblems = [...hashes].flatMap(([user, hash]) => {
     const scheme = hashScheme(hash);
     // Do not reveal another namespace's user names in this namespace's events.
     return typeof scheme === "string" ? [] : [`${isForeign ? "a user" : JSON.stringify(user)} has ${scheme.problem}`];
@@ -69,8 +70,9 @@ function reportUsers(lines: readonly string[], reference: ObjectReference, { rep
     );
   if (hashes.size === 0)
     report("PasswordUnusable", `Secret "${name}" lists no user, so nobody can sign in. Add users with "htpasswd -B"`);
-  if (unusable.length === 0) return;
-  const more = unusable.length > maxReportedUsers ? ` (and ${unusable.length - maxReportedUsers} more)` : "";
-  const listed = `${unusable.slice(0, maxReportedUsers).join(", ")}${more}`;
+  if (userProblems.length === 0) return;
+  const overflowNote =
+    userProblems.length > maxReportedUsers ? ` (and ${userProblems.length - maxReportedUsers} more)` : "";
+  const listed = `${userProblems.slice(0, maxReportedUsers).join(", ")}${overflowNote}`;
   report("PasswordUnusable", `some users of Secret "${name}" cannot sign in: ${listed}. Hash with "htpasswd -B"`);
 }

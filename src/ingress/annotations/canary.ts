@@ -1,7 +1,7 @@
 import type { HttpCanary } from "../http_nginx.ts";
 import { planRegex } from "../regex/regex_plan.ts";
 import type { Annotations } from "./reader.ts";
-import { defined, matching, token, wholeNumber } from "./values.ts";
+import { optionalProperty, patternParser, token, wholeNumber } from "./values.ts";
 
 export interface CanarySettings {
   readonly rule: HttpCanary;
@@ -13,7 +13,7 @@ const ruleNames = ["weight", "weight-total", "by-header", "by-header-value", "by
 
 /** Reads the canary annotations. Returns undefined if the Ingress is not a canary. */
 export function canarySettings(annotations: Annotations): CanarySettings | undefined {
-  const isSticky = annotations.read("affinity-canary-behavior", matching(/^(?:sticky|legacy)$/)) !== "legacy";
+  const isSticky = annotations.read("affinity-canary-behavior", patternParser(/^(?:sticky|legacy)$/)) !== "legacy";
   // If the flag is invalid, treat the Ingress as a canary, so that it cannot replace the main Ingress.
   const isCanary = annotations.flag("canary") ?? annotations.peek("canary") !== undefined;
   if (!isCanary) {
@@ -25,8 +25,8 @@ export function canarySettings(annotations: Annotations): CanarySettings | undef
   const total = annotations.read("canary-weight-total", wholeNumber) ?? 100;
   if (total < 100) annotations.ignore("canary-weight-total", `${total} is below the minimum of 100`);
   const rule = {
-    ...defined("header", headerOf(annotations)),
-    ...defined("cookie", annotations.read("canary-by-cookie", token)),
+    ...optionalProperty("header", headerOf(annotations)),
+    ...optionalProperty("cookie", annotations.read("canary-by-cookie", token)),
     share: Math.min(1, weight / Math.max(100, total)),
   };
   return { rule, isSticky };
@@ -41,7 +41,7 @@ function headerOf(annotations: Annotations): HttpCanary["header"] {
       if (annotations.peek(option) !== undefined) annotations.ignore(option, "it applies only with canary-by-header");
     return undefined;
   }
-  if (pattern === undefined) return { name, ...defined("value", value) };
+  if (pattern === undefined) return { name, ...optionalProperty("value", value) };
   if (value !== undefined) {
     annotations.ignore("canary-by-header-pattern", "canary-by-header-value takes precedence");
     return { name, value };

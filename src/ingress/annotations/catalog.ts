@@ -58,8 +58,8 @@ const implemented = (entry: CatalogRow): CatalogRow => ({ ...entry, implemented:
 const alias = (entry: CatalogRow, sameAs: string): CatalogRow => ({ ...entry, implemented: true, sameAs });
 
 const anyValue = /^/;
-const off = /^(false|off)$/i;
-const on = /^(true|on)$/i;
+const offValue = /^(false|off)$/i;
+const onValue = /^(true|on)$/i;
 const riskUnless = (pattern: RegExp, reason: string) => (value: string) => (pattern.test(value) ? undefined : reason);
 const rewriteRisk = "without the rewrite, other paths of the backend would be exposed";
 
@@ -108,9 +108,9 @@ const ingressNginx: readonly CatalogRow[] = [
     noop: anyValue,
     note: "Wherry reuses its connections anyway",
   }),
-  restricts("enable-global-auth", { noop: off, note: "there is no global authentication; set auth-url" }),
+  restricts("enable-global-auth", { noop: offValue, note: "there is no global authentication; set auth-url" }),
   implemented(restricts("auth-tls-secret")),
-  implemented(restricts("auth-tls-verify-client", { noop: off })),
+  implemented(restricts("auth-tls-verify-client", { noop: offValue })),
   implemented(restricts("auth-tls-verify-depth auth-tls-match-cn", { needs: "auth-tls-secret" })),
   implemented(harmless("auth-tls-error-page auth-tls-pass-certificate-to-upstream")),
   implemented(restricts("limit-rps limit-rpm limit-connections", { noop: /^0$/ })),
@@ -118,7 +118,7 @@ const ingressNginx: readonly CatalogRow[] = [
   harmless("limit-rate limit-rate-after", { noop: /^0$/, note: "bandwidth is not limited" }),
   restricts("global-rate-limit", { noop: /^0$/, note: "use limit-rps or limit-rpm" }),
   harmless("global-rate-limit-window global-rate-limit-key global-rate-limit-ignored-cidrs", { note: notes.option }),
-  restricts("enable-modsecurity enable-owasp-core-rules", { noop: off, note: notes.waf }),
+  restricts("enable-modsecurity enable-owasp-core-rules", { noop: offValue, note: notes.waf }),
   restricts("modsecurity-snippet", { noop: /^SecRuleEngine\s+Off$/i, note: notes.waf }),
   restricts("lua-resty-waf", { noop: /^inactive$/, note: notes.waf }),
   harmless(
@@ -132,8 +132,8 @@ const ingressNginx: readonly CatalogRow[] = [
   // Routing
   implemented(harmless("app-root rewrite-target use-regex ssl-redirect force-ssl-redirect")),
   implemented(harmless("permanent-redirect permanent-redirect-code temporal-redirect temporal-redirect-code")),
-  implemented(harmless("from-to-www-redirect preserve-trailing-slash relative-redirects", { noop: off })),
-  harmless("use-port-in-redirects", { noop: off, note: "redirects to HTTPS use port 443" }),
+  implemented(harmless("from-to-www-redirect preserve-trailing-slash relative-redirects", { noop: offValue })),
+  harmless("use-port-in-redirects", { noop: offValue, note: "redirects to HTTPS use port 443" }),
   harmless("server-alias", { note: "add a rule for each host" }),
   harmless("default-backend", { note: "a Service without endpoints returns 503" }),
   implemented(harmless("canary canary-weight canary-weight-total canary-by-cookie")),
@@ -146,24 +146,24 @@ const ingressNginx: readonly CatalogRow[] = [
   harmless("mirror-target mirror-host mirror-request-body mirror-uri", { note: "use an HTTPRoute to mirror requests" }),
   harmless("add-base-url base-url-scheme", { note: "response bodies are not changed" }),
   harmless("ssl-passthrough", {
-    noop: off,
+    noop: offValue,
     note: "Wherry terminates TLS; set backend-protocol to HTTPS, or use a TLSRoute",
   }),
   harmless("ssl-ciphers ssl-prefer-server-ciphers", { note: notes.ciphers }),
 
   // Backends
   implemented(harmless("backend-protocol")),
-  harmless("secure-backends grpc-backend", { noop: off, note: "use backend-protocol" }),
+  harmless("secure-backends grpc-backend", { noop: offValue, note: "use backend-protocol" }),
   harmless("fastcgi-index fastcgi-params-configmap", { note: notes.option }),
   implemented(harmless("proxy-body-size proxy-connect-timeout proxy-read-timeout proxy-send-timeout")),
   implemented(harmless("proxy-next-upstream proxy-next-upstream-timeout proxy-next-upstream-tries")),
-  implemented(restricts("proxy-ssl-verify", { noop: off })),
+  implemented(restricts("proxy-ssl-verify", { noop: offValue })),
   restricts("secure-verify-ca-secret", { note: "use proxy-ssl-secret and proxy-ssl-verify" }),
   implemented(harmless("proxy-ssl-secret proxy-ssl-name proxy-ssl-server-name")),
   harmless("proxy-ssl-ciphers proxy-ssl-protocols proxy-ssl-verify-depth", { note: notes.ciphers }),
   implemented(harmless("upstream-vhost x-forwarded-prefix")),
   harmless("proxy-cookie-domain proxy-cookie-path proxy-redirect-from proxy-redirect-to", {
-    noop: off,
+    noop: offValue,
     note: notes.headers,
   }),
   implemented(harmless("affinity session-cookie-name session-cookie-path session-cookie-max-age")),
@@ -177,7 +177,7 @@ const ingressNginx: readonly CatalogRow[] = [
   harmless("upstream-hash-by-subset upstream-hash-by-subset-size", {
     note: notes.balancing,
   }),
-  harmless("service-upstream", { noop: off, note: "requests go directly to the Service's endpoints" }),
+  harmless("service-upstream", { noop: offValue, note: "requests go directly to the Service's endpoints" }),
   harmless("upstream-fail-timeout upstream-max-fails", { note: notes.health }),
 
   // Tuning and observability
@@ -186,20 +186,20 @@ const ingressNginx: readonly CatalogRow[] = [
     note: notes.buffers,
   }),
   headerBufferSize,
-  harmless("proxy-buffering proxy-request-buffering", { noop: off, note: notes.buffers }),
+  harmless("proxy-buffering proxy-request-buffering", { noop: offValue, note: notes.buffers }),
   harmless("proxy-http-version", { noop: /^1\.1$/, note: "backends get HTTP/1.1" }),
   harmless("connection-proxy-header", { noop: /^(keep-alive|upgrade)$/i, note: "Wherry manages its own connections" }),
   harmless("websocket-services", { noop: anyValue, note: "WebSockets need no annotation" }),
-  harmless("http2-push-preload", { noop: off, note: "HTTP/2 server push is not used" }),
+  harmless("http2-push-preload", { noop: offValue, note: "HTTP/2 server push is not used" }),
   harmless("enable-access-log", { note: notes.logs }),
-  harmless("enable-rewrite-log", { noop: off, note: "rewrites are not logged" }),
+  harmless("enable-rewrite-log", { noop: offValue, note: "rewrites are not logged" }),
   harmless(
     `enable-opentelemetry opentelemetry-operation-name opentelemetry-trust-incoming-span enable-opentracing
     opentracing-trust-incoming-span`,
-    { noop: off, note: notes.tracing },
+    { noop: offValue, note: notes.tracing },
   ),
   harmless("enable-influxdb influxdb-host influxdb-measurement influxdb-port influxdb-server-name", {
-    noop: off,
+    noop: offValue,
     note: "scrape the node's metrics instead",
   }),
 ];
@@ -216,8 +216,8 @@ const traefik: readonly CatalogRow[] = [
   harmless("router.priority", { note: notes.priority }),
   harmless("router.rulesyntax", { note: "paths are matched as Kubernetes defines" }),
   harmless("router.observability.accesslogs", { note: notes.logs }),
-  harmless("router.observability.metrics", { noop: on, note: "every route has metrics" }),
-  harmless("router.observability.tracing router.observability.traceverbosity", { noop: off, note: notes.tracing }),
+  harmless("router.observability.metrics", { noop: onValue, note: "every route has metrics" }),
+  harmless("router.observability.tracing router.observability.traceverbosity", { noop: offValue, note: notes.tracing }),
   implemented(harmless("service.serversscheme", { onService: true })),
   implemented(
     harmless(
@@ -231,10 +231,10 @@ const traefik: readonly CatalogRow[] = [
   implemented(harmless("service.sticky.cookie.samesite service.sticky.cookie.domain", { onService: true })),
   restricts("service.middlewares", { onService: true, note: "Middleware objects are not read" }),
   harmless("service.serverstransport", { onService: true, note: "ServersTransport objects are not read" }),
-  harmless("service.passhostheader", { onService: true, noop: on, note: "the client's Host header is passed on" }),
+  harmless("service.passhostheader", { onService: true, noop: onValue, note: "the client's Host header is passed on" }),
   harmless("service.nativelb service.nodeportlb", {
     onService: true,
-    noop: off,
+    noop: offValue,
     note: "requests go directly to the Service's endpoints",
   }),
 ];
@@ -256,8 +256,8 @@ const traefikV1: readonly CatalogRow[] = [
   harmless("auth-response-headers auth-trust-headers auth-tls-insecure pass-tls-cert pass-client-tls-cert", {
     note: notes.option,
   }),
-  harmless("auth-remove-header", { noop: on, note: "the password is never passed on" }),
-  restricts("whitelist-x-forwarded-for", { noop: off, note: "list the proxy among the trusted proxies instead" }),
+  harmless("auth-remove-header", { noop: onValue, note: "the password is never passed on" }),
+  restricts("whitelist-x-forwarded-for", { noop: offValue, note: "list the proxy among the trusted proxies instead" }),
   restricts("allowed-hosts", { note: "list the hosts in the Ingress's rules" }),
   restricts("rate-limit", { note: "use nginx.ingress.kubernetes.io/limit-rps" }),
   restricts("redirect-regex", { note: "the redirect may hide paths of the backend" }),
@@ -272,12 +272,12 @@ const traefikV1: readonly CatalogRow[] = [
   harmless("redirect-permanent redirect-replacement is-development proxy-headers ssl-proxy-headers", {
     note: notes.option,
   }),
-  harmless("ssl-temporary-redirect ssl-host ssl-force-host", { noop: off, note: notes.redirect }),
+  harmless("ssl-temporary-redirect ssl-host ssl-force-host", { noop: offValue, note: notes.redirect }),
   harmless(
     `browser-xss-filter content-security-policy content-type-nosniff custom-browser-xss-value custom-frame-options-value
     custom-response-headers force-hsts frame-deny hsts-include-subdomains hsts-max-age hsts-preload public-key
     referrer-policy`,
-    { noop: off, note: notes.headers },
+    { noop: offValue, note: notes.headers },
   ),
   harmless("affinity session-cookie-name session-secure session-http-only session-same-site", { note: notes.sticky }),
   harmless("load-balancer-method service-weights circuit-breaker-expression max-conn-amount max-conn-extractor-func", {
@@ -285,7 +285,7 @@ const traefikV1: readonly CatalogRow[] = [
   }),
   harmless("buffering responseforwarding-flushinterval", { note: notes.buffers }),
   harmless("error-pages", { note: notes.errors }),
-  harmless("preserve-host", { noop: on, note: "the client's Host header is passed on" }),
+  harmless("preserve-host", { noop: onValue, note: "the client's Host header is passed on" }),
   harmless("priority", { note: notes.priority }),
 ];
 
@@ -331,13 +331,13 @@ const f5: readonly CatalogRow[] = [
     { note: notes.option },
   ),
   harmless("mergeable-ingress-type", { note: "Ingresses of one host are merged, but do not inherit annotations" }),
-  harmless("redirect-to-https http-redirect-code", { noop: off, note: notes.redirect }),
+  harmless("redirect-to-https http-redirect-code", { noop: offValue, note: notes.redirect }),
   harmless("ssl-services grpc-services", { note: "use nginx.ingress.kubernetes.io/backend-protocol" }),
   harmless("sticky-cookie-services", { note: notes.sticky }),
   harmless(
     `add-header add-header-inherit hsts hsts-behind-proxy hsts-include-subdomains hsts-max-age proxy-hide-headers
     proxy-pass-headers proxy-redirect-from proxy-redirect-to server-tokens`,
-    { noop: off, note: notes.headers },
+    { noop: offValue, note: notes.headers },
   ),
   harmless("custom-http-errors", { note: notes.errors }),
   harmless("fail-timeout max-fails health-checks health-checks-mandatory health-checks-mandatory-queue", {
@@ -350,7 +350,7 @@ const f5: readonly CatalogRow[] = [
   ),
   harmless("ssl-ciphers ssl-prefer-server-ciphers", { note: notes.ciphers }),
   headerBufferSize,
-  harmless("proxy-buffering", { noop: off, note: notes.buffers }),
+  harmless("proxy-buffering", { noop: offValue, note: notes.buffers }),
   harmless(
     `client-body-buffer-size proxy-buffers proxy-busy-buffers-size proxy-max-temp-file-size
     upstream-zone-size`,
@@ -360,7 +360,7 @@ const f5: readonly CatalogRow[] = [
 ];
 
 const appProtect: readonly CatalogRow[] = [
-  restricts("app-protect-enable", { noop: off, note: notes.waf }),
+  restricts("app-protect-enable", { noop: offValue, note: notes.waf }),
   restricts("app-protect-policy app-protect-dos-resource", { note: notes.waf }),
   harmless("app-protect-security-log app-protect-security-log-destination app-protect-security-log-enable", {
     note: notes.option,
@@ -405,9 +405,9 @@ export function classify(key: string): Classification | undefined {
   // Keys such as "traefik.io/..." are not Traefik 1 labels.
   if (prefix === undefined || name.includes("/", prefix.length)) return undefined;
   const shortName = name.slice(prefix.length);
-  const current = prefix === legacyPrefix ? byName.get(nginxPrefix + shortName) : undefined;
-  if (current?.implemented) return { ...current, implemented: false, note: `use the prefix ${nginxPrefix}` };
-  if (current !== undefined) return current;
+  const nginxEntry = prefix === legacyPrefix ? byName.get(nginxPrefix + shortName) : undefined;
+  if (nginxEntry?.implemented) return { ...nginxEntry, implemented: false, note: `use the prefix ${nginxPrefix}` };
+  if (nginxEntry !== undefined) return nginxEntry;
   return suggestsAccessControl.test(shortName) && !shortName.startsWith("cors-")
     ? { restricts: true, note: "unknown, and its name suggests access control" }
     : { restricts: false, note: "unknown" };

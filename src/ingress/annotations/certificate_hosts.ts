@@ -13,13 +13,13 @@ import { type HostOwners, namespaceOfRoute } from "../owners/host_owners.ts";
 import { describeIngress, type Report } from "../report.ts";
 import { clientCertificateFilter } from "./client_certificates.ts";
 import { hostsOf } from "./closed_hosts.ts";
-import { closed, closedReason } from "./closing.ts";
+import { closedReason, closedRouteFilter } from "./closing.ts";
 import type { AnnotationContext } from "./context.ts";
 import { Annotations } from "./reader.ts";
 
 interface Requirement {
-  readonly cause: Observed<Ingress>;
-  /** The filter to add to the host's routes. It is the `closed` (503) filter if the requirement cannot be enforced. */
+  readonly source: Observed<Ingress>;
+  /** The filter to add to the host's routes. It is the `closedRouteFilter` (503) filter if the requirement cannot be enforced. */
   readonly filter: HttpFilter;
 }
 
@@ -28,30 +28,30 @@ interface Requirement {
  * certificate filters to a listener's routing table.
  */
 export function certificateHosts(
-  served: readonly Observed<Ingress>[],
+  servedIngresses: readonly Observed<Ingress>[],
   objects: AnnotationContext["objects"],
   owners: HostOwners,
-  reporter: (ingress: Observed<Ingress>) => Report,
+  reporterFor: (ingress: Observed<Ingress>) => Report,
 ): (hosts: readonly HttpHost[], isSecure: boolean) => readonly HttpHost[] {
   const requirements = new Map<string, Requirement>();
-  const filters = new Map(served.map((ingress) => [ingress, filterOf(ingress, objects)]));
+  const filters = new Map(servedIngresses.map((ingress) => [ingress, filterOf(ingress, objects)]));
   // The oldest Ingress's requirement wins. However, if any Ingress's requirement cannot be enforced, the host returns
   // 503.
-  for (const [cause, filter] of filters)
+  for (const [source, filter] of filters)
     if (filter !== undefined)
-      for (const key of hostsOf(cause).map((host) => `${cause.metadata.namespace} ${host}`))
-        if (filter === closed || !requirements.has(key)) requirements.set(key, { cause, filter });
+      for (const key of hostsOf(source).map((host) => `${source.metadata.namespace} ${host}`))
+        if (filter === closedRouteFilter || !requirements.has(key)) requirements.set(key, { source, filter });
   if (requirements.size === 0) return (hosts) => hosts;
   const requirementsOf: RequirementsOf = (namespace, host) =>
     [...new Set([namespace, owners.ownerOf(host)])].flatMap(
       (candidate) => requirements.get(`${candidate} ${host}`) ?? [],
     );
   for (const [ingress, routeFilter] of filters)
-    if (routeFilter !== closed)
+    if (routeFilter !== closedRouteFilter)
       for (const host of hostsOf(ingress))
         for (const requirement of requirementsOf(ingress.metadata.namespace, host)) {
-          const other = describeIngress(requirement.cause, ingress.metadata.namespace);
-          reportRequirement(host, other, requirement.filter, routeFilter, reporter(ingress));
+          const otherIngress = describeIngress(requirement.source, ingress.metadata.namespace);
+          reportRequirement(host, otherIngress, requirement.filter, routeFilter, reporterFor(ingress));
         }
   return (hosts, isSecure) => applyRequirements(hosts, requirementsOf, isSecure);
 }
@@ -66,39 +66,40 @@ function filterOf(ingress: Observed<Ingress>, objects: AnnotationContext["object
   const annotations = new Annotations(ingress.metadata.annotations ?? {});
   const problems = () => annotations.unhonoured().unenforceable.filter((entry) => /^\S*\/auth-tls-/.test(entry));
   const filter = clientCertificateFilter(annotations, { ingress, objects, report() {} });
-  if (annotations.has("auth-tls-secret") && problems().length > 0) return closed;
+  if (annotations.has("auth-tls-secret") && problems().length > 0) return closedRouteFilter;
   return filter?.type === "clientCertificate" ? filter : undefined;
 }
 
 function reportRequirement(
   host: string,
-  other: string,
+  otherIngress: string,
   filter: HttpFilter,
   routeFilter: HttpFilter | undefined,
   report: Report,
 ) {
   const name = host || "the default host";
-  if (filter === closed)
+  if (filter === closedRouteFilter)
     report(
       closedReason,
-      `${name} returns 503 because ${other} requires client certificates for the whole host, which cannot be enforced. Fix that Ingress`,
+      `${name} returns 503 because ${otherIngress} requires client certificates for the whole host, which cannot be enforced. Fix that Ingress`,
     );
   else if (routeFilter !== undefined && !isDeepStrictEqual(routeFilter, filter))
     report(
       "ClientCertificateConflict",
-      `the older ${other} has other auth-tls-* settings for ${name}. Both apply, so a client must satisfy both. Use the same settings`,
+      `the older ${otherIngress} has other auth-tls-* settings for ${name}. Both apply, so a client must satisfy both. Use the same settings`,
     );
 }
 
 function applyRequirements(hosts: readonly HttpHost[], requirementsOf: RequirementsOf, isSecure: boolean): HttpHost[] {
   // The routes of a wildcard and of the default host are also copied into the tables of more specific hosts.
-  const hostless = new Set(hosts.find(({ name }) => name === "")?.routes.map(({ key }) => key));
-  const inherited = new Map<string, Requirement[]>();
+  const defaultHostRouteKeys = new Set(hosts.find(({ name }) => name === "")?.routes.map(({ key }) => key));
+  const inheritedRequirements = new Map<string, Requirement[]>();
   for (const { name, routes } of hosts) {
     if (name !== "" && !name.startsWith("*.")) continue;
     for (const route of routes) {
       const found = requirementsOf(namespaceOfRoute(route), name);
-      if (found.length > 0 && (name === "" || !hostless.has(route.key))) inherited.set(route.key, found);
+      if (found.length > 0 && (name === "" || !defaultHostRouteKeys.has(route.key)))
+        inheritedRequirements.set(route.key, found);
     }
   }
   return hosts.map((host) => ({
@@ -109,8 +110,10 @@ function applyRequirements(hosts: readonly HttpHost[], requirementsOf: Requireme
       const hostRequirements = requirementsOf(namespace, host.name);
       // An inherited requirement is replaced only by a requirement from the route's own namespace. Otherwise any
       // namespace that shares the host could remove it.
-      const isReplaced = hostRequirements.some(({ cause }) => cause.metadata.namespace === namespace);
-      const all = isReplaced ? hostRequirements : [...(inherited.get(route.key) ?? []), ...hostRequirements];
+      const isReplaced = hostRequirements.some(({ source }) => source.metadata.namespace === namespace);
+      const all = isReplaced
+        ? hostRequirements
+        : [...(inheritedRequirements.get(route.key) ?? []), ...hostRequirements];
       return all.reduce((guarded, { filter }) => withFilter(guarded, filter), route);
     }),
   }));
@@ -129,7 +132,8 @@ function isOpenOverHttp({ key, path, backends }: HttpRoute): boolean {
  * the ssl-client-* headers.
  */
 function withFilter(route: HttpRoute, filter: HttpFilter): HttpRoute {
-  if (filter === closed) return { key: route.key, path: route.path, filters: [closed], backends: [] };
+  if (filter === closedRouteFilter)
+    return { key: route.key, path: route.path, filters: [closedRouteFilter], backends: [] };
   return {
     ...route,
     filters: [filter, ...(route.filters ?? []).filter((routeFilter) => !isDeepStrictEqual(routeFilter, filter))],

@@ -7,11 +7,11 @@ import { pemBlocks } from "../pem.ts";
 import { planRegex } from "../regex/regex_plan.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
-import { decodeBase64Text, foreignProblem, parseReference } from "./references.ts";
-import { defined, wholeNumber } from "./values.ts";
+import { crossNamespaceProblem, decodeBase64Text, parseReference } from "./references.ts";
+import { optionalProperty, wholeNumber } from "./values.ts";
 
 const modes = ["on", "optional", "optional_no_ca", "off"] as const;
-const options = [
+const optionAnnotations = [
   "auth-tls-verify-depth",
   "auth-tls-match-cn",
   "auth-tls-error-page",
@@ -30,7 +30,7 @@ function spellings(name: string): string[] {
  * Removes the ssl-client-* headers that a client sent. A backend may trust these headers, so they must not be passed on
  * even if verification is off.
  */
-const withoutCertificate: HttpFilter = {
+const removeCertificateHeaders: HttpFilter = {
   type: "requestHeaders",
   change: { remove: clientCertificateHeaders.flatMap(spellings), set: [{ name: "ssl-client-verify", value: "NONE" }] },
 };
@@ -48,8 +48,8 @@ export function clientCertificateFilter(annotations: Annotations, context: Annot
       annotations.markUnenforceable("auth-tls-verify-client", "auth-tls-secret is missing");
     if (annotations.take("auth-tls-match-cn") !== undefined)
       annotations.markUnenforceable("auth-tls-match-cn", "client certificates are not verified");
-    for (const name of options) annotations.take(name);
-    return isOff && secret !== undefined ? withoutCertificate : undefined;
+    for (const name of optionAnnotations) annotations.take(name);
+    return isOff && secret !== undefined ? removeCertificateHeaders : undefined;
   }
   const verify = modes.find((known) => known === (mode ?? "on"));
   if (verify === undefined)
@@ -60,11 +60,11 @@ export function clientCertificateFilter(annotations: Annotations, context: Annot
   const settings = {
     verify: verify === undefined || verify === "off" ? "on" : verify,
     depth: annotations.read("auth-tls-verify-depth", wholeNumber) || 1,
-    ...defined("subjectPattern", subjectPatternOf(annotations)),
-    ...defined("errorPage", errorPageOf(annotations)),
+    ...optionalProperty("subjectPattern", subjectPatternOf(annotations)),
+    ...optionalProperty("errorPage", errorPageOf(annotations)),
     passCertificate: annotations.flag("auth-tls-pass-certificate-to-upstream") === true,
   } satisfies Partial<ClientCertificate>;
-  const trust = trustOf(secret ?? "", context);
+  const trust = resolveTrust(secret ?? "", context);
   if (!("problem" in trust)) return { type: "clientCertificate", ...trust, ...settings };
   annotations.markUnenforceable("auth-tls-secret", trust.problem);
   return undefined;
@@ -73,20 +73,20 @@ export function clientCertificateFilter(annotations: Annotations, context: Annot
 type Trust = Pick<ClientCertificate, "ca" | "crl"> | { readonly problem: string };
 
 /** Caches the result for each version of a Secret, because routes are recomputed whenever an endpoint changes. */
-const parsed = new WeakMap<Observed<Secret>, Trust>();
+const trustCache = new WeakMap<Observed<Secret>, Trust>();
 
-function trustOf(text: string, context: AnnotationContext): Trust {
+function resolveTrust(text: string, context: AnnotationContext): Trust {
   const reference = parseReference(text, context);
   if ("problem" in reference) return reference;
-  if (reference.isForeign) return { problem: foreignProblem("Secret", reference) };
+  if (reference.isForeign) return { problem: crossNamespaceProblem("Secret", reference) };
   const secret = context.objects.secret(reference.namespace, reference.name, "ca");
   if (secret === undefined) return { problem: `Secret "${text}" does not exist` };
-  const trust = parsed.get(secret) ?? trustIn(secret);
-  parsed.set(secret, trust);
+  const trust = trustCache.get(secret) ?? parseTrust(secret);
+  trustCache.set(secret, trust);
   return "problem" in trust ? { problem: `Secret "${text}" ${trust.problem}` } : trust;
 }
 
-function trustIn({ data = {} }: Observed<Secret>): Trust {
+function parseTrust({ data = {} }: Observed<Secret>): Trust {
   const { "ca.crt": ca = "", "ca.crl": crl } = data;
   const certificates = pemBlocks(decodeBase64Text(ca), "CERTIFICATE");
   if (certificates.length === 0 || !certificates.every(isCertificate))

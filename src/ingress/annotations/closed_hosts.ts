@@ -10,42 +10,42 @@ import type { HttpHost, HttpRoute } from "../http_state.ts";
 import { type HostOwners, namespaceOfRoute } from "../owners/host_owners.ts";
 import { describeIngress, type Report } from "../report.ts";
 import { classify } from "./catalog.ts";
-import { closed, closedReason } from "./closing.ts";
+import { closedReason, closedRouteFilter } from "./closing.ts";
 import { Annotations, isWaived, waiverAnnotation } from "./reader.ts";
 
 /**
  * Reports the affected Ingresses, and returns a function that closes their hosts in a listener's routing table. Other
  * namespaces' routes are closed only if the restriction comes from the namespace that owns the host.
  */
-export function closedHosts(
-  served: readonly Observed<Ingress>[],
+export function createHostCloser(
+  servedIngresses: readonly Observed<Ingress>[],
   owners: HostOwners,
   reporter: (ingress: Observed<Ingress>) => Report,
 ): (hosts: readonly HttpHost[]) => readonly HttpHost[] {
   /** The closed hosts and affected Ingresses, keyed by the namespace of the Ingress that caused the closure. */
   const closures = new Map<string, { readonly names: Set<string>; readonly affected: Set<Observed<Ingress>> }>();
   let byHost: ReadonlyMap<string, readonly { readonly ingress: Observed<Ingress> }[]> | undefined;
-  for (const cause of served) {
-    const keys = hostWideRestrictions(cause);
+  for (const restrictingIngress of servedIngresses) {
+    const keys = hostWideRestrictions(restrictingIngress);
     if (keys.length === 0) continue;
-    const { namespace = "" } = cause.metadata;
+    const { namespace = "" } = restrictingIngress.metadata;
     const closure = closures.get(namespace) ?? { names: new Set(), affected: new Set() };
     closures.set(namespace, closure);
-    closure.affected.add(cause);
+    closure.affected.add(restrictingIngress);
     byHost ??= Map.groupBy(
-      served.flatMap((ingress) => hostsOf(ingress).map((host) => ({ host, ingress }))),
+      servedIngresses.flatMap((ingress) => hostsOf(ingress).map((host) => ({ host, ingress }))),
       ({ host }) => host,
     );
-    for (const host of hostsOf(cause)) {
+    for (const host of hostsOf(restrictingIngress)) {
       if (closure.names.has(host)) continue;
       closure.names.add(host);
       for (const { ingress } of byHost.get(host) ?? []) {
         const { namespace: otherNamespace = "" } = ingress.metadata;
-        if (ingress === cause || !owners.governs(namespace, otherNamespace, host)) continue;
+        if (ingress === restrictingIngress || !owners.governs(namespace, otherNamespace, host)) continue;
         closure.affected.add(ingress);
         reporter(ingress)(
           closedReason,
-          `${host || "the default host"} returns 503 because ${describeIngress(cause, otherNamespace)} ` +
+          `${host || "the default host"} returns 503 because ${describeIngress(restrictingIngress, otherNamespace)} ` +
             `restricts the whole host with ${keys.join(", ")}, which cannot be enforced. ` +
             `Fix that Ingress, or annotate it with ${waiverAnnotation}=${keys.join(",")}`,
         );
@@ -55,7 +55,9 @@ export function closedHosts(
   return (hosts) =>
     [...closures].reduce(
       (tables, [namespace, { names, affected }]) =>
-        closeTables(tables, names, [...affected], (to, host) => owners.governs(namespace, to, host)),
+        closeTables(tables, names, [...affected], (routeNamespace, host) =>
+          owners.governs(namespace, routeNamespace, host),
+        ),
       hosts,
     );
 }
@@ -85,7 +87,9 @@ function closeTables(
   return hosts.map((host) => ({
     ...host,
     routes: host.routes.map((route) =>
-      isClosed(host.name, route) ? { key: route.key, path: route.path, filters: [closed], backends: [] } : route,
+      isClosed(host.name, route)
+        ? { key: route.key, path: route.path, filters: [closedRouteFilter], backends: [] }
+        : route,
     ),
   }));
 }

@@ -6,11 +6,14 @@ type Values = Readonly<Record<string, string>>;
 
 const nginx = "nginx.ingress.kubernetes.io/";
 const traefik = "traefik.ingress.kubernetes.io/";
-const users = stored({ metadata: { name: "users" }, data: { auth: btoa("ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n") } });
+const usersSecret = stored({
+  metadata: { name: "users" },
+  data: { auth: btoa("ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n") },
+});
 
 function translate(annotations: Values) {
   const ingress = ingressOf("web", { annotations, paths: [{ host: "shop.test", to: "web" }] });
-  const { secure, findings } = ingressRoutes(clusterOf([ingress], { secrets: [users] }), 0);
+  const { secure, findings } = ingressRoutes(clusterOf([ingress], { secrets: [usersSecret] }), 0);
   return {
     response: responseFor(secure, "shop.test", "/"),
     route: routeFor(secure, "shop.test", "/"),
@@ -82,14 +85,17 @@ describe("an annotation that is not implemented", () => {
 });
 
 test("wherry.io/serve-without waives only the annotations that it lists", () => {
-  const guards = {
+  const accessAnnotations = {
     "nginx.com/jwt-key": "keys",
     "nginx.org/policies": "acl",
     [`${nginx}allowlist-source-range`]: "10.0.0.0/8",
   };
   for (const waiver of ["jwt-key", "true", "*", ""])
-    expect(translate({ ...guards, "wherry.io/serve-without": waiver }).response).toBe("503");
-  const { route } = translate({ ...guards, "wherry.io/serve-without": "jwt-key, policies, allowlist-source-range" });
+    expect(translate({ ...accessAnnotations, "wherry.io/serve-without": waiver }).response).toBe("503");
+  const { route } = translate({
+    ...accessAnnotations,
+    "wherry.io/serve-without": "jwt-key, policies, allowlist-source-range",
+  });
   expect(route?.filters).toMatchObject([{ type: "sources", allowed: ["10.0.0.0/8"] }]);
 });
 
@@ -98,12 +104,12 @@ test("an equivalent annotation of another controller is enforced, unless it conf
   expect(translate(basic).route?.filters).toMatchObject([{ type: "basicAuth" }]);
   expect(translate({ "nginx.org/client-max-body-size": "1k" }).route?.maxBodyBytes).toBe(1024);
   expect(translate({ "ingress.kubernetes.io/protocol": "h2c" }).route?.backends[0]?.protocol).toBe("h2c");
-  const ranges = (old: string) => ({
+  const withLegacyRange = (legacyRange: string) => ({
     [`${nginx}whitelist-source-range`]: "10.0.0.0/8",
-    "ingress.kubernetes.io/whitelist-source-range": old,
+    "ingress.kubernetes.io/whitelist-source-range": legacyRange,
   });
-  expect(translate(ranges("10.0.0.0/8"))).toMatchObject({ response: "web", events: [] });
-  expect(translate(ranges("10.1.0.0/16"))).toMatchObject({
+  expect(translate(withLegacyRange("10.0.0.0/8"))).toMatchObject({ response: "web", events: [] });
+  expect(translate(withLegacyRange("10.1.0.0/16"))).toMatchObject({
     response: "503",
     events: [expect.stringContaining("conflicts")],
   });
@@ -123,9 +129,14 @@ describe("an annotation for the whole host", () => {
       ingressOf("other", { paths: [{ host: "other.test", path: "/c", to: "c" }] }),
     ];
     const { secure, findings } = ingressRoutes(clusterOf(ingresses), 0);
-    const warned = findings.map(({ ingress }) => ingress.metadata.name).filter((name) => name !== "guarded");
+    const warnedIngresses = findings.map(({ ingress }) => ingress.metadata.name).filter((name) => name !== "guarded");
     const respond = (name: string, path: string) => responseFor(secure, name, path);
-    return [respond("shop.test", "/admin"), respond("other.test", "/admin"), respond("other.test", "/c"), ...warned];
+    return [
+      respond("shop.test", "/admin"),
+      respond("other.test", "/admin"),
+      respond("other.test", "/c"),
+      ...warnedIngresses,
+    ];
   }
   const snippet = { [`${nginx}server-snippet`]: "location /admin { deny all; }" };
 

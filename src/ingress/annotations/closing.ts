@@ -6,7 +6,7 @@ import { type Annotations, waiverAnnotation } from "./reader.ts";
  * The filter of a closed route, which responds with 503 to every request. A route is closed if its access control
  * cannot be enforced.
  */
-export const closed: HttpFilter = {
+export const closedRouteFilter: HttpFilter = {
   type: "answer",
   status: 503,
   body: "Service Unavailable\n",
@@ -27,17 +27,17 @@ export function mustClose(
   serviceName?: string,
 ): boolean {
   const waiver = ingress.metadata.annotations?.[waiverAnnotation] ?? "";
-  const { ignored, unenforceable: missingGuards, waived } = annotations.unhonoured(waiver);
+  const { ignored, unenforceable, waived } = annotations.unhonoured(waiver);
   const where = serviceName === undefined ? "" : ` on Service "${serviceName}"`;
   if (ignored.length > 0) report("AnnotationIgnored", `annotations${where} that have no effect: ${ignored.join(", ")}`);
   if (waived.length > 0)
     report("AccessControlWaived", `as ${waiverAnnotation} asks, not enforced${where}: ${waived.join(", ")}`);
-  if (missingGuards.length === 0) return false;
-  const keys = [...new Set([...waived, ...missingGuards].map((entry) => entry.split(" ")[0]))];
+  if (unenforceable.length === 0) return false;
+  const keys = [...new Set([...waived, ...unenforceable].map((entry) => entry.split(" ")[0]))];
   const subject = serviceName === undefined ? "this Ingress returns" : `requests for Service "${serviceName}" return`;
   report(
     closedReason,
-    `${subject} 503 because access control${where} cannot be enforced: ${missingGuards.join(", ")}. ` +
+    `${subject} 503 because access control${where} cannot be enforced: ${unenforceable.join(", ")}. ` +
       `Fix or replace the annotation. To serve without it, annotate the Ingress with ${waiverAnnotation}=${keys.join(",")}`,
   );
   return true;

@@ -3,9 +3,9 @@ import type { AuthCacheSettings, AuthService, AuthSubrequest } from "../http_acc
 import { findBackendForHost } from "../service_backends.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
-import { foreignProblem, parseReference } from "./references.ts";
+import { crossNamespaceProblem, parseReference } from "./references.ts";
 import { parseSnippet } from "./snippets.ts";
-import { commaSeparated, defined } from "./values.ts";
+import { commaSeparated, optionalProperty } from "./values.ts";
 
 type Header = AuthSubrequest["headers"][number];
 
@@ -31,12 +31,12 @@ const authUrlOptions = [
  * enforced, the Ingress is marked to return 503.
  */
 export function authServiceOf(annotations: Annotations, context: AnnotationContext): AuthService | undefined {
-  const global = annotations.take("enable-global-auth");
+  const enableGlobalAuth = annotations.take("enable-global-auth");
   if (!annotations.has("auth-url")) {
     // Without auth-url, the next two annotations would rely on global-auth-url in ingress-nginx's ConfigMap, which
     // Wherry does not have.
     const reason = "there is no global authentication service; set auth-url";
-    if (global !== undefined && !/^(false|f|0|off)$/i.test(global))
+    if (enableGlobalAuth !== undefined && !/^(false|f|0|off)$/i.test(enableGlobalAuth))
       annotations.markUnenforceable("enable-global-auth", reason);
     if (annotations.take("auth-signin") !== undefined) annotations.markUnenforceable("auth-signin", reason);
     for (const name of authUrlOptions)
@@ -104,13 +104,13 @@ function resolveAuthService(
   if (isDefaultPort && ownHosts.includes(host)) return { subrequest, ownHosts, fixedHost: host, isSecure };
   const found = findBackendForHost(objects, host, port);
   if ("problem" in found) return found;
-  const isName = /[a-z]/.test(host) && !host.startsWith("[");
+  const isHostname = /[a-z]/.test(host) && !host.startsWith("[");
   const backend = {
     key: `auth/${host}:${port}`,
     weight: 1,
     ...found.target,
     protocol: isSecure ? "https" : "http",
-    ...(isSecure && isName ? { tls: { serverName: host.replace(/\.$/, "") } } : {}),
+    ...(isSecure && isHostname ? { tls: { serverName: host.replace(/\.$/, "") } } : {}),
   } as const;
   // As in ingress-nginx, the Host header has no port.
   return { subrequest, backend, authority: host };
@@ -120,7 +120,7 @@ function subrequestOf(annotations: Annotations, target: string, context: Annotat
   const method = annotations.take("auth-method") ?? "GET";
   if (!methods.includes(method))
     annotations.markUnenforceable("auth-method", `${JSON.stringify(method)} is not one of ${methods.join(", ")}`);
-  const redirect = harmlessTemplate(annotations, "auth-request-redirect", context);
+  const redirect = ignorableTemplate(annotations, "auth-request-redirect", context);
   return {
     method: methods.includes(method) ? method : "GET",
     target,
@@ -130,10 +130,10 @@ function subrequestOf(annotations: Annotations, target: string, context: Annotat
       ...checkedHeaders(annotations, "auth-snippet", context, snippetHeaders),
     ],
     responseHeaders: responseHeadersOf(annotations),
-    ...defined("signInUrl", signInUrlOf(annotations, context)),
+    ...optionalProperty("signInUrl", signInUrlOf(annotations, context)),
     alwaysSetCookie: annotations.flag("auth-always-set-cookie") === true,
     timeoutMs,
-    ...defined("cache", cacheOf(annotations, context)),
+    ...optionalProperty("cache", cacheOf(annotations, context)),
   };
 }
 
@@ -141,7 +141,7 @@ function subrequestOf(annotations: Annotations, target: string, context: Annotat
  * Reads a template annotation, and ignores it if it is invalid. Use this only for annotations whose absence cannot let
  * more clients in.
  */
-function harmlessTemplate(annotations: Annotations, name: string, context: AnnotationContext): string | undefined {
+function ignorableTemplate(annotations: Annotations, name: string, context: AnnotationContext): string | undefined {
   const template = withConstants(annotations.take(name) ?? "", context);
   const problem = templateProblem(template);
   if (problem !== undefined) annotations.ignore(name, problem);
@@ -194,7 +194,7 @@ function checkedHeaders(
 function configMapHeaders(text: string, context: AnnotationContext): Header[] | { problem: string } {
   const reference = parseReference(text, context);
   if ("problem" in reference) return reference;
-  if (reference.isForeign) return { problem: foreignProblem("ConfigMap", reference) };
+  if (reference.isForeign) return { problem: crossNamespaceProblem("ConfigMap", reference) };
   const configMap = context.objects.configMap?.(reference.namespace, reference.name);
   if (configMap === undefined) return { problem: `ConfigMap "${text}" does not exist` };
   return Object.entries(configMap.data ?? {}).map(([name, value]) => ({ name, value }));
@@ -217,16 +217,16 @@ function snippetHeaders(text: string): Header[] | { problem: string } {
  */
 function signInUrlOf(annotations: Annotations, context: AnnotationContext): string | undefined {
   const parameter = annotations.read("auth-signin-redirect-param", (text) => /^[\w.~-]+$/.exec(text)?.[0]) ?? "rd";
-  const template = harmlessTemplate(annotations, "auth-signin", context);
+  const template = ignorableTemplate(annotations, "auth-signin", context);
   if (template === undefined) return undefined;
   const [, url = "", query = "", fragment = ""] = /^([^?#]*)\??([^#]*)(.*)$/.exec(template) ?? [];
   if (new URLSearchParams(query).get(parameter)) return template;
-  const added = `${parameter}=$pass_access_scheme://$http_host$escaped_request_uri`;
-  return `${url}?${query === "" ? "" : `${query}&`}${added}${fragment}`;
+  const redirectParameter = `${parameter}=$pass_access_scheme://$http_host$escaped_request_uri`;
+  return `${url}?${query === "" ? "" : `${query}&`}${redirectParameter}${fragment}`;
 }
 
 function cacheOf(annotations: Annotations, context: AnnotationContext): AuthCacheSettings | undefined {
-  const key = harmlessTemplate(annotations, "auth-cache-key", context);
+  const key = ignorableTemplate(annotations, "auth-cache-key", context);
   const text = annotations.take("auth-cache-duration");
   const durations = commaSeparated(text ?? "200 202 401 5m").map(cacheDuration);
   if (durations.includes(undefined))

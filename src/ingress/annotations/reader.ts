@@ -11,7 +11,7 @@ export const waiverAnnotation = "wherry.io/serve-without";
  * The annotations that are not honoured. Each entry is an annotation's key, followed by the reason in parentheses if
  * there is one.
  */
-export interface UnusedAnnotations {
+export interface UnhonouredAnnotations {
   /** Annotations that have no effect. */
   readonly ignored: readonly string[];
   /** Annotations that restrict access and cannot be enforced. */
@@ -126,7 +126,7 @@ export class Annotations {
   }
 
   /** Groups the annotations that were not honoured by their consequence. */
-  unhonoured(waiver = this.#values[waiverAnnotation]): UnusedAnnotations {
+  unhonoured(waiver = this.#values[waiverAnnotation]): UnhonouredAnnotations {
     const omissions = this.omissions();
     const restrictions = omissions.filter(({ restricts }) => restricts);
     return {
@@ -157,7 +157,7 @@ export class Annotations {
       return { key, restricts: false, reason: `it applies only with ${nginxPrefix}${needs}` };
     const reason = implemented ? "it does not apply here" : note;
     if (risk === undefined) return { key, restricts, reason };
-    const found = risk(value);
-    return { key, restricts: found !== undefined, reason: found ?? reason };
+    const riskReason = risk(value);
+    return { key, restricts: riskReason !== undefined, reason: riskReason ?? reason };
   }
 }

@@ -1,6 +1,6 @@
 /** The annotations that redirect clients. */
 import type { NginxRedirect } from "../http_nginx.ts";
-import { isForNginx } from "../ingress_classes.ts";
+import { isWrittenForNginx } from "../ingress_classes.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
 import { type RuleVariables, takeTemplate, templateOf } from "./templates.ts";
@@ -9,7 +9,7 @@ export interface RedirectSettings {
   /** "withTls": HTTP is redirected to HTTPS for hosts that have a certificate. */
   readonly https: "never" | "withTls" | "always";
   /** The redirect for all requests. It replaces every backend of the Ingress. */
-  readonly everything: Redirect | undefined;
+  readonly allRequests: Redirect | undefined;
   /** The redirect for requests to "/". */
   readonly appRoot: Redirect | undefined;
   readonly fromToWww: boolean;
@@ -27,7 +27,7 @@ const redirectStatuses = [301, 302, 303, 307, 308];
 const sameOrigin = "$scheme://$http_host";
 
 export function redirectSettings(annotations: Annotations, context: AnnotationContext): RedirectSettings {
-  const wantsHttps = annotations.flag("ssl-redirect") ?? isForNginx(context.ingress);
+  const wantsHttps = annotations.flag("ssl-redirect") ?? isWrittenForNginx(context.ingress);
   if (annotations.flag("preserve-trailing-slash") === false)
     annotations.ignore("preserve-trailing-slash", '"false": a redirect always keeps a trailing slash');
   const temporal = redirectOf(annotations, "temporal-redirect", 302, context);
@@ -35,7 +35,7 @@ export function redirectSettings(annotations: Annotations, context: AnnotationCo
   if (temporal && permanent) annotations.ignore("permanent-redirect", "temporal-redirect takes precedence");
   return {
     https: annotations.flag("force-ssl-redirect") ? "always" : wantsHttps ? "withTls" : "never",
-    everything: temporal ?? permanent,
+    allRequests: temporal ?? permanent,
     appRoot: appRootOf(annotations, context),
     fromToWww: annotations.flag("from-to-www-redirect") === true,
     isRelative: annotations.flag("relative-redirects") === true,
@@ -44,8 +44,8 @@ export function redirectSettings(annotations: Annotations, context: AnnotationCo
 
 /** Builds the filter for a redirect. Like nginx's `return`, it does not append the client's query. */
 export function redirectFilter({ url, status }: Redirect, rule: RuleVariables, isRelative = false): NginxRedirect {
-  const start = url.startsWith("//") ? "$scheme:" : url.startsWith("/") && !isRelative ? sameOrigin : "";
-  return { type: "nginxRedirect", status, url: templateOf(start + url, rule), keepsQuery: false };
+  const prefix = url.startsWith("//") ? "$scheme:" : url.startsWith("/") && !isRelative ? sameOrigin : "";
+  return { type: "nginxRedirect", status, url: templateOf(prefix + url, rule), keepsQuery: false };
 }
 
 /**

@@ -18,7 +18,7 @@ export function parseReference(text: string, { ingress }: AnnotationContext): Ob
   return { namespace, name, isForeign: namespace !== ingressNamespace };
 }
 
-export const foreignProblem = (kind: string, { namespace, name }: ObjectReference): string =>
+export const crossNamespaceProblem = (kind: string, { namespace, name }: ObjectReference): string =>
   `${kind} ${namespace}/${name} is in another namespace; copy it into the namespace of the Ingress`;
 
 export const decodeBase64Text = (base64: string): string => Buffer.from(base64, "base64").toString();

@@ -43,19 +43,22 @@ export function rewriteFilter(
   if (target === undefined || target === rule.location_path) return undefined;
   // A final "?" drops the client's query.
   const [path = "", ...query] = target.replace(/\?$/, "").split("?");
-  const shared = {
+  const queryFields = {
     ...(query.length === 0 ? {} : { query: templateOf(query.join("?"), rule) }),
     keepsQuery: !target.endsWith("?"),
   };
   return /^(?:https?:\/\/|\$scheme)/.test(path)
-    ? { type: "nginxRedirect", status: 302, url: templateOf(path, rule), ...shared }
-    : { type: "nginxRewrite", path: templateOf(path, rule), ...shared };
+    ? { type: "nginxRedirect", status: 302, url: templateOf(path, rule), ...queryFields }
+    : { type: "nginxRewrite", path: templateOf(path, rule), ...queryFields };
 }
 
 export function headerFilters(settings: RewriteSettings, rule: RuleVariables, isRewritten: boolean): NginxFilter[] {
-  const set = (name: string, text: string | undefined): NginxFilter[] =>
+  const setHeader = (name: string, text: string | undefined): NginxFilter[] =>
     text === undefined ? [] : [{ type: "nginxRequestHeader", name, value: templateOf(text, rule) }];
-  return [...set("host", settings.host), ...(isRewritten ? set("x-forwarded-prefix", settings.forwardedPrefix) : [])];
+  return [
+    ...setHeader("host", settings.host),
+    ...(isRewritten ? setHeader("x-forwarded-prefix", settings.forwardedPrefix) : []),
+  ];
 }
 
 function upstreamHost(annotations: Annotations, context: AnnotationContext): string | undefined {

@@ -14,7 +14,7 @@ export interface Directive {
  * Matches one token. As in nginx, quotes, "#" and "}" are special only at the start of a token, and "${name}" does not
  * open a block.
  */
-const token = /\s+|#[^\n]*|([;{}])|"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|((?!["'])(?:\$\{|\\.|[^\s;{\\])+)/gsy;
+const tokenPattern = /\s+|#[^\n]*|([;{}])|"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|((?!["'])(?:\$\{|\\.|[^\s;{\\])+)/gsy;
 
 /**
  * Parses a snippet into directives. Returns undefined if quotes or braces are unbalanced. The last semicolon is
@@ -22,29 +22,29 @@ const token = /\s+|#[^\n]*|([;{}])|"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|((?![
  */
 export function parseSnippet(text: string): Directive[] | undefined {
   const top: Directive[] = [];
-  const open = [top];
+  const openBlocks = [top];
   let tokens: string[] = [];
   let parsedLength = 0;
-  const finish = (block?: Directive[]) => {
+  const finishDirective = (block?: Directive[]) => {
     const [name = "", ...args] = tokens;
-    open.at(-1)?.push({ name, args, ...(block === undefined ? {} : { block }) });
-    if (block !== undefined) open.push(block);
+    openBlocks.at(-1)?.push({ name, args, ...(block === undefined ? {} : { block }) });
+    if (block !== undefined) openBlocks.push(block);
     tokens = [];
   };
-  for (const [all, punctuation, doubleQuoted, singleQuoted, bare] of text.matchAll(token)) {
+  for (const [all, punctuation, doubleQuoted, singleQuoted, bare] of text.matchAll(tokenPattern)) {
     parsedLength += all.length;
     const value = doubleQuoted ?? singleQuoted ?? bare;
     if (value !== undefined) tokens.push(value.replace(/\\(["'\\])/g, "$1"));
     else if (punctuation === "}") {
-      if (tokens.length > 0 || open.length === 1) return undefined;
-      open.pop();
+      if (tokens.length > 0 || openBlocks.length === 1) return undefined;
+      openBlocks.pop();
     } else if (punctuation !== undefined) {
-      if (tokens.length === 0 || open.length > maxDepth) return undefined;
-      finish(punctuation === "{" ? [] : undefined);
+      if (tokens.length === 0 || openBlocks.length > maxDepth) return undefined;
+      finishDirective(punctuation === "{" ? [] : undefined);
     }
   }
-  if (parsedLength < text.length || open.length > 1) return undefined;
-  if (tokens.length > 0) finish();
+  if (parsedLength < text.length || openBlocks.length > 1) return undefined;
+  if (tokens.length > 0) finishDirective();
   return top;
 }
 

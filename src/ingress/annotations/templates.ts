@@ -47,11 +47,13 @@ export function takeTemplate(
     requestVariable(variable) !== undefined ||
     ruleVariables.some((known) => known === variable) ||
     paths.some(({ path = "" }) => namedGroup(path, variable) !== undefined);
-  const unknown = text.split(variablePattern).find((part, at) => at % 2 === 1 && !isKnown(nameOf(part)));
+  const unknownVariable = text.split(variablePattern).find((part, at) => at % 2 === 1 && !isKnown(nameOf(part)));
   const hasControlCharacter = /[^ -~\u0080-\uffff]/.test(text);
-  if (unknown === undefined && !hasControlCharacter) return text;
+  if (unknownVariable === undefined && !hasControlCharacter) return text;
   const problem =
-    unknown === undefined ? "it contains a control character" : `the variable ${unknown} is not supported`;
+    unknownVariable === undefined
+      ? "it contains a control character"
+      : `the variable ${unknownVariable} is not supported`;
   annotations.ignore(name, `${JSON.stringify(text)}: ${problem}`);
   return undefined;
 }

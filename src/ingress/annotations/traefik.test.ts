@@ -8,7 +8,7 @@ import { traefikBackend } from "./traefik_services.ts";
 
 type Values = Readonly<Record<string, string>>;
 
-const prefixed = (values: Values) =>
+const traefikAnnotations = (values: Values) =>
   Object.fromEntries(Object.entries(values).map(([name, value]) => [`traefik.ingress.kubernetes.io/${name}`, value]));
 
 test.each<[Values, string]>([
@@ -28,7 +28,7 @@ test.each<[Values, string]>([
   [{ "router.entrypoints": "web", "router.tls": "true" }, "closed"],
   [{ "frontend-entry-points": "internal" }, "closed"],
 ])("%j is served on: %s", (values, expected) => {
-  const annotations = new Annotations(prefixed(values));
+  const annotations = new Annotations(traefikAnnotations(values));
   const { http, https } = servedSchemes(annotations);
   const schemes = [http && "http", https && "https"].filter(Boolean).join(" ");
   expect(annotations.unhonoured().unenforceable.length > 0 ? "closed" : schemes).toBe(expected);
@@ -36,7 +36,7 @@ test.each<[Values, string]>([
 
 test("each listener serves only the Ingresses of its entry point", () => {
   const ingressOnEntryPoint = (name: string, path = "/") =>
-    ingressOf(name, { annotations: prefixed({ "router.entrypoints": name }), paths: [{ path, to: name }] });
+    ingressOf(name, { annotations: traefikAnnotations({ "router.entrypoints": name }), paths: [{ path, to: name }] });
   const responses = (...ingresses: ReturnType<typeof ingressOnEntryPoint>[]) => {
     const { plain, secure } = ingressRoutes(clusterOf(ingresses), 0);
     return [plain, secure].map((hosts) => responseFor(hosts, "shop.test", "/admin"));
@@ -47,8 +47,16 @@ test("each listener serves only the Ingresses of its entry point", () => {
   expect(responses(ingressOnEntryPoint("websecure"), ingressOnEntryPoint("vpn", "/admin"))).toEqual(["503", "503"]);
 });
 
-function backendOf(onService: Values, port = { name: "http", port: 80 }, className = "traefik", annotations = {}) {
-  const service = stored<Service>({ metadata: { name: "web", annotations: prefixed(onService) }, spec: {} });
+function backendOf(
+  serviceAnnotations: Values,
+  port = { name: "http", port: 80 },
+  className = "traefik",
+  annotations = {},
+) {
+  const service = stored<Service>({
+    metadata: { name: "web", annotations: traefikAnnotations(serviceAnnotations) },
+    spec: {},
+  });
   const events: string[] = [];
   const backend = traefikBackend(
     { service, port, target: { endpoints: [] } },
@@ -62,21 +70,21 @@ function backendOf(onService: Values, port = { name: "http", port: 80 }, classNa
 }
 
 test("the backend's protocol follows the Service's annotation, or else its port", () => {
-  const secure = { name: "web", port: 443 };
+  const port443 = { name: "web", port: 443 };
   expect(backendOf({}).protocol).toBeUndefined();
   expect(backendOf({ "service.serversscheme": "h2c" }).protocol).toBe("h2c");
   expect(backendOf({ "service.serversscheme": "https" }, undefined, "wherry").protocol).toBe("https");
-  expect(backendOf({ "service.serversscheme": "http" }, secure).protocol).toBe("http");
-  expect(backendOf({}, secure).protocol).toBe("https");
+  expect(backendOf({ "service.serversscheme": "http" }, port443).protocol).toBe("http");
+  expect(backendOf({}, port443).protocol).toBe("https");
   expect(backendOf({}, { name: "https-ui", port: 8443 }).protocol).toBe("https");
   expect(backendOf({ "service.serversscheme": "ftp" }).events).toEqual([expect.stringContaining('"ftp"')]);
 });
 
 test("port 443 implies HTTPS only for a Traefik Ingress without a backend protocol", () => {
-  const secure = { name: "https", port: 443 };
-  expect(backendOf({}, secure, "wherry").protocol).toBeUndefined();
-  expect(backendOf({}, secure, "nginx").protocol).toBeUndefined();
-  expect(backendOf({}, secure, "traefik", { "ingress.kubernetes.io/protocol": "http" }).protocol).toBeUndefined();
+  const port443 = { name: "https", port: 443 };
+  expect(backendOf({}, port443, "wherry").protocol).toBeUndefined();
+  expect(backendOf({}, port443, "nginx").protocol).toBeUndefined();
+  expect(backendOf({}, port443, "traefik", { "ingress.kubernetes.io/protocol": "http" }).protocol).toBeUndefined();
 });
 
 test("a sticky cookie is read from the Service", () => {

@@ -15,12 +15,16 @@ const httpEntryPoints = ["web", "http"];
 const httpsEntryPoints = ["websecure", "https"];
 
 /** Returns all annotation names for one setting: with Traefik's prefix, with the generic prefix, and as a label. */
-const spellings = (name: string, label: string) => [traefikPrefix + name, `ingress.kubernetes.io/${name}`, label];
+const annotationNamesFor = (name: string, label: string) => [
+  traefikPrefix + name,
+  `ingress.kubernetes.io/${name}`,
+  label,
+];
 const entryPointNames = [
   `${traefikPrefix}router.entrypoints`,
-  ...spellings("frontend-entry-points", "traefik.frontend.entrypoints"),
+  ...annotationNamesFor("frontend-entry-points", "traefik.frontend.entrypoints"),
 ];
-const redirectNames = spellings("redirect-entry-point", "traefik.frontend.redirect.entrypoint");
+const redirectNames = annotationNamesFor("redirect-entry-point", "traefik.frontend.redirect.entrypoint");
 const tlsName = `${traefikPrefix}router.tls`;
 
 /**

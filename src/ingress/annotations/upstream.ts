@@ -4,7 +4,7 @@ import type { HttpBackend, HttpRoute } from "../http_state.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
 import type { RuleVariables } from "./templates.ts";
-import { bytes, defined, matching, milliseconds, wholeNumber } from "./values.ts";
+import { bytes, milliseconds, optionalProperty, patternParser, wholeNumber } from "./values.ts";
 
 export interface UpstreamSettings {
   readonly limits: Pick<HttpRoute, "maxBodyBytes" | "readTimeoutMs" | "sendTimeoutMs" | "connectTimeoutMs" | "retries">;
@@ -20,21 +20,21 @@ const protocols = new Map<string, UpstreamSettings["protocol"]>([
   ["GRPC", "h2c"],
   ["GRPCS", "h2"],
 ]);
-const timeout = (text: string) => milliseconds(text) || undefined;
+const parseTimeout = (text: string) => milliseconds(text) || undefined;
 
 export function upstreamSettings(annotations: Annotations, context: AnnotationContext): UpstreamSettings {
   return {
     limits: {
-      ...defined("maxBodyBytes", annotations.read("proxy-body-size", bytes) || undefined),
-      ...defined("readTimeoutMs", annotations.read("proxy-read-timeout", timeout)),
-      ...defined("sendTimeoutMs", annotations.read("proxy-send-timeout", timeout)),
-      ...defined("connectTimeoutMs", annotations.read("proxy-connect-timeout", timeout)),
-      ...defined("retries", retriesOf(annotations)),
+      ...optionalProperty("maxBodyBytes", annotations.read("proxy-body-size", bytes) || undefined),
+      ...optionalProperty("readTimeoutMs", annotations.read("proxy-read-timeout", parseTimeout)),
+      ...optionalProperty("sendTimeoutMs", annotations.read("proxy-send-timeout", parseTimeout)),
+      ...optionalProperty("connectTimeoutMs", annotations.read("proxy-connect-timeout", parseTimeout)),
+      ...optionalProperty("retries", retriesOf(annotations)),
     },
     protocol: annotations.read("backend-protocol", (text) => protocols.get(text.toUpperCase())) ?? "http",
     tls: {
-      name: annotations.read("proxy-ssl-name", matching(/^[\w.-]+$/)),
-      sendsName: annotations.read("proxy-ssl-server-name", matching(/^(?:on|off)$/)) === "on",
+      name: annotations.read("proxy-ssl-name", patternParser(/^[\w.-]+$/)),
+      sendsName: annotations.read("proxy-ssl-server-name", patternParser(/^(?:on|off)$/)) === "on",
       ca: trustedCa(annotations, context),
     },
   };
@@ -62,8 +62,8 @@ function retriesOf(annotations: Annotations): HttpRoute["retries"] {
     annotations.ignore("proxy-next-upstream", `${JSON.stringify(text)}: only "error timeout" and "off" are supported`);
   const tries = annotations.read("proxy-next-upstream-tries", wholeNumber) || undefined;
   const retries = {
-    ...defined("maxAttempts", conditions.has("off") ? 1 : tries),
-    ...defined("timeoutMs", annotations.read("proxy-next-upstream-timeout", milliseconds) || undefined),
+    ...optionalProperty("maxAttempts", conditions.has("off") ? 1 : tries),
+    ...optionalProperty("timeoutMs", annotations.read("proxy-next-upstream-timeout", milliseconds) || undefined),
   };
   return Object.keys(retries).length === 0 ? undefined : retries;
 }

@@ -23,16 +23,16 @@ export function milliseconds(text: string): number | undefined {
 }
 
 /** Returns `{ [name]: value }`, or an empty object if the value is undefined. Spread it to set an optional property. */
-export function defined<K extends string, T>(name: K, value: T | undefined): { readonly [P in K]?: T } {
+export function optionalProperty<K extends string, T>(name: K, value: T | undefined): { readonly [P in K]?: T } {
   // Safe cast: the only key is K.
   return (value === undefined ? {} : { [name]: value }) as { readonly [P in K]?: T };
 }
 
 /** Returns a parser that accepts only text that matches `pattern`. */
-export const matching =
+export const patternParser =
   (pattern: RegExp) =>
   (text: string): string | undefined =>
     pattern.test(text) ? text : undefined;
 
 /** Accepts an HTTP token, such as a header or cookie name (RFC 9110, 5.6.2). */
-export const token = matching(/^[\w!#$%&'*+.^`|~-]+$/);
+export const token = patternParser(/^[\w!#$%&'*+.^`|~-]+$/);

@@ -34,7 +34,7 @@ export function servedGateways(objects: GatewayObjects, owners?: HostOwners) {
   const classes = objects.gatewayClasses.filter(({ spec }) => spec.controllerName === gatewayController);
   const classNames = new Set(classes.map(({ metadata }) => metadata.name));
   const setsByParent = Map.groupBy((objects.listenerSets ?? []).toSorted(olderFirst), ({ metadata, spec }) =>
-    referredKey(spec.parentRef, metadata.namespace),
+    parentRefKey(spec.parentRef, metadata.namespace),
   );
   /** The listeners, keyed by the Gateway or ListenerSet that declares them. */
   const listeners = new Map<string, readonly LiveListener[]>();
@@ -44,11 +44,11 @@ export function servedGateways(objects: GatewayObjects, owners?: HostOwners) {
     const sets = setsByParent.get(parentKey("Gateway", metadata)) ?? [];
     const policy = { from: "None", ...spec.allowedListeners?.namespaces };
     const allowed = sets.filter((set) => allowsNamespace(policy, metadata.namespace, set.metadata.namespace, objects));
-    const all = listenersOf(gateway, allowed, objects, owners);
-    const byParent = Map.groupBy(all, ({ parent }) => parent);
+    const gatewayListeners = listenersOf(gateway, allowed, objects, owners);
+    const byParent = Map.groupBy(gatewayListeners, ({ parent }) => parent);
     listeners.set(parentKey("Gateway", metadata), byParent.get(gateway) ?? []);
     for (const set of sets) listeners.set(parentKey("ListenerSet", set.metadata), byParent.get(set) ?? []);
-    return { gateway, sets, listeners: all };
+    return { gateway, sets, listeners: gatewayListeners };
   });
   return { classes, gateways, listeners };
 }
@@ -65,7 +65,7 @@ const parentKey = (
   { namespace, name }: { readonly namespace?: string | undefined; readonly name: string },
 ) => `${gatewayGroup}/${kind}/${namespace}/${name}`;
 
-function referredKey(ref: DeepReadonly<ParentRef>, ownNamespace: string | undefined): string {
+function parentRefKey(ref: DeepReadonly<ParentRef>, ownNamespace: string | undefined): string {
   const { group = gatewayGroup, kind = "Gateway", namespace = ownNamespace, name } = ref;
   return `${group}/${kind}/${namespace}/${name}`;
 }
@@ -84,7 +84,7 @@ export type AttachedRoute = TypedRoute & {
  * Attaches the routes to their listeners, oldest first. A route is rejected if it would exceed its namespace's route
  * limit.
  */
-export function attachments(
+export function attachRoutes(
   objects: GatewayObjects,
   listeners: ReadonlyMap<string, readonly LiveListener[]>,
 ): AttachedRoute[] {
@@ -99,18 +99,18 @@ export function attachments(
   return all.map((entry) => {
     const { metadata, spec } = entry.route;
     const parents = (spec.parentRefs ?? []).flatMap((parentRef) => {
-      const parentListeners = listeners.get(referredKey(parentRef, metadata.namespace));
+      const parentListeners = listeners.get(parentRefKey(parentRef, metadata.namespace));
       if (parentListeners === undefined) return [];
       return { parentRef, ...attach(entry, parentRef, parentListeners, objects) };
     });
-    const routes =
+    const matchCount =
       (spec.rules ?? [])
         .map((rule) => ("matches" in rule && Array.isArray(rule.matches) && rule.matches.length) || 1)
         .reduce((a, b) => a + b, 0) || 1;
     const hosts = parents.flatMap((parent) => parent.listeners.flatMap((listener) => listener.hosts));
     const count = counts.get(metadata.namespace) ?? new RouteCount();
     counts.set(metadata.namespace, count);
-    if (count.tryAdd(hosts.map((host) => ({ host, routes })))) return { ...entry, parents };
+    if (count.tryAdd(hosts.map((host) => ({ host, routes: matchCount })))) return { ...entry, parents };
     const accepted = falseCondition("Accepted", "TooManyRoutes", limitMessage);
     return { ...entry, parents: parents.map(({ parentRef }) => ({ parentRef, listeners: [], accepted })) };
   });
@@ -134,7 +134,7 @@ function attach(
   listeners: readonly LiveListener[],
   objects: GatewayObjects,
 ): Attachment {
-  const notAttached = (reason: string, message: string): Attachment => ({
+  const rejection = (reason: string, message: string): Attachment => ({
     listeners: [],
     accepted: falseCondition("Accepted", reason, message),
   });
@@ -144,7 +144,7 @@ function attach(
       (parent.port === undefined || spec.port === parent.port),
   );
   if (selectedListeners.length === 0)
-    return notAttached("NoMatchingParent", "the parent has no listener with that sectionName and port");
+    return rejection("NoMatchingParent", "the parent has no listener with that sectionName and port");
   const allowingListeners = selectedListeners.filter(
     (listener) =>
       listener.isAccepted &&
@@ -157,19 +157,19 @@ function attach(
       ),
   );
   if (allowingListeners.length === 0)
-    return notAttached(
+    return rejection(
       "NotAllowedByListeners",
       "no listener allows routes of this kind from this namespace: check the listeners' allowedRoutes",
     );
-  const wanted = (route.spec.hostnames ?? []).map((host) => host.toLowerCase());
+  const routeHosts = (route.spec.hostnames ?? []).map((host) => host.toLowerCase());
   const matching = allowingListeners.flatMap((listener) => {
-    const hosts = (wanted.length === 0 ? [""] : wanted).flatMap(
+    const hosts = (routeHosts.length === 0 ? [""] : routeHosts).flatMap(
       (host) => intersectHosts(listener.hostname, host) ?? [],
     );
     return hosts.length === 0 ? [] : [{ listener, hosts: [...new Set(hosts)] }];
   });
   if (matching.length === 0)
-    return notAttached("NoMatchingListenerHostname", `no listener has a hostname that matches ${wanted.join(", ")}`);
+    return rejection("NoMatchingListenerHostname", `no listener has a hostname that matches ${routeHosts.join(", ")}`);
   return { listeners: matching, accepted: trueCondition("Accepted") };
 }
 

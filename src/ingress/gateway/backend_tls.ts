@@ -44,7 +44,7 @@ const maxAncestors = 16;
 
 export class BackendTlsPolicies {
   readonly #objects: GatewayObjects;
-  readonly #all: readonly Policy[];
+  readonly #policies: readonly Policy[];
   /** The policies, oldest first, keyed by "NAMESPACE/SERVICE". */
   readonly #byService: ReadonlyMap<
     string,
@@ -56,8 +56,8 @@ export class BackendTlsPolicies {
 
   constructor(objects: GatewayObjects) {
     this.#objects = objects;
-    this.#all = (objects.backendTlsPolicies ?? []).toSorted(olderFirst);
-    const targets = this.#all.flatMap((policy) =>
+    this.#policies = (objects.backendTlsPolicies ?? []).toSorted(olderFirst);
+    const targets = this.#policies.flatMap((policy) =>
       policy.spec.targetRefs.filter(isService).map(({ name, sectionName }) => ({ policy, name, sectionName })),
     );
     this.#byService = Map.groupBy(targets, ({ policy, name }) => `${policy.metadata.namespace}/${name}`);
@@ -91,15 +91,19 @@ export class BackendTlsPolicies {
    * from their status.
    */
   reports(): PolicyReport[] {
-    const unapplied = outdatedNodesMessage(this.#objects, "connects to the backend without this policy");
-    const outdated = unapplied === undefined ? undefined : falseCondition("Accepted", "Pending", unapplied);
-    return this.#all.map((policy) => {
+    const outdatedMessage = outdatedNodesMessage(this.#objects, "connects to the backend without this policy");
+    const outdatedCondition =
+      outdatedMessage === undefined ? undefined : falseCondition("Accepted", "Pending", outdatedMessage);
+    return this.#policies.map((policy) => {
       const uses = [...(this.#uses.get(policy) ?? [])].sort(([a], [b]) => olderFirst(a, b)).slice(0, maxAncestors);
-      const ancestors = uses.map(([gateway, applied]) => {
+      const ancestors = uses.map(([gateway, isAppliedValues]) => {
         const { accepted, resolvedRefs } = this.#resolve(policy);
         const remark = "the policy does not apply to TCPRoutes, UDPRoutes and TLS passthrough";
-        const verdict = applied.has(true)
-          ? withRemark(this.#targetProblem(policy) ?? outdated ?? accepted, applied.has(false) ? remark : undefined)
+        const verdict = isAppliedValues.has(true)
+          ? withRemark(
+              this.#targetProblem(policy) ?? outdatedCondition ?? accepted,
+              isAppliedValues.has(false) ? remark : undefined,
+            )
           : falseCondition("Accepted", "Invalid", remark);
         return { gateway, conditions: [verdict, resolvedRefs] };
       });
@@ -116,14 +120,14 @@ export class BackendTlsPolicies {
       const ports = this.#objects.service(namespace, name)?.spec.ports;
       if (sectionName !== undefined && ports?.every((port) => port.name !== sectionName))
         return falseCondition("Accepted", "TargetNotFound", `Service "${name}" has no port named "${sectionName}"`);
-      const first = this.#byService
+      const oldestPolicy = this.#byService
         .get(`${namespace}/${name}`)
         ?.find((entry) => entry.sectionName === sectionName)?.policy;
-      if (first !== policy)
+      if (oldestPolicy !== policy)
         return falseCondition(
           "Accepted",
           "Conflicted",
-          `the older policy "${first?.metadata.name}" applies to Service "${name}"`,
+          `the older policy "${oldestPolicy?.metadata.name}" applies to Service "${name}"`,
         );
     }
     return undefined;
@@ -148,14 +152,14 @@ function resolvePolicy({ metadata: { namespace = "" }, spec }: Policy, objects: 
     objects,
   );
   const resolvedRefs = problem ?? trueCondition("ResolvedRefs");
-  const invalid = (reason: string, message: string) => ({
+  const invalidPolicy = (reason: string, message: string) => ({
     tls: undefined,
     accepted: falseCondition("Accepted", reason, message),
     resolvedRefs,
   });
-  if (problem !== undefined && ca === "") return invalid("NoValidCACertificate", problem.message);
+  if (problem !== undefined && ca === "") return invalidPolicy("NoValidCACertificate", problem.message);
   if (ca === "" && wellKnownCACertificates !== "System")
-    return invalid("Invalid", `wellKnownCACertificates ${wellKnownCACertificates} is not supported: use System`);
+    return invalidPolicy("Invalid", `wellKnownCACertificates ${wellKnownCACertificates} is not supported: use System`);
   const altNames = subjectAltNames.map((name) =>
     name.type === "URI"
       ? ({ type: "URI", value: name.uri ?? "" } as const)

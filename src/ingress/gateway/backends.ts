@@ -31,7 +31,7 @@ const protocols: ReadonlyMap<string, HttpBackend["protocol"]> = new Map([
  * A filter that responds with 500. It takes the place of an invalid backend reference, and gets that reference's share
  * of the requests.
  */
-const invalidBackend: HttpFilter = {
+const invalidBackendFilter: HttpFilter = {
   type: "answer",
   status: 500,
   body: "Internal Server Error\n",
@@ -45,35 +45,41 @@ export function backendOf(
   referrer: ReferringRoute,
   objects: GatewayObjects,
 ): HttpBackend | undefined {
-  const inNamespace = namespace ?? referrer.namespace;
-  const invalid = (reason: string, message: string) => {
+  const serviceNamespace = namespace ?? referrer.namespace;
+  const reportInvalid = (reason: string, message: string) => {
     referrer.report(falseCondition("ResolvedRefs", reason, message));
     return undefined;
   };
   if (group !== "" || kind !== "Service")
-    return invalid("InvalidKind", `${kind} "${name}" is not supported as a backend: use a Service`);
+    return reportInvalid("InvalidKind", `${kind} "${name}" is not supported as a backend: use a Service`);
   const from = { group: gatewayGroup, kind: referrer.kind, namespace: referrer.namespace };
-  if (!isGranted(objects.grants, from, { group, kind, namespace: inNamespace, name }))
-    return invalid(
+  if (!isGranted(objects.grants, from, { group, kind, namespace: serviceNamespace, name }))
+    return reportInvalid(
       "RefNotPermitted",
-      `no ReferenceGrant in ${inNamespace} allows this route to refer to Service "${name}"`,
+      `no ReferenceGrant in ${serviceNamespace} allows this route to refer to Service "${name}"`,
     );
-  const found = findServicePort(objects, inNamespace, name, port ?? 0, referrer.kind === "UDPRoute" ? "UDP" : "TCP");
-  if ("problem" in found) return invalid("BackendNotFound", found.problem);
+  const found = findServicePort(
+    objects,
+    serviceNamespace,
+    name,
+    port ?? 0,
+    referrer.kind === "UDPRoute" ? "UDP" : "TCP",
+  );
+  if ("problem" in found) return reportInvalid("BackendNotFound", found.problem);
   // An ExternalName could reach another namespace without a ReferenceGrant, so the Gateway API advises against it.
   if (found.service.spec.type === "ExternalName")
-    return invalid(
+    return reportInvalid(
       "BackendNotFound",
       `Service "${name}" is an ExternalName, which only an Ingress can use: refer to the target Service with a ReferenceGrant, or create a Service without a selector and an EndpointSlice`,
     );
-  const tls = referrer.tlsFor({ namespace: inNamespace, name, portName: found.port.name });
+  const tls = referrer.tlsFor({ namespace: serviceNamespace, name, portName: found.port.name });
   if (tls === "invalid")
-    return invalid("BackendNotFound", `the BackendTLSPolicy of Service "${name}" is invalid: see its status`);
+    return reportInvalid("BackendNotFound", `the BackendTLSPolicy of Service "${name}" is invalid: see its status`);
   const { appProtocol = "" } = found.port;
   const isHttp = referrer.kind === "HTTPRoute" || referrer.kind === "GRPCRoute";
   const protocol = (isHttp ? protocols.get(appProtocol) : undefined) ?? referrer.protocol;
   return {
-    key: `${inNamespace}/${name}:${port}`,
+    key: `${serviceNamespace}/${name}:${port}`,
     weight,
     endpoints: found.target.endpoints,
     ...(tls === undefined
@@ -93,7 +99,7 @@ export function backendsOf(
     const { weight = 1, name } = ref;
     const found = backendOf(ref, weight, referrer, objects);
     if (weight === 0) return [];
-    const filters = found === undefined ? [invalidBackend] : filtersOf(ref);
+    const filters = found === undefined ? [invalidBackendFilter] : filtersOf(ref);
     const backend = found ?? {
       key: `${referrer.namespace}/${name}`,
       weight,
@@ -102,5 +108,5 @@ export function backendsOf(
     };
     return [{ ...backend, ...(filters.length === 0 ? {} : { filters }) }];
   });
-  return backends.every(({ filters }) => filters?.[0] === invalidBackend) ? [] : backends;
+  return backends.every(({ filters }) => filters?.[0] === invalidBackendFilter) ? [] : backends;
 }

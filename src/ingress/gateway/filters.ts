@@ -15,7 +15,7 @@ export function filtersOf(
   referrer: ReferringRoute,
   objects: GatewayObjects,
 ): readonly HttpFilter[] | undefined {
-  const found: HttpFilter[] = [];
+  const httpFilters: HttpFilter[] = [];
   for (const filter of filters) {
     const converted = filterOf(filter, referrer, objects);
     if (converted === undefined) {
@@ -24,9 +24,9 @@ export function filtersOf(
       );
       return undefined;
     }
-    found.push(...converted);
+    httpFilters.push(...converted);
   }
-  return found;
+  return httpFilters;
 }
 
 function filterOf(

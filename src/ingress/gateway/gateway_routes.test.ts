@@ -52,7 +52,7 @@ function translate(objects: Partial<GatewayObjects>): GatewayRoutes {
   });
 }
 
-const portOf = ({ listeners }: GatewayRoutes, port: number): HttpListener => {
+const listenerOn = ({ listeners }: GatewayRoutes, port: number): HttpListener => {
   const found = listeners.find((listener) => listener.port === port);
   if (found === undefined) throw new Error(`port ${port} is not open`);
   return found;
@@ -63,7 +63,7 @@ const parentsOf = ({ routes }: GatewayRoutes) =>
   routes.map(({ parents }) => parents.map((parent) => summarise(parent.conditions)));
 
 test("a request is routed through the listener with the most specific matching hostname", () => {
-  const found = translate({
+  const translated = translate({
     gateways: [gatewayOf("edge", { hostname: "*.example.com" }, { hostname: "shop.example.com" })],
     httpRoutes: [
       routeOf("shop", [ruleTo("shop")], { hostnames: ["shop.example.com"], parent: { sectionName: "1" } }),
@@ -74,11 +74,11 @@ test("a request is routed through the listener with the most specific matching h
       }),
     ],
   });
-  const { hosts } = portOf(found, 80);
+  const { hosts } = listenerOn(translated, 80);
   const responses = ["shop", "x", "a.b", "x.y"].map((name) => responseFor(hosts, `${name}.example.com`, "/"));
   expect(responses).toEqual(["shop", "all", "sub", "all"]);
   expect(responseFor(hosts, "other.example", "/")).toBe("404");
-  expect(found.gateways[0]?.listeners.map(({ attachedRoutes }) => attachedRoutes)).toEqual([2, 1]);
+  expect(translated.gateways[0]?.listeners.map(({ attachedRoutes }) => attachedRoutes)).toEqual([2, 1]);
 });
 
 test("rules of several routes are ordered by exact path, path length, method and route age", () => {
@@ -89,7 +89,7 @@ test("rules of several routes are ordered by exact path, path length, method and
     ruleTo("exact", "/", match({ path: { type: "Exact", value: "/a/b/c" } })),
     ruleTo("post", "/", match({ path: { value: "/a" }, method: "POST" })),
   ]);
-  const { hosts } = portOf(translate({ httpRoutes: [younger, older] }), 80);
+  const { hosts } = listenerOn(translate({ httpRoutes: [younger, older] }), 80);
   const table = hosts.find(({ name }) => name === "");
   expect(table?.routes.map(({ backends }) => backends[0]?.key)).toEqual([
     "shop/exact:80",
@@ -101,8 +101,8 @@ test("rules of several routes are ordered by exact path, path length, method and
 });
 
 test("a route's status explains why it is not attached or its backends are not resolved", () => {
-  const elsewhere = ruleTo("far", "/", { backendRefs: [{ name: "far", namespace: "other", port: 80 }] });
-  const found = translate({
+  const crossNamespaceRule = ruleTo("far", "/", { backendRefs: [{ name: "far", namespace: "other", port: 80 }] });
+  const translated = translate({
     gateways: [gatewayOf("edge", { hostname: "shop.example.com" })],
     httpRoutes: [
       routeOf("good", [ruleTo("web")]),
@@ -111,12 +111,12 @@ test("a route's status explains why it is not attached or its backends are not r
       routeOf("host", [ruleTo("web")], { hostnames: ["other.example"] }),
       routeOf("missing", [ruleTo("no-service")]),
       routeOf("kind", [ruleTo("x", "/", { backendRefs: [{ kind: "Pod", name: "x", port: 80 }] })]),
-      routeOf("far", [elsewhere]),
+      routeOf("far", [crossNamespaceRule]),
       routeOf("orphan", [ruleTo("web")], { parent: { name: "other" } }),
     ],
   });
   const resolved = "ResolvedRefs True ResolvedRefs";
-  expect(parentsOf(found)).toEqual([
+  expect(parentsOf(translated)).toEqual([
     [["Accepted True Accepted", resolved]],
     [["Accepted False NoMatchingParent", resolved]],
     [["Accepted False NotAllowedByListeners", resolved]],
@@ -137,8 +137,11 @@ test("a reference to another namespace needs a ReferenceGrant that names the tar
     },
   });
   const backendRefs = ["far", "near"].map((name) => ({ name, namespace: "other", port: 80, weight: 3 }));
-  const found = translate({ grants: [grant], httpRoutes: [routeOf("far", [ruleTo("far", "/", { backendRefs })])] });
-  const [far, near] = routeFor(portOf(found, 80).hosts, "x", "/")?.backends ?? [];
+  const translated = translate({
+    grants: [grant],
+    httpRoutes: [routeOf("far", [ruleTo("far", "/", { backendRefs })])],
+  });
+  const [far, near] = routeFor(listenerOn(translated, 80).hosts, "x", "/")?.backends ?? [];
   expect(far).toMatchObject({ key: "other/far:80", weight: 3, endpoints: [{ address: "pod-of-far" }] });
   expect(near).toMatchObject({ weight: 3, endpoints: [], filters: [{ type: "answer", status: 500 }] });
 });
@@ -160,8 +163,8 @@ test("an invalid listener reports its problem, and the Gateway serves the other 
     { port: 443 },
     { port: 8080, allowedRoutes: { kinds: [{ kind: "TCPRoute" }] } },
   );
-  const found = translate({ gateways: [gateway], secret: secretOf });
-  const reasons = found.gateways[0]?.listeners.map(({ conditions }) =>
+  const translated = translate({ gateways: [gateway], secret: secretOf });
+  const reasons = translated.gateways[0]?.listeners.map(({ conditions }) =>
     conditions.filter(({ type, status }) => type !== "Conflicted" && status === "False").map(({ reason }) => reason),
   );
   expect(reasons).toEqual([
@@ -171,13 +174,13 @@ test("an invalid listener reports its problem, and the Gateway serves the other 
     ["ProtocolConflict", "ProtocolConflict"],
     ["Invalid", "InvalidRouteKinds"],
   ]);
-  expect(summarise(found.gateways[0]?.conditions ?? [])).toEqual([
+  expect(summarise(translated.gateways[0]?.conditions ?? [])).toEqual([
     "Accepted True ListenersNotValid",
     "Programmed True Programmed",
     "ResolvedRefs False ListenersNotResolved",
   ]);
-  expect(found.listeners.map(({ port, tls }) => [port, tls])).toEqual([[443, true]]);
-  expect(found.certificates.map(({ hosts }) => hosts)).toEqual([["tls.example.com"]]);
+  expect(translated.listeners.map(({ port, tls }) => [port, tls])).toEqual([[443, true]]);
+  expect(translated.certificates.map(({ hosts }) => hosts)).toEqual([["tls.example.com"]]);
 });
 
 test("gRPC calls are matched by service and method, and forwarded over HTTP/2", () => {
@@ -193,7 +196,10 @@ test("gRPC calls are matched by service and method, and forwarded over HTTP/2", 
       rule({ method: "D" }, "any"),
     ],
   };
-  const { hosts } = portOf(translate({ grpcRoutes: [stored<GRPCRoute>({ metadata: { name: "calls" }, spec })] }), 80);
+  const { hosts } = listenerOn(
+    translate({ grpcRoutes: [stored<GRPCRoute>({ metadata: { name: "calls" }, spec })] }),
+    80,
+  );
   expect(["/a.B/C", "/a.B/X", "/x.Y/D", "/x.Y/Z"].map((path) => responseFor(hosts, "x", path))).toEqual([
     "one",
     "service",
@@ -205,8 +211,8 @@ test("gRPC calls are matched by service and method, and forwarded over HTTP/2", 
 
 test("a route's status reports an unsupported regular expression", () => {
   const matches = [{ path: { type: "RegularExpression", value: "/(?>a)" } }];
-  const found = translate({ httpRoutes: [routeOf("web", [ruleTo("web", "/", { matches })])] });
-  expect(found.routes[0]?.parents[0]?.conditions[0]).toMatchObject({
+  const translated = translate({ httpRoutes: [routeOf("web", [ruleTo("web", "/", { matches })])] });
+  expect(translated.routes[0]?.parents[0]?.conditions[0]).toMatchObject({
     status: "False",
     reason: "UnsupportedValue",
     message: expect.stringContaining("/(?>a)"),
@@ -215,6 +221,6 @@ test("a route's status reports an unsupported regular expression", () => {
 
 test("a backend with an unsupported filter responds with 500 instead of being served without it", () => {
   const backendRefs = [{ name: "web", port: 80, filters: [{ type: "ExtensionRef" }] }];
-  const found = translate({ httpRoutes: [routeOf("web", [ruleTo("web", "/", { backendRefs })])] });
-  expect(routeFor(portOf(found, 80).hosts, "x", "/")?.backends[0]?.filters).toMatchObject([{ status: 500 }]);
+  const translated = translate({ httpRoutes: [routeOf("web", [ruleTo("web", "/", { backendRefs })])] });
+  expect(routeFor(listenerOn(translated, 80).hosts, "x", "/")?.backends[0]?.filters).toMatchObject([{ status: 500 }]);
 });

@@ -7,7 +7,7 @@ import { gatewayClaims } from "../owners/host_claims.ts";
 import { HostOwners } from "../owners/host_owners.ts";
 import { sourceOf } from "../owners/namespace_limits.ts";
 import type { OfferedCertificate } from "../owners/owned_certificates.ts";
-import { attachments, type ServedGateway, servedGateways } from "./attachment.ts";
+import { attachRoutes, type ServedGateway, servedGateways } from "./attachment.ts";
 import type { PolicyReport } from "./backend_tls.ts";
 import {
   type GatewayCondition,
@@ -69,31 +69,31 @@ export function gatewayRoutes(
   ingressHosts: readonly string[] = [],
 ): GatewayRoutes {
   const { classes, gateways, listeners } = servedGateways(objects, owners);
-  const client = clientCertificatesOf(gateways, objects);
-  const placements = new Placements(objects, owners, client.ids);
-  const routes = attachments(objects, listeners).map((route) => placements.add(route));
-  const programmed = gateways.flatMap((served) => served.listeners).filter(({ isProgrammed }) => isProgrammed);
-  const { open, rejected } = portsOf(programmed);
+  const clientCertificates = clientCertificatesOf(gateways, objects);
+  const placements = new Placements(objects, owners, clientCertificates.ids);
+  const routes = attachRoutes(objects, listeners).map((route) => placements.add(route));
+  const programmedListeners = gateways.flatMap((served) => served.listeners).filter(({ isProgrammed }) => isProgrammed);
+  const { open, rejected } = groupByPort(programmedListeners);
   return {
     listeners: [...open].map(([port, live]) =>
       proxyListener(port, live, placements, port === 443 ? ingressHosts : [], owners),
     ),
-    forwardedPorts: programmed
+    forwardedPorts: programmedListeners
       .filter(({ nodePort }) => nodePort === undefined)
       .map((listener) => forwardedPort(listener, placements)),
     certificates: certificatesOf([...open.values()].flat()),
-    clientCertificates: client.certificates,
+    clientCertificates: clientCertificates.certificates,
     classes,
     gateways: gateways.map((served) =>
       gatewayReport(served, {
         attachedRoutes: (listener) => placements.attachedRoutes(listener),
         portProblem: (listener) => rejected.get(listener) ?? portProblem(listener, objects),
-        clientCertificateProblem: client.problems.get(served.gateway),
+        clientCertificateProblem: clientCertificates.problems.get(served.gateway),
       }),
     ),
     routes,
     policies: placements.policies.reports(),
-    parents: [...new Map(programmed.map((listener) => [listener.parent, parentKind(listener)]))].map(
+    parents: [...new Map(programmedListeners.map((listener) => [listener.parent, parentKind(listener)]))].map(
       ([parent, kind]) => ({ kind, parent }),
     ),
     streamSources: new Map(placements.streams.map(({ backends, source }) => [backends, source])),
@@ -107,33 +107,38 @@ function portProblem(listener: LiveListener, objects: GatewayObjects): PortProbl
   const problem = objects.portProblem?.(listener);
   if (problem !== undefined && problem.state !== "partial") return problem;
   const { clientValidation, parent, gateway, spec } = listener;
-  const unverified = clientValidation && outdatedNodesMessage(objects, "does not verify client certificates");
-  if (unverified !== undefined) return { state: "pending", message: unverified };
+  const cannotVerifyMessage = clientValidation && outdatedNodesMessage(objects, "does not verify client certificates");
+  if (cannotVerifyMessage !== undefined) return { state: "pending", message: cannotVerifyMessage };
   const needsNewerRelease = parent !== gateway || !spec.protocol.startsWith("HTTP");
-  const unserved = needsNewerRelease ? outdatedNodesMessage(objects, "does not serve this listener") : undefined;
-  if (unserved === undefined) return problem;
-  return { state: "partial", message: problem === undefined ? unserved : `${problem.message}; ${unserved}` };
+  const cannotServeMessage = needsNewerRelease
+    ? outdatedNodesMessage(objects, "does not serve this listener")
+    : undefined;
+  if (cannotServeMessage === undefined) return problem;
+  return {
+    state: "partial",
+    message: problem === undefined ? cannotServeMessage : `${problem.message}; ${cannotServeMessage}`,
+  };
 }
 
 function proxyListener(
   port: number,
-  live: readonly LiveListener[],
+  listeners: readonly LiveListener[],
   placements: Placements,
   ingressHosts: readonly string[],
   owners: HostOwners,
 ): HttpListener {
-  const onPort = new Set(live);
-  const routes = placements.routes.filter(({ listener }) => onPort.has(listener));
-  const streams = placements.streams.filter(({ listener }) => onPort.has(listener));
-  const { port: publicPort = port, protocol = "HTTP" } = live[0]?.spec ?? {};
-  const hasTlsRoutes = live.some(({ spec }) => spec.protocol === "TLS");
+  const listenersOnPort = new Set(listeners);
+  const routes = placements.routes.filter(({ listener }) => listenersOnPort.has(listener));
+  const streams = placements.streams.filter(({ listener }) => listenersOnPort.has(listener));
+  const { port: publicPort = port, protocol = "HTTP" } = listeners[0]?.spec ?? {};
+  const hasTlsRoutes = listeners.some(({ spec }) => spec.protocol === "TLS");
   return {
     port,
     ...(publicPort === port ? {} : { publicPort }),
     tls: protocol !== "HTTP",
-    hosts: gatewayHosts(live, routes, owners),
+    hosts: gatewayHosts(listeners, routes, owners),
     ...(hasTlsRoutes && {
-      tlsRoutes: tlsRoutesOf(live, streams, [...ingressHosts, ...routes.map(({ host }) => host)], owners),
+      tlsRoutes: tlsRoutesOf(listeners, streams, [...ingressHosts, ...routes.map(({ host }) => host)], owners),
     }),
   };
 }
@@ -158,20 +163,20 @@ function forwardedPort(listener: LiveListener, { streams }: Placements): Forward
  * 443 are always HTTP and HTTPS, and any other port has the protocol of its oldest Gateway. Listeners with a different
  * protocol are rejected.
  */
-function portsOf(listeners: readonly LiveListener[]) {
+function groupByPort(listeners: readonly LiveListener[]) {
   const open = new Map<number, LiveListener[]>();
   const rejected = new Map<LiveListener, PortProblem>();
   for (const listener of listeners) {
     const { nodePort: port, spec } = listener;
     if (port === undefined || listener.awaitsService) continue;
     const [first] = open.get(port) ?? [];
-    const portsProtocol = { 80: "HTTP", 443: "HTTPS" }[port] ?? first?.spec.protocol ?? spec.protocol;
-    if (portProtocol(portsProtocol) === portProtocol(spec.protocol))
+    const establishedProtocol = { 80: "HTTP", 443: "HTTPS" }[port] ?? first?.spec.protocol ?? spec.protocol;
+    if (portProtocol(establishedProtocol) === portProtocol(spec.protocol))
       open.set(port, [...(open.get(port) ?? []), listener]);
     else
       rejected.set(listener, {
         state: "unavailable",
-        message: `port ${port} on the nodes is already used for ${portsProtocol}`,
+        message: `port ${port} on the nodes is already used for ${establishedProtocol}`,
       });
   }
   return { open, rejected };

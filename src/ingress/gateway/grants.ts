@@ -7,12 +7,12 @@ export interface Referrer {
   readonly namespace: string;
 }
 
-export interface Referred extends Referrer {
+export interface ReferenceTarget extends Referrer {
   readonly name: string;
 }
 
 /** Whether the target's namespace allows the reference. References within one namespace are always allowed. */
-export function isGranted(grants: readonly Observed<ReferenceGrant>[], from: Referrer, to: Referred): boolean {
+export function isGranted(grants: readonly Observed<ReferenceGrant>[], from: Referrer, to: ReferenceTarget): boolean {
   if (from.namespace === to.namespace) return true;
   return grants.some(
     ({ metadata, spec }) =>

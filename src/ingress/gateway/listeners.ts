@@ -70,20 +70,24 @@ export function listenersOf(
 ): LiveListener[] {
   const nodePortOf = nodePortsOf(gateway, objects);
   const acceptedByPort = new Map<string, LiveListener[]>();
-  const declared = [gateway, ...sets].flatMap((parent) => parent.spec.listeners.map((spec) => ({ parent, spec })));
-  return declared.map(({ parent, spec }) => {
+  const declaredListeners = [gateway, ...sets].flatMap((parent) =>
+    parent.spec.listeners.map((spec) => ({ parent, spec })),
+  );
+  return declaredListeners.map(({ parent, spec }) => {
     const { namespace = "", uid } = parent.metadata;
     const { protocol, port } = spec;
     const id = `${uid}/${spec.name}`;
     const hostname = (spec.hostname ?? "").toLowerCase();
     const transport = protocol === "UDP" ? "UDP" : "TCP";
-    const earlier = acceptedByPort.get(`${port}/${transport}`) ?? [];
-    const unsupported = unsupportedSetting(spec);
+    const earlierListeners = acceptedByPort.get(`${port}/${transport}`) ?? [];
+    const unsupportedProblem = unsupportedSetting(spec);
     const ownershipConflict =
       owners?.allows(namespace, hostname, id) === false
         ? falseCondition("Accepted", "HostnameConflict", owners.rejectionMessage(namespace, hostname))
         : undefined;
-    const conflict = unsupported ? undefined : (conflictWith(earlier, protocol, hostname) ?? ownershipConflict);
+    const conflict = unsupportedProblem
+      ? undefined
+      : (conflictWith(earlierListeners, protocol, hostname) ?? ownershipConflict);
     const { kinds, problem: kindsProblem } = supportedKinds(spec);
     const isPassthrough = protocol === "TLS" && spec.tls?.mode === "Passthrough";
     const { certificates, problem: tlsProblem } =
@@ -91,10 +95,10 @@ export function listenersOf(
         ? certificatesOf({ kind: parent === gateway ? "Gateway" : "ListenerSet", namespace }, spec, objects)
         : { certificates: [], problem: undefined };
     const { filter, problem: caProblem } = clientValidationOf(gateway, spec, objects);
-    const noCa =
+    const noCaProblem =
       filter?.ca === "" ? falseCondition("Accepted", "NoValidCACertificate", caProblem?.message ?? "") : undefined;
     const referenceProblem = kindsProblem ?? tlsProblem ?? caProblem;
-    const rejection = unsupported ?? conflict ?? noCa;
+    const rejection = unsupportedProblem ?? conflict ?? noCaProblem;
     const isProgrammed = rejection === undefined && tlsProblem === undefined && kinds.length > 0;
     const hasOptions = Object.keys(spec.tls?.options ?? {}).length > 0;
     const listener: LiveListener = {
@@ -113,7 +117,7 @@ export function listenersOf(
       clientValidation: filter,
       // Ignore a missing CA here. Hostname ownership depends on `isAccepted`, and is computed without reading the
       // ConfigMaps that hold the CAs.
-      isAccepted: (unsupported ?? conflict) === undefined,
+      isAccepted: (unsupportedProblem ?? conflict) === undefined,
       isProgrammed,
       conditions: [
         rejection ??
@@ -130,7 +134,7 @@ export function listenersOf(
           : trueCondition("Conflicted", conflict.reason, conflict.message),
       ],
     };
-    if (listener.isAccepted) acceptedByPort.set(`${port}/${transport}`, [...earlier, listener]);
+    if (listener.isAccepted) acceptedByPort.set(`${port}/${transport}`, [...earlierListeners, listener]);
     return listener;
   });
 }
@@ -168,14 +172,14 @@ function supportedKinds({ protocol, allowedRoutes }: Spec): {
   readonly problem: GatewayCondition | undefined;
 } {
   const known = routeKinds.get(protocol) ?? [];
-  const requested = allowedRoutes?.kinds ?? [];
-  if (requested.length === 0 || known.length === 0)
+  const requestedKinds = allowedRoutes?.kinds ?? [];
+  if (requestedKinds.length === 0 || known.length === 0)
     return { kinds: known.map((kind) => ({ group: gatewayGroup, kind })), problem: undefined };
   const isKnown = ({ group = gatewayGroup, kind }: RouteKind) => group === gatewayGroup && known.includes(kind);
-  const unsupportedKinds = requested.filter((item) => !isKnown(item)).map(({ kind }) => kind);
+  const unsupportedKinds = requestedKinds.filter((item) => !isKnown(item)).map(({ kind }) => kind);
   const message = `${unsupportedKinds.join(", ")}: protocol ${protocol} supports only ${known.join(" and ")}`;
   return {
-    kinds: requested.filter(isKnown).map(({ kind }) => ({ group: gatewayGroup, kind })),
+    kinds: requestedKinds.filter(isKnown).map(({ kind }) => ({ group: gatewayGroup, kind })),
     problem: unsupportedKinds.length === 0 ? undefined : falseCondition("ResolvedRefs", "InvalidRouteKinds", message),
   };
 }
@@ -188,9 +192,9 @@ function certificatesOf(
   const reason = "InvalidCertificateRef";
   const invalid = (message: string) => ({ certificates: [], problem: falseCondition("ResolvedRefs", reason, message) });
   if (tls?.mode === "Passthrough") return invalid("tls.mode Passthrough needs the protocol TLS");
-  const found = (tls?.certificateRefs ?? []).map((ref) => resolveCertificate(from, ref, reason, objects));
-  if (found.length === 0) return invalid("tls.certificateRefs names no Secret");
-  return { certificates: found.filter((item) => "key" in item), problem: found.find((item) => "reason" in item) };
+  const results = (tls?.certificateRefs ?? []).map((ref) => resolveCertificate(from, ref, reason, objects));
+  if (results.length === 0) return invalid("tls.certificateRefs names no Secret");
+  return { certificates: results.filter((item) => "key" in item), problem: results.find((item) => "reason" in item) };
 }
 
 /**

@@ -28,11 +28,11 @@ export class ObservedGateways {
   readonly #namespaces: Informer<Namespace>;
   readonly synced: Promise<unknown>;
 
-  constructor(informers: Informers, changed: () => void) {
+  constructor(informers: Informers, onChange: () => void) {
     const synced: Promise<void>[] = [];
     const watch = <T extends KubeObject>(kind: Kind<T>): Informer<T> => {
       const informer = informers.of(kind);
-      onSpecChange(informer, changed);
+      onSpecChange(informer, onChange);
       synced.push(informer.synced);
       return informer;
     };
@@ -52,7 +52,7 @@ export class ObservedGateways {
     // Listeners may choose namespaces by their labels.
     this.#namespaces.on({
       update: ({ metadata }, { metadata: old }) =>
-        JSON.stringify(metadata.labels) !== JSON.stringify(old.labels) && changed(),
+        JSON.stringify(metadata.labels) !== JSON.stringify(old.labels) && onChange(),
     });
     this.synced = Promise.all([...synced, this.#namespaces.synced]);
   }

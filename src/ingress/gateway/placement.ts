@@ -43,7 +43,7 @@ export class Placements {
   readonly routes: ListenerRoute[] = [];
   readonly streams: ListenerStream[] = [];
   readonly policies: BackendTlsPolicies;
-  readonly #attached = new Map<LiveListener, Set<string>>();
+  readonly #routesByListener = new Map<LiveListener, Set<string>>();
   /** The hosts of the HTTP routes, as "NODE-PORT HOST". */
   readonly #httpHosts = new Set<string>();
   /** The UID of the TLS, TCP or UDP route that gets the traffic, keyed by "LISTENER DECLARED-HOST". */
@@ -61,7 +61,7 @@ export class Placements {
   }
 
   attachedRoutes(listener: LiveListener): number {
-    return this.#attached.get(listener)?.size ?? 0;
+    return this.#routesByListener.get(listener)?.size ?? 0;
   }
 
   add(attached: AttachedRoute): RouteReport {
@@ -75,7 +75,7 @@ export class Placements {
 
   #place(attached: AttachedRoute, { listeners, accepted }: Parent): GatewayCondition[] {
     const { namespace = "", uid } = attached.route.metadata;
-    const declared = (attached.route.spec.hostnames ?? []).map((host) => host.toLowerCase()).sort(bySpecificity);
+    const declaredHosts = (attached.route.spec.hostnames ?? []).map((host) => host.toLowerCase()).sort(bySpecificity);
     const problems = listeners.length === 0 ? [...this.#parseRules(attached).problems] : [];
     let rejection: { readonly reason: string; readonly message: string } | undefined;
     let [isPlaced, isShadowed] = [false, false];
@@ -83,11 +83,11 @@ export class Placements {
       const parsedRules = this.#parseRules(attached, listener);
       problems.push(...parsedRules.problems);
       for (const host of hosts) {
-        const rejected = this.#rejection(attached, listener, host);
-        rejection ??= rejected;
-        if (rejected !== undefined) continue;
+        const hostRejection = this.#hostRejection(attached, listener, host);
+        rejection ??= hostRejection;
+        if (hostRejection !== undefined) continue;
         const routes = parsedRules.routes.filter((route) => {
-          const conflictingClaim = host === "" ? this.#foreignPath(namespace, listener, route) : undefined;
+          const conflictingClaim = host === "" ? this.#conflictingPathClaim(namespace, listener, route) : undefined;
           if (conflictingClaim === undefined) return true;
           rejection ??= {
             reason: hostTakenReason,
@@ -96,11 +96,11 @@ export class Placements {
           return false;
         });
         if (routes.length === 0 && parsedRules.routes.length > 0) continue;
-        const placement = { listener, host, declaredHost: declared.find((name) => coversHost(name, host)) ?? "" };
+        const placement = { listener, host, declaredHost: declaredHosts.find((name) => coversHost(name, host)) ?? "" };
         isPlaced = true;
-        this.#attached.set(
+        this.#routesByListener.set(
           listener,
-          (this.#attached.get(listener) ?? new Set<string>()).add(`${attached.kind} ${uid}`),
+          (this.#routesByListener.get(listener) ?? new Set<string>()).add(`${attached.kind} ${uid}`),
         );
         for (const route of routes) this.routes.push({ ...placement, route });
         if (attached.kind === "HTTPRoute" || attached.kind === "GRPCRoute") {
@@ -120,11 +120,11 @@ export class Placements {
     }
     const findProblem = (type: string, status: string) =>
       problems.find((problem) => problem.type === type && problem.status === status);
-    const rejected =
+    const rejectionCondition =
       rejection && (isPlaced ? trueCondition : falseCondition)("Accepted", rejection.reason, rejection.message);
     const verdict =
       accepted.status === "True"
-        ? (findProblem("Accepted", "False") ?? rejected ?? findProblem("Accepted", "True"))
+        ? (findProblem("Accepted", "False") ?? rejectionCondition ?? findProblem("Accepted", "True"))
         : undefined;
     return [
       withRemark(verdict ?? accepted, isShadowed ? "an older route on the same listener gets the traffic" : undefined),
@@ -136,18 +136,22 @@ export class Placements {
    * Checks whether a rule without a host would capture requests for a path that another namespace owns. If so, returns
    * the claim that identifies that path (see owners/hostless_paths.ts).
    */
-  #foreignPath(namespace: string, { gateway, nodePort: port }: LiveListener, { path }: HttpRoute): string | undefined {
+  #conflictingPathClaim(
+    namespace: string,
+    { gateway, nodePort: port }: LiveListener,
+    { path }: HttpRoute,
+  ): string | undefined {
     // With an address pool, each Gateway has a dedicated address, so its paths cannot conflict with another Gateway's.
     if (this.#objects.hasAddressPool || port === undefined) return undefined;
     if (path.type !== "regex" && isChallengePath(path.value)) return undefined;
     const claim = pathClaim(path.value, port);
     const { uid } = gateway.metadata;
     if (!this.#owners.allows(namespace, claim, uid)) return claim;
-    const isBroad = path.type === "regex" && !staysInSegment(path.value);
-    return isBroad ? this.#owners.foreignPath(namespace, port, uid) : undefined;
+    const spansSegments = path.type === "regex" && !staysInSegment(path.value);
+    return spansSegments ? this.#owners.foreignPath(namespace, port, uid) : undefined;
   }
 
-  #rejection({ kind, route }: AttachedRoute, { id, nodePort }: LiveListener, host: string) {
+  #hostRejection({ kind, route }: AttachedRoute, { id, nodePort }: LiveListener, host: string) {
     const { namespace = "" } = route.metadata;
     if (!this.#owners.allows(namespace, host, id))
       return { reason: hostTakenReason, message: this.#owners.rejectionMessage(namespace, host) };

@@ -33,16 +33,16 @@ export const bySpecificity = (a: string, b: string) => breadthRank(a) - breadthR
  * the host.
  */
 function bestListeners(listeners: readonly LiveListener[], name: string, owners: HostOwners): Set<LiveListener> {
-  const bestOf = new Map<string, LiveListener>();
+  const bestByGateway = new Map<string, LiveListener>();
   for (const listener of listeners) {
     const { uid } = listener.gateway.metadata;
-    const best = bestOf.get(uid);
+    const best = bestByGateway.get(uid);
     if (!coversHost(listener.hostname, name)) continue;
     const { namespace = "" } = listener.parent.metadata;
     if (namespace !== listener.gateway.metadata.namespace && !owners.reaches(namespace, name, listener.id)) continue;
-    if (best === undefined || bySpecificity(listener.hostname, best.hostname) < 0) bestOf.set(uid, listener);
+    if (best === undefined || bySpecificity(listener.hostname, best.hostname) < 0) bestByGateway.set(uid, listener);
   }
-  return new Set(bestOf.values());
+  return new Set(bestByGateway.values());
 }
 
 /**
@@ -52,34 +52,34 @@ function bestListeners(listeners: readonly LiveListener[], name: string, owners:
  */
 export function gatewayHosts(
   listeners: readonly LiveListener[],
-  placed: readonly ListenerRoute[],
+  placements: readonly ListenerRoute[],
   owners: HostOwners,
 ): HttpHost[] {
   const httpListeners = listeners.filter(({ spec }) => spec.protocol !== "TLS");
   if (httpListeners.length === 0) return [];
-  const names = new Set([...httpListeners.map(({ hostname }) => hostname), ...placed.map(({ host }) => host)]);
-  const isBroad = ({ host }: ListenerRoute) => breadthRank(host) > 0;
-  const broad = placed.filter(isBroad);
-  const exact = Map.groupBy(
-    placed.filter((placement) => !isBroad(placement)),
+  const names = new Set([...httpListeners.map(({ hostname }) => hostname), ...placements.map(({ host }) => host)]);
+  const isWildcard = ({ host }: ListenerRoute) => breadthRank(host) > 0;
+  const wildcardRoutes = placements.filter(isWildcard);
+  const exactRoutesByHost = Map.groupBy(
+    placements.filter((placement) => !isWildcard(placement)),
     ({ host }) => host,
   );
   // Also consider owned hosts that have no routes on this port. They get a table of their own if their requests would
   // otherwise fall through to another namespace's wildcard routes.
   return [...new Set([...names, ...owners.hosts()])].sort().flatMap((name) => {
-    const applicable = bestListeners(httpListeners, name, owners);
-    const covering = [...(exact.get(name) ?? []), ...broad].filter(
-      ({ listener, host }) => applicable.has(listener) && coversHost(host, name),
+    const applicableListeners = bestListeners(httpListeners, name, owners);
+    const matchingRoutes = [...(exactRoutesByHost.get(name) ?? []), ...wildcardRoutes].filter(
+      ({ listener, host }) => applicableListeners.has(listener) && coversHost(host, name),
     );
-    const admitted = covering.filter(({ listener, route }) =>
+    const allowedRoutes = matchingRoutes.filter(({ listener, route }) =>
       owners.reaches(namespaceOfRoute(route) ?? "", name, listener.id),
     );
-    if (!names.has(name) && admitted.length === covering.length) return [];
-    admitted.sort((a, b) => byPrecedence(a, b) || compareRoutes(a.route, b.route));
+    if (!names.has(name) && allowedRoutes.length === matchingRoutes.length) return [];
+    allowedRoutes.sort((a, b) => byPrecedence(a, b) || compareRoutes(a.route, b.route));
     return {
       name,
       ...(name.startsWith("*.") ? { wildcardLabels: "many" } : {}),
-      routes: admitted.map(({ route }) => route),
+      routes: allowedRoutes.map(({ route }) => route),
     };
   });
 }
@@ -93,21 +93,21 @@ const byPrecedence = (a: Placement, b: Placement) =>
  */
 export function tlsRoutesOf(
   listeners: readonly LiveListener[],
-  placed: readonly ListenerStream[],
+  placements: readonly ListenerStream[],
   httpsHosts: readonly string[],
   owners: HostOwners,
 ): TlsRoute[] {
-  const byHost = Map.groupBy(placed, ({ host }) => host);
-  const broad = placed.filter(({ host }) => breadthRank(host) > 0);
+  const byHost = Map.groupBy(placements, ({ host }) => host);
+  const wildcardRoutes = placements.filter(({ host }) => breadthRank(host) > 0);
   const https = new Set(httpsHosts);
-  const others = [...listeners.map(({ hostname }) => hostname), ...https, ...owners.hosts()];
-  const covered = others.filter((name) => broad.some(({ host }) => coversHost(host, name)));
-  return [...new Set([...byHost.keys(), ...covered])].sort().map((name) => {
-    const applicable = bestListeners(listeners, name, owners);
-    const [best] = [...(byHost.get(name) ?? []), ...(https.has(name) ? [] : broad)]
+  const otherHosts = [...listeners.map(({ hostname }) => hostname), ...https, ...owners.hosts()];
+  const hostsUnderWildcards = otherHosts.filter((name) => wildcardRoutes.some(({ host }) => coversHost(host, name)));
+  return [...new Set([...byHost.keys(), ...hostsUnderWildcards])].sort().map((name) => {
+    const applicableListeners = bestListeners(listeners, name, owners);
+    const [best] = [...(byHost.get(name) ?? []), ...(https.has(name) ? [] : wildcardRoutes)]
       .filter(
         ({ listener, host, namespace }) =>
-          applicable.has(listener) && coversHost(host, name) && owners.reaches(namespace, name, listener.id),
+          applicableListeners.has(listener) && coversHost(host, name) && owners.reaches(namespace, name, listener.id),
       )
       .sort(byPrecedence);
     if (best === undefined) return { name, mode: "https", backends: [] };

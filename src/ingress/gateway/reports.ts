@@ -57,7 +57,7 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
   return {
     gateway,
     conditions: [
-      unsupportedSetting(gateway) ?? acceptance(gatewayListeners, allListeners),
+      unsupportedSetting(gateway) ?? acceptedCondition(gatewayListeners, allListeners),
       allListeners.some((item) => isTrue(item, "Programmed"))
         ? trueCondition("Programmed")
         : falseCondition(
@@ -72,7 +72,7 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
       ...(isInsecure
         ? [
             trueCondition(
-              insecureValidation,
+              insecureValidationType,
               "ConfigurationChanged",
               "clients without a valid certificate are admitted",
             ),
@@ -89,7 +89,7 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
  * The type of the condition that warns that clients without a valid certificate are admitted. It is omitted instead of
  * being set to False.
  */
-export const insecureValidation = "InsecureFrontendValidationMode";
+export const insecureValidationType = "InsecureFrontendValidationMode";
 
 const isPending = ({ conditions }: ListenerReport) => conditions.some(({ reason }) => reason === "Pending");
 
@@ -98,37 +98,41 @@ function unsupportedSetting({
 }: Observed<Gateway>): GatewayCondition | undefined {
   if (infrastructure?.parametersRef !== undefined)
     return falseCondition("Accepted", "InvalidParameters", "infrastructure.parametersRef is not supported");
-  const other = addresses.find(({ type = "IPAddress" }) => type !== "IPAddress");
+  const unsupportedAddress = addresses.find(({ type = "IPAddress" }) => type !== "IPAddress");
   return (
-    other &&
-    falseCondition("Accepted", "UnsupportedAddress", `addresses of type ${other.type} are not supported: use IPAddress`)
+    unsupportedAddress &&
+    falseCondition(
+      "Accepted",
+      "UnsupportedAddress",
+      `addresses of type ${unsupportedAddress.type} are not supported: use IPAddress`,
+    )
   );
 }
 
-function acceptance(
+function acceptedCondition(
   gatewayListeners: readonly ListenerReport[],
   allListeners: readonly ListenerReport[],
 ): GatewayCondition {
   const rejected = gatewayListeners.filter((item) => !isTrue(item, "Accepted")).map(({ name }) => name);
   if (rejected.length === 0) return trueCondition("Accepted");
-  const verdict = allListeners.some((item) => isTrue(item, "Accepted")) ? trueCondition : falseCondition;
-  return verdict("Accepted", "ListenersNotValid", `not accepted: ${rejected.join(", ")}`);
+  const buildCondition = allListeners.some((item) => isTrue(item, "Accepted")) ? trueCondition : falseCondition;
+  return buildCondition("Accepted", "ListenersNotValid", `not accepted: ${rejected.join(", ")}`);
 }
 
 function setReport(set: Observed<ListenerSet>, listeners: readonly ListenerReport[]): GatewayReport["sets"][number] {
-  const rejected = (reason: string, message: string) => ({
+  const rejectedReport = (reason: string, message: string) => ({
     set,
     listeners,
     conditions: [falseCondition("Accepted", reason, message), falseCondition("Programmed", reason, message)],
   });
   if (listeners.length === 0)
-    return rejected("NotAllowed", "the Gateway's allowedListeners does not admit this namespace");
+    return rejectedReport("NotAllowed", "the Gateway's allowedListeners does not admit this namespace");
   const isServed = listeners.some((item) => isTrue(item, "Programmed"));
-  if (!isServed && !listeners.some(isPending)) return rejected("ListenersNotValid", "no listener can be served");
+  if (!isServed && !listeners.some(isPending)) return rejectedReport("ListenersNotValid", "no listener can be served");
   const programmed = isServed
     ? trueCondition("Programmed")
     : falseCondition("Programmed", "Pending", "no listener has its port yet");
-  return { set, listeners, conditions: [acceptance(listeners, listeners), programmed] };
+  return { set, listeners, conditions: [acceptedCondition(listeners, listeners), programmed] };
 }
 
 function listenerReport(listener: LiveListener, sources: ReportSources): ListenerReport {

@@ -86,19 +86,19 @@ const tlsTable = ({ listeners }: GatewayRoutes) =>
   );
 
 test("the oldest TCPRoute gets a listener's traffic, and a UDPRoute needs a UDP port of its Service", () => {
-  const found = translate({
+  const result = translate({
     gateways: [gatewayOf("shop", [{ port: 53, protocol: "TCP" }, { port: 53, protocol: "UDP" }, { port: 53 }])],
     tcpRoutes: [routeOf("shop", "older"), routeOf("shop", "newer")].reverse(),
     udpRoutes: [routeOf("shop", "web")],
   });
-  expect(found.forwardedPorts).toMatchObject([
+  expect(result.forwardedPorts).toMatchObject([
     { protocol: "TCP", backends: [{ endpoints: [{ address: "pod-of-older" }] }] },
     { protocol: "UDP", backends: [{ endpoints: [] }] },
   ]);
-  expect(found.listeners).toEqual([]);
-  expect(routeFailures(found)).toEqual(["", "", "BackendNotFound"]);
-  expect(found.routes[1]?.parents[0]?.conditions[0]?.message).toContain("an older route");
-  expect(found.gateways[0]?.listeners.map(failures)).toEqual(["", "", "ProtocolConflict,ProtocolConflict"]);
+  expect(result.listeners).toEqual([]);
+  expect(routeFailures(result)).toEqual(["", "", "BackendNotFound"]);
+  expect(result.routes[1]?.parents[0]?.conditions[0]?.message).toContain("an older route");
+  expect(result.gateways[0]?.listeners.map(failures)).toEqual(["", "", "ProtocolConflict,ProtocolConflict"]);
 });
 
 test.each(["TCPRoute", "TLSRoute", "HTTPRoute"])(
@@ -113,16 +113,16 @@ test.each(["TCPRoute", "TLSRoute", "HTTPRoute"])(
     });
     const route = () => [routeOf("shop", { namespace: "bank", name: "db", port: 80 }, ["db.test"])];
     const gateways = [gatewayOf("shop", [passthrough, { port: 5432, protocol: "TCP" }])];
-    const found = translate({ gateways, grants: [grant], tlsRoutes: route(), tcpRoutes: route() });
+    const result = translate({ gateways, grants: [grant], tlsRoutes: route(), tcpRoutes: route() });
     const isGranted = [kind === "TLSRoute", kind === "TCPRoute"];
-    expect(routeFailures(found)).toEqual(isGranted.map((is) => (is ? "" : "RefNotPermitted")));
-    const backends = [found.listeners[0]?.tlsRoutes?.[0]?.backends[0], found.forwardedPorts[0]?.backends[0]];
+    expect(routeFailures(result)).toEqual(isGranted.map((granted) => (granted ? "" : "RefNotPermitted")));
+    const backends = [result.listeners[0]?.tlsRoutes?.[0]?.backends[0], result.forwardedPorts[0]?.backends[0]];
     expect(backends.map((item) => item?.endpoints.length === 1)).toEqual(isGranted);
   },
 );
 
 test("a TLSRoute cannot capture another namespace's host or an HTTPS host, even with a wildcard", () => {
-  const found = translate(
+  const result = translate(
     {
       gateways: [
         gatewayOf("bank", [{ ...https, hostname: "bank.com" }, { hostname: "plain.com" }]),
@@ -138,20 +138,20 @@ test("a TLSRoute cannot capture another namespace's host or an HTTPS host, even 
     },
     ["shop.com"],
   );
-  expect(tlsTable(found)).toEqual({
+  expect(tlsTable(result)).toEqual({
     "*.com": "shop/b:80",
     "bank.com": "https",
     "plain.com": "https",
     "shop.com": "https",
   });
-  expect(routeFailures(found).map(Boolean)).toEqual([false, true, false, true]);
+  expect(routeFailures(result).map(Boolean)).toEqual([false, true, false, true]);
 });
 
 test("a ListenerSet must be allowed by the Gateway, and cannot take a port or host that is in use", () => {
   const allowedListeners = { namespaces: { from: "Selector", selector: { matchLabels: { name: "team" } } } };
-  const owned = gatewayOf("bank", [{ hostname: "bank.test" }]);
-  const found = translate({
-    gateways: [owned, gatewayOf("shop", [{ hostname: "shop.test" }], { allowedListeners })],
+  const bankGateway = gatewayOf("bank", [{ hostname: "bank.test" }]);
+  const result = translate({
+    gateways: [bankGateway, gatewayOf("shop", [{ hostname: "shop.test" }], { allowedListeners })],
     listenerSets: [
       setOf("team", [
         { hostname: "team.test" },
@@ -163,7 +163,7 @@ test("a ListenerSet must be allowed by the Gateway, and cannot take a port or ho
     ],
     httpRoutes: ["team", "stranger"].map((name) => routeOf(name, name, [], { kind: "ListenerSet", name: "set" })),
   });
-  const [team, stranger] = found.gateways[1]?.sets ?? [];
+  const [team, stranger] = result.gateways[1]?.sets ?? [];
   expect(team?.listeners.map((item) => failures(item).split(",")[0])).toEqual([
     "",
     "HostnameConflict",
@@ -171,9 +171,9 @@ test("a ListenerSet must be allowed by the Gateway, and cannot take a port or ho
     "ProtocolConflict",
   ]);
   expect(stranger && failures(stranger)).toBe("NotAllowed,NotAllowed");
-  expect(found.listeners.map(({ port }) => port)).toEqual([80]);
+  expect(result.listeners.map(({ port }) => port)).toEqual([80]);
   const responses = ["team", "shop", "bank", "stranger"].map((name) =>
-    responseFor(found.listeners[0]?.hosts ?? [], `${name}.test`, "/"),
+    responseFor(result.listeners[0]?.hosts ?? [], `${name}.test`, "/"),
   );
   expect(responses).toEqual(["team", "404", "404", "404"]);
 });
@@ -187,7 +187,7 @@ test("a valid BackendTLSPolicy enables TLS to its Service, and an invalid policy
         validation: { hostname: "pod.internal", caCertificateRefs: caRef(caName) },
       },
     });
-  const found = translate({
+  const result = translate({
     gateways: [
       gatewayOf("shop", [{}, { port: 5432, protocol: "TCP" }], {
         tls: { backend: { clientCertificateRef: { name: "tls" } } },
@@ -202,14 +202,14 @@ test("a valid BackendTLSPolicy enables TLS to its Service, and an invalid policy
       policyOf("db", "ca"),
     ],
   });
-  const backendsOf = (host: string) => routeFor(found.listeners[0]?.hosts ?? [], host, "/")?.backends;
+  const backendsOf = (host: string) => routeFor(result.listeners[0]?.hosts ?? [], host, "/")?.backends;
   const tls = {
     verify: { name: "pod.internal", ca: expect.stringContaining("CERTIFICATE") },
-    clientCertificate: found.clientCertificates[0]?.id ?? "",
+    clientCertificate: result.clientCertificates[0]?.id ?? "",
   };
   expect(backendsOf("good.test")).toMatchObject([{ protocol: "https", tls }]);
   expect(backendsOf("bad.test")).toEqual([]);
-  expect(found.policies.flatMap(({ ancestors }) => ancestors.map(failures))).toEqual([
+  expect(result.policies.flatMap(({ ancestors }) => ancestors.map(failures))).toEqual([
     "",
     "Conflicted,InvalidCACertificateRef",
     "NoValidCACertificate,InvalidCACertificateRef",
@@ -222,16 +222,16 @@ test("client certificate validation applies to every route of an HTTPS listener 
     default: { validation: { caCertificateRefs: caRef("ca") } },
     perPort: [{ port: 8443, tls: { validation: { caCertificateRefs: caRef("none") } } }],
   };
-  const found = translate({
+  const result = translate({
     gateways: [gatewayOf("shop", [{}, https, { ...https, port: 8443 }], { tls: { frontend } })],
     httpRoutes: [routeOf("shop", "web")],
   });
-  const filters = found.listeners.map(({ port, hosts }) => [port, routeFor(hosts, "x", "/")?.filters?.[0]?.type]);
+  const filters = result.listeners.map(({ port, hosts }) => [port, routeFor(hosts, "x", "/")?.filters?.[0]?.type]);
   expect(filters).toEqual([
     [80, undefined],
     [443, "clientCertificate"],
   ]);
-  expect(found.gateways[0]?.listeners.map(failures)).toEqual([
+  expect(result.gateways[0]?.listeners.map(failures)).toEqual([
     "",
     "",
     "NoValidCACertificate,Invalid,InvalidCACertificateRef",
@@ -239,7 +239,7 @@ test("client certificate validation applies to every route of an HTTPS listener 
 });
 
 test("a ListenerSet's wildcard does not hide the routes of another namespace's host", () => {
-  const found = translate({
+  const result = translate({
     gateways: [gatewayOf("shop", [{}], { allowedListeners: { namespaces: { from: "All" } } })],
     httpRoutes: [
       routeOf("shop", "shop", ["shop.a.test"]),
@@ -247,7 +247,7 @@ test("a ListenerSet's wildcard does not hide the routes of another namespace's h
     ],
     listenerSets: [setOf("team", [{ hostname: "*.test" }])],
   });
-  const responses = ["shop.a.test", "b.test"].map((host) => responseFor(found.listeners[0]?.hosts ?? [], host, "/"));
+  const responses = ["shop.a.test", "b.test"].map((host) => responseFor(result.listeners[0]?.hosts ?? [], host, "/"));
   expect(responses).toEqual(["shop", "team"]);
 });
 
@@ -257,13 +257,13 @@ test("statuses list the nodes that run a release too old for a feature", () => {
     targetRefs: [{ group: "", kind: "Service", name: "web" }],
     validation: { hostname: "pod.internal", caCertificateRefs: caRef("ca") },
   };
-  const found = translate({
+  const result = translate({
     gateways: [gatewayOf("shop", [{}, https, { port: 5432, protocol: "TCP" }], { tls: { frontend } })],
     httpRoutes: [routeOf("shop", "web")],
     backendTlsPolicies: [stored<BackendTLSPolicy>({ metadata: { name: "web" }, spec })],
     outdatedNodes: ["old-node"],
   });
-  const reports = [...(found.gateways[0]?.listeners ?? []), ...(found.policies[0]?.ancestors ?? [])];
+  const reports = [...(result.gateways[0]?.listeners ?? []), ...(result.policies[0]?.ancestors ?? [])];
   expect(reports.map(failures)).toEqual(["", "Pending", "", "Pending"]);
   expect(reports.map((item) => JSON.stringify(item.conditions).includes("old-node"))).toEqual([
     false,
@@ -279,7 +279,7 @@ test.each([true, false])("a Gateway does not get another Gateway's node port (po
   const [shop, team] = [gatewayOf("shop", [{}]), gatewayOf("team", [{ port: 31000 }, { port: 8088 }])];
   const service = stored<Service>({ metadata: { name: "any" }, spec: { ports: [{ port: 80, nodePort: 31000 }] } });
   const cluster = clusterOf([]);
-  const found = translate({
+  const result = translate({
     hasAddressPool,
     gateways: [shop, team],
     httpRoutes: hasAddressPool
@@ -287,7 +287,7 @@ test.each([true, false])("a Gateway does not get another Gateway's node port (po
       : [routeOf("shop", "shop"), routeOf("team", "team")],
     service: (namespace, name) => (name === gatewayServiceName(shop) ? service : cluster.service(namespace, name)),
   });
-  const responses = found.listeners.map(({ port, hosts }) => `${port} ${responseFor(hosts, "x", "/")}`);
+  const responses = result.listeners.map(({ port, hosts }) => `${port} ${responseFor(hosts, "x", "/")}`);
   expect(responses).toEqual(hasAddressPool ? ["31000 shop"] : ["31000 team", "8088 team"]);
 });
 
@@ -308,9 +308,9 @@ test.each([
 ])("retry.attempts %d is applied as %d", (attempts, applied, message) => {
   const rules = [{ retry: { attempts }, backendRefs: [{ name: "web", port: 80 }] }];
   const route = stored<HTTPRoute>({ metadata: { name: "route" }, spec: { parentRefs: [{ name: "edge" }], rules } });
-  const found = translate({ gateways: [gatewayOf("shop", [{}])], httpRoutes: [route] });
-  expect(routeFor(found.listeners[0]?.hosts ?? [], "x", "/")?.retryPolicy?.attempts).toBe(applied);
-  expect(found.routes[0]?.parents[0]?.conditions[0]).toMatchObject({ status: "True", message });
+  const result = translate({ gateways: [gatewayOf("shop", [{}])], httpRoutes: [route] });
+  expect(routeFor(result.listeners[0]?.hosts ?? [], "x", "/")?.retryPolicy?.attempts).toBe(applied);
+  expect(result.routes[0]?.parents[0]?.conditions[0]).toMatchObject({ status: "True", message });
 });
 
 test("Gateways on the same port and host each keep their own client CA", () => {
@@ -327,13 +327,13 @@ test("Gateways on the same port and host each keep their own client CA", () => {
         rules: [{ matches: [{ path: { type: "PathPrefix", value } }], backendRefs: [{ name: "web", port: 80 }] }],
       },
     });
-  const found = translate({
+  const result = translate({
     gateways: [gatewayOf("shop", [https], tlsOf("ca")), gatewayOf("team", [https], tlsOf("other"))],
     httpRoutes: [pathRoute("shop", "/a"), pathRoute("team", "/longer")],
     configMap: (_namespace, ref) => (ref === "ca" ? ca : other),
   });
-  expect(routeFailures(found)).toEqual(["", ""]);
-  const hosts = found.listeners.find((item) => item.port === 443)?.hosts ?? [];
+  expect(routeFailures(result)).toEqual(["", ""]);
+  const hosts = result.listeners.find((item) => item.port === 443)?.hosts ?? [];
   const [shopCa, teamCa] = ["/a", "/longer"].map((path) =>
     routeFor(hosts, "x", path)?.filters?.flatMap((item) => (item.type === "clientCertificate" ? item.ca.trim() : [])),
   );

@@ -34,8 +34,8 @@ export function resolveCertificate(
   const { group = "", kind = "Secret", name, namespace = from.namespace } = ref;
   if (group !== "" || kind !== "Secret")
     return falseCondition("ResolvedRefs", reason, `${kind} "${name}" is not a Secret`);
-  const denied = missingGrant(from, kind, ref, objects);
-  if (denied !== undefined) return denied;
+  const grantProblem = missingGrant(from, kind, ref, objects);
+  if (grantProblem !== undefined) return grantProblem;
   const secret = objects.secret(namespace, name, "certificate");
   const found = secret === undefined ? { problem: "does not exist" } : certificateIn(secret);
   return "problem" in found ? falseCondition("ResolvedRefs", reason, `Secret "${name}" ${found.problem}`) : found;
@@ -59,8 +59,8 @@ export function resolveCas(
         invalidKindReason,
         `${kind} "${name}" is not supported as a CA: use a ConfigMap`,
       );
-    const denied = missingGrant(from, kind, ref, objects);
-    if (denied !== undefined) return denied;
+    const grantProblem = missingGrant(from, kind, ref, objects);
+    if (grantProblem !== undefined) return grantProblem;
     const configMap = objects.configMap?.(namespace, name);
     const problem = configMap === undefined ? "does not exist" : "has no valid PEM certificates in the key ca.crt";
     return (
@@ -75,10 +75,10 @@ export function resolveCas(
 }
 
 /** Caches the parsed CA for each version of a ConfigMap, because routes are recomputed whenever an endpoint changes. */
-const parsed = new WeakMap<Observed<ConfigMap>, string>();
+const caCache = new WeakMap<Observed<ConfigMap>, string>();
 
 function caIn(configMap: Observed<ConfigMap>): string {
-  let ca = parsed.get(configMap);
+  let ca = caCache.get(configMap);
   if (ca !== undefined) return ca;
   try {
     const blocks = pemBlocks(configMap.data?.["ca.crt"] ?? "", "CERTIFICATE");
@@ -86,6 +86,6 @@ function caIn(configMap: Observed<ConfigMap>): string {
   } catch {
     ca = "";
   }
-  parsed.set(configMap, ca);
+  caCache.set(configMap, ca);
   return ca;
 }

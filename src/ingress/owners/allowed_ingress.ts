@@ -20,30 +20,37 @@ export interface AllowedIngress {
 export function allowedIngress(ingress: Observed<Ingress>, owners: HostOwners): AllowedIngress {
   const { namespace = "" } = ingress.metadata;
   const { rules = [] } = ingress.spec;
-  const rejected = (hosts: readonly string[]) =>
+  const rejectedAmong = (hosts: readonly string[]) =>
     new Set(hosts.map((host) => host.toLowerCase()).filter((host) => !owners.allows(namespace, host)));
-  const inRules = rejected(rules.map(({ host = "" }) => host));
-  const inTls = rejected(tlsOf(ingress).flatMap(({ hosts = [], secretName }) => (secretName ? hosts : [])));
+  const rejectedInRules = rejectedAmong(rules.map(({ host = "" }) => host));
+  const rejectedInTls = rejectedAmong(
+    tlsOf(ingress).flatMap(({ hosts = [], secretName }) => (secretName ? hosts : [])),
+  );
   const hasRegexes = Object.keys(ingress.metadata.annotations ?? {}).some((key) =>
     /\/(use-regex|rewrite-target)$/.test(key),
   );
   const isAllowedPath = ({ path = "" }: { readonly path?: string | undefined }) => {
-    const isBroad = hasRegexes && path !== "/" && !staysInSegment(path);
-    const isOwn = isChallengePath(path) || owners.allows(namespace, pathClaim(path));
-    const conflictingClaim = isOwn ? (isBroad ? owners.foreignPath(namespace) : undefined) : pathClaim(path);
-    if (conflictingClaim !== undefined) inRules.add(conflictingClaim);
+    const mayMatchOtherPaths = hasRegexes && path !== "/" && !staysInSegment(path);
+    const mayUsePath = isChallengePath(path) || owners.allows(namespace, pathClaim(path));
+    const conflictingClaim = mayUsePath
+      ? mayMatchOtherPaths
+        ? owners.foreignPath(namespace)
+        : undefined
+      : pathClaim(path);
+    if (conflictingClaim !== undefined) rejectedInRules.add(conflictingClaim);
     return conflictingClaim === undefined;
   };
-  const remaining = rules.flatMap((rule) => {
-    if (rule.host || rule.http === undefined) return inRules.has(rule.host?.toLowerCase() ?? "") ? [] : [rule];
+  const remainingRules = rules.flatMap((rule) => {
+    if (rule.host || rule.http === undefined) return rejectedInRules.has(rule.host?.toLowerCase() ?? "") ? [] : [rule];
     const paths = rule.http.paths.filter(isAllowedPath);
     return paths.length === 0 ? [] : [{ ...rule, http: { paths } }];
   });
-  const reduced = remaining.length === 0 ? undefined : { ...ingress, spec: { ...ingress.spec, rules: remaining } };
+  const filteredIngress =
+    remainingRules.length === 0 ? undefined : { ...ingress, spec: { ...ingress.spec, rules: remainingRules } };
   return {
-    allowed: inRules.size === 0 ? ingress : reduced,
-    rejectedRules: [...inRules],
+    allowed: rejectedInRules.size === 0 ? ingress : filteredIngress,
+    rejectedRules: [...rejectedInRules],
     // Do not report wildcards, because a wildcard certificate is still served for the namespace's own hosts.
-    rejectedCertificates: [...inTls.difference(inRules)].filter((host) => !host.startsWith("*.")),
+    rejectedCertificates: [...rejectedInTls.difference(rejectedInRules)].filter((host) => !host.startsWith("*.")),
   };
 }

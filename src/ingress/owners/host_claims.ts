@@ -7,10 +7,10 @@ import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { IngressClass } from "../../kinds/networking/ingress_class.ts";
 import { Annotations } from "../annotations/reader.ts";
 import { wwwAlias } from "../annotations/redirects.ts";
-import { type AttachedRoute, attachments, servedGateways } from "../gateway/attachment.ts";
+import { type AttachedRoute, attachRoutes, servedGateways } from "../gateway/attachment.ts";
 import type { GatewayObjects } from "../gateway/gateway_objects.ts";
 import { grpcRules, httpRules } from "../gateway/rules.ts";
-import { servedIngresses } from "../ingress_classes.ts";
+import { createServingCheck } from "../ingress_classes.ts";
 import { isChallengePath, tlsOf } from "../managed_tls.ts";
 import { defaultBackendClaim, type HostClaim } from "./host_owners.ts";
 import { pathClaim } from "./hostless_paths.ts";
@@ -23,7 +23,7 @@ interface Claimant {
   readonly annotations?: Readonly<Record<string, string>> | undefined;
 }
 
-function claimsBy({ namespace = "", name, creationTimestamp, annotations }: Claimant) {
+function claimFactoryFor({ namespace = "", name, creationTimestamp, annotations }: Claimant) {
   const sharedWith = annotations?.[shareHostsAnnotation]?.split(/[\s,]+/);
   const since = `${creationTimestamp} ${namespace}/${name}`;
   return (host: string, kind: HostClaim["kind"]): HostClaim => ({ namespace, host, kind, since, sharedWith });
@@ -33,16 +33,16 @@ export function ingressClaims(objects: {
   readonly ingresses: readonly Observed<Ingress>[];
   readonly classes: readonly Observed<IngressClass>[];
 }): HostClaim[] {
-  const servingOf = servedIngresses(objects.classes);
+  const servingOf = createServingCheck(objects.classes);
   const served = objects.ingresses.filter((ingress) => servingOf(ingress) !== undefined);
   const oversized = oversizedIngresses(served);
   return served.flatMap((ingress) => (oversized.has(ingress) ? [] : claimsOfIngress(ingress)));
 }
 
 function claimsOfIngress(ingress: Observed<Ingress>): HostClaim[] {
-  const claim = claimsBy(ingress.metadata);
-  const reserved = consoleHosts(ingress);
-  if (reserved.length > 0) return reserved.map((host) => claim(host, "console"));
+  const claim = claimFactoryFor(ingress.metadata);
+  const reservedHosts = consoleHosts(ingress);
+  if (reservedHosts.length > 0) return reservedHosts.map((host) => claim(host, "console"));
   const { rules = [], defaultBackend } = ingress.spec;
   const annotations = new Annotations(ingress.metadata.annotations ?? {});
   const isCanary = annotations.flag("canary") === true;
@@ -50,8 +50,8 @@ function claimsOfIngress(ingress: Observed<Ingress>): HostClaim[] {
   const claims: HostClaim[] = [];
   for (const rule of rules) {
     const host = (rule.host ?? "").toLowerCase();
-    const isSolver = rule.http?.paths.every(({ path = "" }) => isChallengePath(path)) === true;
-    claims.push(claim(host, isCanary || isSolver ? "secondary" : "route"));
+    const isAcmeSolver = rule.http?.paths.every(({ path = "" }) => isChallengePath(path)) === true;
+    claims.push(claim(host, isCanary || isAcmeSolver ? "secondary" : "route"));
     if (host === "" && !isCanary)
       for (const { path = "" } of rule.http?.paths ?? [])
         if (!isChallengePath(path)) claims.push(claim(pathClaim(path), "route"));
@@ -70,23 +70,23 @@ function claimsOfIngress(ingress: Observed<Ingress>): HostClaim[] {
  * narrower hostname is claimed by the route that specifies it.
  */
 export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices" | "secret">): HostClaim[] {
-  const unresolved = { ...objects, service: () => undefined, slices: () => [], secret: () => undefined };
-  const { listeners } = servedGateways(unresolved);
+  const objectsWithoutBackends = { ...objects, service: () => undefined, slices: () => [], secret: () => undefined };
+  const { listeners } = servedGateways(objectsWithoutBackends);
   const claims: HostClaim[] = [];
   for (const { parent, hostname, id, isAccepted, nodePort } of [...listeners.values()].flat())
     if (isAccepted && nodePort !== undefined)
-      claims.push({ ...claimsBy(parent.metadata)(hostname, "route"), isDeep: true, listener: id });
-  for (const attached of attachments(unresolved, listeners)) {
-    const { kind: routeKind, route, parents } = attached;
+      claims.push({ ...claimFactoryFor(parent.metadata)(hostname, "route"), isDeep: true, listener: id });
+  for (const attachedRoute of attachRoutes(objectsWithoutBackends, listeners)) {
+    const { kind: routeKind, route, parents } = attachedRoute;
     if (routeKind === "TCPRoute" || routeKind === "UDPRoute") continue;
-    const claim = claimsBy(route.metadata);
+    const claim = claimFactoryFor(route.metadata);
     for (const { listener, hosts } of parents.flatMap((parent) => parent.listeners))
       for (const host of hosts) {
         const kind = host === listener.hostname ? "secondary" : "route";
         claims.push({ ...claim(host, kind), isDeep: true, listener: listener.id });
         // Attribute a path to the Gateway instead of to the listener. Otherwise, a redirect to HTTPS on one listener
         // would block routes on the Gateway's other listeners from using the same path.
-        for (const path of host === "" && !objects.hasAddressPool ? pathsOf(attached, unresolved) : [])
+        for (const path of host === "" && !objects.hasAddressPool ? pathsOf(attachedRoute, objectsWithoutBackends) : [])
           claims.push({ ...claim(pathClaim(path, listener.port), "route"), listener: listener.gateway.metadata.uid });
       }
   }

@@ -187,18 +187,18 @@ describe("an older object of another namespace does not change the owner's route
     cluster.secrets.push(...certificates.secrets);
     const annotations = nginxAnnotations({ "from-to-www-redirect": "true", "ssl-redirect": "false" });
     cluster.put("shop", [`${host}/app`], { annotations, ...tls("*.example.com") }).record();
-    const served = () => {
+    const ownerRoutesAndCertificate = () => {
       const { state } = cluster.translate();
       const tables = state.listeners.map(({ hosts }) => hosts.filter((item) => item.name.endsWith(host)));
       const certificateOf = (wanted: string) => state.certificates.find(({ hosts }) => hosts.includes(wanted));
       return [tables, (certificateOf(host) ?? certificateOf("*.example.com"))?.certificate];
     };
-    const before = served();
+    const before = ownerRoutesAndCertificate();
     expect(before[1]).toBe(ownerCertificate);
     attempts[name]?.(cluster);
-    expect(served()).toEqual(before);
+    expect(ownerRoutesAndCertificate()).toEqual(before);
     cluster.record();
-    expect(served()).toEqual(before);
+    expect(ownerRoutesAndCertificate()).toEqual(before);
   });
 });
 
@@ -356,14 +356,14 @@ test("a rejected listener and a rejected route report the owner in their status"
 });
 
 test("the route limit drops a namespace's largest Ingresses without exposing their protected paths", () => {
-  const many = (count: number, text: (at: number) => string) => Array.from({ length: count }, (_, at) => text(at));
+  const generate = (count: number, text: (at: number) => string) => Array.from({ length: count }, (_, at) => text(at));
   const cluster = new Cluster().put("shop", [`${host}/`]).put("thief", ["thief.test/"]);
-  cluster.put("thief", [...many(101, (at) => `h${at}.test/`), ...many(100, (at) => `/p${at}`)], {}, "product");
+  cluster.put("thief", [...generate(101, (at) => `h${at}.test/`), ...generate(100, (at) => `/p${at}`)], {}, "product");
   cluster.expect({ [`${host}/`]: "shop", "thief.test/": "thief", "h1.test/": "404" });
   const annotations = nginxAnnotations({ "whitelist-source-range": "192.0.2.0/24" });
   cluster.put(
     "thief",
-    many(maxRoutes, (at) => `thief.test/admin${at}`),
+    generate(maxRoutes, (at) => `thief.test/admin${at}`),
     { annotations },
     "product",
   );
@@ -409,26 +409,31 @@ test("the events for a rejected HTTP-01 solver and a narrowed wildcard certifica
 });
 
 describe("path ownership for HTTPRoutes without hostnames", () => {
-  const ownGateway = (cluster: Cluster, namespace: string, path: string, port?: number) =>
+  const addGatewayWithRoute = (cluster: Cluster, namespace: string, path: string, port?: number) =>
     cluster.gateway(namespace, undefined, port).route(namespace, namespace, path).record();
 
   test("the first namespace keeps its path, whether it uses an Ingress or an HTTPRoute", () => {
-    const cluster = ownGateway(new Cluster().put("shop", ["/app"]).record(), "thief", "/app/login");
+    const cluster = addGatewayWithRoute(new Cluster().put("shop", ["/app"]).record(), "thief", "/app/login");
     cluster.expect({ "ip/app/login": "shop" });
     expect(cluster.translate().gatewayResult.routes[0]?.parents[0]?.conditions[0]).toMatchObject({ status: "False" });
-    ownGateway(new Cluster(), "shop", "/app").put("thief", ["/app/login"]).expect({ "ip/app/login": "shop" });
+    addGatewayWithRoute(new Cluster(), "shop", "/app").put("thief", ["/app/login"]).expect({ "ip/app/login": "shop" });
   });
 
   test("Gateways compete for a path only if they use the same port", () => {
-    const cluster = ownGateway(ownGateway(new Cluster(), "shop", "/", 8080), "thief", "/login", 8080);
-    ownGateway(cluster, "blog", "/").expect({ "ip/login": "blog" });
+    const cluster = addGatewayWithRoute(addGatewayWithRoute(new Cluster(), "shop", "/", 8080), "thief", "/login", 8080);
+    addGatewayWithRoute(cluster, "blog", "/").expect({ "ip/login": "blog" });
     const hosts = cluster.translate().state.listeners.find(({ port }) => port === 8080)?.hosts ?? [];
     expect(responseFor(hosts, "ip", "/login")).toBe("shop");
   });
 
   test("paths are shared between the routes of one Gateway, and between routes that predate an upgrade", () => {
-    const both = { "ip/": "shop", "ip/blog": "blog" };
-    new Cluster().gateway("infra").route("shop", "infra", "/").record().route("blog", "infra", "/blog").expect(both);
-    new Cluster(true).put("shop", ["/"]).gateway("blog").route("blog", "blog", "/blog").expect(both);
+    const expectedResponses = { "ip/": "shop", "ip/blog": "blog" };
+    new Cluster()
+      .gateway("infra")
+      .route("shop", "infra", "/")
+      .record()
+      .route("blog", "infra", "/blog")
+      .expect(expectedResponses);
+    new Cluster(true).put("shop", ["/"]).gateway("blog").route("blog", "blog", "/blog").expect(expectedResponses);
   });
 });

@@ -72,25 +72,25 @@ const noRoles: RecordedRoles = new Map();
 
 export class HostOwners {
   readonly #byHost = new Map<string, Ownership>();
-  readonly #unused = new Set<string>();
+  readonly #unusedHosts = new Set<string>();
   readonly #claims: ReadonlyMap<string, readonly HostClaim[]>;
 
   /** Computes ownership from the claims and the namespaces' records. The order of the input does not matter. */
   constructor(claims: readonly HostClaim[], namespaces: readonly Observed<Namespace>[]) {
     const rank = ({ kind }: HostClaim) => claimKinds.indexOf(kind);
-    const inOrder = claims.toSorted((a, b) => rank(a) - rank(b) || compareText(a.since, b.since));
-    const owning = inOrder.filter(({ host, kind }) => host !== "" && kind !== "certificate");
-    this.#claims = Map.groupBy(owning, ({ host }) => host);
+    const sortedClaims = claims.toSorted((a, b) => rank(a) - rank(b) || compareText(a.since, b.since));
+    const owningClaims = sortedClaims.filter(({ host, kind }) => host !== "" && kind !== "certificate");
+    this.#claims = Map.groupBy(owningClaims, ({ host }) => host);
     const { byHost, hasMarker } = readRecords(namespaces);
-    const terminating = new Set(
+    const terminatingNamespaces = new Set(
       namespaces.flatMap(({ metadata }) => (metadata.deletionTimestamp ? metadata.name : [])),
     );
     for (const host of new Set([...this.#claims.keys(), ...byHost.keys()]))
-      this.#applyRecords(host, byHost.get(host) ?? noRoles, terminating);
-    for (const { namespace, host, listener } of owning)
+      this.#applyRecords(host, byHost.get(host) ?? noRoles, terminatingNamespaces);
+    for (const { namespace, host, listener } of owningClaims)
       if (!this.#byHost.has(host) && (!hasMarker || this.allows(namespace, host, listener)))
         this.#setOwner(host, namespace);
-    if (!hasMarker) this.#keepSharing(inOrder);
+    if (!hasMarker) this.#keepSharing(sortedClaims);
   }
 
   /** The hosts that have an owner. */
@@ -100,7 +100,7 @@ export class HostOwners {
 
   /** The hosts that have a record but no claim. The leader releases them after `hostReleaseMinutes`. */
   unusedHosts(): ReadonlySet<string> {
-    return this.#unused;
+    return this.#unusedHosts;
   }
 
   /** Finds a host that a certificate for `wildcard` would cover, but that `namespace` must not serve. */
@@ -156,15 +156,15 @@ export class HostOwners {
     const wildcard = this.#byHost.has(host) ? undefined : this.#wildcardOver(host);
     const describe = (name: string) => (isPathClaim(name) ? describePathClaim(name) : name);
     const reservingClaim = wildcard ?? (this.#byHost.has(host) ? host : defaultBackendClaim);
-    const through =
+    const reasonClause =
       reservingClaim === host
         ? ""
         : `, which has ${reservingClaim === defaultBackendClaim ? "the default backend" : describe(reservingClaim)}`;
-    const owned = `${describe(host)} belongs to namespace "${this.ownerOf(host)}"${through}`;
-    if (this.#unused.has(reservingClaim))
-      return `${owned}. That namespace has stopped using it, so it is released within ${hostReleaseMinutes} minutes`;
+    const ownershipText = `${describe(host)} belongs to namespace "${this.ownerOf(host)}"${reasonClause}`;
+    if (this.#unusedHosts.has(reservingClaim))
+      return `${ownershipText}. That namespace has stopped using it, so it is released within ${hostReleaseMinutes} minutes`;
     return (
-      `${owned}. Use ${isPathClaim(host) ? "a" : "another"} host, or ask that namespace to ` +
+      `${ownershipText}. Use ${isPathClaim(host) ? "a" : "another"} host, or ask that namespace to ` +
       `add "${namespace}" to the annotation ${shareHostsAnnotation} of its Ingress, Gateway or route`
     );
   }
@@ -184,35 +184,35 @@ export class HostOwners {
     return records;
   }
 
-  #applyRecords(host: string, recorded: RecordedRoles, terminating: ReadonlySet<string>): void {
+  #applyRecords(host: string, recorded: RecordedRoles, terminatingNamespaces: ReadonlySet<string>): void {
     const claims = this.#claims.get(host) ?? [];
     const withRole = (...roles: (HostRole | undefined)[]) =>
       claims.find(({ namespace }) => roles.includes(recorded.get(namespace)));
-    const holder = claims.find(({ kind }) => kind === "console") ?? withRole("owner");
-    const absentOwner = holder ? undefined : [...recorded].find(([, role]) => role === "owner")?.[0];
-    const activeNamespace = (holder ?? withRole("kept", "guest"))?.namespace;
+    const ownerClaim = claims.find(({ kind }) => kind === "console") ?? withRole("owner");
+    const absentOwner = ownerClaim ? undefined : [...recorded].find(([, role]) => role === "owner")?.[0];
+    const activeNamespace = (ownerClaim ?? withRole("kept", "guest"))?.namespace;
     const namespace = activeNamespace ?? absentOwner;
-    if (namespace === undefined || (activeNamespace === undefined && terminating.has(namespace))) return;
-    if (activeNamespace === undefined) this.#unused.add(host);
+    if (namespace === undefined || (activeNamespace === undefined && terminatingNamespaces.has(namespace))) return;
+    if (activeNamespace === undefined) this.#unusedHosts.add(host);
     const { inherited, sharedWith } = this.#setOwner(host, namespace, absentOwner);
     if (sharedWith !== undefined) return;
     for (const [other, role] of recorded) {
       if (role === "kept" || role === "fallback") inherited.set(other, role);
       // The owner has no objects left, so its sharing annotation is gone too. Keep serving its guests anyway.
-      else if (role === "guest" && holder === undefined) inherited.set(other, "kept");
+      else if (role === "guest" && ownerClaim === undefined) inherited.set(other, "kept");
     }
   }
 
   #setOwner(host: string, owner: string, absentOwner?: string): Ownership {
     const ownerClaims = (this.#claims.get(host) ?? []).filter(({ namespace }) => namespace === owner);
-    const isListed = ownerClaims.some(({ sharedWith }) => sharedWith !== undefined);
+    const hasSharingAnnotation = ownerClaims.some(({ sharedWith }) => sharedWith !== undefined);
     const ownership: Ownership = {
       owner,
       isDeep: ownerClaims.some(({ isDeep }) => isDeep),
       listeners: new Set(ownerClaims.flatMap(({ listener }) => listener ?? [])),
-      sharedWith: isListed ? new Set(ownerClaims.flatMap(({ sharedWith }) => sharedWith ?? [])) : undefined,
+      sharedWith: hasSharingAnnotation ? new Set(ownerClaims.flatMap(({ sharedWith }) => sharedWith ?? [])) : undefined,
       inherited: new Map(),
-      absentOwner: isListed ? undefined : absentOwner,
+      absentOwner: hasSharingAnnotation ? undefined : absentOwner,
     };
     this.#byHost.set(host, ownership);
     return ownership;
@@ -228,14 +228,14 @@ export class HostOwners {
       if (found === undefined || found.sharedWith !== undefined || found.owner === namespace) return;
       if (found.inherited.get(namespace) !== "kept") found.inherited.set(namespace, role);
     };
-    const broad = new Map<string, HostClaim>();
+    const wildcardClaims = new Map<string, HostClaim>();
     for (const claim of claims) {
       const { namespace, host, isDeep } = claim;
       grant(host, namespace, "kept");
       grant(this.#wildcardOver(host), namespace, "kept");
-      if (host === "" || host.startsWith("*.")) broad.set(`${namespace} ${host} ${isDeep}`, claim);
+      if (host === "" || host.startsWith("*.")) wildcardClaims.set(`${namespace} ${host} ${isDeep}`, claim);
     }
-    for (const { namespace, host: pattern, isDeep = false } of broad.values())
+    for (const { namespace, host: pattern, isDeep = false } of wildcardClaims.values())
       for (const host of this.#byHost.keys())
         if (
           pattern === "" ||
@@ -248,8 +248,8 @@ export class HostOwners {
 
   #ownership(host: string): Ownership | undefined {
     // A rule for "/" without a host would take all requests from the default backend.
-    const broader = () => (host === rootPathClaim ? defaultBackendClaim : this.#wildcardOver(host));
-    return this.#byHost.get(host) ?? this.#byHost.get(broader() ?? "");
+    const broaderClaim = () => (host === rootPathClaim ? defaultBackendClaim : this.#wildcardOver(host));
+    return this.#byHost.get(host) ?? this.#byHost.get(broaderClaim() ?? "");
   }
 
   /**

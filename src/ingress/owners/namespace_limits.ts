@@ -42,20 +42,20 @@ export const limitMessage =
  */
 export class RouteCount {
   readonly #hosts = new Set<string>();
-  #exact = 0;
-  #broad = 0;
+  #exactHostRoutes = 0;
+  #wildcardRoutes = 0;
 
   /** Adds the routes and returns true, unless they would exceed the limit. */
   tryAdd(rules: readonly { readonly host: string; readonly routes: number }[]): boolean {
-    const added = new Set(rules.map(({ host }) => host).filter((host) => !this.#hosts.has(host)));
-    let [exact, broad] = [this.#exact, this.#broad];
+    const newHosts = new Set(rules.map(({ host }) => host).filter((host) => !this.#hosts.has(host)));
+    let [exactHostRoutes, wildcardRoutes] = [this.#exactHostRoutes, this.#wildcardRoutes];
     for (const { host, routes } of rules) {
-      if (host === "" || host.startsWith("*.")) broad += routes;
-      else exact += routes;
+      if (host === "" || host.startsWith("*.")) wildcardRoutes += routes;
+      else exactHostRoutes += routes;
     }
-    if (exact + broad * (this.#hosts.size + added.size) > maxRoutes) return false;
-    [this.#exact, this.#broad] = [exact, broad];
-    for (const host of added) this.#hosts.add(host);
+    if (exactHostRoutes + wildcardRoutes * (this.#hosts.size + newHosts.size) > maxRoutes) return false;
+    [this.#exactHostRoutes, this.#wildcardRoutes] = [exactHostRoutes, wildcardRoutes];
+    for (const host of newHosts) this.#hosts.add(host);
     return true;
   }
 }
@@ -73,11 +73,11 @@ export function oversizedIngresses(served: readonly Observed<Ingress>[]): Readon
     for (const { ingress } of dropped) oversized.add(ingress);
     // If a dropped Ingress had access control, also drop the Ingresses that overlap its hosts. They could otherwise
     // serve its paths unprotected.
-    const guarded = new Set(
+    const protectedHosts = new Set(
       dropped.flatMap(({ rules, hasGuards }) => (hasGuards ? rules.map(({ host }) => host) : [])),
     );
-    if (guarded.size === 0) continue;
-    const overlaps = (host: string) => host === "" || host.startsWith("*.") || guarded.has(host);
+    if (protectedHosts.size === 0) continue;
+    const overlaps = (host: string) => host === "" || host.startsWith("*.") || protectedHosts.has(host);
     for (const { ingress, rules } of sizes) if (rules.some(({ host }) => overlaps(host))) oversized.add(ingress);
   }
   return oversized;
@@ -93,10 +93,10 @@ interface Size {
   readonly hasGuards: boolean;
 }
 
-const sizes = new WeakMap<Observed<Ingress>, Size>();
+const sizeCache = new WeakMap<Observed<Ingress>, Size>();
 
 function sizeOf(ingress: Observed<Ingress>): Size {
-  const cached = sizes.get(ingress);
+  const cached = sizeCache.get(ingress);
   if (cached !== undefined) return cached;
   const { metadata, spec } = ingress;
   const settings = Object.entries(metadata.annotations ?? {}).filter(([key]) => classify(key) !== undefined);
@@ -116,6 +116,6 @@ function sizeOf(ingress: Observed<Ingress>): Size {
     since: `${metadata.creationTimestamp} ${metadata.name}`,
     hasGuards: settings.some(([key]) => classify(key)?.restricts),
   };
-  sizes.set(ingress, size);
+  sizeCache.set(ingress, size);
   return size;
 }

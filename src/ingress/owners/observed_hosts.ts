@@ -21,21 +21,21 @@ export class ObservedHosts {
   #hadAddressPool = false;
 
   constructor(informers: Informers, onChange: () => void) {
-    const changed = () => {
+    const invalidate = () => {
       this.#owners = undefined;
       onChange();
     };
     this.ingresses = informers.of(ingressKind);
     this.classes = informers.of(ingressClassKind);
     this.namespaces = informers.of(namespaceKind);
-    this.gateways = new ObservedGateways(informers, changed);
-    onSpecChange(this.ingresses, changed);
-    onSpecChange(this.classes, changed);
+    this.gateways = new ObservedGateways(informers, invalidate);
+    onSpecChange(this.ingresses, invalidate);
+    onSpecChange(this.classes, invalidate);
     const recordOf = ({ metadata }: Observed<Namespace>) => metadata.annotations?.[hostRecordAnnotation];
     this.namespaces.on({
-      add: changed,
-      update: (namespace, old) => recordOf(namespace) !== recordOf(old) && changed(),
-      delete: changed,
+      add: invalidate,
+      update: (namespace, old) => recordOf(namespace) !== recordOf(old) && invalidate(),
+      delete: invalidate,
     });
     this.synced = Promise.all(
       [this.ingresses, this.classes, this.namespaces, this.gateways].map(({ synced }) => synced),

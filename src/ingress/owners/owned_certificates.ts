@@ -30,27 +30,27 @@ export function chosenCertificates(
       if (list === undefined) byHost.set(host, [offer]);
       else list.push(offer);
     }
-  const best = (host: string, candidates: readonly OfferedCertificate[] = []) =>
+  const bestOffer = (host: string, candidates: readonly OfferedCertificate[] = []) =>
     candidates.find(({ namespace }) => namespace === owners.ownerOf(host)) ??
     candidates.find(({ namespace, listener }) => owners.reaches(namespace, host, listener));
   const chosen = new Map<string, OfferedCertificate>();
   for (const [host, candidates] of byHost) {
-    const offer = best(host, candidates);
+    const offer = bestOffer(host, candidates);
     if (offer !== undefined) chosen.set(host, offer);
   }
   // Several namespaces can offer a certificate for the same wildcard. A host under that wildcard gets the certificate
   // of the namespace that owns the host.
   for (const host of owners.hosts()) {
     const wildcard = host.replace(/^[^.]+/, "*");
-    const offer = chosen.has(host) ? undefined : best(host, byHost.get(wildcard));
+    const offer = chosen.has(host) ? undefined : bestOffer(host, byHost.get(wildcard));
     if (offer !== undefined && offer !== chosen.get(wildcard)) chosen.set(host, offer);
   }
-  const certificatesOfKind = (isWildcard: boolean) => {
+  const certificatesFor = (isWildcard: boolean) => {
     const entries = [...chosen].filter(([host]) => host.startsWith("*.") === isWildcard);
     return [...Map.groupBy(entries, ([, offer]) => offer)].map(([offer, hosts]) => ({
       served: { hosts: hosts.map(([host]) => host).sort(), certificate: offer.certificate, key: offer.key },
       offer,
     }));
   };
-  return [...certificatesOfKind(false), ...certificatesOfKind(true)];
+  return [...certificatesFor(false), ...certificatesFor(true)];
 }

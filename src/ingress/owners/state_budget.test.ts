@@ -97,7 +97,7 @@ const largeHttpRoutes = {
   }),
 };
 
-const oversized: Record<string, Objects> = {
+const oversizedCases: Record<string, Objects> = {
   "TLS Secrets": { secrets: largeSecrets, ingresses: ingressesOf(18, withTls) },
   "client CAs": {
     secrets: largeSecrets,
@@ -131,7 +131,7 @@ const oversized: Record<string, Objects> = {
   "HTTPRoute filters": largeHttpRoutes,
 };
 
-test.each(Object.entries(oversized))("large %s in one namespace do not affect another namespace", (_, objects) => {
+test.each(Object.entries(oversizedCases))("large %s in one namespace do not affect another namespace", (_, objects) => {
   const { full, http, shed, reports } = translate(objects);
   expect(sentBytes(full)).toBeGreaterThan(limit);
   expect(Math.abs(new StateSizes(full).total() / sentBytes(full) - 1)).toBeLessThan(0.01);

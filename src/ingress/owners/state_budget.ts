@@ -4,7 +4,7 @@
  *
  * A "source" identifies the API object that a part of the state comes from, as "kind/namespace/name" in lower case.
  */
-import { closed } from "../annotations/closing.ts";
+import { closedRouteFilter } from "../annotations/closing.ts";
 import type { GatewayRoutes } from "../gateway/gateway_routes.ts";
 import { bySpecificity } from "../gateway/port_table.ts";
 import type { HttpCertificate, HttpHost, HttpListener, HttpRoute, HttpState, TlsRoute } from "../http_state.ts";
@@ -60,7 +60,7 @@ const sum = (values: Iterable<number>) => [...values].reduce((a, b) => a + b, 0)
 
 function closedRoute({ key, path, method, headers, query }: HttpRoute): HttpRoute {
   const conditions = { ...(method && { method }), ...(headers && { headers }), ...(query && { query }) };
-  return { key, path, ...conditions, filters: [closed], backends: [] };
+  return { key, path, ...conditions, filters: [closedRouteFilter], backends: [] };
 }
 
 /** Returns the largest share for which the sizes, each capped at that share, add up to at most `limit`. */
@@ -88,7 +88,7 @@ class Budget {
   readonly #tableItems = new Map<HttpHost | TlsRoute, Item>();
   readonly #shed = new Set<Item>();
   /** The namespaces that exceed their share even if all their routes return 503. Their routes are removed. */
-  readonly #removed = new Set<string>();
+  readonly #removedNamespaces = new Set<string>();
 
   constructor(state: HttpState, translation: Translation, sizes: StateSizes) {
     const { ingresses, gateways } = translation;
@@ -137,9 +137,10 @@ class Budget {
         if (namespace === undefined) return undefined;
         // The copies of a wildcard or host-less route are charged to the namespace that owns the host and admits them.
         // Otherwise a namespace could add hosts to push the route's namespace over its share.
-        const charged = broadKeys.has(route.key) && chargedKeys.has(route.key) ? (owner ?? namespace) : namespace;
+        const chargedNamespace =
+          broadKeys.has(route.key) && chargedKeys.has(route.key) ? (owner ?? namespace) : namespace;
         const [bytes, closedBytes] = [sizes.of(route), sizes.of(closedRoute(route))];
-        return this.#charge(sourceOfRoute(route), charged, bytes, closedBytes, sizes.sharedBy(route));
+        return this.#charge(sourceOfRoute(route), chargedNamespace, bytes, closedBytes, sizes.sharedBy(route));
       });
       for (const { key } of host.routes) chargedKeys.add(key);
       this.#routeItems.set(host, items);
@@ -166,10 +167,11 @@ class Budget {
       shared: new Set(items.flatMap(({ shared }) => [...shared])),
     }));
     // Namespaces that use the same CA or certificate are charged equal parts of its size.
-    const users = new Map<string, number>();
-    for (const { shared } of namespaces) for (const value of shared) users.set(value, (users.get(value) ?? 0) + 1);
+    const namespaceCounts = new Map<string, number>();
+    for (const { shared } of namespaces)
+      for (const value of shared) namespaceCounts.set(value, (namespaceCounts.get(value) ?? 0) + 1);
     const sharedBytes = (values: ReadonlySet<string>) =>
-      sum([...values].map((value) => Math.floor(this.#sizes.ofShared(value) / (users.get(value) ?? 1))));
+      sum([...values].map((value) => Math.floor(this.#sizes.sizeOfShared(value) / (namespaceCounts.get(value) ?? 1))));
     const totals = namespaces.map(({ items, shared }) => sum(items.map(({ bytes }) => bytes)) + sharedBytes(shared));
     const share = fairShare(totals, limit);
     const { ingresses, gateways } = this.#translation;
@@ -180,17 +182,17 @@ class Budget {
       `${Number(namespaceOfSource(source) !== namespace)} ${objects.get(source)?.metadata.creationTimestamp ?? ""} ${source}`;
     for (const [index, { name, items }] of namespaces.entries()) {
       if ((totals[index] ?? 0) <= share) continue;
-      let free = share - sum(items.map(({ closedBytes }) => closedBytes));
-      if (free < 0) this.#removed.add(name);
-      const charged = new Set<string>();
+      let freeBytes = share - sum(items.map(({ closedBytes }) => closedBytes));
+      if (freeBytes < 0) this.#removedNamespaces.add(name);
+      const chargedSharedValues = new Set<string>();
       for (const item of items.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1))) {
-        const bytes = item.bytes - item.closedBytes + sharedBytes(item.shared.difference(charged));
-        if (this.#removed.has(name) || bytes > free) {
+        const bytes = item.bytes - item.closedBytes + sharedBytes(item.shared.difference(chargedSharedValues));
+        if (this.#removedNamespaces.has(name) || bytes > freeBytes) {
           this.#shed.add(item);
           continue;
         }
-        free -= bytes;
-        for (const value of item.shared) charged.add(value);
+        freeBytes -= bytes;
+        for (const value of item.shared) chargedSharedValues.add(value);
       }
     }
   }
@@ -211,7 +213,7 @@ class Budget {
   }
 
   #isRemoved(item: Item | undefined): boolean {
-    return item !== undefined && this.#removed.has(item.namespace);
+    return item !== undefined && this.#removedNamespaces.has(item.namespace);
   }
 
   #reducedListener(listener: HttpListener): HttpListener {

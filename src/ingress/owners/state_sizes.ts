@@ -27,7 +27,7 @@ export class StateSizes {
 
   total(): number {
     const bytes = this.of(this.#state);
-    return [...this.#sharedPems].reduce((total, pem) => total + this.ofShared(pem), bytes);
+    return [...this.#sharedPems].reduce((total, pem) => total + this.sizeOfShared(pem), bytes);
   }
 
   /** The size of a value. A large client CA or revocation list counts only as its digest. */
@@ -36,13 +36,13 @@ export class StateSizes {
     if (!isCached || value === null) return Buffer.byteLength(JSON.stringify(value) ?? "");
     let bytes = this.#cache.get(value);
     if (bytes === undefined) {
-      bytes = typeof value === "object" ? this.#ofObject(value) : Buffer.byteLength(JSON.stringify(value));
+      bytes = typeof value === "object" ? this.#sizeOfObject(value) : Buffer.byteLength(JSON.stringify(value));
       this.#cache.set(value, bytes);
     }
     return bytes;
   }
 
-  #ofObject(value: object): number {
+  #sizeOfObject(value: object): number {
     if (Array.isArray(value)) return value.reduce((bytes: number, element) => bytes + this.of(element) + 1, 1);
     const isCaFilter = "type" in value && value.type === "clientCertificate";
     let bytes = 1;
@@ -57,19 +57,19 @@ export class StateSizes {
 
   /** Lists what a route uses but does not contain: large PEM texts, and the IDs of backend client certificates. */
   sharedBy({ filters = [], backends }: Routing): string[] {
-    const ofBackend = ({ tls, filters = [] }: HttpBackend): string[] => [
+    const sharedByBackend = ({ tls, filters = [] }: HttpBackend): string[] => [
       ...(tls?.clientCertificate === undefined ? [] : [tls.clientCertificate]),
-      ...filters.flatMap(ofFilter),
+      ...filters.flatMap(sharedByFilter),
     ];
-    const ofFilter = (filter: HttpFilter): string[] => {
+    const sharedByFilter = (filter: HttpFilter): string[] => {
       if (filter.type === "clientCertificate") return [filter.ca, filter.crl ?? ""].filter(isSharedPem);
-      return "backend" in filter ? ofBackend(filter.backend) : [];
+      return "backend" in filter ? sharedByBackend(filter.backend) : [];
     };
-    return [...filters.flatMap(ofFilter), ...backends.flatMap(ofBackend)];
+    return [...filters.flatMap(sharedByFilter), ...backends.flatMap(sharedByBackend)];
   }
 
   /** The size of a value that `sharedBy` returned. */
-  ofShared(value: string): number {
+  sizeOfShared(value: string): number {
     return this.of(this.#certificatesById.get(value) ?? value);
   }
 }

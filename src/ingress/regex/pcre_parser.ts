@@ -68,10 +68,10 @@ const maxDepth = 100;
 /** Parses PCRE syntax. Throws RegexError. */
 export function parsePcre(pattern: string, ignoreCase: boolean): ParsedRegex {
   // Replace each \Q...\E section with its text, escaped so that it matches literally.
-  const quoted = pattern.replace(/\\Q(.*?)(?:\\E|$)|\\./gs, (all, text?: string) =>
+  const expandedPattern = pattern.replace(/\\Q(.*?)(?:\\E|$)|\\./gs, (all, text?: string) =>
     text === undefined ? all : text.replace(/[ -/:-@[-^`{-~]/g, "\\$&"),
   );
-  const bytes = Buffer.from(quoted).toString("latin1");
+  const bytes = Buffer.from(expandedPattern).toString("latin1");
   if (bytes.length > maxPatternBytes) throw new RegexError(`it is longer than ${maxPatternBytes} bytes`);
   return new Parser(bytes, ignoreCase).parse();
 }
@@ -79,7 +79,7 @@ export function parsePcre(pattern: string, ignoreCase: boolean): ParsedRegex {
 class Parser {
   #rest: string;
   #flags: { readonly ignoreCase: boolean; readonly dotAll: boolean };
-  #groups = 0;
+  #groupCount = 0;
   #depth = 0;
   readonly #groupNames = new Map<string, number>();
 
@@ -113,7 +113,7 @@ class Parser {
     while (!/^(?:$|[|)])/.test(this.#rest)) {
       const flags = this.#take(/^\(\?([a-zA-Z-]+)\)/)?.[1];
       if (flags !== undefined) this.#setFlags(flags);
-      else if (!this.#take(/^\(\?#[^)]*\)/)) items.push(this.#repeated(this.#atom()));
+      else if (!this.#take(/^\(\?#[^)]*\)/)) items.push(this.#withQuantifier(this.#atom()));
     }
     return { kind: "sequence", items };
   }
@@ -137,7 +137,7 @@ class Parser {
     return bounds;
   }
 
-  #repeated(body: RegexNode): RegexNode {
+  #withQuantifier(body: RegexNode): RegexNode {
     const bounds = this.#bounds();
     if (bounds === undefined) return body;
     if (this.#take(/^\+/)) throw new RegexError("possessive quantifiers are not supported");
@@ -152,7 +152,7 @@ class Parser {
     if (this.#take(/^\(/)) return this.#group();
     if (this.#take(/^\[/)) return this.#class();
     const group = Number(this.#take(/^\\([1-9])(?!\d)/)?.[1] ?? 0);
-    if (group > this.#groups) throw new RegexError(`\\${group} does not refer to an earlier group`);
+    if (group > this.#groupCount) throw new RegexError(`\\${group} does not refer to an earlier group`);
     if (group > 0) return { kind: "backreference", group };
     return { kind: "bytes", bytes: this.#withBothCases(this.#character()) };
   }
@@ -178,8 +178,8 @@ class Parser {
     const name = this.#take(/^\?(?:P?<|')(\w+)[>']/)?.[1];
     if (name === undefined && this.#rest.startsWith("?"))
       throw new RegexError(`groups that start with "(${this.#rest.slice(0, 2)}" are not supported`);
-    this.#groups++;
-    if (name !== undefined) this.#groupNames.set(name, this.#groups);
+    this.#groupCount++;
+    if (name !== undefined) this.#groupNames.set(name, this.#groupCount);
     return "(";
   }
 

@@ -67,8 +67,9 @@ function chooseEngine(root: RegexNode): Omit<RegexPlan, "groupNames"> {
   const isFastUpTo = (length: number) => backtrackingSteps(root, length) <= maxSteps;
   if (isFastUpTo(maxLength)) return { engine: "native", source: sourceOf(root, "native"), maxLength };
   if (re2Size(root) <= maxRe2Size) return { engine: "re2", source: sourceOf(root, "re2"), maxLength };
-  const reduced = reducedLengths.find(isFastUpTo);
-  if (reduced !== undefined) return { engine: "native", source: sourceOf(root, "native"), maxLength: reduced };
+  const reducedLength = reducedLengths.find(isFastUpTo);
+  if (reducedLength !== undefined)
+    return { engine: "native", source: sourceOf(root, "native"), maxLength: reducedLength };
   throw new RegexError("a request could make it backtrack for too long; use fewer repetitions, or no lookaround");
 }
 
@@ -115,8 +116,8 @@ function sourceOf(node: RegexNode, engine: RegexPlan["engine"]): string {
       return node.items.map((item) => sourceOf(item, engine)).join(node.kind === "choice" ? "|" : "");
     case "repeat": {
       const { body, min, max, isLazy } = node;
-      const repeated = body.kind === "bytes" ? sourceOf(body, engine) : `(?:${sourceOf(body, engine)})`;
-      return `${repeated}{${min},${max > 65_535 ? "" : max}}${isLazy ? "?" : ""}`;
+      const bodySource = body.kind === "bytes" ? sourceOf(body, engine) : `(?:${sourceOf(body, engine)})`;
+      return `${bodySource}{${min},${max > 65_535 ? "" : max}}${isLazy ? "?" : ""}`;
     }
   }
 }

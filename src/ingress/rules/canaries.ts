@@ -20,7 +20,7 @@ const affinityAnnotation = /^(?:affinity|session-cookie-)/;
  */
 export class Canaries {
   readonly #byLocation = new Map<string, CanaryRule>();
-  readonly #used = new Set<CanaryRule>();
+  readonly #usedRules = new Set<CanaryRule>();
 
   /** `ingresses` must be sorted oldest first. A canary whose access control cannot be enforced gets no requests. */
   constructor(ingresses: readonly ParsedIngress[], owners: HostOwners) {
@@ -32,10 +32,10 @@ export class Canaries {
         const owner = owners.isInvited(parsed.namespace, source.host) ? owners.ownerOf(source.host) : undefined;
         for (const namespace of new Set([parsed.namespace, owner ?? parsed.namespace])) {
           const key = `${namespace} ${locationKey(source)}`;
-          const older = this.#byLocation.get(key)?.parsed;
-          if (older === undefined) this.#byLocation.set(key, rule);
-          else if (older !== parsed) {
-            const other = describeIngress(older.ingress, parsed.namespace);
+          const olderIngress = this.#byLocation.get(key)?.parsed;
+          if (olderIngress === undefined) this.#byLocation.set(key, rule);
+          else if (olderIngress !== parsed) {
+            const other = describeIngress(olderIngress.ingress, parsed.namespace);
             parsed.report("CanaryIgnored", `${describeLocation(source)}: the older ${other} is its canary`);
           }
         }
@@ -47,7 +47,7 @@ export class Canaries {
   of(main: ParsedIngress, rule: Rule): CanaryRule | undefined {
     const canary = this.#byLocation.get(`${main.namespace} ${locationKey(rule)}`);
     if (canary === undefined) return undefined;
-    this.#used.add(canary);
+    this.#usedRules.add(canary);
     const { annotations, report } = canary.parsed;
     const isOwn = (name: string) => ownAnnotation.test(name) || (!canary.isSticky && affinityAnnotation.test(name));
     const overridden = annotations
@@ -63,10 +63,10 @@ export class Canaries {
 
   /** Reports the canaries that have no main rule. Call this after the routes of all main Ingresses have been built. */
   reportUnused(): void {
-    const used = new Set([...this.#used].map(({ parsed }) => parsed));
+    const usedIngresses = new Set([...this.#usedRules].map(({ parsed }) => parsed));
     for (const canary of this.#byLocation.values()) {
       const { parsed, source } = canary;
-      if (this.#used.has(canary) || (source.type === "Default" && used.has(parsed))) continue;
+      if (this.#usedRules.has(canary) || (source.type === "Default" && usedIngresses.has(parsed))) continue;
       const message =
         "no main Ingress of this namespace sends this host and path to a backend, so the canary gets no requests";
       parsed.report("CanaryIgnored", `${describeLocation(source)}: ${message}`);

@@ -1,7 +1,7 @@
 import { hostRedirect, redirectFilter, slashRedirect, wwwAlias } from "../annotations/redirects.ts";
 import { type HostRoute, ingressHosts } from "../hosts.ts";
 import type { HttpHost, HttpPathMatch } from "../http_state.ts";
-import { isForNginx } from "../ingress_classes.ts";
+import { isWrittenForNginx } from "../ingress_classes.ts";
 import { challengePath } from "../managed_tls.ts";
 import { defaultBackendClaim } from "../owners/host_owners.ts";
 import { describeIngress } from "../report.ts";
@@ -15,7 +15,7 @@ import {
 import { type IsRegexHost, pathMatches, regexHosts } from "./path_matches.ts";
 import { type ListenerContext, type RouteAction, redirectAction, ruleAction } from "./rule_routes.ts";
 
-const everyPath: HttpPathMatch = { type: "prefix", value: "/" };
+const matchAllPaths: HttpPathMatch = { type: "prefix", value: "/" };
 
 interface Claim {
   readonly parsed: ParsedIngress;
@@ -33,16 +33,16 @@ export function listenerHosts(
 ): HttpHost[] {
   const isServed = ({ schemes }: ParsedIngress) => (listener.isSecure ? schemes.https : schemes.http);
   // An HTTPS-only Ingress redirects HTTP requests, unless another Ingress serves the same path over HTTP.
-  const redirected = listener.isSecure ? [] : ingresses.filter((parsed) => !isServed(parsed));
-  const inOrder = [...ingresses.filter(isServed), ...redirected];
+  const httpsOnlyIngresses = listener.isSecure ? [] : ingresses.filter((parsed) => !isServed(parsed));
+  const orderedIngresses = [...ingresses.filter(isServed), ...httpsOnlyIngresses];
   const { owners } = listener;
-  const table = new ListenerTable(listener, regexHosts(ingresses, owners), new Set(redirected));
+  const table = new ListenerTable(listener, regexHosts(ingresses, owners), new Set(httpsOnlyIngresses));
   /**
    * Orders the rules: those served on this listener come first. Within each part, the namespace that owns a host
    * precedes the namespaces it shares the host with, regardless of age.
    */
-  const ownersFirst = (rulesOf: (parsed: ParsedIngress) => readonly Rule[]) => {
-    const claims = inOrder.flatMap((parsed) => rulesOf(parsed).map((rule) => ({ parsed, rule })));
+  const rankClaims = (rulesOf: (parsed: ParsedIngress) => readonly Rule[]) => {
+    const claims = orderedIngresses.flatMap((parsed) => rulesOf(parsed).map((rule) => ({ parsed, rule })));
     const rank = ({ parsed, rule: { host, type } }: Claim) => {
       const owner = owners.ownerOf(host === "" && type === "Default" ? defaultBackendClaim : host);
       return 2 * Number(!isServed(parsed)) + Number(owner !== parsed.namespace);
@@ -50,11 +50,11 @@ export function listenerHosts(
     const ranked = Map.groupBy(claims, rank);
     return [0, 1, 2, 3].flatMap((candidate) => ranked.get(candidate) ?? []);
   };
-  for (const parsed of inOrder) table.addAppRoot(parsed, ingresses);
-  for (const { parsed, rule } of ownersFirst(({ rules }) => rules)) table.addRule(parsed, rule);
+  for (const parsed of orderedIngresses) table.addAppRoot(parsed, ingresses);
+  for (const { parsed, rule } of rankClaims(({ rules }) => rules)) table.addRule(parsed, rule);
   table.addPathsWithoutSlash();
-  for (const parsed of inOrder) table.addWwwRedirects(parsed, ingresses);
-  for (const { parsed, rule } of ownersFirst(({ defaults }) => defaults)) table.addDefault(parsed, rule, ingresses);
+  for (const parsed of orderedIngresses) table.addWwwRedirects(parsed, ingresses);
+  for (const { parsed, rule } of rankClaims(({ defaults }) => defaults)) table.addDefault(parsed, rule, ingresses);
   return ingressHosts([...challenges, ...table.rules, ...table.widenedExactRules], table.defaults, owners);
 }
 
@@ -75,7 +75,7 @@ class ListenerTable {
   readonly #httpsOnly: ReadonlySet<ParsedIngress>;
   readonly #claims = new Map<string, Claim>();
   /** The rules whose path ends with a slash and is not a regular expression. */
-  readonly #directories: Claim[] = [];
+  readonly #trailingSlashClaims: Claim[] = [];
 
   constructor(listener: ListenerContext, isRegexHost: IsRegexHost, httpsOnly: ReadonlySet<ParsedIngress>) {
     this.#listener = listener;
@@ -87,14 +87,14 @@ class ListenerTable {
    * Adds the app-root redirect. As in ingress-nginx, it applies to the whole host, before any rule. If the Ingress's
    * namespace does not own the host and another namespace serves "/", app-root is ignored.
    */
-  addAppRoot(parsed: ParsedIngress, all: readonly ParsedIngress[]): void {
+  addAppRoot(parsed: ParsedIngress, allIngresses: readonly ParsedIngress[]): void {
     const { appRoot } = parsed.settings.redirects;
     if (appRoot === undefined) return;
     for (const host of parsed.hosts) {
       const rule = [...parsed.rules, ...parsed.defaults].find((candidate) => candidate.host === host);
       if (rule === undefined) continue;
       const servesRoot = (candidate: Rule) => candidate.host === host && candidate.path === "/";
-      const rival = all.find(
+      const rival = allIngresses.find(
         (other) =>
           !this.#listener.owners.governs(parsed.namespace, other.namespace, host) &&
           (other.rules.some(servesRoot) || other.defaults.some(servesRoot)),
@@ -104,26 +104,29 @@ class ListenerTable {
         parsed.report("AnnotationIgnored", `app-root has no effect: ${reason}`);
         continue;
       }
-      const older = this.#claim(`${host} app-root`, { parsed, rule })?.parsed;
-      if (older === undefined) {
+      const winner = this.#claim(`${host} app-root`, { parsed, rule })?.parsed;
+      if (winner === undefined) {
         const action = redirectAction(parsed, [redirectFilter(appRoot, rule.variables)], this.#listener);
         this.#add({ host, key: `ingress/${parsed.name}/app-root` }, { type: "exact", value: "/" }, action);
-      } else if (older.settings.redirects.appRoot?.url !== appRoot.url)
-        parsed.report("PathTaken", `${host || "every host"}: the app-root of ${describeWinner(older, parsed)} applies`);
+      } else if (winner.settings.redirects.appRoot?.url !== appRoot.url)
+        parsed.report(
+          "PathTaken",
+          `${host || "every host"}: the app-root of ${describeWinner(winner, parsed)} applies`,
+        );
     }
   }
 
   addRule(parsed: ParsedIngress, rule: Rule): void {
-    const older = this.#claim(locationKey(rule), { parsed, rule });
-    if (older !== undefined && older.parsed !== parsed && !this.#httpsOnly.has(parsed))
+    const earlierClaim = this.#claim(locationKey(rule), { parsed, rule });
+    if (earlierClaim !== undefined && earlierClaim.parsed !== parsed && !this.#httpsOnly.has(parsed))
       parsed.report(
         "PathTaken",
-        `${describeLocation(rule)}: ${describeWinner(older.parsed, parsed)} has it. Remove it from one of the two`,
+        `${describeLocation(rule)}: ${describeWinner(earlierClaim.parsed, parsed)} has it. Remove it from one of the two`,
       );
     // Keep an ImplementationSpecific rule even if an older Prefix rule has the same path. It matches by characters
     // instead of by segments, so it covers more requests.
-    const isWider = older?.rule.type === "Prefix" && rule.type === "ImplementationSpecific" && rule.path !== "/";
-    if (older !== undefined && !isWider) return;
+    const isWider = earlierClaim?.rule.type === "Prefix" && rule.type === "ImplementationSpecific" && rule.path !== "/";
+    if (earlierClaim !== undefined && !isWider) return;
     const action = ruleAction(parsed, rule, this.#listener);
     const paths = pathMatches(parsed, rule, this.#isRegexHost(parsed.namespace, rule.host));
     for (const path of paths)
@@ -134,7 +137,7 @@ class ListenerTable {
         rule.type === "Exact" && path.type === "regex" ? this.widenedExactRules : this.rules,
       );
     if (paths.every(({ type, value }) => type !== "regex" && /.\/$/.test(value)))
-      this.#directories.push({ parsed, rule });
+      this.#trailingSlashClaims.push({ parsed, rule });
   }
 
   /**
@@ -142,13 +145,13 @@ class ListenerTable {
    * Ingresses serve the request directly, as a Prefix path would.
    */
   addPathsWithoutSlash(): void {
-    for (const { parsed, rule } of this.#directories) {
-      const redirects = isForNginx(parsed.ingress);
-      if (rule.type === "Exact" && !redirects) continue;
+    for (const { parsed, rule } of this.#trailingSlashClaims) {
+      const shouldRedirect = isWrittenForNginx(parsed.ingress);
+      if (rule.type === "Exact" && !shouldRedirect) continue;
       const withoutSlash = { host: rule.host, path: withoutTrailingSlash(rule.path) };
       if (this.#claims.has(locationKey({ ...withoutSlash, type: "Prefix" }))) continue;
       if (this.#claim(locationKey({ ...withoutSlash, type: "Exact" }), { parsed, rule }) !== undefined) continue;
-      const action = redirects
+      const action = shouldRedirect
         ? {
             ...redirectAction(parsed, [slashRedirect(parsed.settings.redirects.isRelative)], this.#listener),
             ...parsed.settings.upstream.limits,
@@ -158,7 +161,7 @@ class ListenerTable {
     }
   }
 
-  addWwwRedirects(parsed: ParsedIngress, all: readonly ParsedIngress[]): void {
+  addWwwRedirects(parsed: ParsedIngress, allIngresses: readonly ParsedIngress[]): void {
     if (!parsed.settings.redirects.fromToWww) return;
     const ignore = (reason: string) =>
       parsed.report("AnnotationIgnored", `from-to-www-redirect has no effect: ${reason}`);
@@ -166,36 +169,39 @@ class ListenerTable {
       const from = wwwAlias(to);
       // Ignore cert-manager's temporary ACME challenge Ingress, which does not really serve the host.
       const takesHost = ({ host, path }: Rule) => host === from && !path.startsWith(challengePath);
-      const owner = all.find(({ rules, defaults }) => rules.some(takesHost) || defaults.some(takesHost));
+      const servingIngress = allIngresses.find(
+        ({ rules, defaults }) => rules.some(takesHost) || defaults.some(takesHost),
+      );
       const { owners } = this.#listener;
       if (from === undefined) ignore(`it needs a full hostname, not "${to}"`);
       else if (!owners.allows(parsed.namespace, from)) ignore(owners.rejectionMessage(parsed.namespace, from));
-      else if (owner !== undefined) ignore(`${describeIngress(owner.ingress, parsed.namespace)} serves ${from}`);
+      else if (servingIngress !== undefined)
+        ignore(`${describeIngress(servingIngress.ingress, parsed.namespace)} serves ${from}`);
       else {
         const action = redirectAction(parsed, [hostRedirect(to)], this.#listener);
-        this.#add({ host: from, key: `ingress/${parsed.name}/www` }, everyPath, action);
+        this.#add({ host: from, key: `ingress/${parsed.name}/www` }, matchAllPaths, action);
       }
     }
   }
 
-  addDefault(parsed: ParsedIngress, rule: Rule, all: readonly ParsedIngress[]): void {
-    const bypassed = parsed.hosts.includes(rule.host) ? undefined : bypassedIngress(parsed, rule, all);
+  addDefault(parsed: ParsedIngress, rule: Rule, allIngresses: readonly ParsedIngress[]): void {
+    const bypassed = parsed.hosts.includes(rule.host) ? undefined : bypassedIngress(parsed, rule, allIngresses);
     if (bypassed !== undefined) {
       const reason = `through other hosts, clients could bypass the access control of Ingress ${bypassed.name}`;
       parsed.report("DefaultBackendLimited", `the default backend serves only ${parsed.hosts.join(", ")}: ${reason}`);
       return;
     }
-    const older = this.#claim(locationKey(rule), { parsed, rule })?.parsed;
-    if (older === undefined) this.#add(rule, everyPath, ruleAction(parsed, rule, this.#listener), this.defaults);
+    const winner = this.#claim(locationKey(rule), { parsed, rule })?.parsed;
+    if (winner === undefined) this.#add(rule, matchAllPaths, ruleAction(parsed, rule, this.#listener), this.defaults);
     else if (parsed.hosts.length === 0 && !this.#httpsOnly.has(parsed))
-      parsed.report("DefaultBackendTaken", `the default backend of ${describeWinner(older, parsed)} applies`);
+      parsed.report("DefaultBackendTaken", `the default backend of ${describeWinner(winner, parsed)} applies`);
   }
 
   /** Claims a location. If it is already claimed, returns the earlier claim instead. */
   #claim(location: string, claim: Claim): Claim | undefined {
-    const older = this.#claims.get(location);
-    if (older === undefined) this.#claims.set(location, claim);
-    return older;
+    const earlierClaim = this.#claims.get(location);
+    if (earlierClaim === undefined) this.#claims.set(location, claim);
+    return earlierClaim;
   }
 
   #add({ host, key }: Pick<Rule, "host" | "key">, path: HttpPathMatch, action: RouteAction, to = this.rules): void {
@@ -208,10 +214,10 @@ class ListenerTable {
  * default backend on other hosts would bypass that restriction. This cannot happen in ingress-nginx: if an Ingress has
  * rules, ingress-nginx serves its default backend only on the hosts of those rules.
  */
-function bypassedIngress(parsed: ParsedIngress, { variables }: Rule, all: readonly ParsedIngress[]) {
+function bypassedIngress(parsed: ParsedIngress, { variables }: Rule, allIngresses: readonly ParsedIngress[]) {
   const isSameService = ({ host, variables: { namespace, service_name } }: Rule) =>
     parsed.hosts.includes(host) && namespace === variables.namespace && service_name === variables.service_name;
-  return all.find(
+  return allIngresses.find(
     (other) => other !== parsed && (other.isClosed || other.guards.length > 0) && other.rules.some(isSameService),
   );
 }

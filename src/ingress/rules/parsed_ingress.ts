@@ -73,7 +73,7 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
   );
   // An Ingress that redirects every request may have hosts without paths. Give each such host a rule for the redirect.
   // The rule's backend is empty, because it is never used.
-  if (defaultBackend === undefined && settings.redirects.everything !== undefined)
+  if (defaultBackend === undefined && settings.redirects.allRequests !== undefined)
     for (const host of hosts)
       if (!rules.some((rule) => rule.host === host))
         defaults.push(ruleOf(rules.length, { host, path: "/", type: "Default" }, {}));

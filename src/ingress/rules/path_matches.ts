@@ -1,6 +1,6 @@
 import { needsRegex } from "../annotations/rewrites.ts";
 import type { HttpPathMatch } from "../http_state.ts";
-import { isForF5, isForNginx, isForTraefik } from "../ingress_classes.ts";
+import { isWrittenForF5, isWrittenForNginx, isWrittenForTraefik } from "../ingress_classes.ts";
 import type { HostOwners } from "../owners/host_owners.ts";
 import { planRegex } from "../regex/regex_plan.ts";
 import { type ParsedIngress, type Rule, withoutTrailingSlash } from "./parsed_ingress.ts";
@@ -13,33 +13,34 @@ export type IsRegexHost = (namespace: string, host: string) => boolean;
  * other namespaces only if the path belongs to the namespace that owns the host.
  */
 export function regexHosts(ingresses: readonly ParsedIngress[], owners: HostOwners): IsRegexHost {
-  const found = new Set(
+  const regexHostKeys = new Set(
     ingresses.flatMap(({ namespace, rules, settings }) =>
       rules.filter(({ path }) => needsRegex(settings.rewrites, path)).map(({ host }) => `${namespace} ${host}`),
     ),
   );
-  return (namespace, host) => found.has(`${namespace} ${host}`) || found.has(`${owners.ownerOf(host) ?? ""} ${host}`);
+  return (namespace, host) =>
+    regexHostKeys.has(`${namespace} ${host}`) || regexHostKeys.has(`${owners.ownerOf(host) ?? ""} ${host}`);
 }
 
 /** The paths that a rule matches. Reports a regular expression that cannot be used. */
 export function pathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost: boolean): HttpPathMatch[] {
   const { path, type } = rule;
-  const plain = plainMatch(parsed, rule);
+  const literalMatch = plainMatch(parsed, rule);
   const isOwnRegex = needsRegex(parsed.settings.rewrites, path);
-  const isRegex = isOwnRegex || (isRegexHost && isForNginx(parsed.ingress));
-  if (!isRegex || (path === "/" && type !== "Exact")) return [plain];
+  const isRegex = isOwnRegex || (isRegexHost && isWrittenForNginx(parsed.ingress));
+  if (!isRegex || (path === "/" && type !== "Exact")) return [literalMatch];
 
   const regex = (value: string): HttpPathMatch => ({ type: "regex", value, ignoreCase: true });
   const plan = planRegex(path, "start", true);
   if ("problem" in plan) {
     // The path was written as literal text, and is a regular expression only because of another Ingress on the host.
     // Match it as text.
-    if (!isOwnRegex) return [plain];
+    if (!isOwnRegex) return [literalMatch];
     const isGuarded = parsed.isClosed || parsed.guards.length > 0;
     const effect = isGuarded ? "Requests that it might match get 503" : "It matches no request";
     parsed.report("PathInvalid", `cannot use the regular expression ${path}: ${plan.problem}. ${effect}`);
   }
-  if (type === "Exact") return [plain, regex(path)];
+  if (type === "Exact") return [literalMatch, regex(path)];
   const isDirectory = type === "Prefix" && path.endsWith("/") && !isOwnRegex;
   if (!isDirectory) return [regex(path)];
   // Kubernetes defines that the Prefix "/foo/" also matches "/foo".
@@ -50,7 +51,7 @@ function plainMatch({ ingress, isClosed, guards }: ParsedIngress, { path, type }
   if (type === "Exact") return { type: "exact", value: path };
   // Traefik and F5 match a Prefix as text, so access control on "/wp-login" also covers "/wp-login.php".
   const isGuardedText =
-    (isForTraefik(ingress) || isForF5(ingress)) && (isClosed || guards.length > 0) && !path.endsWith("/");
+    (isWrittenForTraefik(ingress) || isWrittenForF5(ingress)) && (isClosed || guards.length > 0) && !path.endsWith("/");
   if (path !== "/" && (type === "ImplementationSpecific" || isGuardedText)) return { type: "textPrefix", value: path };
   return { type: "prefix", value: withoutTrailingSlash(path) };
 }

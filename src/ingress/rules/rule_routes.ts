@@ -2,7 +2,7 @@
 
 import { consoleBackend, consoleHosts } from "../../additions/wherry_api/networking/console_ingress.ts";
 import { type BalancingSettings, balancingOf } from "../annotations/balancing.ts";
-import { closed } from "../annotations/closing.ts";
+import { closedRouteFilter } from "../annotations/closing.ts";
 import { redirectFilter } from "../annotations/redirects.ts";
 import { headerFilters, rewriteFilter } from "../annotations/rewrites.ts";
 import { traefikBackend } from "../annotations/traefik_services.ts";
@@ -27,7 +27,7 @@ export interface ListenerContext {
 
 const httpsRedirect: HttpFilter = { type: "redirect", scheme: "https", status: 308 };
 /** The action of a route that rejects every request. */
-const closedAction: RouteAction = { filters: [closed], backends: [] };
+const closedAction: RouteAction = { filters: [closedRouteFilter], backends: [] };
 
 export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: ListenerContext): RouteAction {
   if (parsed.isClosed) return closedAction;
@@ -38,14 +38,14 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
   // A CORS preflight carries no credentials, so it comes before access control.
   const corsFilters = cors === undefined ? [] : [cors];
   const redirect =
-    (redirects.everything && redirectFilter(redirects.everything, rule.variables, redirects.isRelative)) ??
+    (redirects.allRequests && redirectFilter(redirects.allRequests, rule.variables, redirects.isRelative)) ??
     (rewrite?.type === "nginxRedirect" ? rewrite : needsHttps(parsed, rule, listener) ? httpsRedirect : undefined);
   // nginx checks the size of the body before it redirects.
   if (redirect !== undefined)
     return { ...redirectAction(parsed, [...corsFilters, redirect], listener), ...upstream.limits };
 
-  const main = backendOf(parsed, rule, parsed, parsed.settings.balancing, listener);
-  if (main.filters?.includes(closed)) return closedAction;
+  const mainBackend = backendOf(parsed, rule, parsed, parsed.settings.balancing, listener);
+  if (mainBackend.filters?.includes(closedRouteFilter)) return closedAction;
   const filters = [
     ...withGuards(guardsOf(parsed, rule, listener), corsFilters, listener),
     ...(rewrite === undefined ? [] : [rewrite]),
@@ -53,7 +53,7 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
   ];
   return {
     ...(filters.length === 0 ? {} : { filters }),
-    backends: [main, ...canaryBackends(parsed, rule, listener)],
+    backends: [mainBackend, ...canaryBackends(parsed, rule, listener)],
     ...upstream.limits,
   };
 }
@@ -73,8 +73,8 @@ export function redirectAction(parsed: ParsedIngress, filters: HttpFilter[], lis
  */
 function guardsOf({ guards }: ParsedIngress, rule: Rule, { isSecure }: ListenerContext): readonly HttpFilter[] {
   if (!isChallengePath(rule.path)) return guards;
-  const skipped = ["basicAuth", "forwardAuth", "satisfyAny", ...(isSecure ? [] : ["clientCertificate"])];
-  return guards.filter(({ type }) => !skipped.includes(type));
+  const skippedTypes = ["basicAuth", "forwardAuth", "satisfyAny", ...(isSecure ? [] : ["clientCertificate"])];
+  return guards.filter(({ type }) => !skippedTypes.includes(type));
 }
 
 /**
@@ -100,11 +100,11 @@ function canaryBackends(main: ParsedIngress, rule: Rule, listener: ListenerConte
   const canaryBalancing = canary.parsed.settings.balancing;
   const balancing = canary.isSticky ? { ...canaryBalancing, cookie: main.settings.balancing.cookie } : canaryBalancing;
   const backend = backendOf(canary.parsed, canary.source, main, balancing, listener);
-  return backend.filters?.includes(closed) ? [] : [{ ...backend, weight: 0, canary: canary.rule }];
+  return backend.filters?.includes(closedRouteFilter) ? [] : [{ ...backend, weight: 0, canary: canary.rule }];
 }
 
 /**
- * Builds a rule's backend. `owner` is the Ingress that refers to the Service, and `main` is the Ingress that sets the
+ * Builds a rule's backend. `owner` is the Ingress that refers to the Service, and `mainBackend` is the Ingress that sets the
  * protocol. They differ only for a canary.
  */
 function backendOf(

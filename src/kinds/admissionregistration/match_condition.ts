@@ -1,4 +1,4 @@
-import { checkQualifiedName, type Errors, tooMany } from "../machinery/validation.ts";
+import { checkQualifiedName, type Errors, tooManyItemsError } from "../machinery/validation.ts";
 import { duplicateValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, message, required, string } from "../schema.ts";
 
@@ -14,7 +14,7 @@ const maxConditions = 64;
 /** Validates the number of conditions and their names. The expressions are compiled later, during admission. */
 export function validateMatchConditions(conditions: readonly DeepReadonly<MatchCondition>[], path: string): Errors {
   const errors: Errors = [];
-  if (conditions.length > maxConditions) errors.push(tooMany(path, conditions.length, maxConditions));
+  if (conditions.length > maxConditions) errors.push(tooManyItemsError(path, conditions.length, maxConditions));
   const names = new Set<string>();
   for (const [index, { name, expression }] of conditions.entries()) {
     const at = `${path}[${index}]`;

@@ -14,9 +14,9 @@ const atomic = { listType: "atomic" } as const;
 
 /** Builds the message schemas that validating and mutating policies share, for one API version. */
 function messagesOf(version: PolicyVersion) {
-  const name = (short: string) => `io.k8s.api.admissionregistration.${version}.${short}`;
+  const qualifiedName = (short: string) => `io.k8s.api.admissionregistration.${version}.${short}`;
   const NamedRuleWithOperations = message(
-    name("NamedRuleWithOperations"),
+    qualifiedName("NamedRuleWithOperations"),
     {
       apiGroups: optional([2, 2, 1], list(string), atomic),
       apiVersions: optional([2, 2, 2], list(string), atomic),
@@ -28,7 +28,7 @@ function messagesOf(version: PolicyVersion) {
     { mapType: "atomic" },
   );
   const MatchResources = message(
-    name("MatchResources"),
+    qualifiedName("MatchResources"),
     {
       excludeResourceRules: optional(4, list(NamedRuleWithOperations), atomic),
       matchPolicy: optional(7, string),
@@ -39,12 +39,12 @@ function messagesOf(version: PolicyVersion) {
     { mapType: "atomic" },
   );
   const ParamKind = message(
-    name("ParamKind"),
+    qualifiedName("ParamKind"),
     { apiVersion: optional(1, string), kind: optional(2, string) },
     { mapType: "atomic" },
   );
   const ParamRef = message(
-    name("ParamRef"),
+    qualifiedName("ParamRef"),
     {
       name: optional(1, string),
       namespace: optional(2, string),
@@ -53,12 +53,12 @@ function messagesOf(version: PolicyVersion) {
     },
     { mapType: "atomic" },
   );
-  const MatchCondition = message(name("MatchCondition"), {
+  const MatchCondition = message(qualifiedName("MatchCondition"), {
     expression: required(2, string),
     name: required(1, string),
   });
   const Variable = message(
-    name("Variable"),
+    qualifiedName("Variable"),
     { expression: required(2, string), name: required(1, string) },
     { mapType: "atomic" },
   );

@@ -34,22 +34,24 @@ export function defaultMatchResources(match: MatchResources | undefined): void {
 export function validatePolicy(spec: DeepReadonly<PolicySpec>): Errors {
   const errors = checkOneOf(spec.failurePolicy, ["Fail", "Ignore"], "spec.failurePolicy", "required");
   if (spec.paramKind !== undefined) errors.push(...validateParamKind(spec.paramKind, "spec.paramKind"));
-  const match = "spec.matchConstraints";
-  if (spec.matchConstraints === undefined) errors.push(requiredValue(match));
+  const constraintsPath = "spec.matchConstraints";
+  if (spec.matchConstraints === undefined) errors.push(requiredValue(constraintsPath));
   else {
-    errors.push(...validateMatchResources(spec.matchConstraints, match));
-    if ((spec.matchConstraints.resourceRules ?? []).length === 0) errors.push(requiredValue(`${match}.resourceRules`));
+    errors.push(...validateMatchResources(spec.matchConstraints, constraintsPath));
+    if ((spec.matchConstraints.resourceRules ?? []).length === 0)
+      errors.push(requiredValue(`${constraintsPath}.resourceRules`));
   }
   errors.push(...validateMatchConditions(spec.matchConditions ?? [], "spec.matchConditions"));
   const names = new Set<string>();
   for (const [index, { name, expression }] of (spec.variables ?? []).entries()) {
-    const at = `spec.variables[${index}]`;
-    if (name.trim() === "") errors.push(requiredValue(`${at}.name`, "name is not specified"));
+    const variablePath = `spec.variables[${index}]`;
+    if (name.trim() === "") errors.push(requiredValue(`${variablePath}.name`, "name is not specified"));
     else if (!/^[A-Za-z_]\w*$/.test(name))
-      errors.push(invalidValue(`${at}.name`, name, "name is not a valid CEL identifier"));
-    if (names.has(name)) errors.push(duplicateValue(`${at}.name`, name));
+      errors.push(invalidValue(`${variablePath}.name`, name, "name is not a valid CEL identifier"));
+    if (names.has(name)) errors.push(duplicateValue(`${variablePath}.name`, name));
     names.add(name);
-    if (expression.trim() === "") errors.push(requiredValue(`${at}.expression`, "expression is not specified"));
+    if (expression.trim() === "")
+      errors.push(requiredValue(`${variablePath}.expression`, "expression is not specified"));
   }
   return errors;
 }
@@ -65,15 +67,16 @@ export function validateBinding(spec: DeepReadonly<BindingSpec>): Errors {
 
 function validateParamKind({ apiVersion = "", kind = "" }: DeepReadonly<ParamKind>, path: string): Errors {
   const errors: Errors = [];
-  const at = `${path}.apiVersion`;
+  const apiVersionPath = `${path}.apiVersion`;
   const parts = apiVersion.split("/");
   const [version = "", group = ""] = parts.toReversed();
-  if (apiVersion === "") errors.push(requiredValue(at));
-  else if (parts.length > 2) errors.push(invalidValue(at, apiVersion, `unexpected GroupVersion string: ${apiVersion}`));
+  if (apiVersion === "") errors.push(requiredValue(apiVersionPath));
+  else if (parts.length > 2)
+    errors.push(invalidValue(apiVersionPath, apiVersion, `unexpected GroupVersion string: ${apiVersion}`));
   else {
-    if (group !== "") errors.push(...checkName(dnsSubdomainProblems, group, at));
-    if (version === "") errors.push(invalidValue(at, apiVersion, "version must be specified"));
-    else errors.push(...checkName(dns1035LabelProblems, version, at));
+    if (group !== "") errors.push(...checkName(dnsSubdomainProblems, group, apiVersionPath));
+    if (version === "") errors.push(invalidValue(apiVersionPath, apiVersion, "version must be specified"));
+    else errors.push(...checkName(dns1035LabelProblems, version, apiVersionPath));
   }
   if (kind === "") errors.push(requiredValue(`${path}.kind`));
   else
@@ -91,8 +94,8 @@ function validateParamRef(ref: DeepReadonly<ParamRef>, path: string): Errors {
   if (selector !== undefined) errors.push(...validateLabelSelector(selector, `${path}.selector`));
   if (name === "" && selector === undefined)
     errors.push(requiredValue(path, "one of name or selector must be specified"));
-  const action = `${path}.parameterNotFoundAction`;
-  return [...errors, ...checkOneOf(parameterNotFoundAction, ["Allow", "Deny"], action, "required")];
+  const actionPath = `${path}.parameterNotFoundAction`;
+  return [...errors, ...checkOneOf(parameterNotFoundAction, ["Allow", "Deny"], actionPath, "required")];
 }
 
 function validateMatchResources(match: DeepReadonly<MatchResources>, path: string): Errors {
@@ -111,9 +114,9 @@ function validateNamedRule(rule: DeepReadonly<NamedRuleWithOperations>, path: st
   const errors: Errors = [];
   const names = rule.resourceNames ?? [];
   for (const [index, name] of names.entries()) {
-    const at = `${path}.resourceNames[${index}]`;
-    errors.push(...checkName(pathSegmentProblems, name, at));
-    if (names.indexOf(name) < index) errors.push(duplicateValue(at, name));
+    const namePath = `${path}.resourceNames[${index}]`;
+    errors.push(...checkName(pathSegmentProblems, name, namePath));
+    if (names.indexOf(name) < index) errors.push(duplicateValue(namePath, name));
   }
   return [...errors, ...validateRule(rule, path)];
 }

@@ -120,8 +120,8 @@ function validateValidationsAndAuditAnnotations(
 ): Errors {
   const { validations = [], auditAnnotations = [] } = spec;
   if (validations.length === 0 && auditAnnotations.length === 0) {
-    const missing = "validations or auditAnnotations must contain at least one item";
-    return [requiredValue("spec.validations", missing), requiredValue("spec.auditAnnotations", missing)];
+    const missingMessage = "validations or auditAnnotations must contain at least one item";
+    return [requiredValue("spec.validations", missingMessage), requiredValue("spec.auditAnnotations", missingMessage)];
   }
   const errors = validations.flatMap((validation, index) => checkValidation(validation, `spec.validations[${index}]`));
   if (auditAnnotations.length > maxAnnotations)

@@ -95,20 +95,23 @@ function validateUrl(text: string, path: string): Errors {
   return errors;
 }
 
-function validateService({ name, namespace, path: urlPath, port }: DeepReadonly<ServiceReference>, at: string): Errors {
+function validateService(
+  { name, namespace, path: urlPath, port }: DeepReadonly<ServiceReference>,
+  fieldPath: string,
+): Errors {
   const errors: Errors = [];
-  if (name === "") errors.push(requiredValue(`${at}.name`, "service name is required"));
-  if (namespace === "") errors.push(requiredValue(`${at}.namespace`, "service namespace is required"));
+  if (name === "") errors.push(requiredValue(`${fieldPath}.name`, "service name is required"));
+  if (namespace === "") errors.push(requiredValue(`${fieldPath}.namespace`, "service namespace is required"));
   for (const problem of portNumberProblems(port ?? 443))
-    errors.push(invalidValue(`${at}.port`, port, `port is not valid: ${problem}`));
+    errors.push(invalidValue(`${fieldPath}.port`, port, `port is not valid: ${problem}`));
   if (urlPath === undefined || urlPath === "" || urlPath === "/") return errors;
-  if (!urlPath.startsWith("/")) errors.push(invalidValue(`${at}.path`, urlPath, "must start with a '/'"));
+  if (!urlPath.startsWith("/")) errors.push(invalidValue(`${fieldPath}.path`, urlPath, "must start with a '/'"));
   for (const [index, segment] of urlPath.replace(/^\//, "").replace(/\/$/, "").split("/").entries()) {
     const problems =
       segment === "" ? ["may not be empty"] : dnsSubdomainProblems(segment).map((problem) => `: ${problem}`);
     for (const problem of problems)
       errors.push(
-        invalidValue(`${at}.path`, urlPath, `segment[${index}]${problem.startsWith(":") ? "" : " "}${problem}`),
+        invalidValue(`${fieldPath}.path`, urlPath, `segment[${index}]${problem.startsWith(":") ? "" : " "}${problem}`),
       );
   }
   return errors;

@@ -69,10 +69,12 @@ export const customResourceDefinitionKind = defineKind<typeof CustomResourceDefi
   check(value, options) {
     const { object, problems } = checkMessage(CustomResourceDefinition, value, options);
     const versions = object.spec?.versions?.map((version) => {
-      const before = version.schema?.openAPIV3Schema;
-      const after = checkNested(before);
+      const originalSchema = version.schema?.openAPIV3Schema;
+      const checkedSchema = checkNested(originalSchema);
       // Safe cast: `checkNested` keeps the shape of the JSON schema that it is given.
-      return after === before ? version : { ...version, schema: { openAPIV3Schema: after as typeof before } };
+      return checkedSchema === originalSchema
+        ? version
+        : { ...version, schema: { openAPIV3Schema: checkedSchema as typeof originalSchema } };
     });
     return { object: versions ? { ...object, spec: { ...object.spec, versions } } : object, problems };
   },

@@ -7,10 +7,14 @@ import type { JsonSchema } from "./json_schema.ts";
 
 const compiler = await loadSchemaCompiler();
 type Json = Readonly<Record<string, unknown>>;
-const string: JsonSchema = { type: "string" };
-const specOf = (spec: JsonSchema): JsonSchema => ({ type: "object", properties: { spec } });
+const stringSchema: JsonSchema = { type: "string" };
+const schemaWithSpec = (spec: JsonSchema): JsonSchema => ({ type: "object", properties: { spec } });
 
-function definition(openAPIV3Schema: JsonSchema = specOf({ type: "object" }), version: Json = {}, spec: Json = {}) {
+function definition(
+  openAPIV3Schema: JsonSchema = schemaWithSpec({ type: "object" }),
+  version: Json = {},
+  spec: Json = {},
+) {
   const body = {
     metadata: { name: "boats.example.com" },
     spec: {
@@ -38,17 +42,17 @@ describe("a schema is rejected with Kubernetes' message for", () => {
   const cases: [string, JsonSchema, string][] = [
     [
       "a field without a type",
-      specOf({ type: "object", properties: { a: {} } }),
+      schemaWithSpec({ type: "object", properties: { a: {} } }),
       `${at}.properties[spec].properties[a].type: Required value: must not be empty for specified object fields`,
     ],
     [
       "a list without items",
-      specOf({ type: "array" }),
+      schemaWithSpec({ type: "array" }),
       `${at}.properties[spec].items: Required value: must be specified`,
     ],
     [
       "a type within anyOf",
-      specOf({ type: "string", anyOf: [{ type: "string" }] }),
+      schemaWithSpec({ type: "string", anyOf: [{ type: "string" }] }),
       `${at}.properties[spec].anyOf[0].type: Forbidden: must be empty to be structural`,
     ],
     [
@@ -58,24 +62,24 @@ describe("a schema is rejected with Kubernetes' message for", () => {
     ],
     [
       "both properties and additionalProperties",
-      specOf({ type: "object", properties: { a: string }, additionalProperties: string }),
+      schemaWithSpec({ type: "object", properties: { a: stringSchema }, additionalProperties: stringSchema }),
       `${at}.properties[spec].additionalProperties: Forbidden: additionalProperties and properties are mutual exclusive`,
     ],
     [
       "a default of another type",
-      specOf({ type: "object", properties: { n: { type: "integer", default: "x" } } }),
+      schemaWithSpec({ type: "object", properties: { n: { type: "integer", default: "x" } } }),
       `${at}.properties[spec].properties[n].default: Invalid value: "string":  in body must be of type integer: "string"`,
     ],
     [
       "a default with unknown fields",
-      specOf({ type: "object", properties: { a: string }, default: { b: 1 } }),
+      schemaWithSpec({ type: "object", properties: { a: stringSchema }, default: { b: 1 } }),
       `${at}.properties[spec].default: Invalid value: {"b":1}: must not have unknown fields`,
     ],
     [
       "optional list map keys",
-      specOf({
+      schemaWithSpec({
         type: "array",
-        items: { type: "object", properties: { k: string } },
+        items: { type: "object", properties: { k: stringSchema } },
         "x-kubernetes-list-type": "map",
         "x-kubernetes-list-map-keys": ["k"],
       }),
@@ -83,12 +87,12 @@ describe("a schema is rejected with Kubernetes' message for", () => {
     ],
     [
       "uniqueItems",
-      specOf({ type: "array", items: string, uniqueItems: true }),
+      schemaWithSpec({ type: "array", items: stringSchema, uniqueItems: true }),
       `${at}.properties[spec].uniqueItems: Forbidden: uniqueItems cannot be set to true since the runtime complexity becomes quadratic`,
     ],
     [
       "an invalid pattern",
-      specOf({ type: "string", pattern: "(" }),
+      schemaWithSpec({ type: "string", pattern: "(" }),
       `${at}.properties[spec].pattern: Invalid value: "(": must be a valid regular expression, but isn't: error parsing regexp: missing closing ): \`(\``,
     ],
     [
@@ -101,7 +105,7 @@ describe("a schema is rejected with Kubernetes' message for", () => {
 
   test("a rule that does not compile", () => {
     const rules = [{ rule: "self.size() > 'a'" }];
-    const [problem] = problems(definition(specOf({ type: "string", "x-kubernetes-validations": rules })));
+    const [problem] = problems(definition(schemaWithSpec({ type: "string", "x-kubernetes-validations": rules })));
     expect(problem).toContain("x-kubernetes-validations[0].rule: Invalid value:");
     expect(problem).toContain("found no matching overload");
   });

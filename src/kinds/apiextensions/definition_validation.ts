@@ -6,7 +6,7 @@ import { schemaProblems } from "../custom/schema_validation.ts";
 import type { Observed } from "../kind.ts";
 import { sameValue } from "../machinery/equality.ts";
 import { dns1035LabelProblems, dnsSubdomainProblems } from "../machinery/names.ts";
-import { checkImmutable, checkOneOf, tooMany } from "../machinery/validation.ts";
+import { checkImmutable, checkOneOf, tooManyItemsError } from "../machinery/validation.ts";
 import { duplicateValue, type FieldError, forbiddenValue, invalidValue, requiredValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
 import { apiApproval, approvalAnnotation } from "./api_approval.ts";
@@ -92,11 +92,11 @@ function validateVersions(
   const errors: FieldError[] = [];
   /** Returns a function that maps a version index to the error path of a per-version field. */
   const versionPath = (part: "schema" | "subresources" | "additionalPrinterColumns" | "selectableFields") => {
-    const same = versions.every(
+    const isSameInAllVersions = versions.every(
       (version) => version[part] !== undefined && sameValue(version[part], versions[0]?.[part]),
     );
     return (index: number) =>
-      same ? `spec.${part === "schema" ? "validation" : part}` : `spec.versions[${index}].${part}`;
+      isSameInAllVersions ? `spec.${part === "schema" ? "validation" : part}` : `spec.versions[${index}].${part}`;
   };
   const versionPaths = {
     schema: versionPath("schema"),
@@ -104,10 +104,10 @@ function validateVersions(
     additionalPrinterColumns: versionPath("additionalPrinterColumns"),
     selectableFields: versionPath("selectableFields"),
   };
-  const reported = new Set<string>();
+  const checkedPaths = new Set<string>();
   const checkOncePerPath = (path: string, check: () => FieldError[]) => {
-    if (!reported.has(path)) errors.push(...check());
-    reported.add(path);
+    if (!checkedPaths.has(path)) errors.push(...check());
+    checkedPaths.add(path);
   };
   for (const [index, version] of versions.entries()) {
     const at = `spec.versions[${index}]`;
@@ -117,13 +117,13 @@ function validateVersions(
       errors.push(invalidValue(`${at}.deprecationWarning`, version.deprecationWarning, problem));
     // Safe cast: the value was checked against JsonSchemaProps, which JsonSchema mirrors.
     const schema = version.schema?.openAPIV3Schema as JsonSchema | undefined;
-    const status = version.subresources?.status !== undefined;
-    const before = old.find(({ name }) => name === version.name)?.schema;
+    const hasStatus = version.subresources?.status !== undefined;
+    const oldSchema = old.find(({ name }) => name === version.name)?.schema;
     if (schema === undefined) errors.push(requiredValue(`${at}.schema.openAPIV3Schema`, "schemas are required"));
     // An unchanged schema is not validated again, because the rules or cost estimates may have become stricter.
-    else if (before === undefined || !sameValue(before, version.schema))
+    else if (oldSchema === undefined || !sameValue(oldSchema, version.schema))
       checkOncePerPath(`${versionPaths.schema(index)}.openAPIV3Schema`, () =>
-        schemaProblems(schema, `${versionPaths.schema(index)}.openAPIV3Schema`, { status, compiler }),
+        schemaProblems(schema, `${versionPaths.schema(index)}.openAPIV3Schema`, { status: hasStatus, compiler }),
       );
     checkOncePerPath(versionPaths.subresources(index), () =>
       validateSubresources(version.subresources, versionPaths.subresources(index)),
@@ -134,7 +134,7 @@ function validateVersions(
       ),
     );
     checkOncePerPath(versionPaths.selectableFields(index), () =>
-      validateSelectable(version, schema, versionPaths.selectableFields(index)),
+      validateSelectableFields(version, schema, versionPaths.selectableFields(index)),
     );
   }
   if (new Set(versions.map(({ name }) => name)).size < versions.length)
@@ -213,9 +213,9 @@ function validateColumn(column: DeepReadonly<CustomResourceColumnDefinition>, pa
   return errors;
 }
 
-const selectableLimit = 8;
+const maxSelectableFields = 8;
 
-function validateSelectable(version: Version, schema: JsonSchema | undefined, path: string): FieldError[] {
+function validateSelectableFields(version: Version, schema: JsonSchema | undefined, path: string): FieldError[] {
   const fields = (version.selectableFields ?? []).map(({ jsonPath }) => jsonPath);
   const errors = fields.flatMap((jsonPath, index): FieldError[] => {
     const at = `${path}[${index}].jsonPath`;
@@ -239,7 +239,7 @@ function validateSelectable(version: Version, schema: JsonSchema | undefined, pa
     ];
   });
   const distinct = new Set(fields).size;
-  return distinct > selectableLimit ? [...errors, tooMany(path, distinct, selectableLimit)] : errors;
+  return distinct > maxSelectableFields ? [...errors, tooManyItemsError(path, distinct, maxSelectableFields)] : errors;
 }
 
 /** Returns the schema of the field at `jsonPath`, or an error message. */
@@ -292,8 +292,8 @@ function validateCaBundle(
   old: DeepReadonly<CustomResourceConversion> | undefined,
 ): FieldError[] {
   const bundle = conversion?.webhook?.clientConfig?.caBundle ?? "";
-  const before = old?.webhook?.clientConfig?.caBundle ?? "";
-  if (bundle === "" || containsCertificate(bundle) || (before !== "" && !containsCertificate(before))) return [];
+  const oldBundle = old?.webhook?.clientConfig?.caBundle ?? "";
+  if (bundle === "" || containsCertificate(bundle) || (oldBundle !== "" && !containsCertificate(oldBundle))) return [];
   const detail = "unable to load root certificates: unable to parse bytes as PEM block";
   return [invalidValue("spec.conversion.webhookClientConfig.caBundle", bundle, detail)];
 }

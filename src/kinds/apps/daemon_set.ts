@@ -79,11 +79,11 @@ export const DaemonSet = message("io.k8s.api.apps.v1.DaemonSet", {
 export type DaemonSet = Infer<typeof DaemonSet>;
 
 /** The template's generation. Kubernetes has kept it in this annotation since the field was removed from the API. */
-const templateGeneration = "deprecated.daemonset.template.generation";
+const templateGenerationAnnotation = "deprecated.daemonset.template.generation";
 
 function setTemplateGeneration(set: DaemonSet, value: string): void {
   set.metadata ??= {};
-  set.metadata.annotations = { ...set.metadata.annotations, [templateGeneration]: value };
+  set.metadata.annotations = { ...set.metadata.annotations, [templateGenerationAnnotation]: value };
 }
 
 function defaultDaemonSet({ spec }: DaemonSet): void {
@@ -185,7 +185,7 @@ export const daemonSetKind = defineKind<typeof DaemonSet>({
     setTemplateGeneration(set, "1");
   },
   prepareForUpdate(set, old) {
-    const generation = Number(old.metadata.annotations?.[templateGeneration] ?? 1);
+    const generation = Number(old.metadata.annotations?.[templateGenerationAnnotation] ?? 1);
     setTemplateGeneration(set, String(sameValue(set.spec?.template, old.spec.template) ? generation : generation + 1));
   },
   validate({ spec }, { old }) {

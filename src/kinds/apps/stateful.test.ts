@@ -77,10 +77,10 @@ describe("a DaemonSet", () => {
   const generation = "deprecated.daemonset.template.generation";
 
   test("increments its template generation only when the template changes", () => {
-    const same = updated(daemonSetKind, workload(), workload({ minReadySeconds: 3 })).object;
-    expect(same.metadata?.annotations).toEqual({ [generation]: "1" });
-    const other = updated(daemonSetKind, workload(), workload({ template: template("nginx:2") })).object;
-    expect(other.metadata?.annotations).toEqual({ [generation]: "2" });
+    const withSameTemplate = updated(daemonSetKind, workload(), workload({ minReadySeconds: 3 })).object;
+    expect(withSameTemplate.metadata?.annotations).toEqual({ [generation]: "1" });
+    const withNewTemplate = updated(daemonSetKind, workload(), workload({ template: template("nginx:2") })).object;
+    expect(withNewTemplate.metadata?.annotations).toEqual({ [generation]: "2" });
   });
 
   test("requires exactly one of maxSurge and maxUnavailable to be non-zero", () => {

@@ -68,8 +68,8 @@ describe("an autoscaler", () => {
       ],
       conditions: [{ type: "AbleToScale", status: "True" }],
     };
-    const full = { ...v2Autoscaler, status };
-    const v1Autoscaler = autoscalerConversion.fromStored(full);
+    const autoscalerWithStatus = { ...v2Autoscaler, status };
+    const v1Autoscaler = autoscalerConversion.fromStored(autoscalerWithStatus);
     expect(v1Autoscaler.spec).toMatchObject({ targetCPUUtilizationPercentage: 70 });
     expect(v1Autoscaler.status).toMatchObject({ currentCPUUtilizationPercentage: 90 });
     const annotations = v1Autoscaler.metadata?.annotations ?? {};
@@ -83,7 +83,7 @@ describe("an autoscaler", () => {
     expect(JSON.parse(annotations[`${prefix}/behavior`] ?? "")).toMatchObject({
       ScaleDown: { StabilizationWindowSeconds: 60 },
     });
-    expect(autoscalerConversion.toStored(v1Autoscaler)).toEqual(full);
+    expect(autoscalerConversion.toStored(v1Autoscaler)).toEqual(autoscalerWithStatus);
   });
 
   test("ignores malformed conversion annotations", () => {

@@ -142,11 +142,11 @@ function validateMetric(metric: DeepReadonly<MetricSpec>, path: string): Errors 
         : checkDnsLabel(containerResource.container, `${at}.container`)),
     );
   }
-  const expected = isMetricSourceType(type) ? metricSourceFields[type] : undefined;
-  if (expected !== undefined && metric[expected] === undefined)
-    errors.push(requiredValue(`${path}.${expected}`, "must populate information for the given metric source"));
+  const expectedField = isMetricSourceType(type) ? metricSourceFields[type] : undefined;
+  if (expectedField !== undefined && metric[expectedField] === undefined)
+    errors.push(requiredValue(`${path}.${expectedField}`, "must populate information for the given metric source"));
   for (const field of Object.values(metricSourceFields))
-    if (field !== expected && metric[field] !== undefined)
+    if (field !== expectedField && metric[field] !== undefined)
       errors.push(forbiddenValue(`${path}.${field}`, "must populate the given metric source only"));
   return errors;
 }

@@ -82,20 +82,20 @@ export const autoscalerConversion: Conversion<HorizontalPodAutoscalerV1, Horizon
       maxReplicas: 0,
       scaleTargetRef: { kind: "", name: "" },
     };
-    const { currentCPUUtilizationPercentage: current, ...commonStatus } = status ?? {
+    const { currentCPUUtilizationPercentage: currentCpuUtilization, ...commonStatus } = status ?? {
       currentReplicas: 0,
       desiredReplicas: 0,
     };
     const {
       [annotationKeys.metrics]: metrics,
       [annotationKeys.behavior]: behavior,
-      ...others
+      ...remainingAnnotations
     } = metadata?.annotations ?? {};
     const {
       [annotationKeys.currentMetrics]: currentMetrics,
       [annotationKeys.conditions]: conditions,
       ...annotations
-    } = others;
+    } = remainingAnnotations;
     const annotatedSpec = parseAnnotation(HorizontalPodAutoscalerSpec, metrics, (parsed) => ({
       metrics: asArray(parsed).map(metricFromV1),
     }));
@@ -113,9 +113,9 @@ export const autoscalerConversion: Conversion<HorizontalPodAutoscalerV1, Horizon
       ...(targetCPUUtilizationPercentage === undefined ? [] : [cpuUtilizationMetric(targetCPUUtilizationPercentage)]),
     ];
     const currentCpuMetrics: MetricStatus[] =
-      current === undefined
+      currentCpuUtilization === undefined
         ? []
-        : [{ type: "Resource", resource: { name: "cpu", current: { averageUtilization: current } } }];
+        : [{ type: "Resource", resource: { name: "cpu", current: { averageUtilization: currentCpuUtilization } } }];
     const statusMetrics = annotatedStatus?.currentMetrics ?? currentCpuMetrics;
     return {
       apiVersion: "autoscaling/v2",
@@ -142,15 +142,17 @@ export const autoscalerConversion: Conversion<HorizontalPodAutoscalerV1, Horizon
     const { currentMetrics = [], conditions = [], ...commonStatus } = status ?? { desiredReplicas: 0 };
     const annotations: Record<string, string> = { ...metadata?.annotations };
     for (const name of Object.values(annotationKeys)) delete annotations[name];
-    const others = metrics.filter((metric) => !isCpuUtilization(metric));
-    if (others.length > 0) annotations[annotationKeys.metrics] = JSON.stringify(others.map(metricToV1));
+    const otherMetrics = metrics.filter((metric) => !isCpuUtilization(metric));
+    if (otherMetrics.length > 0) annotations[annotationKeys.metrics] = JSON.stringify(otherMetrics.map(metricToV1));
     if (currentMetrics.length > 0)
       annotations[annotationKeys.currentMetrics] = JSON.stringify(currentMetrics.map(metricStatusToV1));
     if (behavior !== undefined) annotations[annotationKeys.behavior] = JSON.stringify(renameKeys(behavior, capitalize));
     if (conditions.length > 0) annotations[annotationKeys.conditions] = JSON.stringify(conditions);
     const target = metrics.find(isCpuUtilization)?.resource?.target.averageUtilization;
-    const current = currentMetrics.findLast(({ type, resource }) => type === "Resource" && resource?.name === "cpu");
-    const utilization = current?.resource?.current.averageUtilization;
+    const currentCpuMetric = currentMetrics.findLast(
+      ({ type, resource }) => type === "Resource" && resource?.name === "cpu",
+    );
+    const utilization = currentCpuMetric?.resource?.current.averageUtilization;
     return {
       apiVersion: "autoscaling/v1",
       kind,

@@ -2,7 +2,7 @@ import { defineKind, editable, type Observed } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
 import { sameValue } from "../machinery/equality.ts";
 import { checkNotNegative, type Errors } from "../machinery/validation.ts";
-import { changeAsStored, columnsThrough } from "../machinery/versions.ts";
+import { convertColumns, updateViaStorageVersion } from "../machinery/versions.ts";
 import type { DeepReadonly } from "../schema.ts";
 import {
   defaultCpuUtilization,
@@ -60,13 +60,13 @@ function resourceText(
   const { name = "", target } = source ?? {};
   if (target?.averageValue !== undefined)
     return `${name}: ${current?.averageValue ?? "<unknown>"}/${target.averageValue}`;
-  const percent = (value: number | undefined, unknown: string) => (value === undefined ? unknown : `${value}%`);
+  const percent = (value: number | undefined, fallback: string) => (value === undefined ? fallback : `${value}%`);
   return `${name}: ${percent(current?.averageUtilization, "<unknown>")}/${percent(target?.averageUtilization, "<auto>")}`;
 }
 
 function defaultRules(rules: HPAScalingRules | undefined, preset: HPAScalingRules): HPAScalingRules {
-  const specified = Object.entries(rules ?? {}).filter(([, value]) => value !== undefined);
-  return { ...preset, ...Object.fromEntries(specified) };
+  const specifiedEntries = Object.entries(rules ?? {}).filter(([, value]) => value !== undefined);
+  return { ...preset, ...Object.fromEntries(specifiedEntries) };
 }
 
 function defaultAutoscaler({ spec }: HorizontalPodAutoscaler): void {
@@ -179,12 +179,12 @@ export const horizontalPodAutoscalerV1Kind = defineKind<typeof HorizontalPodAuto
   ...commonKindOptions,
   version: "v1",
   schema: HorizontalPodAutoscalerV1,
-  columns: columnsThrough(autoscalerConversion, horizontalPodAutoscalerKind.columns),
+  columns: convertColumns(autoscalerConversion, horizontalPodAutoscalerKind.columns),
   defaults({ spec }) {
     if (spec !== undefined) spec.minReplicas ??= 1;
   },
   prepareForCreate(autoscaler) {
-    changeAsStored(autoscalerConversion, autoscaler, (stored) =>
+    updateViaStorageVersion(autoscalerConversion, autoscaler, (stored) =>
       horizontalPodAutoscalerKind.prepareForCreate?.(stored),
     );
     if (autoscaler.metadata) autoscaler.metadata.generation = 1;
@@ -192,15 +192,15 @@ export const horizontalPodAutoscalerV1Kind = defineKind<typeof HorizontalPodAuto
   // In v1, annotations hold parts of both the spec and the status. So a regular update must restore the old status, and
   // a status update must restore the old spec.
   prepareForUpdate(autoscaler, old) {
-    const before = editable(autoscalerConversion.toStored(old));
-    changeAsStored(autoscalerConversion, autoscaler, (stored) => {
-      stored.status = before.status;
+    const oldStored = editable(autoscalerConversion.toStored(old));
+    updateViaStorageVersion(autoscalerConversion, autoscaler, (stored) => {
+      stored.status = oldStored.status;
     });
-    bumpGeneration(autoscaler, autoscalerConversion.toStored(autoscaler).spec, before);
+    bumpGeneration(autoscaler, autoscalerConversion.toStored(autoscaler).spec, oldStored);
   },
   prepareForStatusUpdate(autoscaler, old) {
     const { spec } = editable(autoscalerConversion.toStored(old));
-    changeAsStored(autoscalerConversion, autoscaler, (stored) => {
+    updateViaStorageVersion(autoscalerConversion, autoscaler, (stored) => {
       stored.spec = spec;
     });
   },

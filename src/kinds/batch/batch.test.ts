@@ -100,30 +100,30 @@ describe("a Job", () => {
     test(`with ${name} is rejected`, () => expect(createProblems(jobKind, job(spec))).toEqual(problems));
 
   test("has an immutable template, except for scheduling fields while it is suspended", () => {
-    const changed = (before: Fields, change: Fields) => {
+    const templateChangeProblems = (before: Fields, change: Fields) => {
       const { spec } = stored(jobKind, job(before));
       const pod = { ...spec.template, spec: { ...spec.template.spec, ...change } };
       return updateProblems(jobKind, job(before), { metadata, spec: { ...spec, parallelism: 5, template: pod } });
     };
-    expect(changed({}, {})).toEqual([]);
-    expect(changed({ suspend: true }, { nodeSelector: { disk: "ssd" } })).toEqual([]);
-    expect(changed({}, { nodeSelector: { disk: "ssd" } })[0]).toEndWith("field is immutable");
-    expect(changed({ suspend: true }, { hostNetwork: true })[0]).toEndWith("field is immutable");
+    expect(templateChangeProblems({}, {})).toEqual([]);
+    expect(templateChangeProblems({ suspend: true }, { nodeSelector: { disk: "ssd" } })).toEqual([]);
+    expect(templateChangeProblems({}, { nodeSelector: { disk: "ssd" } })[0]).toEndWith("field is immutable");
+    expect(templateChangeProblems({ suspend: true }, { hostNetwork: true })[0]).toEndWith("field is immutable");
   });
 
   test("cannot be complete while it has active pods, and cannot lose a terminal condition", () => {
     const startTime = "2026-11-23T21:00:00Z";
-    const complete = {
+    const completeStatus = {
       startTime,
       completionTime: "2026-11-23T21:01:00Z",
       conditions: ["SuccessCriteriaMet", "Complete"].map((type) => ({ type, status: "True" })),
     };
     const statusUpdateProblems = (before: Fields, status: Fields) => statusProblems(jobKind, job(), before, { status });
-    expect(statusUpdateProblems({ startTime }, complete)).toEqual([]);
-    expect(statusUpdateProblems({ startTime }, { ...complete, active: 1 })).toEqual([
+    expect(statusUpdateProblems({ startTime }, completeStatus)).toEqual([]);
+    expect(statusUpdateProblems({ startTime }, { ...completeStatus, active: 1 })).toEqual([
       "status.active: Invalid value: 1: active>0 is invalid for finished job",
     ]);
-    expect(statusUpdateProblems(complete, { startTime })).toEqual([
+    expect(statusUpdateProblems(completeStatus, { startTime })).toEqual([
       "status.conditions: Invalid value: cannot disable the terminal Complete=True condition",
       "status.conditions: Invalid value: cannot disable the SuccessCriteriaMet=True condition",
     ]);
@@ -203,9 +203,9 @@ describe("a CronJob", () => {
     expect(createProblems(cronJobKind, cron({ jobTemplate: { spec } }))).toEqual([
       "spec.jobTemplate.spec.selector: Invalid value: {}: `selector` will be auto-generated",
     ]);
-    const long = "x".repeat(53);
-    expect(createProblems(cronJobKind, cron({}, long))).toEqual([
-      `metadata.name: Invalid value: "${long}": must be no more than 52 characters`,
+    const longName = "x".repeat(53);
+    expect(createProblems(cronJobKind, cron({}, longName))).toEqual([
+      `metadata.name: Invalid value: "${longName}": must be no more than 52 characters`,
     ]);
   });
 });

@@ -91,8 +91,9 @@ function parseTimes(text: string): Schedule["times"] | string {
     }
     values.push({ all, any });
   }
-  const none = { all: new Set<number>(), any: false };
-  const [minutes = none, hours = none, days = none, months = none, weekdays = none] = values;
+  const emptyField = { all: new Set<number>(), any: false };
+  const [minutes = emptyField, hours = emptyField, days = emptyField, months = emptyField, weekdays = emptyField] =
+    values;
   return {
     minutes: minutes.all,
     hours: hours.all,
@@ -114,28 +115,28 @@ function parseRange(
   else {
     if (limits.length > 2) return `too many hyphens: ${range}`;
     for (const limit of limits) {
-      const name = limit === "" ? -1 : (names?.indexOf(limit.toLowerCase()) ?? -1);
-      const number = name >= 0 ? name : numberOf(limit);
+      const nameIndex = limit === "" ? -1 : (names?.indexOf(limit.toLowerCase()) ?? -1);
+      const number = nameIndex >= 0 ? nameIndex : numberOf(limit);
       if (typeof number === "string") return number;
       numbers.push(number);
     }
   }
   if (extraParts.length > 0) return `too many slashes: ${range}`;
-  const every = step === undefined ? 1 : numberOf(step);
-  if (typeof every === "string") return every;
+  const stepSize = step === undefined ? 1 : numberOf(step);
+  if (typeof stepSize === "string") return stepSize;
   const [start = low, end = step === undefined ? start : high] = numbers;
   if (start < low) return `beginning of range (${start}) below minimum (${low}): ${range}`;
   if (end > high) return `end of range (${end}) above maximum (${high}): ${range}`;
   if (start > end) return `beginning of range (${start}) beyond end of range (${end}): ${range}`;
-  return every === 0 ? `step of range should be a positive number: ${range}` : { start, end, step: every };
+  return stepSize === 0 ? `step of range should be a positive number: ${range}` : { start, end, step: stepSize };
 }
 
 /** Parses a non-negative integer. Returns an error message on failure. */
 function numberOf(text: string): number | string {
-  const failed = (reason: string) =>
+  const errorMessage = (reason: string) =>
     `failed to parse int from ${text}: strconv.Atoi: parsing ${JSON.stringify(text)}: ${reason}`;
-  if (!/^[+-]?\d+$/.test(text)) return failed("invalid syntax");
-  if (Math.abs(Number(text)) >= 2 ** 63) return failed("value out of range");
+  if (!/^[+-]?\d+$/.test(text)) return errorMessage("invalid syntax");
+  if (Math.abs(Number(text)) >= 2 ** 63) return errorMessage("value out of range");
   return Number(text) < 0 ? `negative number (${Number(text)}) not allowed: ${text}` : Number(text);
 }
 

@@ -94,10 +94,10 @@ function completionsOf({ spec: { completions, parallelism = 0 }, status: { succe
  */
 function checkIndexedName(name: string, { completionMode, completions = 0 }: JobSpec): Errors {
   if (completionMode !== "Indexed" || completions <= 0) return [];
-  const longest = `${name}-${completions - 1}`;
-  return dnsLabelProblems(longest).length === 0
+  const longestHostname = `${name}-${completions - 1}`;
+  return dnsLabelProblems(longestHostname).length === 0
     ? []
-    : [invalidValue("metadata.name", name, `will not able to create pod with invalid DNS label: ${longest}`)];
+    : [invalidValue("metadata.name", name, `will not able to create pod with invalid DNS label: ${longestHostname}`)];
 }
 
 export const jobKind = defineKind<typeof Job>({
@@ -171,8 +171,8 @@ export const jobKind = defineKind<typeof Job>({
     return [...errors, ...checkIndexedName(metadata?.name ?? "", spec)];
   },
   validateStatus({ spec, status }, { old }) {
-    const before = old ?? { spec: spec ?? { template: {} }, status: {} };
-    return validateJobStatus({ spec: before.spec, status: status ?? {} }, before);
+    const oldJob = old ?? { spec: spec ?? { template: {} }, status: {} };
+    return validateJobStatus({ spec: oldJob.spec, status: status ?? {} }, oldJob);
   },
   warnsOnlyOnGenerationChange: true,
   warnings: ({ metadata, spec }, old) => [

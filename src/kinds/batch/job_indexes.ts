@@ -21,10 +21,10 @@ export function parseIndexes(text: string, completions: number): Indexes {
     const last = Number(limits[1] ?? first);
     // Find the pair of indexes to compare: the ends of this interval if it is not increasing, or else the end of the
     // previous interval and the start of this one.
-    const before = limits.length === 2 && first >= last ? first : intervals.at(-1)?.[1];
-    const next = before === first && limits.length === 2 && first >= last ? last : first;
-    if (before !== undefined && before >= next)
-      return { problem: `non-increasing order, previous: ${before}, current: ${next}` };
+    const previousIndex = limits.length === 2 && first >= last ? first : intervals.at(-1)?.[1];
+    const currentIndex = previousIndex === first && limits.length === 2 && first >= last ? last : first;
+    if (previousIndex !== undefined && previousIndex >= currentIndex)
+      return { problem: `non-increasing order, previous: ${previousIndex}, current: ${currentIndex}` };
     intervals.push([first, last]);
     total += last - first + 1;
   }

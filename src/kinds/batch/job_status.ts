@@ -50,8 +50,8 @@ function isConditionTrue({ conditions = [] }: DeepReadonly<JobStatus>, type: str
  * a spec change.
  */
 export function validateJobStatus(job: JobLike, old: JobLike): Errors {
-  const before = new Set(problemsOf(old).map(({ field, message }) => `${field} ${message}`));
-  const errors = problemsOf(job).filter(({ field, message }) => !before.has(`${field} ${message}`));
+  const oldProblems = new Set(problemsOf(old).map(({ field, message }) => `${field} ${message}`));
+  const errors = problemsOf(job).filter(({ field, message }) => !oldProblems.has(`${field} ${message}`));
   return [...errors, ...validateTransition(job, old)];
 }
 
@@ -77,11 +77,11 @@ function problemsOf({ spec, status }: JobLike): Errors {
   const rejectIf = (when: boolean, field: keyof JobStatus, detail: string) => {
     if (when) errors.push(invalidValue(`status.${field}`, status[field], detail));
   };
-  const conflict = (when: boolean, detail: string) => {
+  const rejectConditionsIf = (when: boolean, detail: string) => {
     if (when) errors.push(invalidField("status.conditions", detail));
   };
-  conflict(complete && failed, "cannot set Complete=True and Failed=true conditions");
-  conflict(complete && hasFailureTarget, "cannot set Complete=True and FailureTarget=true conditions");
+  rejectConditionsIf(complete && failed, "cannot set Complete=True and Failed=true conditions");
+  rejectConditionsIf(complete && hasFailureTarget, "cannot set Complete=True and FailureTarget=true conditions");
   rejectIf(
     completionTime !== undefined && !complete,
     "completionTime",
@@ -94,8 +94,11 @@ function problemsOf({ spec, status }: JobLike): Errors {
     "completionTime",
     "must be equal to or after `startTime`",
   );
-  conflict(failed && !hasFailureTarget, "cannot set Failed=True condition without the FailureTarget=true condition");
-  conflict(
+  rejectConditionsIf(
+    failed && !hasFailureTarget,
+    "cannot set Failed=True condition without the FailureTarget=true condition",
+  );
+  rejectConditionsIf(
     complete && !hasMetSuccessCriteria,
     "cannot set Complete=True condition without the SuccessCriteriaMet=true condition",
   );
@@ -107,8 +110,8 @@ function problemsOf({ spec, status }: JobLike): Errors {
   errors.push(...validateIndexes(spec, status));
   rejectIf(terminating > 0 && finished, "terminating", "terminating>0 is invalid for finished job");
   rejectIf(ready > active, "ready", "cannot set more ready pods than active");
-  conflict(hasMetSuccessCriteria && failed, "cannot set SuccessCriteriaMet=True and Failed=true conditions");
-  conflict(
+  rejectConditionsIf(hasMetSuccessCriteria && failed, "cannot set SuccessCriteriaMet=True and Failed=true conditions");
+  rejectConditionsIf(
     hasMetSuccessCriteria && hasFailureTarget,
     "cannot set SuccessCriteriaMet=True and FailureTarget=true conditions",
   );
@@ -142,13 +145,13 @@ function validateIndexes(spec: DeepReadonly<JobSpec>, status: DeepReadonly<JobSt
         "cannot set non-null failedIndexes when backoffLimitPerIndex is null",
       ),
     );
-  const shared = sharedIndex(completedIndexes, failedIndexes, completions ?? 0);
-  if (shared !== undefined)
+  const overlappingIndex = sharedIndex(completedIndexes, failedIndexes, completions ?? 0);
+  if (overlappingIndex !== undefined)
     errors.push(
       invalidValue(
         "status.failedIndexes",
         failedIndexes,
-        `failedIndexes and completedIndexes overlap at index: ${shared}`,
+        `failedIndexes and completedIndexes overlap at index: ${overlappingIndex}`,
       ),
     );
   return errors;

@@ -7,7 +7,7 @@ import {
   checkOneOf,
   checkQualifiedName,
   type Errors,
-  tooMany,
+  tooManyItemsError,
   validateLabelSelector,
 } from "../machinery/validation.ts";
 import { matchesSelector } from "../meta/label_selector.ts";
@@ -31,9 +31,9 @@ import {
 } from "./job_spec.ts";
 
 const indexedLimit = 100_000;
-const highCompletions = 100_000;
+const highCompletionsThreshold = 100_000;
 const limitForHighCompletions = 10_000;
-const actions = ["Count", "FailIndex", "FailJob", "Ignore"];
+const failurePolicyActions = ["Count", "FailIndex", "FailJob", "Ignore"];
 
 /** Validates a Job's spec or a CronJob's job template. Expects defaults to have been applied. */
 export function validateJobTemplate(spec: DeepReadonly<JobSpec>, path: string): Errors {
@@ -56,9 +56,12 @@ export function validateJobTemplate(spec: DeepReadonly<JobSpec>, path: string): 
   for (const [index, rule] of (spec.podFailurePolicy?.rules ?? []).entries())
     errors.push(...validateFailureRule(spec, rule, `${path}.podFailurePolicy.rules[${index}]`));
   if ((spec.podFailurePolicy?.rules.length ?? 0) > 20)
-    errors.push(tooMany(`${path}.podFailurePolicy.rules`, spec.podFailurePolicy?.rules.length ?? 0, 20));
-  const replacement = spec.podFailurePolicy === undefined ? ["Failed", "TerminatingOrFailed"] : ["Failed"];
-  errors.push(...checkOneOf(spec.podReplacementPolicy, replacement, `${path}.podReplacementPolicy`, "optional"));
+    errors.push(tooManyItemsError(`${path}.podFailurePolicy.rules`, spec.podFailurePolicy?.rules.length ?? 0, 20));
+  const allowedReplacementPolicies =
+    spec.podFailurePolicy === undefined ? ["Failed", "TerminatingOrFailed"] : ["Failed"];
+  errors.push(
+    ...checkOneOf(spec.podReplacementPolicy, allowedReplacementPolicies, `${path}.podReplacementPolicy`, "optional"),
+  );
   errors.push(...validatePodTemplate(spec.template, `${path}.template`));
   const { restartPolicy } = spec.template.spec ?? {};
   const at = `${path}.template.spec.restartPolicy`;
@@ -93,22 +96,25 @@ function validateIndexed(spec: DeepReadonly<JobSpec>, path: string): Errors {
     reject("maxFailedIndexes", "must be less than or equal to completions");
   if ((maxFailedIndexes ?? 0) > indexedLimit)
     reject("maxFailedIndexes", `must be less than or equal to ${indexedLimit}`);
-  if ((completions ?? 0) > highCompletions && backoffLimitPerIndex !== undefined) {
-    const limitMessage = `must be less than or equal to ${limitForHighCompletions} when completions are above ${highCompletions} and used with backoff limit per index`;
+  if ((completions ?? 0) > highCompletionsThreshold && backoffLimitPerIndex !== undefined) {
+    const limitMessage = `must be less than or equal to ${limitForHighCompletions} when completions are above ${highCompletionsThreshold} and used with backoff limit per index`;
     if (maxFailedIndexes === undefined)
       errors.push(
-        requiredValue(`${path}.maxFailedIndexes`, `must be specified when completions is above ${highCompletions}`),
+        requiredValue(
+          `${path}.maxFailedIndexes`,
+          `must be specified when completions is above ${highCompletionsThreshold}`,
+        ),
       );
     if (parallelism > limitForHighCompletions) reject("parallelism", limitMessage);
     if ((maxFailedIndexes ?? 0) > limitForHighCompletions) reject("maxFailedIndexes", limitMessage);
   }
   if (successPolicy === undefined) return errors;
-  const rules = `${path}.successPolicy.rules`;
+  const rulesPath = `${path}.successPolicy.rules`;
   if (successPolicy.rules.length === 0)
-    errors.push(requiredValue(rules, "at least one rules must be specified when the successPolicy is specified"));
-  if (successPolicy.rules.length > 20) errors.push(tooMany(rules, successPolicy.rules.length, 20));
+    errors.push(requiredValue(rulesPath, "at least one rules must be specified when the successPolicy is specified"));
+  if (successPolicy.rules.length > 20) errors.push(tooManyItemsError(rulesPath, successPolicy.rules.length, 20));
   for (const [index, rule] of successPolicy.rules.entries())
-    errors.push(...validateSuccessRule(rule, completions ?? 0, `${rules}[${index}]`));
+    errors.push(...validateSuccessRule(rule, completions ?? 0, `${rulesPath}[${index}]`));
   return errors;
 }
 
@@ -174,11 +180,12 @@ function validateFailureRule(
   path: string,
 ): Errors {
   const { action, onExitCodes, onPodConditions = [] } = rule;
-  const errors = checkChoice(action, actions, `${path}.action`);
+  const errors = checkChoice(action, failurePolicyActions, `${path}.action`);
   if (action === "FailIndex" && spec.backoffLimitPerIndex === undefined)
     errors.push(invalidValue(`${path}.action`, action, "requires the backoffLimitPerIndex to be set"));
   if (onExitCodes !== undefined) errors.push(...validateExitCodes(spec, onExitCodes, `${path}.onExitCodes`));
-  if (onPodConditions.length > 20) errors.push(tooMany(`${path}.onPodConditions`, onPodConditions.length, 20));
+  if (onPodConditions.length > 20)
+    errors.push(tooManyItemsError(`${path}.onPodConditions`, onPodConditions.length, 20));
   for (const [index, { type, status }] of onPodConditions.entries()) {
     const at = `${path}.onPodConditions[${index}]`;
     errors.push(...checkQualifiedName(type, `${at}.type`));
@@ -212,7 +219,7 @@ function validateExitCodes(
       ),
     );
   if (values.length === 0) errors.push(invalidValue(`${path}.values`, values, "at least one value is required"));
-  if (values.length > 255) errors.push(tooMany(`${path}.values`, values.length, 255));
+  if (values.length > 255) errors.push(tooManyItemsError(`${path}.values`, values.length, 255));
   for (const [index, value] of values.entries()) {
     const at = `${path}.values[${index}]`;
     if (operator === "In" && value === 0) errors.push(invalidValue(at, value, "must not be 0 for the In operator"));
@@ -277,7 +284,7 @@ function withMutableFieldsOf(
 ): DeepReadonly<PodTemplateSpec> {
   const { labels, annotations } = template.metadata ?? {};
   const { nodeSelector, tolerations, schedulingGates, affinity } = template.spec ?? {};
-  const resized = (list: "containers" | "initContainers") =>
+  const withNewResources = (list: "containers" | "initContainers") =>
     (old.spec?.[list] ?? []).map((container, index) => ({
       ...container,
       resources: template.spec?.[list]?.[index]?.resources,
@@ -286,8 +293,8 @@ function withMutableFieldsOf(
     metadata: { ...old.metadata, labels, annotations },
     spec: {
       ...old.spec,
-      containers: resized("containers"),
-      initContainers: resized("initContainers"),
+      containers: withNewResources("containers"),
+      initContainers: withNewResources("initContainers"),
       nodeSelector,
       tolerations,
       schedulingGates,

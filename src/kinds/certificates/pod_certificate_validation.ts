@@ -135,32 +135,32 @@ function validateTimes(
   leaf: X509Certificate,
   nowMs: number,
 ): Errors {
-  const missing = (["notBefore", "notAfter"] as const)
+  const missingFieldErrors = (["notBefore", "notAfter"] as const)
     .filter((field) => !status[field])
     .map((field) => requiredValue(`status.${field}`, "must be present and consistent with the issued certificate"));
   if (!status.beginRefreshAt)
-    missing.push(
+    missingFieldErrors.push(
       requiredValue("status.beginRefreshAt", "must be present and in the range [notbefore+10min, notafter-10min]"),
     );
-  if (missing.length > 0) return missing;
+  if (missingFieldErrors.length > 0) return missingFieldErrors;
   type Field = "notBefore" | "notAfter" | "beginRefreshAt";
-  const at = (field: Field) => Date.parse(status[field] ?? "");
+  const timeOf = (field: Field) => Date.parse(status[field] ?? "");
   const problem = (field: Field, detail: string) => [invalidValue(`status.${field}`, status[field], detail)];
-  if (at("notBefore") !== Date.parse(leaf.validFrom))
+  if (timeOf("notBefore") !== Date.parse(leaf.validFrom))
     return problem("notBefore", "must be set to the NotBefore time encoded in the leaf certificate");
-  if (Math.abs(at("notBefore") - nowMs) >= 5 * minuteMs)
+  if (Math.abs(timeOf("notBefore") - nowMs) >= 5 * minuteMs)
     return problem("notBefore", "must be set to within 5 minutes of kube-apiserver's current time");
-  if (at("notAfter") !== Date.parse(leaf.validTo))
+  if (timeOf("notAfter") !== Date.parse(leaf.validTo))
     return problem("notAfter", "must be set to the NotAfter time encoded in the leaf certificate");
-  const seconds = (at("notAfter") - at("notBefore")) / 1000;
+  const seconds = (timeOf("notAfter") - timeOf("notBefore")) / 1000;
   const badLifetime = (limit: string) => [
     invalidValue(chainPath, `${seconds}s`, `leaf certificate lifetime must be ${limit}`),
   ];
   if (seconds < 3600) return badLifetime(">= 1 hour");
   if (seconds > maxExpirationSeconds) return badLifetime(`<= spec.maxExpirationSeconds (${maxExpirationSeconds})`);
-  if (at("beginRefreshAt") < at("notBefore") + 10 * minuteMs)
+  if (timeOf("beginRefreshAt") < timeOf("notBefore") + 10 * minuteMs)
     return problem("beginRefreshAt", "must be at least 10 minutes after status.notBefore");
-  if (at("beginRefreshAt") > at("notAfter") - 10 * minuteMs)
+  if (timeOf("beginRefreshAt") > timeOf("notAfter") - 10 * minuteMs)
     return problem("beginRefreshAt", "must be at least 10 minutes before status.notAfter");
   return [];
 }

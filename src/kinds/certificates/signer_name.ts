@@ -21,7 +21,7 @@ export function checkSignerName(name: string, path: string): Errors {
     return [
       invalidValue(path, name, "must be a fully qualified domain and path of the form 'example.com/signer-name'"),
     ];
-  const firstBadLabel = (segment: string, check: (label: string) => string[]): Errors => {
+  const checkLabels = (segment: string, check: (label: string) => string[]): Errors => {
     const label = segment.split(".").find((candidate) => check(candidate).length > 0);
     if (label === undefined) return [];
     return check(label).map((problem) =>
@@ -29,10 +29,10 @@ export function checkSignerName(name: string, path: string): Errors {
     );
   };
   const errors = domain.length > maxDomainLength ? [tooLongValue(path, maxDomainLength)] : [];
-  errors.push(...firstBadLabel(domain, dnsLabelProblems));
+  errors.push(...checkLabels(domain, dnsLabelProblems));
   if (!domain.includes("."))
     errors.push(invalidValue(path, domain, "should be a domain with at least two segments separated by dots"));
-  errors.push(...firstBadLabel(signerPath, dnsSubdomainProblems));
+  errors.push(...checkLabels(signerPath, dnsSubdomainProblems));
   if (name.length > maxSignerLength) errors.push(tooLongValue(path, maxSignerLength));
   return errors;
 }
@@ -65,10 +65,10 @@ export function checkUserAnnotations(annotations: Readonly<Record<string, string
   const errors: Errors = [];
   let bytes = 0;
   for (const [key, value] of Object.entries(annotations ?? {})) {
-    const lower = key.toLowerCase();
-    const problems = checkQualifiedName(lower, path);
-    if (problems.length === 0 && !lower.includes("/"))
-      problems.push(invalidValue(path, lower, 'must be a domain-prefixed key (such as "acme.io/foo")'));
+    const lowerCaseKey = key.toLowerCase();
+    const problems = checkQualifiedName(lowerCaseKey, path);
+    if (problems.length === 0 && !lowerCaseKey.includes("/"))
+      problems.push(invalidValue(path, lowerCaseKey, 'must be a domain-prefixed key (such as "acme.io/foo")'));
     errors.push(...problems);
     bytes += byteLength(key) + byteLength(value);
   }

@@ -32,9 +32,9 @@ export function readSigningRequest(der: Uint8Array): SigningRequest | undefined 
   if (keyInfo === undefined || oid?.tag !== derTags.oid) return undefined;
   try {
     const key = createPublicKey({ key: Buffer.from(keyInfo.encoded), format: "der", type: "spki" });
-    const name = Buffer.from(oid.content).toString("hex");
+    const oidHex = Buffer.from(oid.content).toString("hex");
     // Skip the first byte of the BIT STRING, which holds the number of unused bits.
-    return { publicKey: key, isSelfSigned: () => isSigned(info.encoded, signature.content.subarray(1), name, key) };
+    return { publicKey: key, isSelfSigned: () => isSigned(info.encoded, signature.content.subarray(1), oidHex, key) };
   } catch {
     return undefined;
   }

@@ -13,7 +13,7 @@ import { secretKind } from "./secret.ts";
 import { serviceKind } from "./service.ts";
 
 /** Checks, copies and defaults an object, as the API server does. */
-function defaulted<T extends KubeObject>(kind: Kind<T>, body: unknown, create = true): T {
+function withDefaults<T extends KubeObject>(kind: Kind<T>, body: unknown, create = true): T {
   const object = structuredClone(checkObject(kind, body).object);
   kind.defaults?.(object);
   if (create) kind.prepareForCreate?.(object);
@@ -39,7 +39,7 @@ const defaultedSpec = {
 
 describe("a new pod", () => {
   test("gets all of Kubernetes' defaults", () => {
-    expect<unknown>(defaulted(podKind, { metadata: { name: "web" }, spec: { containers: [container] } })).toEqual({
+    expect<unknown>(withDefaults(podKind, { metadata: { name: "web" }, spec: { containers: [container] } })).toEqual({
       apiVersion: "v1",
       kind: "Pod",
       metadata: { name: "web" },
@@ -73,13 +73,13 @@ describe("a new pod", () => {
       tolerations: [{ operator: "Exists" }],
       containers: [{ ...container, imagePullPolicy: "Never", terminationMessagePath: "/x" }],
     };
-    const { spec: result } = defaulted(podKind, { spec });
+    const { spec: result } = withDefaults(podKind, { spec });
     expect(result).toMatchObject(spec);
     expect(result?.serviceAccount).toBe("robot");
   });
 
   test("is unchanged by defaulting it again", () => {
-    const once = defaulted(podKind, {
+    const once = withDefaults(podKind, {
       spec: { containers: [{ ...container, livenessProbe: { httpGet: { port: 80 } } }] },
     });
     const twice = structuredClone(once);
@@ -89,7 +89,7 @@ describe("a new pod", () => {
 
   test("defaults its requests to its limits", () => {
     const resources = { limits: { cpu: "1", memory: "1Gi" }, requests: { cpu: "100m" } };
-    const { spec } = defaulted(podKind, {
+    const { spec } = withDefaults(podKind, {
       spec: { containers: [{ ...container, resources }], initContainers: [{ ...container, resources }] },
     });
     for (const entry of [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])])
@@ -98,12 +98,12 @@ describe("a new pod", () => {
 
   test("defaults hostPort to containerPort with hostNetwork", () => {
     const ports = [{ containerPort: 80 }];
-    const { spec } = defaulted(podKind, { spec: { hostNetwork: true, containers: [{ ...container, ports }] } });
+    const { spec } = withDefaults(podKind, { spec: { hostNetwork: true, containers: [{ ...container, ports }] } });
     expect(spec?.containers[0]?.ports).toEqual([{ containerPort: 80, hostPort: 80, protocol: "TCP" }]);
   });
 
   test("gets defaults in its probes, lifecycle hooks and field references", () => {
-    const { spec } = defaulted(podKind, {
+    const { spec } = withDefaults(podKind, {
       spec: {
         containers: [
           {
@@ -116,17 +116,17 @@ describe("a new pod", () => {
         ],
       },
     });
-    const times = { timeoutSeconds: 1, periodSeconds: 10, successThreshold: 1, failureThreshold: 3 };
+    const probeDefaults = { timeoutSeconds: 1, periodSeconds: 10, successThreshold: 1, failureThreshold: 3 };
     expect(spec?.containers[0]).toMatchObject({
-      livenessProbe: { ...times, httpGet: { port: 80, path: "/", scheme: "HTTP" } },
-      readinessProbe: { ...times, periodSeconds: 5, grpc: { port: 80, service: "" } },
+      livenessProbe: { ...probeDefaults, httpGet: { port: 80, path: "/", scheme: "HTTP" } },
+      readinessProbe: { ...probeDefaults, periodSeconds: 5, grpc: { port: 80, service: "" } },
       lifecycle: { preStop: { httpGet: { port: 80, path: "/", scheme: "HTTP" } } },
       env: [{ name: "A", valueFrom: { fieldRef: { apiVersion: "v1", fieldPath: "metadata.name" } } }],
     });
   });
 
   test("gets defaults in its volumes", () => {
-    const { spec } = defaulted(podKind, {
+    const { spec } = withDefaults(podKind, {
       spec: {
         containers: [container],
         volumes: [
@@ -172,18 +172,18 @@ describe("a new pod", () => {
   ];
   for (const [qosClass, containers, what] of classes)
     test(`is ${qosClass} when it ${what}`, () => {
-      const named = containers.map((entry, at) => ({ name: `c${at}`, image: "x", ...Object(entry) }));
-      expect(defaulted(podKind, { spec: { containers: named } }).status?.qosClass).toBe(qosClass);
+      const namedContainers = containers.map((entry, at) => ({ name: `c${at}`, image: "x", ...Object(entry) }));
+      expect(withDefaults(podKind, { spec: { containers: namedContainers } }).status?.qosClass).toBe(qosClass);
     });
 
   test("keeps its QoS class if a status update omits it", () => {
-    const written = defaulted(podKind, { spec: { containers: [container] }, status: { phase: "Running" } }, false);
+    const written = withDefaults(podKind, { spec: { containers: [container] }, status: { phase: "Running" } }, false);
     expect(written.status).toEqual({ phase: "Running", qosClass: "BestEffort" });
   });
 
   test("gets the SchedulingGated condition if it has scheduling gates", () =>
     expect(
-      defaulted(podKind, { spec: { containers: [container], schedulingGates: [{ name: "a" }] } }).status?.conditions,
+      withDefaults(podKind, { spec: { containers: [container], schedulingGates: [{ name: "a" }] } }).status?.conditions,
     ).toEqual([
       {
         type: "PodScheduled",
@@ -224,7 +224,7 @@ describe("a pod template", () => {
   };
 
   test("gets pod defaults in a Deployment, except for fields set by admission", () => {
-    expect<unknown>(defaulted(deploymentKind, { metadata: { name: "web" }, spec: { selector, template } })).toEqual({
+    expect<unknown>(withDefaults(deploymentKind, { metadata: { name: "web" }, spec: { selector, template } })).toEqual({
       apiVersion: "apps/v1",
       kind: "Deployment",
       metadata: { name: "web" },
@@ -241,7 +241,7 @@ describe("a pod template", () => {
   });
 
   test("gets no rollingUpdate defaults in a Deployment with the Recreate strategy", () => {
-    const { spec } = defaulted(deploymentKind, {
+    const { spec } = withDefaults(deploymentKind, {
       spec: { selector, template, replicas: 0, strategy: { type: "Recreate" } },
     });
     expect(spec?.strategy).toEqual({ type: "Recreate" });
@@ -249,7 +249,7 @@ describe("a pod template", () => {
   });
 
   test("gets pod defaults in a ReplicaSet", () => {
-    const { spec, status } = defaulted(replicaSetKind, { spec: { selector, template } });
+    const { spec, status } = withDefaults(replicaSetKind, { spec: { selector, template } });
     expect<unknown>(spec).toEqual({ replicas: 1, selector, template: defaultedTemplate });
     expect(status).toEqual({ replicas: 0 });
   });
@@ -259,7 +259,7 @@ describe("a service", () => {
   const ports = [{ port: 80 }];
 
   test("gets all of Kubernetes' defaults, except for its cluster IP", () => {
-    expect<unknown>(defaulted(serviceKind, { spec: { ports, selector: { app: "web" } } })).toEqual({
+    expect<unknown>(withDefaults(serviceKind, { spec: { ports, selector: { app: "web" } } })).toEqual({
       apiVersion: "v1",
       kind: "Service",
       spec: {
@@ -305,21 +305,24 @@ describe("a service", () => {
   ];
   for (const [what, spec, expected] of cases)
     test(`${what} gets the matching defaults`, () =>
-      expect(defaulted(serviceKind, { spec }).spec).toMatchObject(expected));
+      expect(withDefaults(serviceKind, { spec }).spec).toMatchObject(expected));
 
   test("of type ExternalName gets no IP family", () => {
-    const { spec } = defaulted(serviceKind, { spec: { type: "ExternalName", externalName: "a.example.com" } });
+    const { spec } = withDefaults(serviceKind, { spec: { type: "ExternalName", externalName: "a.example.com" } });
     expect<unknown>(spec).toEqual({ type: "ExternalName", externalName: "a.example.com", sessionAffinity: "None" });
   });
 });
 
 test("a Secret's stringData is merged into data, and its type defaults to Opaque", () => {
-  const { type, data, stringData } = defaulted(secretKind, { data: { a: "YQ==", b: "Yg==" }, stringData: { a: "hé" } });
+  const { type, data, stringData } = withDefaults(secretKind, {
+    data: { a: "YQ==", b: "Yg==" },
+    stringData: { a: "hé" },
+  });
   expect({ type, data, stringData }).toEqual({ type: "Opaque", data: { a: "aMOp", b: "Yg==" }, stringData: undefined });
 });
 
 test("a new Namespace is Active, and gets the name label and the kubernetes finalizer", () => {
-  expect<unknown>(defaulted(namespaceKind, { metadata: { name: "team", labels: { a: "b" } } })).toEqual({
+  expect<unknown>(withDefaults(namespaceKind, { metadata: { name: "team", labels: { a: "b" } } })).toEqual({
     apiVersion: "v1",
     kind: "Namespace",
     metadata: { name: "team", labels: { a: "b", "kubernetes.io/metadata.name": "team" } },
@@ -329,13 +332,13 @@ test("a new Namespace is Active, and gets the name label and the kubernetes fina
 });
 
 test("a Node's allocatable defaults to its capacity", () =>
-  expect(defaulted(nodeKind, { status: { capacity: { cpu: "4" } } }).status?.allocatable).toEqual({ cpu: "4" }));
+  expect(withDefaults(nodeKind, { status: { capacity: { cpu: "4" } } }).status?.allocatable).toEqual({ cpu: "4" }));
 
 test("endpoint ports default to TCP", () => {
-  expect(defaulted(endpointsKind, { subsets: [{ ports: [{ port: 80 }] }] }).subsets).toEqual([
+  expect(withDefaults(endpointsKind, { subsets: [{ ports: [{ port: 80 }] }] }).subsets).toEqual([
     { ports: [{ port: 80, protocol: "TCP" }] },
   ]);
-  expect(defaulted(endpointSliceKind, { addressType: "IPv4", ports: [{ port: 80 }] }).ports).toEqual([
+  expect(withDefaults(endpointSliceKind, { addressType: "IPv4", ports: [{ port: 80 }] }).ports).toEqual([
     { name: "", port: 80, protocol: "TCP" },
   ]);
 });

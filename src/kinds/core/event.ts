@@ -20,7 +20,7 @@ function lastSeen(event: EventTimes): string | undefined {
  * Validates an Event. An Event in the newer format (with `eventTime`) must also specify its reporting component and
  * action. `reporterField` is the name of the reporting component field in this API version.
  */
-export function validateEvent(event: DeepReadonly<Event>, reporter: string): Errors {
+export function validateEvent(event: DeepReadonly<Event>, reporterField: string): Errors {
   const errors: Errors = [];
   const namespace = event.metadata.namespace ?? "";
   const involvedNamespace = event.involvedObject.namespace ?? "";
@@ -34,8 +34,8 @@ export function validateEvent(event: DeepReadonly<Event>, reporter: string): Err
     errors.push(invalidValue("involvedObject.namespace", involvedNamespace, "does not match event.namespace"));
   if (!isNewFormat) return errors;
   const { reportingComponent = "", message: text = "" } = event;
-  if (reportingComponent === "") errors.push(requiredValue(reporter));
-  errors.push(...checkQualifiedName(reportingComponent, reporter));
+  if (reportingComponent === "") errors.push(requiredValue(reporterField));
+  errors.push(...checkQualifiedName(reportingComponent, reporterField));
   for (const field of ["reportingInstance", "action", "reason"] as const) {
     const value = event[field] ?? "";
     if (value === "") errors.push(requiredValue(field));

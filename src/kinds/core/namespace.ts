@@ -40,7 +40,7 @@ export const Namespace = message("io.k8s.api.core.v1.Namespace", {
 export type Namespace = Infer<typeof Namespace>;
 
 /** Adds the label that lets a namespace selector match a namespace by name. */
-function labelWithName(namespace: Namespace): void {
+function addNameLabel(namespace: Namespace): void {
   const name = namespace.metadata?.name;
   if (namespace.metadata === undefined || !name) return;
   namespace.metadata.labels ??= {};
@@ -71,9 +71,9 @@ export const namespaceKind = defineKind<typeof Namespace>({
     ageColumn,
   ],
   selectableFields: { "status.phase": (namespace) => namespace.status.phase ?? "" },
-  defaults: labelWithName,
+  defaults: addNameLabel,
   prepareForCreate(namespace) {
-    labelWithName(namespace);
+    addNameLabel(namespace);
     namespace.status = { phase: "Active" };
     namespace.spec ??= {};
     namespace.spec.finalizers ??= [];

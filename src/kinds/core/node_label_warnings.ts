@@ -2,7 +2,7 @@ import type { DeepReadonly } from "../schema.ts";
 import type { NodeSelectorTerm } from "./pod/node_selector.ts";
 
 /** Deprecated node labels, with Kubernetes' warning for each. */
-const deprecated: Readonly<Record<string, string>> = {
+const deprecatedLabels: Readonly<Record<string, string>> = {
   "beta.kubernetes.io/arch": 'deprecated since v1.14; use "kubernetes.io/arch" instead',
   "beta.kubernetes.io/os": 'deprecated since v1.14; use "kubernetes.io/os" instead',
   "failure-domain.beta.kubernetes.io/region": 'deprecated since v1.17; use "topology.kubernetes.io/region" instead',
@@ -18,7 +18,7 @@ const deprecated: Readonly<Record<string, string>> = {
  * does not contain it.
  */
 export function nodeLabelWarnings(key: string, path: string, includeKey = false): string[] {
-  const text = Object.hasOwn(deprecated, key) ? deprecated[key] : undefined;
+  const text = Object.hasOwn(deprecatedLabels, key) ? deprecatedLabels[key] : undefined;
   return text === undefined ? [] : [includeKey ? `${path}: ${key} is ${text}` : `${path}: ${text}`];
 }
 

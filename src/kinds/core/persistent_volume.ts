@@ -158,8 +158,8 @@ export const persistentVolumeKind = defineKind<typeof PersistentVolume>({
     // While Wherry moves a local volume to another node, the path and node affinity may change. This lets one update
     // move the volume. Deleting and re-creating it instead could be interrupted halfway.
     const local = isRelocating(old) && old.spec.local !== undefined ? spec?.local : undefined;
-    const before = local === undefined ? old.spec : { ...old.spec, local, nodeAffinity: undefined };
-    return [...errors, ...validateVolumeUpdate(spec ?? {}, before)];
+    const baselineSpec = local === undefined ? old.spec : { ...old.spec, local, nodeAffinity: undefined };
+    return [...errors, ...validateVolumeUpdate(spec ?? {}, baselineSpec)];
   },
   warnings({ metadata, spec }) {
     const warnings: string[] = [];

@@ -79,8 +79,8 @@ export const volumeModes: readonly string[] = ["Block", "Filesystem"];
 
 /** Formats access modes as abbreviations in a fixed order, such as "RWO,ROX". */
 export function accessModesText(modes: readonly string[] | undefined): string {
-  const short = { ReadWriteOnce: "RWO", ReadOnlyMany: "ROX", ReadWriteMany: "RWX", ReadWriteOncePod: "RWOP" };
-  return Object.entries(short)
+  const abbreviations = { ReadWriteOnce: "RWO", ReadOnlyMany: "ROX", ReadWriteMany: "RWX", ReadWriteOncePod: "RWOP" };
+  return Object.entries(abbreviations)
     .filter(([mode]) => modes?.includes(mode))
     .map(([, text]) => text)
     .join(",");
@@ -157,17 +157,17 @@ export function validateClaimSpec(spec: DeepReadonly<PersistentVolumeClaimSpec>,
  */
 function validateClaimUpdate(claim: PersistentVolumeClaim, old: Observed<PersistentVolumeClaim>): Errors {
   const spec = claim.spec ?? {};
-  const bound = claim.status?.phase === "Bound";
+  const isBound = claim.status?.phase === "Bound";
   const immutableFields = (claimSpec: DeepReadonly<PersistentVolumeClaimSpec>) => ({
     ...claimSpec,
     // The volume name may be set once, when the claim is bound.
     volumeName: old.spec.volumeName ? claimSpec.volumeName : undefined,
     // The class may also be set once, when a default class is assigned retroactively.
     storageClassName: old.spec.storageClassName === undefined ? undefined : claimSpec.storageClassName,
-    volumeAttributesClassName: bound ? undefined : claimSpec.volumeAttributesClassName,
+    volumeAttributesClassName: isBound ? undefined : claimSpec.volumeAttributesClassName,
     resources: {
       ...claimSpec.resources,
-      requests: { ...claimSpec.resources?.requests, ...(bound ? { storage: undefined } : {}) },
+      requests: { ...claimSpec.resources?.requests, ...(isBound ? { storage: undefined } : {}) },
     },
   });
   const errors: Errors = [];

@@ -276,11 +276,13 @@ export function validatePersistentVolumeSpec(spec: DeepReadonly<PersistentVolume
   errors.push(...validateSource(spec, path));
   if (spec.storageClassName) errors.push(...checkDnsSubdomain(spec.storageClassName, `${path}.storageClassName`));
   errors.push(...checkOneOf(spec.volumeMode, volumeModes, `${path}.volumeMode`, "optional"));
-  const attributes = spec.volumeAttributesClassName;
-  if (attributes === undefined) return errors;
+  const attributesClassName = spec.volumeAttributesClassName;
+  if (attributesClassName === undefined) return errors;
   const at = `${path}.volumeAttributesClassName`;
   errors.push(
-    ...(attributes === "" ? [requiredValue(at, "an empty string is disallowed")] : checkDnsSubdomain(attributes, at)),
+    ...(attributesClassName === ""
+      ? [requiredValue(at, "an empty string is disallowed")]
+      : checkDnsSubdomain(attributesClassName, at)),
   );
   if (spec.csi === undefined)
     errors.push(requiredValue(`${path}.csi`, "has to be specified when using volumeAttributesClassName"));

@@ -3,8 +3,8 @@ import { createProblems, stored, updateProblems } from "../machinery/validation.
 import { limitRangeKind } from "./limit_range.ts";
 import { resourceQuotaKind } from "./resource_quota.ts";
 
-const quota = (spec: object) => createProblems(resourceQuotaKind, { spec });
-const limits = (...items: object[]) => createProblems(limitRangeKind, { spec: { limits: items } });
+const quotaProblems = (spec: object) => createProblems(resourceQuotaKind, { spec });
+const limitRangeProblems = (...items: object[]) => createProblems(limitRangeKind, { spec: { limits: items } });
 
 describe("a quota", () => {
   test("accepts compute, storage, object count and storage class limits", () => {
@@ -16,7 +16,7 @@ describe("a quota", () => {
       "requests.nvidia.com/gpu": 4,
       "gold.storageclass.storage.k8s.io/requests.storage": "5Gi",
     };
-    expect(quota({ hard })).toEqual([]);
+    expect(quotaProblems({ hard })).toEqual([]);
   });
   const cases: [object, string][] = [
     [{ hard: { pods: "1500m" } }, 'spec.hard[pods]: Invalid value: "1500m": must be an integer'],
@@ -36,7 +36,7 @@ describe("a quota", () => {
     ],
   ];
   for (const [spec, text] of cases)
-    test(`is rejected with the spec ${JSON.stringify(spec)}`, () => expect(quota(spec)).toEqual([text]));
+    test(`is rejected with the spec ${JSON.stringify(spec)}`, () => expect(quotaProblems(spec)).toEqual([text]));
 
   test("has immutable scopes", () => {
     const [before, after] = [{ spec: { scopes: ["Terminating"] } }, { spec: {} }];
@@ -81,8 +81,10 @@ describe("a limit range", () => {
   ];
   for (const [item, text] of cases)
     test(`is rejected with the item ${JSON.stringify(item)}`, () =>
-      expect(limits(item)).toEqual([`spec.limits[0].${text}`]));
+      expect(limitRangeProblems(item)).toEqual([`spec.limits[0].${text}`]));
   test("may list each type only once", () => {
-    expect(limits({ type: "Pod" }, { type: "Pod" })).toEqual(['spec.limits[1].type: Duplicate value: "Pod"']);
+    expect(limitRangeProblems({ type: "Pod" }, { type: "Pod" })).toEqual([
+      'spec.limits[1].type: Duplicate value: "Pod"',
+    ]);
   });
 });

@@ -18,14 +18,16 @@ export const Service = message("io.k8s.api.core.v1.Service", {
 });
 export type Service = Infer<typeof Service>;
 
-const topologyHints = "service.kubernetes.io/topology-aware-hints";
+const topologyHintsAnnotation = "service.kubernetes.io/topology-aware-hints";
 
 /** Warns about fields that are ignored for this type of Service. */
 function serviceWarnings({ metadata, spec = {} }: Service): string[] {
   const { type, clusterIP, externalName = "", externalIPs = [], loadBalancerIP = "", sessionAffinity } = spec;
   const warnings: string[] = [];
-  if (metadata?.annotations?.[topologyHints] !== undefined)
-    warnings.push(`annotation ${topologyHints} is deprecated, please use service.kubernetes.io/topology-mode instead`);
+  if (metadata?.annotations?.[topologyHintsAnnotation] !== undefined)
+    warnings.push(
+      `annotation ${topologyHintsAnnotation} is deprecated, please use service.kubernetes.io/topology-mode instead`,
+    );
   if (type === "ClusterIP" && clusterIP === "None") {
     for (const [field, isSet] of [
       ["loadBalancerIP", loadBalancerIP !== ""],

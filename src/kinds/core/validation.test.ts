@@ -229,10 +229,10 @@ describe("an update", () => {
   test("can set a node's pod CIDR only once", () => {
     const cidr = (range: string) => ({ spec: { podCIDRs: [range] } });
     expect(updateProblems(nodeKind, {}, cidr("10.42.0.0/24"))).toEqual([]);
-    const rejected = ['spec.podCIDRs: Forbidden: node updates may not change podCIDR except from "" to valid'];
-    expect(updateProblems(nodeKind, cidr("10.42.0.0/24"), cidr("10.42.1.0/24"))).toEqual(rejected);
-    const older = { spec: { podCIDR: "10.42.1.0/24", podCIDRs: ["10.42.0.0/24"] } };
-    expect(updateProblems(nodeKind, cidr("10.42.0.0/24"), older)).toEqual(rejected);
+    const expectedProblems = ['spec.podCIDRs: Forbidden: node updates may not change podCIDR except from "" to valid'];
+    expect(updateProblems(nodeKind, cidr("10.42.0.0/24"), cidr("10.42.1.0/24"))).toEqual(expectedProblems);
+    const withLegacyField = { spec: { podCIDR: "10.42.1.0/24", podCIDRs: ["10.42.0.0/24"] } };
+    expect(updateProblems(nodeKind, cidr("10.42.0.0/24"), withLegacyField)).toEqual(expectedProblems);
   });
 
   test("cannot remove a namespace's finalizer", () => {

@@ -30,7 +30,8 @@ export function customVersions({ schemas, converter, ...resource }: VersionsOpti
     ...resource,
     convert(objects, apiVersion) {
       const defaulted = objects.map((object) => withDefaults(schemas.get(object.apiVersion ?? ""), object));
-      const finish = (converted: Converted) => converted.map((object) => pruned(schemas.get(apiVersion), object));
+      const finish = (converted: Converted) =>
+        converted.map((object) => pruneToSchema(schemas.get(apiVersion), object));
       const toConvert = defaulted.filter((object) => object.apiVersion !== apiVersion);
       if (toConvert.length === 0) return finish(defaulted);
       if (converter === undefined)
@@ -38,9 +39,11 @@ export function customVersions({ schemas, converter, ...resource }: VersionsOpti
           defaulted.map((object) => (object.apiVersion === apiVersion ? object : { ...object, apiVersion })),
         );
       return converter(toConvert, apiVersion).then((converted) => {
-        const next = converted[Symbol.iterator]();
+        const convertedIterator = converted[Symbol.iterator]();
         return finish(
-          defaulted.map((object) => (object.apiVersion === apiVersion ? object : (next.next().value ?? object))),
+          defaulted.map((object) =>
+            object.apiVersion === apiVersion ? object : (convertedIterator.next().value ?? object),
+          ),
         );
       });
     },
@@ -54,7 +57,7 @@ function withDefaults(schema: JsonSchema | undefined, object: SharedObject): Sha
   return setDefaults(schema, copy) ? copy : object;
 }
 
-function pruned(schema: JsonSchema | undefined, object: SharedObject): SharedObject {
+function pruneToSchema(schema: JsonSchema | undefined, object: SharedObject): SharedObject {
   // Safe cast: pruning only removes fields, and the metadata was checked on write.
   return schema === undefined ? object : (prune(schema, object, { fillRequired: false }).object as SharedObject);
 }

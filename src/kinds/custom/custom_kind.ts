@@ -34,21 +34,21 @@ export function customKinds(definition: Definition, serving: ServingOptions = {}
   const { group, versions: allVersions } = definition.spec;
   const { plural } = definition.status.acceptedNames ?? definition.spec.names;
   const apiVersion = ({ name }: Version) => apiVersionOf(group, name);
-  const storage = allVersions.find((version) => version.storage) ?? allVersions[0];
-  if (storage === undefined) return [];
+  const storageVersion = allVersions.find((version) => version.storage) ?? allVersions[0];
+  if (storageVersion === undefined) return [];
   const isTerminating = definition.metadata.deletionTimestamp !== undefined;
   const versions = customVersions({
     group,
     plural,
-    storedVersion: apiVersion(storage),
-    ...(storage.served || isTerminating
+    storedVersion: apiVersion(storageVersion),
+    ...(storageVersion.served || isTerminating
       ? {}
-      : { controllerVersion: apiVersion(allVersions.find(({ served }) => served) ?? storage) }),
+      : { controllerVersion: apiVersion(allVersions.find(({ served }) => served) ?? storageVersion) }),
     schemas: new Map(allVersions.map((version) => [apiVersion(version), schemaOf(version) ?? openSchema])),
     converter: serving.converter,
   });
   return allVersions
-    .filter((version) => version.served || (isTerminating && version === storage))
+    .filter((version) => version.served || (isTerminating && version === storageVersion))
     .map((version) => kindOf(definition, version, versions, serving));
 }
 
@@ -78,10 +78,10 @@ function kindOf(
   const schema = schemaOf(version) ?? openSchema;
   const apiVersion = apiVersionOf(group, version.name);
   // The CEL rules are compiled lazily, on the first write.
-  let compiled: ObjectCheck | undefined;
-  const check = () => {
-    compiled ??= { schema, compiler, rules: compiler?.rules(schema) };
-    return compiled;
+  let validator: ObjectCheck | undefined;
+  const getValidator = () => {
+    validator ??= { schema, compiler, rules: compiler?.rules(schema) };
+    return validator;
   };
   return {
     group,
@@ -115,8 +115,8 @@ function kindOf(
     },
     check(value, options) {
       if (!isRecord(value)) {
-        const found = Array.isArray(value) ? "array" : typeof value;
-        throw new TypeMismatch(`json: cannot unmarshal ${found} into Go value of type map[string]interface {}`);
+        const actualType = Array.isArray(value) ? "array" : typeof value;
+        throw new TypeMismatch(`json: cannot unmarshal ${actualType} into Go value of type map[string]interface {}`);
       }
       const { object, problems } = prune(schema, value, options);
       // Safe cast: KubeObject requires only metadata, which was checked. The caller checks apiVersion and kind.
@@ -124,10 +124,10 @@ function kindOf(
     },
     defaults: (object) => void setDefaults(schema, object),
     validate: (object, { old }) => [
-      ...validateObject(check(), object, old),
+      ...validateObject(getValidator(), object, old),
       ...(subresources?.scale ? validateScale(subresources.scale, object) : []),
     ],
-    validateStatus: (object, { old }) => validateStatusPart(check(), { ...object }, { ...old }),
+    validateStatus: (object, { old }) => validateStatusPart(getValidator(), { ...object }, { ...old }),
   };
 }
 

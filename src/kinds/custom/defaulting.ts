@@ -11,13 +11,13 @@ export function setDefaults(schema: JsonSchema | undefined, value: unknown): boo
   if (schema === undefined) return false;
   let changed = false;
   if (Array.isArray(value)) {
-    const items = itemsOf(schema);
+    const itemSchema = itemsOf(schema);
     for (const [index, item] of value.entries()) {
-      if (item === null && items !== undefined && mayNotBeNull(items) && items.default !== undefined) {
-        value[index] = structuredClone(items.default);
+      if (item === null && itemSchema !== undefined && isNonNullable(itemSchema) && itemSchema.default !== undefined) {
+        value[index] = structuredClone(itemSchema.default);
         changed = true;
       }
-      changed = setDefaults(items, value[index]) || changed;
+      changed = setDefaults(itemSchema, value[index]) || changed;
     }
     return changed;
   }
@@ -25,18 +25,20 @@ export function setDefaults(schema: JsonSchema | undefined, value: unknown): boo
   for (const [name, property] of Object.entries(schema.properties ?? {}))
     changed = defaultField(value, name, property) || changed;
   // `additionalProperties: true` has no schema for its values, so nulls are kept.
-  const values = schema.additionalProperties === true ? undefined : valuesOf(schema);
-  if (values === undefined) return changed;
+  const valueSchema = schema.additionalProperties === true ? undefined : valuesOf(schema);
+  if (valueSchema === undefined) return changed;
   for (const name of Object.keys(value)) {
     if (getOwn(schema.properties, name) !== undefined) continue;
-    changed = (value[name] === null ? defaultField(value, name, values) : setDefaults(values, value[name])) || changed;
+    changed =
+      (value[name] === null ? defaultField(value, name, valueSchema) : setDefaults(valueSchema, value[name])) ||
+      changed;
   }
   return changed;
 }
 
 function defaultField(object: JsonObject, name: string, schema: JsonSchema): boolean {
   const current = getOwn(object, name);
-  const missing = current === undefined || (current === null && mayNotBeNull(schema));
+  const missing = current === undefined || (current === null && isNonNullable(schema));
   const usesDefault = missing && schema.default !== undefined;
   if (usesDefault) setOwn(object, name, structuredClone(schema.default));
   else if (missing) delete object[name];
@@ -44,7 +46,7 @@ function defaultField(object: JsonObject, name: string, schema: JsonSchema): boo
   return usesDefault || (current === null) !== (getOwn(object, name) === null) || hasNestedChange;
 }
 
-function mayNotBeNull(schema: JsonSchema): boolean {
+function isNonNullable(schema: JsonSchema): boolean {
   return schema.nullable !== true;
 }
 

@@ -55,8 +55,8 @@ const formats: Readonly<Record<string, Format>> = {
  */
 export function formatOf(name: string): Format | undefined {
   if (Object.hasOwn(formats, name)) return formats[name];
-  const bare = name.replaceAll("-", "");
-  return Object.hasOwn(formats, bare) ? formats[bare] : undefined;
+  const nameWithoutHyphens = name.replaceAll("-", "");
+  return Object.hasOwn(formats, nameWithoutHyphens) ? formats[nameWithoutHyphens] : undefined;
 }
 
 function isHostname(text: string): boolean {

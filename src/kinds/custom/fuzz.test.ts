@@ -73,12 +73,12 @@ test("pruning and defaulting are idempotent, and no step throws unexpectedly", (
         throw error;
       }
       expect(prune(anySchema, pruned).object).toEqual(pruned);
-      const filled = structuredClone(pruned);
-      setDefaults(anySchema, filled);
-      const again = structuredClone(filled);
-      expect(setDefaults(anySchema, again)).toBe(false);
-      expect(again).toEqual(filled);
-      validateObject({ schema: anySchema, compiler, rules: compiler.rules(anySchema) }, filled, anyValue);
+      const defaultedOnce = structuredClone(pruned);
+      setDefaults(anySchema, defaultedOnce);
+      const defaultedTwice = structuredClone(defaultedOnce);
+      expect(setDefaults(anySchema, defaultedTwice)).toBe(false);
+      expect(defaultedTwice).toEqual(defaultedOnce);
+      validateObject({ schema: anySchema, compiler, rules: compiler.rules(anySchema) }, defaultedOnce, anyValue);
     }),
     { numRuns: 60 },
   );

@@ -28,39 +28,39 @@ export interface ObjectCheck {
 /** Validates a defaulted custom resource, except for its top-level metadata. `old` is absent on create. */
 export function validateObject(check: ObjectCheck, object: unknown, old?: unknown): FieldError[] {
   const { schema, compiler } = check;
-  return withRules(check, object, old, [
+  return withRuleErrors(check, object, old, [
     ...validateValue(schema, object, { old, compiler }),
     ...validateEmbedded(schema, object, ""),
-    ...listErrors(schema, object, old),
+    ...duplicateEntryErrors(schema, object, old),
   ]);
 }
 
 /** Validates a write to /status. The schema is applied only to `status`. */
 export function validateStatusPart(check: ObjectCheck, object: JsonObject, old: JsonObject): FieldError[] {
   const schema = getOwn(check.schema.properties, "status");
-  if (schema === undefined || object.status === undefined) return withRules(check, object, old, []);
+  if (schema === undefined || object.status === undefined) return withRuleErrors(check, object, old, []);
   const errors = validateValue(schema, object.status, { old: old.status, compiler: check.compiler });
-  return withRules(check, object, old, [
+  return withRuleErrors(check, object, old, [
     ...errors.map((error) => ({ ...error, field: error.field === "<nil>" ? "status" : `status.${error.field}` })),
     ...validateEmbedded(schema, object.status, "status"),
-    ...listErrors(schema, object.status, old.status, "status"),
+    ...duplicateEntryErrors(schema, object.status, old.status, "status"),
   ]);
 }
 
-function withRules({ rules }: ObjectCheck, object: unknown, old: unknown, errors: FieldError[]): FieldError[] {
+function withRuleErrors({ rules }: ObjectCheck, object: unknown, old: unknown, errors: FieldError[]): FieldError[] {
   if (rules === undefined) return errors;
   if (!errors.some(({ reason }) => blockingReasons.includes(reason)))
     return [...errors, ...rules.validate(object, old).errors];
-  const unchecked =
+  const uncheckedMessage =
     "some validation rules were not checked because the object was invalid; correct the existing errors to complete validation";
-  return [...errors, invalidValue("<nil>", "null", unchecked)];
+  return [...errors, invalidValue("<nil>", "null", uncheckedMessage)];
 }
 
 /**
  * Reports duplicate entries in set and map lists. The check is skipped if the old object already had duplicates, so
  * that it does not block updates.
  */
-function listErrors(schema: JsonSchema, value: unknown, old: unknown, path = ""): FieldError[] {
+function duplicateEntryErrors(schema: JsonSchema, value: unknown, old: unknown, path = ""): FieldError[] {
   if (old !== undefined && fieldErrors(() => validateListTypes(schema, old)).length > 0) return [];
   return validateListTypes(schema, value, path);
 }
@@ -75,11 +75,11 @@ export function validateEmbedded(schema: JsonSchema | undefined, value: unknown,
   if (!isRecord(value)) return [];
   const errors = schema["x-kubernetes-embedded-resource"] === true ? embeddedErrors(value, path) : [];
   const values = valuesOf(schema);
-  for (const [name, member] of Object.entries(value)) {
+  for (const [name, fieldValue] of Object.entries(value)) {
     const property = getOwn(schema.properties, name);
     if (property !== undefined)
-      errors.push(...validateEmbedded(property, member, path === "" ? name : `${path}.${name}`));
-    else errors.push(...validateEmbedded(values, member, `${path}[${name}]`));
+      errors.push(...validateEmbedded(property, fieldValue, path === "" ? name : `${path}.${name}`));
+    else errors.push(...validateEmbedded(values, fieldValue, `${path}[${name}]`));
   }
   return errors;
 }

@@ -6,7 +6,7 @@ import type { Column, KubeObject } from "../kind.ts";
 import { nameColumn } from "../machinery/columns.ts";
 import type { DeepReadonly } from "../schema.ts";
 
-const age: CustomResourceColumnDefinition = {
+const ageColumn: CustomResourceColumnDefinition = {
   name: "Age",
   type: "date",
   description: "How long ago the API server created the object.",
@@ -20,7 +20,7 @@ const age: CustomResourceColumnDefinition = {
 export function printerColumns(
   definitions: DeepReadonly<CustomResourceColumnDefinition[]> = [],
 ): readonly Column<KubeObject>[] {
-  return [nameColumn, ...(definitions.length > 0 ? definitions : [age]).map(columnOf)];
+  return [nameColumn, ...(definitions.length > 0 ? definitions : [ageColumn]).map(columnOf)];
 }
 
 function columnOf(definition: DeepReadonly<CustomResourceColumnDefinition>): Column<KubeObject> {

@@ -37,13 +37,13 @@ class Pruner {
    * Prunes one value. The root object and embedded objects count as resources. Without a schema, all fields are
    * unknown.
    */
-  value(value: unknown, schema: JsonSchema | undefined, resource: boolean): unknown {
+  value(value: unknown, schema: JsonSchema | undefined, isResource: boolean): unknown {
     if (Array.isArray(value)) {
-      const item = itemsOf(schema);
+      const itemSchema = itemsOf(schema);
       let copy: unknown[] | undefined;
       for (const [index, before] of value.entries()) {
         const after = this.#withPathStep(index, () =>
-          this.value(before, item, item?.["x-kubernetes-embedded-resource"] === true),
+          this.value(before, itemSchema, itemSchema?.["x-kubernetes-embedded-resource"] === true),
         );
         if (after === before) continue;
         copy ??= [...value];
@@ -51,21 +51,21 @@ class Pruner {
       }
       return copy ?? value;
     }
-    return isRecord(value) ? this.#object(value, schema, resource) : value;
+    return isRecord(value) ? this.#object(value, schema, isResource) : value;
   }
 
-  #object(object: JsonObject, schema: JsonSchema | undefined, resource: boolean): JsonObject {
+  #object(object: JsonObject, schema: JsonSchema | undefined, isResource: boolean): JsonObject {
     const preservesUnknownFields = schema?.["x-kubernetes-preserve-unknown-fields"] === true;
     let copy: JsonObject | undefined;
     for (const [name, before] of Object.entries(object)) {
-      if (resource && typeFields.includes(name)) continue;
+      if (isResource && typeFields.includes(name)) continue;
       let after: unknown = before;
-      if (resource && name === "metadata") after = this.#metadata(before);
+      if (isResource && name === "metadata") after = this.#metadata(before);
       else {
-        const inner = getOwn(schema?.properties, name) ?? valuesOf(schema);
-        if (inner !== undefined)
+        const fieldSchema = getOwn(schema?.properties, name) ?? valuesOf(schema);
+        if (fieldSchema !== undefined)
           after = this.#withPathStep(name, () =>
-            this.value(before, inner, inner["x-kubernetes-embedded-resource"] === true),
+            this.value(before, fieldSchema, fieldSchema["x-kubernetes-embedded-resource"] === true),
           );
         else if (!preservesUnknownFields) after = this.#reportUnknownField(name);
       }

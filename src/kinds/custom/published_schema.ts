@@ -14,33 +14,38 @@ export function publishedSchema(
   selectableFields: readonly { readonly jsonPath: string }[] = [],
 ): Json {
   const fields = selectableFields.map(({ jsonPath }) => ({ fieldPath: jsonPath.replace(/^\./, "") }));
-  const selectable = fields.length > 0 ? { "x-kubernetes-selectable-fields": fields } : {};
+  const selectableFieldsExtension = fields.length > 0 ? { "x-kubernetes-selectable-fields": fields } : {};
   // OpenAPI v2 clients reject unlisted fields, so a schema that preserves unknown fields is published without
   // properties.
-  if (version === 2 && preservesUnknownFields(schema)) return { type: "object", ...selectable };
-  const { properties, ...rest } = withEmbedded(version === 2 ? toOpenApiV2(schema) : schema, objectFields, version);
-  return { ...rest, type: "object", ...selectable, properties: { ...properties, ...objectFields } };
+  if (version === 2 && preservesUnknownFields(schema)) return { type: "object", ...selectableFieldsExtension };
+  const { properties, ...rest } = withEmbeddedResourceFields(
+    version === 2 ? toOpenApiV2(schema) : schema,
+    objectFields,
+    version,
+  );
+  return { ...rest, type: "object", ...selectableFieldsExtension, properties: { ...properties, ...objectFields } };
 }
 
 const preservesUnknownFields = (schema: JsonSchema) => schema["x-kubernetes-preserve-unknown-fields"] === true;
 
 /** Adds `objectFields` to every embedded resource. Returns the schema unchanged if it has no embedded resources. */
-function withEmbedded(schema: JsonSchema, objectFields: Json, version: 2 | 3): JsonSchema {
-  const inner = (part: JsonSchema) => withEmbedded(part, objectFields, version);
+function withEmbeddedResourceFields(schema: JsonSchema, objectFields: Json, version: 2 | 3): JsonSchema {
+  const recurse = (part: JsonSchema) => withEmbeddedResourceFields(part, objectFields, version);
   const { properties = {}, additionalProperties: values } = schema;
-  const changed: { [keyword: string]: unknown } = {};
-  const entries = Object.entries(properties).map(([name, part]) => [name, inner(part)] as const);
-  if (entries.some(([name, part]) => part !== properties[name])) changed.properties = Object.fromEntries(entries);
+  const changedKeywords: { [keyword: string]: unknown } = {};
+  const entries = Object.entries(properties).map(([name, part]) => [name, recurse(part)] as const);
+  if (entries.some(([name, part]) => part !== properties[name]))
+    changedKeywords.properties = Object.fromEntries(entries);
   const item = itemsOf(schema);
-  const newItem = item && inner(item);
-  if (newItem !== item) changed.items = newItem;
-  const newValues = typeof values === "object" ? inner(values) : values;
-  if (newValues !== values) changed.additionalProperties = newValues;
+  const newItem = item && recurse(item);
+  if (newItem !== item) changedKeywords.items = newItem;
+  const newValues = typeof values === "object" ? recurse(values) : values;
+  if (newValues !== values) changedKeywords.additionalProperties = newValues;
   if (schema["x-kubernetes-embedded-resource"] === true && !(version === 2 && preservesUnknownFields(schema))) {
-    changed.properties = { ...properties, ...Object(changed.properties), ...objectFields };
-    changed.required = [...new Set([...(schema.required ?? []), "kind", "apiVersion"])];
+    changedKeywords.properties = { ...properties, ...Object(changedKeywords.properties), ...objectFields };
+    changedKeywords.required = [...new Set([...(schema.required ?? []), "kind", "apiVersion"])];
   }
-  return Object.keys(changed).length === 0 ? schema : { ...schema, ...changed };
+  return Object.keys(changedKeywords).length === 0 ? schema : { ...schema, ...changedKeywords };
 }
 
 /**
@@ -49,13 +54,13 @@ function withEmbedded(schema: JsonSchema, objectFields: Json, version: 2 | 3): J
  */
 function toOpenApiV2(schema: JsonSchema): JsonSchema {
   const { allOf: _all, anyOf: _any, oneOf: _one, not: _not, nullable, ...rest } = schema;
-  const { properties, items: _items, additionalProperties, type, required, ...plain } = rest;
+  const { properties, items: _items, additionalProperties, type, required, ...otherKeywords } = rest;
   const item = itemsOf(schema);
-  if (nullable === true || preservesUnknownFields(schema)) return plain;
+  if (nullable === true || preservesUnknownFields(schema)) return otherKeywords;
   // Clients treat null as absent, so a nullable field cannot be required.
   const requiredFields = required?.filter((name) => properties?.[name]?.nullable !== true) ?? [];
   return {
-    ...plain,
+    ...otherKeywords,
     ...(type === undefined ? {} : { type }),
     ...(requiredFields.length > 0 ? { required: requiredFields } : {}),
     ...(properties === undefined

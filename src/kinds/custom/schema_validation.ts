@@ -52,11 +52,11 @@ export function schemaProblems(
       ),
     );
   if (schema.nullable === true) errors.push(forbiddenValue(`${path}.nullable`, "nullable cannot be true at the root"));
-  const structural = structuralProblems(schema, path);
-  errors.push(...structural);
-  const patterns = compiler === undefined ? [] : patternProblems(schema, path, compiler);
-  errors.push(...patterns);
-  if (structural.length === 0 && patterns.length === 0)
+  const structuralErrors = structuralProblems(schema, path);
+  errors.push(...structuralErrors);
+  const patternErrors = compiler === undefined ? [] : patternProblems(schema, path, compiler);
+  errors.push(...patternErrors);
+  if (structuralErrors.length === 0 && patternErrors.length === 0)
     errors.push(...defaultProblems(schema, path, { root: true, inMetadata: false, compiler }));
   errors.push(...keywordProblems(schema, path, { root: true, inMetadata: false }));
   // Rules are compiled only if the rest of the schema is valid.
@@ -74,7 +74,14 @@ interface SchemaContext {
   readonly noDefault?: string;
 }
 
-const unsupported = ["id", "additionalItems", "patternProperties", "definitions", "dependencies", "$ref"] as const;
+const unsupportedKeywords = [
+  "id",
+  "additionalItems",
+  "patternProperties",
+  "definitions",
+  "dependencies",
+  "$ref",
+] as const;
 
 /** Reports unsupported keywords, and invalid combinations of keywords. */
 function keywordProblems(schema: JsonSchema, path: string, context: SchemaContext): FieldError[] {
@@ -85,7 +92,7 @@ function keywordProblems(schema: JsonSchema, path: string, context: SchemaContex
   if (type !== "" && !types.includes(type)) errors.push(notSupportedValue(`${path}.type`, type, types));
   if (schema.default !== undefined && context.noDefault !== undefined)
     errors.push(forbiddenValue(`${path}.default`, `must not be set ${context.noDefault}`));
-  for (const keyword of unsupported) {
+  for (const keyword of unsupportedKeywords) {
     const value = schema[keyword];
     if (value !== undefined && value !== "" && !(isRecord(value) && Object.keys(value).length === 0))
       errors.push(forbiddenValue(`${path}.${keyword}`, `${keyword} is not supported`));
@@ -109,7 +116,7 @@ function keywordProblems(schema: JsonSchema, path: string, context: SchemaContex
     errors.push(invalidValue(`${path}.x-kubernetes-preserve-unknown-fields`, false, "must be true or undefined"));
   errors.push(...mergeProblems(schema, path));
 
-  const inner = {
+  const childContext = {
     root: false,
     inMetadata: context.inMetadata,
     ...(context.noDefault ? { noDefault: context.noDefault } : {}),
@@ -119,30 +126,31 @@ function keywordProblems(schema: JsonSchema, path: string, context: SchemaContex
     const contextOverrides = context.inMetadata
       ? { noDefault: "inside additionalProperties applying to object metadata" }
       : {};
-    errors.push(...keywordProblems(values, `${path}.additionalProperties`, { ...inner, ...contextOverrides }));
+    errors.push(...keywordProblems(values, `${path}.additionalProperties`, { ...childContext, ...contextOverrides }));
   }
   const isResource = context.root || schema["x-kubernetes-embedded-resource"] === true;
   for (const [name, property] of Object.entries(properties)) {
-    const meta = isResource && resourceFields.includes(name);
-    const contextOverrides = meta
+    const isMetaField = isResource && resourceFields.includes(name);
+    const contextOverrides = isMetaField
       ? { inMetadata: true, ...(context.root ? { noDefault: `in top-level ${name}` } : {}) }
       : {};
-    errors.push(...keywordProblems(property, `${path}.properties[${name}]`, { ...inner, ...contextOverrides }));
+    errors.push(...keywordProblems(property, `${path}.properties[${name}]`, { ...childContext, ...contextOverrides }));
   }
   const items = itemsOf(schema);
-  if (items !== undefined) errors.push(...keywordProblems(items, `${path}.items`, inner));
-  for (const [part, step] of logicalSubschemas(schema)) errors.push(...keywordProblems(part, `${path}.${step}`, inner));
+  if (items !== undefined) errors.push(...keywordProblems(items, `${path}.items`, childContext));
+  for (const [part, step] of logicalSubschemas(schema))
+    errors.push(...keywordProblems(part, `${path}.${step}`, childContext));
   return errors;
 }
 
 function logicalSubschemas({ allOf = [], anyOf = [], oneOf = [], not }: JsonSchema): [JsonSchema, string][] {
-  const named = (schemas: readonly JsonSchema[], name: string) =>
+  const withPaths = (schemas: readonly JsonSchema[], name: string) =>
     schemas.map((schema, at): [JsonSchema, string] => [schema, `${name}[${at}]`]);
   return [
     ...(not === undefined ? [] : [[not, "not"] satisfies [JsonSchema, string]]),
-    ...named(allOf, "allOf"),
-    ...named(oneOf, "oneOf"),
-    ...named(anyOf, "anyOf"),
+    ...withPaths(allOf, "allOf"),
+    ...withPaths(oneOf, "oneOf"),
+    ...withPaths(anyOf, "anyOf"),
   ];
 }
 
@@ -164,11 +172,11 @@ function mergeProblems(schema: JsonSchema, path: string): FieldError[] {
   if (listType !== undefined && type !== "array") reportWrongType("array", "x-kubernetes-list-type");
   else if (listType === "set" && items !== undefined) {
     const detail = "must be atomic as item of a list with x-kubernetes-list-type=set";
-    const inner = items["x-kubernetes-list-type"];
-    if (items.type === "array" && inner !== undefined && inner !== "atomic")
-      errors.push(invalidValue(`${path}.items.x-kubernetes-list-type`, inner, detail));
+    const itemListType = items["x-kubernetes-list-type"];
+    if (items.type === "array" && itemListType !== undefined && itemListType !== "atomic")
+      errors.push(invalidValue(`${path}.items.x-kubernetes-list-type`, itemListType, detail));
     if (items.type === "object" && items["x-kubernetes-map-type"] !== "atomic")
-      errors.push(invalidValue(`${path}.items.x-kubernetes-map-type`, inner ?? "null", detail));
+      errors.push(invalidValue(`${path}.items.x-kubernetes-map-type`, itemListType ?? "null", detail));
   }
   if (listType !== undefined && !["atomic", "set", "map"].includes(listType))
     errors.push(notSupportedValue(`${path}.x-kubernetes-list-type`, listType, ["atomic", "set", "map"]));
@@ -202,7 +210,7 @@ function keyProblems(keys: readonly string[], items: JsonSchema | undefined, pat
     ];
   for (const [index, key] of keys.entries()) {
     const property = getOwn(items.properties, key);
-    const where = `${path}.items.properties[${key}]`;
+    const propertyPath = `${path}.items.properties[${key}]`;
     if (keys.indexOf(key) < index) errors.push(invalidValue(at, keys, "must not contain duplicate entries"));
     if (property === undefined) {
       errors.push(invalidValue(at, keys, "entries must all be names of item properties"));
@@ -211,7 +219,7 @@ function keyProblems(keys: readonly string[], items: JsonSchema | undefined, pat
     if (property.type === "array" || property.type === "object")
       errors.push(
         invalidValue(
-          `${where}.type`,
+          `${propertyPath}.type`,
           items.type,
           "must be a scalar type if parent array's x-kubernetes-list-type is map",
         ),
@@ -219,13 +227,16 @@ function keyProblems(keys: readonly string[], items: JsonSchema | undefined, pat
     if (items.required?.includes(key) !== true && property.default === undefined)
       errors.push(
         requiredValue(
-          `${where}.default`,
+          `${propertyPath}.default`,
           "this property is in x-kubernetes-list-map-keys, so it must have a default or be a required property",
         ),
       );
     if (property.nullable === true)
       errors.push(
-        forbiddenValue(`${where}.nullable`, "this property is in x-kubernetes-list-map-keys, so it cannot be nullable"),
+        forbiddenValue(
+          `${propertyPath}.nullable`,
+          "this property is in x-kubernetes-list-map-keys, so it cannot be nullable",
+        ),
       );
   }
   return errors;

@@ -37,9 +37,9 @@ function invariantErrors(schema: JsonSchema, level: Level, path: string): FieldE
     if (typeof schema.additionalProperties === "object")
       errors.push(...invariantErrors(schema.additionalProperties, "field", at));
   }
-  const preserve = `${path}.x-kubernetes-preserve-unknown-fields`;
+  const preserveFieldPath = `${path}.x-kubernetes-preserve-unknown-fields`;
   if (isIntOrString && preservesUnknown)
-    errors.push(invalidValue(preserve, true, "must be false if x-kubernetes-int-or-string is true"));
+    errors.push(invalidValue(preserveFieldPath, true, "must be false if x-kubernetes-int-or-string is true"));
   if (isIntOrString && embedded)
     errors.push(
       invalidValue(
@@ -132,7 +132,7 @@ function logicalKeywordErrors(schema: JsonSchema, level: Level, path: string): F
   ];
 }
 
-const forbidden: readonly [keyof JsonSchema, string][] = [
+const forbiddenNestedKeywords: readonly [keyof JsonSchema, string][] = [
   ["type", "must be empty to be structural"],
   ["additionalProperties", "must be undefined to be structural"],
   ["default", "must be undefined to be structural"],
@@ -153,7 +153,7 @@ function nestedValidationErrors(schema: JsonSchema, level: Level, path: string):
   if (items !== undefined) errors.push(...nestedValidationErrors(items, level, `${path}.items`));
   for (const [name, property] of Object.entries(schema.properties ?? {}))
     errors.push(...nestedValidationErrors(property, "field", `${path}.properties[${name}]`));
-  for (const [keyword, detail] of forbidden) {
+  for (const [keyword, detail] of forbiddenNestedKeywords) {
     const value = schema[keyword];
     const empty =
       value === undefined || value === "" || value === false || (Array.isArray(value) && value.length === 0);

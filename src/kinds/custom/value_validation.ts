@@ -2,7 +2,7 @@ import { stringifyJson } from "../../lib/json/text.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import { sameValue } from "../machinery/equality.ts";
-import { tooMany } from "../machinery/validation.ts";
+import { tooManyItemsError } from "../machinery/validation.ts";
 import type { FieldError } from "../meta/status_error.ts";
 import { duplicateValue, invalidValue, requiredValue, tooLongValue, withoutCounting } from "../meta/status_error.ts";
 import type { Pattern, SchemaCompiler } from "./compiler.ts";
@@ -91,14 +91,14 @@ class ValueValidator {
   #type(schema: JsonSchema, value: unknown, path: string): boolean {
     const expectedType = schema.type ?? (schema["x-kubernetes-int-or-string"] === true ? "integer,string" : undefined);
     if (expectedType === undefined || (value === null && schema.nullable === true)) return true;
-    const found = typeName(value);
+    const actualType = typeName(value);
     const fits =
-      expectedType === found ||
-      (found === "integer" && (expectedType === "number" || expectedType === "integer,string")) ||
-      (found === "string" && expectedType === "integer,string");
+      expectedType === actualType ||
+      (actualType === "integer" && (expectedType === "number" || expectedType === "integer,string")) ||
+      (actualType === "string" && expectedType === "integer,string");
     if (fits) return true;
-    const text = `${path} in body must be of type ${expectedType}: ${JSON.stringify(found)}`;
-    this.#add({ ...invalidValue(path, found, text), reason: "FieldValueTypeInvalid" });
+    const text = `${path} in body must be of type ${expectedType}: ${JSON.stringify(actualType)}`;
+    this.#add({ ...invalidValue(path, actualType, text), reason: "FieldValueTypeInvalid" });
     return false;
   }
 
@@ -124,10 +124,10 @@ class ValueValidator {
       // Count code points as Go does, not UTF-16 code units.
       const length = value.length > 2 * Math.max(minLength, maxLength ?? 0) ? value.length / 2 : [...value].length;
       if (maxLength !== undefined && length > maxLength) this.#add(tooLongValue(path, maxLength));
-      if (length < minLength) this.#invalid(path, value, `should be at least ${minLength} chars long`);
+      if (length < minLength) this.#addInvalid(path, value, `should be at least ${minLength} chars long`);
     }
     if (pattern !== undefined && this.#compiler !== undefined && !this.#matches(this.#compiler, pattern, value))
-      this.#invalid(path, value, `should match '${pattern}'`);
+      this.#addInvalid(path, value, `should match '${pattern}'`);
     if (format === undefined || formatOf(format)?.(value) !== false) return;
     const text = `${path} in body must be of type ${format}: ${JSON.stringify(value)}`;
     this.#add({ ...invalidValue(path, value, text), reason: "FieldValueTypeInvalid" });
@@ -148,28 +148,29 @@ class ValueValidator {
   #number(schema: JsonSchema, value: number | bigint, path: string): void {
     const { multipleOf, maximum, exclusiveMaximum, minimum, exclusiveMinimum, format } = schema;
     if (multipleOf !== undefined && !isMultiple(Number(value), multipleOf))
-      this.#invalid(path, value, `should be a multiple of ${multipleOf}`);
+      this.#addInvalid(path, value, `should be a multiple of ${multipleOf}`);
     if (maximum !== undefined && (value > maximum || (exclusiveMaximum === true && !(value < maximum))))
-      this.#invalid(path, value, `should be less than ${exclusiveMaximum ? "" : "or equal to "}${maximum}`);
+      this.#addInvalid(path, value, `should be less than ${exclusiveMaximum ? "" : "or equal to "}${maximum}`);
     if (minimum !== undefined && (value < minimum || (exclusiveMinimum === true && !(value > minimum))))
-      this.#invalid(path, value, `should be greater than ${exclusiveMinimum ? "" : "or equal to "}${minimum}`);
+      this.#addInvalid(path, value, `should be greater than ${exclusiveMinimum ? "" : "or equal to "}${minimum}`);
     if (format === "int32" && (value > 2 ** 31 - 1 || value < -(2 ** 31)))
       this.#add(invalidValue(path, value, `Checked value must be of type integer with format int32 in ${path}`));
   }
 
   #list(schema: JsonSchema, value: readonly unknown[], old: unknown, path: string): void {
     const { minItems = 0, maxItems, uniqueItems } = schema;
-    if (value.length < minItems) this.#invalid(path, value.length, `should have at least ${minItems} items`);
-    if (maxItems !== undefined && value.length > maxItems) this.#add(tooMany(path, value.length, maxItems));
+    if (value.length < minItems) this.#addInvalid(path, value.length, `should have at least ${minItems} items`);
+    if (maxItems !== undefined && value.length > maxItems) this.#add(tooManyItemsError(path, value.length, maxItems));
     if (uniqueItems === true && duplicateIndexes(value).length > 0)
-      this.#invalid(path, "", "shouldn't contain duplicates");
+      this.#addInvalid(path, "", "shouldn't contain duplicates");
     const items = itemsOf(schema);
     if (items === undefined) return;
     const keys = schema["x-kubernetes-list-type"] === "map" ? schema["x-kubernetes-list-map-keys"] : undefined;
-    const before = keys && Array.isArray(old) ? new Map(old.map((item) => [keyOf(item, keys), item])) : undefined;
+    const oldItemsByKey =
+      keys && Array.isArray(old) ? new Map(old.map((item) => [keyOf(item, keys), item])) : undefined;
     for (const [index, item] of value.entries()) {
       if (this.errors.length >= errorLimit) return;
-      this.#value(items, item, keys && before?.get(keyOf(item, keys)), `${path}[${index}]`);
+      this.#value(items, item, keys && oldItemsByKey?.get(keyOf(item, keys)), `${path}[${index}]`);
     }
   }
 
@@ -177,60 +178,60 @@ class ValueValidator {
     const names = Object.keys(value);
     const { minProperties = 0, maxProperties, required = [], properties } = schema;
     if (names.length < minProperties)
-      this.#invalid(path, names.length, `should have at least ${minProperties} properties`);
+      this.#addInvalid(path, names.length, `should have at least ${minProperties} properties`);
     if (maxProperties !== undefined && names.length > maxProperties)
-      this.#add(tooMany(path, names.length, maxProperties));
+      this.#add(tooManyItemsError(path, names.length, maxProperties));
     for (const name of required)
       if (getOwn(value, name) === undefined) this.#add(requiredValue(path === "" ? name : `${path}.${name}`));
-    const before = isRecord(old) ? old : undefined;
-    const values = valuesOf(schema);
+    const oldObject = isRecord(old) ? old : undefined;
+    const additionalPropertiesSchema = valuesOf(schema);
     for (const name of names) {
-      const inner = getOwn(properties, name) ?? values;
-      if (inner !== undefined)
-        this.#value(inner, value[name], getOwn(before, name), path === "" ? name : `${path}.${name}`);
+      const propertySchema = getOwn(properties, name) ?? additionalPropertiesSchema;
+      if (propertySchema !== undefined)
+        this.#value(propertySchema, value[name], getOwn(oldObject, name), path === "" ? name : `${path}.${name}`);
     }
   }
 
   #logicalKeywords(schema: JsonSchema, value: unknown, path: string): void {
     const { allOf = [], anyOf = [], oneOf = [], not } = schema;
-    const quoted = JSON.stringify(path);
+    const quotedPath = JSON.stringify(path);
     if (anyOf.length > 0) {
-      const failures = this.#alternatives(anyOf, value, path);
+      const failures = this.#errorsBySchema(anyOf, value, path);
       if (failures.length === anyOf.length)
-        this.#addCompositeError(`${quoted} must validate at least one schema (anyOf)`, shortestErrorList(failures));
+        this.#addCompositeError(`${quotedPath} must validate at least one schema (anyOf)`, shortestErrorList(failures));
     }
     if (oneOf.length > 0) {
-      const failures = this.#alternatives(oneOf, value, path);
-      const valid = oneOf.length - failures.length;
-      const found = valid === 0 ? "Found none valid" : `Found ${valid} valid alternatives`;
-      if (valid !== 1)
+      const failures = this.#errorsBySchema(oneOf, value, path);
+      const validCount = oneOf.length - failures.length;
+      const found = validCount === 0 ? "Found none valid" : `Found ${validCount} valid alternatives`;
+      if (validCount !== 1)
         this.#addCompositeError(
-          `${quoted} must validate one and only one schema (oneOf). ${found}`,
-          valid === 0 ? shortestErrorList(failures) : [],
+          `${quotedPath} must validate one and only one schema (oneOf). ${found}`,
+          validCount === 0 ? shortestErrorList(failures) : [],
         );
     }
     if (allOf.length > 0) {
-      const failures = this.#alternatives(allOf, value, path);
+      const failures = this.#errorsBySchema(allOf, value, path);
       const none = failures.length === allOf.length ? ". None validated" : "";
       if (failures.length > 0) {
         for (const error of failures.flat()) this.#add(error);
-        this.#addCompositeError(`${quoted} must validate all the schemas (allOf)${none}`, []);
+        this.#addCompositeError(`${quotedPath} must validate all the schemas (allOf)${none}`, []);
       }
     }
-    if (not !== undefined && this.#alternatives([not], value, path).length === 0)
-      this.#addCompositeError(`${quoted} must not validate the schema (not)`, []);
+    if (not !== undefined && this.#errorsBySchema([not], value, path).length === 0)
+      this.#addCompositeError(`${quotedPath} must not validate the schema (not)`, []);
   }
 
   /** Returns the errors for each schema that the value does not match. */
-  #alternatives(schemas: readonly JsonSchema[], value: unknown, path: string): FieldError[][] {
-    const outer = this.errors;
+  #errorsBySchema(schemas: readonly JsonSchema[], value: unknown, path: string): FieldError[][] {
+    const savedErrors = this.errors;
     const failures: FieldError[][] = [];
     for (const schema of schemas) {
       this.errors = [];
       this.#value(schema, value, undefined, path);
       if (this.errors.length > 0) failures.push(this.errors);
     }
-    this.errors = outer;
+    this.errors = savedErrors;
     return failures;
   }
 
@@ -239,7 +240,7 @@ class ValueValidator {
     for (const error of details) this.#add(error);
   }
 
-  #invalid(path: string, value: unknown, detail: string): void {
+  #addInvalid(path: string, value: unknown, detail: string): void {
     this.#add(invalidValue(path, value, `${path} in body ${detail}`));
   }
 
@@ -290,16 +291,18 @@ export function validateListTypes(schema: JsonSchema | undefined, value: unknown
   if (schema === undefined) return [];
   if (Array.isArray(value)) {
     const items = itemsOf(schema);
-    const inner =
+    const itemErrors =
       items === undefined ? [] : value.flatMap((item, at) => validateListTypes(items, item, `${path}[${at}]`));
-    return [...listErrors(schema, value, path), ...inner];
+    return [...listErrors(schema, value, path), ...itemErrors];
   }
   if (!isRecord(value)) return [];
-  const values = valuesOf(schema);
+  const additionalPropertiesSchema = valuesOf(schema);
   return Object.entries(value).flatMap(([name, member]) => {
     const property = getOwn(schema.properties, name);
     if (property !== undefined) return validateListTypes(property, member, path === "" ? name : `${path}.${name}`);
-    return values === undefined ? [] : validateListTypes(values, member, `${path}[${name}]`);
+    return additionalPropertiesSchema === undefined
+      ? []
+      : validateListTypes(additionalPropertiesSchema, member, `${path}[${name}]`);
   });
 }
 
@@ -308,13 +311,19 @@ function listErrors(schema: JsonSchema, value: readonly unknown[], path: string)
     return duplicateIndexes(value).map((at) => duplicateValue(`${path}[${at}]`, value[at]));
   if (schema["x-kubernetes-list-type"] !== "map") return [];
   const keys = schema["x-kubernetes-list-map-keys"] ?? [];
-  const nonObject = value.findIndex((item) => item !== null && !isRecord(item));
-  if (nonObject >= 0)
-    return [invalidValue(`${path}[${nonObject}]`, value[nonObject], "must be an object for an array of list-type map")];
-  const keysOf = value.map((item) =>
+  const nonObjectIndex = value.findIndex((item) => item !== null && !isRecord(item));
+  if (nonObjectIndex >= 0)
+    return [
+      invalidValue(
+        `${path}[${nonObjectIndex}]`,
+        value[nonObjectIndex],
+        "must be an object for an array of list-type map",
+      ),
+    ];
+  const itemKeys = value.map((item) =>
     Object.fromEntries(
       keys.flatMap((key) => (isRecord(item) && getOwn(item, key) !== undefined ? [[key, getOwn(item, key)]] : [])),
     ),
   );
-  return duplicateIndexes(keysOf).map((at) => duplicateValue(`${path}[${at}]`, keysOf[at]));
+  return duplicateIndexes(itemKeys).map((at) => duplicateValue(`${path}[${at}]`, itemKeys[at]));
 }

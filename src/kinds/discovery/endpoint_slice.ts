@@ -13,7 +13,7 @@ import {
   checkQualifiedName,
   type Errors,
   protocols,
-  tooMany,
+  tooManyItemsError,
 } from "../machinery/validation.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { validateLabels } from "../meta/metadata_validation.ts";
@@ -85,10 +85,11 @@ const maxTopologyLabels = 16;
 
 function validateSlice({ addressType, endpoints, ports = [] }: EndpointSlice): Errors {
   const errors = checkOneOf(addressType, ["FQDN", "IPv4", "IPv6"], "addressType", "required");
-  if (endpoints.length > maxEndpoints) return [...errors, tooMany("endpoints", endpoints.length, maxEndpoints)];
+  if (endpoints.length > maxEndpoints)
+    return [...errors, tooManyItemsError("endpoints", endpoints.length, maxEndpoints)];
   for (const [index, endpoint] of endpoints.entries())
     errors.push(...validateEndpoint(endpoint, addressType, `endpoints[${index}]`));
-  if (ports.length > maxPorts) return [...errors, tooMany("ports", ports.length, maxPorts)];
+  if (ports.length > maxPorts) return [...errors, tooManyItemsError("ports", ports.length, maxPorts)];
   const names = new Set<string>();
   for (const [index, { name = "", protocol, port, appProtocol }] of ports.entries()) {
     const at = `ports[${index}]`;
@@ -114,7 +115,7 @@ function checkDomainName(text: string, path: string): Errors {
 
 function checkHints(hints: readonly ForZone[] | undefined, check: NameCheck, path: string): Errors {
   if (hints === undefined) return [];
-  if (hints.length > maxHints) return [tooMany(path, hints.length, maxHints)];
+  if (hints.length > maxHints) return [tooManyItemsError(path, hints.length, maxHints)];
   return hints.flatMap(({ name }, index) => {
     const at = `${path}[${index}].name`;
     const isDuplicate = hints.findIndex((other) => other.name === name) < index;
@@ -126,7 +127,8 @@ function validateEndpoint(endpoint: Endpoint, addressType: string, path: string)
   const { addresses, hostname, nodeName, deprecatedTopology = {}, hints = {} } = endpoint;
   const errors: Errors = [];
   if (addresses.length === 0) errors.push(requiredValue(`${path}.addresses`, "must contain at least 1 address"));
-  if (addresses.length > maxAddresses) errors.push(tooMany(`${path}.addresses`, addresses.length, maxAddresses));
+  if (addresses.length > maxAddresses)
+    errors.push(tooManyItemsError(`${path}.addresses`, addresses.length, maxAddresses));
   const seenAddresses = new Set<string>();
   for (const [index, address] of addresses.entries()) {
     const at = `${path}.addresses[${index}]`;
@@ -143,7 +145,8 @@ function validateEndpoint(endpoint: Endpoint, addressType: string, path: string)
   if (hostname !== undefined) errors.push(...checkDnsLabel(hostname, `${path}.hostname`));
   if (nodeName !== undefined) errors.push(...checkName(dnsSubdomainProblems, nodeName, `${path}.nodeName`));
   const labels = Object.keys(deprecatedTopology).length;
-  if (labels > maxTopologyLabels) errors.push(tooMany(`${path}.deprecatedTopology`, labels, maxTopologyLabels));
+  if (labels > maxTopologyLabels)
+    errors.push(tooManyItemsError(`${path}.deprecatedTopology`, labels, maxTopologyLabels));
   errors.push(
     ...validateLabels(deprecatedTopology, `${path}.deprecatedTopology`),
     ...checkHints(hints.forZones, labelValueProblems, `${path}.hints.forZones`),

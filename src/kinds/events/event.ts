@@ -2,7 +2,7 @@ import { eventKind, validateEvent } from "../core/event.ts";
 import { EventsEvent, eventConversion, eventVersions } from "../core/event_versions.ts";
 import { defineKind, type Observed } from "../kind.ts";
 import { checkImmutable, type Errors } from "../machinery/validation.ts";
-import { columnsThrough } from "../machinery/versions.ts";
+import { convertColumns } from "../machinery/versions.ts";
 import { invalidValue, requiredValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
 
@@ -11,12 +11,13 @@ import type { DeepReadonly } from "../schema.ts";
  * field paths.
  */
 function validateStrictly(event: DeepReadonly<EventsEvent>, old: Observed<EventsEvent> | undefined): Errors {
-  const stored = eventConversion.toStored(event);
-  const errors = validateEvent(stored, "reportingController");
+  const coreEvent = eventConversion.toStored(event);
+  const errors = validateEvent(coreEvent, "reportingController");
   if (old !== undefined) {
-    const before = eventConversion.toStored(old);
-    if (checkImmutable(stored.series, before.series, "series").length > 0) errors.push(...validateSeries(event));
-    for (const field of immutableFields) errors.push(...checkImmutable(stored[field], before[field], field));
+    const oldCoreEvent = eventConversion.toStored(old);
+    if (checkImmutable(coreEvent.series, oldCoreEvent.series, "series").length > 0)
+      errors.push(...validateSeries(event));
+    for (const field of immutableFields) errors.push(...checkImmutable(coreEvent[field], oldCoreEvent[field], field));
     return [
       ...errors,
       ...checkImmutable(event.reportingController, old.reportingController, "reportingController"),
@@ -27,9 +28,9 @@ function validateStrictly(event: DeepReadonly<EventsEvent>, old: Observed<Events
   if (event.eventTime === undefined) errors.push(requiredValue("eventTime"));
   if (event.type !== "Normal" && event.type !== "Warning")
     errors.push(invalidValue("type", "", `has invalid value: ${event.type ?? ""}`));
-  const { firstTimestamp, lastTimestamp, count, source } = stored;
-  const deprecated = { firstTimestamp, lastTimestamp, count, source: source?.component || source?.host };
-  for (const [field, value] of Object.entries(deprecated))
+  const { firstTimestamp, lastTimestamp, count, source } = coreEvent;
+  const deprecatedFields = { firstTimestamp, lastTimestamp, count, source: source?.component || source?.host };
+  for (const [field, value] of Object.entries(deprecatedFields))
     if (value) errors.push(invalidValue(field, "", "needs to be unset"));
   return errors;
 }
@@ -71,7 +72,7 @@ export const eventsEventKind = defineKind<typeof EventsEvent>({
   schema: EventsEvent,
   versions: eventVersions,
   timeToLiveSeconds: 3600,
-  columns: columnsThrough(eventConversion, eventKind.columns),
+  columns: convertColumns(eventConversion, eventKind.columns),
   selectableFields: {
     "regarding.kind": ({ regarding }) => regarding?.kind ?? "",
     "regarding.namespace": ({ regarding }) => regarding?.namespace ?? "",

@@ -8,7 +8,7 @@ const annotations = { "apf.kubernetes.io/autoupdate-spec": "true" };
  * The queuing priority levels, as [concurrency shares, lendable percent, queues, hand size]. Each queue holds up to 50
  * requests.
  */
-const limited: Readonly<Record<string, readonly [number, number, number, number]>> = {
+const queuingLevels: Readonly<Record<string, readonly [number, number, number, number]>> = {
   system: [30, 33, 64, 6],
   "node-high": [40, 25, 64, 6],
   "leader-election": [10, 0, 16, 4],
@@ -29,7 +29,7 @@ export const defaultPriorityLevels: readonly PriorityLevelConfiguration[] = [
       limited: { nominalConcurrencyShares: 5, lendablePercent: 0, limitResponse: { type: "Reject" } },
     },
   },
-  ...Object.entries(limited).map(([name, [nominalConcurrencyShares, lendablePercent, queues, handSize]]) => ({
+  ...Object.entries(queuingLevels).map(([name, [nominalConcurrencyShares, lendablePercent, queues, handSize]]) => ({
     metadata: { name, annotations },
     spec: {
       type: "Limited",
@@ -50,16 +50,21 @@ const systemAccount = (name: string): Subject => ({
 });
 const allUsers = [group("system:unauthenticated"), group("system:authenticated")];
 
-function resources(verbs: string[], apiGroups: string[], names: string[], overrides: Partial<ResourcePolicyRule> = {}) {
+function resourceRule(
+  verbs: string[],
+  apiGroups: string[],
+  names: string[],
+  overrides: Partial<ResourcePolicyRule> = {},
+) {
   return { verbs, apiGroups, resources: names, namespaces: ["*"], ...overrides };
 }
-const everything = {
-  resourceRules: [resources(["*"], ["*"], ["*"], { clusterScope: true })],
+const matchAllRules = {
+  resourceRules: [resourceRule(["*"], ["*"], ["*"], { clusterScope: true })],
   nonResourceRules: [{ verbs: ["*"], nonResourceURLs: ["*"] }],
 };
-const leases = resources(["get", "create", "update"], ["coordination.k8s.io"], ["leases"]);
+const leases = resourceRule(["get", "create", "update"], ["coordination.k8s.io"], ["leases"]);
 
-function schema(
+function flowSchema(
   name: string,
   matchingPrecedence: number,
   level: string,
@@ -72,47 +77,47 @@ function schema(
 }
 
 export const defaultFlowSchemas: readonly FlowSchema[] = [
-  schema("exempt", 1, "exempt", undefined, { subjects: [group("system:masters")], ...everything }),
-  schema("probes", 2, "exempt", undefined, {
+  flowSchema("exempt", 1, "exempt", undefined, { subjects: [group("system:masters")], ...matchAllRules }),
+  flowSchema("probes", 2, "exempt", undefined, {
     subjects: allUsers,
     nonResourceRules: [{ verbs: ["get"], nonResourceURLs: ["/healthz", "/readyz", "/livez"] }],
   }),
-  schema("system-leader-election", 100, "leader-election", "ByUser", {
+  flowSchema("system-leader-election", 100, "leader-election", "ByUser", {
     subjects: [user("system:kube-controller-manager"), user("system:kube-scheduler")],
     resourceRules: [leases],
   }),
-  schema("endpoint-controller", 150, "workload-high", "ByUser", {
+  flowSchema("endpoint-controller", 150, "workload-high", "ByUser", {
     subjects: [user("system:kube-controller-manager"), systemAccount("endpoint-controller")],
-    resourceRules: [resources(["get", "create", "update"], [""], ["endpoints"])],
+    resourceRules: [resourceRule(["get", "create", "update"], [""], ["endpoints"])],
   }),
-  schema("workload-leader-election", 200, "leader-election", "ByUser", {
+  flowSchema("workload-leader-election", 200, "leader-election", "ByUser", {
     subjects: [systemAccount("*")],
     resourceRules: [leases],
   }),
-  schema("system-node-high", 400, "node-high", "ByUser", {
+  flowSchema("system-node-high", 400, "node-high", "ByUser", {
     subjects: [group("system:nodes")],
     resourceRules: [
-      resources(["*"], [""], ["nodes", "nodes/status"], { clusterScope: true }),
-      resources(["*"], ["coordination.k8s.io"], ["leases"]),
+      resourceRule(["*"], [""], ["nodes", "nodes/status"], { clusterScope: true }),
+      resourceRule(["*"], ["coordination.k8s.io"], ["leases"]),
     ],
   }),
-  schema("system-nodes", 500, "system", "ByUser", { subjects: [group("system:nodes")], ...everything }),
-  schema("kube-controller-manager", 800, "workload-high", "ByNamespace", {
+  flowSchema("system-nodes", 500, "system", "ByUser", { subjects: [group("system:nodes")], ...matchAllRules }),
+  flowSchema("kube-controller-manager", 800, "workload-high", "ByNamespace", {
     subjects: [user("system:kube-controller-manager")],
-    ...everything,
+    ...matchAllRules,
   }),
-  schema("kube-scheduler", 800, "workload-high", "ByNamespace", {
+  flowSchema("kube-scheduler", 800, "workload-high", "ByNamespace", {
     subjects: [user("system:kube-scheduler")],
-    ...everything,
+    ...matchAllRules,
   }),
-  schema("kube-system-service-accounts", 900, "workload-high", "ByNamespace", {
+  flowSchema("kube-system-service-accounts", 900, "workload-high", "ByNamespace", {
     subjects: [systemAccount("*")],
-    ...everything,
+    ...matchAllRules,
   }),
-  schema("service-accounts", 9000, "workload-low", "ByUser", {
+  flowSchema("service-accounts", 9000, "workload-low", "ByUser", {
     subjects: [group("system:serviceaccounts")],
-    ...everything,
+    ...matchAllRules,
   }),
-  schema("global-default", 9900, "global-default", "ByUser", { subjects: allUsers, ...everything }),
-  schema("catch-all", 10000, "catch-all", "ByUser", { subjects: allUsers, ...everything }),
+  flowSchema("global-default", 9900, "global-default", "ByUser", { subjects: allUsers, ...matchAllRules }),
+  flowSchema("catch-all", 10000, "catch-all", "ByUser", { subjects: allUsers, ...matchAllRules }),
 ];

@@ -58,7 +58,7 @@ export function valuesOf(type: Type, depth: number): fc.Arbitrary<unknown> {
   }
 }
 
-const messages = new Map<string, fc.Arbitrary<unknown>>();
+const arbitraryCache = new Map<string, fc.Arbitrary<unknown>>();
 
 /**
  * Generates objects for a message (an object type in the schema). Only a few randomly chosen fields are generated,
@@ -66,7 +66,7 @@ const messages = new Map<string, fc.Arbitrary<unknown>>();
  */
 function messagesOf(message: Message, depth: number): fc.Arbitrary<unknown> {
   const key = `${message.name} ${depth}`;
-  const cached = messages.get(key);
+  const cached = arbitraryCache.get(key);
   if (cached !== undefined) return cached;
   const fields = Object.entries(message.fields).filter(([, field]) => {
     const { type } = fieldType(field);
@@ -78,6 +78,6 @@ function messagesOf(message: Message, depth: number): fc.Arbitrary<unknown> {
     .chain((chosen) =>
       fc.record(Object.fromEntries(chosen.map(([name, field]) => [name, valuesOf(fieldType(field), depth - 1)]))),
     );
-  messages.set(key, arbitrary);
+  arbitraryCache.set(key, arbitrary);
   return arbitrary;
 }

@@ -131,8 +131,8 @@ describe("unknown fields", () => {
   });
 
   test("are reported up to a limit of 100", () => {
-    const many = Object.fromEntries(Array.from({ length: 500 }, (_, at) => [`x${at}`, at]));
-    expect(checkMessage(ObjectMeta, many).problems.length).toBe(100);
+    const unknownFields = Object.fromEntries(Array.from({ length: 500 }, (_, at) => [`x${at}`, at]));
+    expect(checkMessage(ObjectMeta, unknownFields).problems.length).toBe(100);
   });
 
   test("do not include map keys: any key is accepted, even __proto__", () => {

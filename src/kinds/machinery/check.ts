@@ -120,7 +120,7 @@ class CheckState {
       if (typeof step === "number") text += `[${step}]`;
       else text += `${text === "" ? "" : "."}${typeof step === "string" ? step : step.key}`;
     }
-    return truncated(text === "" ? name : `${text}.${name}`, maxPathLength);
+    return truncate(text === "" ? name : `${text}.${name}`, maxPathLength);
   }
 
   mismatch(value: unknown, goType: string, description = jsonTypeOf(value)): TypeMismatch {
@@ -131,7 +131,7 @@ class CheckState {
 }
 
 /** Truncates client input before it is quoted in a message. */
-export function truncated(text: string, maxLength: number): string {
+export function truncate(text: string, maxLength: number): string {
   return text.length > maxLength ? `${text.slice(0, maxLength)}...` : text;
 }
 
@@ -191,7 +191,7 @@ function checkFields(
   required: readonly { readonly name: string; readonly zero: () => unknown; readonly plan: FieldPlan }[],
 ): unknown {
   if (!isRecord(value)) throw state.mismatch(value, goType);
-  const outer = state.struct;
+  const outerStruct = state.struct;
   state.struct = struct;
   let copy: Record<string, unknown> | undefined;
   for (const name of Object.keys(value)) {
@@ -225,7 +225,7 @@ function checkFields(
       copy[name] = plan.check(zero(), state, plan.goType);
     }
   }
-  state.struct = outer;
+  state.struct = outerStruct;
   return copy ?? value;
 }
 
@@ -319,8 +319,8 @@ function checkMap(valueType: Type): Check {
 const numberOf = (value: unknown) => (typeof value === "bigint" ? Number(value) : value);
 
 function checkInteger(minimum: number, maximum: number): Check {
-  return (found, state, goType) => {
-    const value = numberOf(found);
+  return (rawValue, state, goType) => {
+    const value = numberOf(rawValue);
     if (typeof value !== "number") throw state.mismatch(value, goType);
     if (!Number.isInteger(value) || value < minimum || value > maximum)
       throw state.mismatch(value, goType, `number ${JSON.stringify(value)}`);
@@ -333,9 +333,9 @@ const checkInt32 = checkInteger(-(2 ** 31), 2 ** 31 - 1);
  * Checks an int64 that was parsed as a number. The maximum is the largest double below 2^63. Valid integers beyond 2^53
  * are parsed as bigints instead.
  */
-const checkExactInt64 = checkInteger(-(2 ** 63), 2 ** 63 - 2 ** 10);
+const checkInt64Number = checkInteger(-(2 ** 63), 2 ** 63 - 2 ** 10);
 const checkInt64: Check = (value, state, goType) =>
-  typeof value === "bigint" ? value : checkExactInt64(value, state, goType);
+  typeof value === "bigint" ? value : checkInt64Number(value, state, goType);
 
 /**
  * Creates a check that requires a string and canonicalizes it. If `canonical` throws a TimeError or QuantityError, that
@@ -354,7 +354,7 @@ function checkText(canonical: (text: string) => string): Check {
 }
 
 const checkQuantityText = checkText((text) => canonicalQuantity(text.trim()));
-const checkOnlyCanonical = checkText((text) => formatQuantity(parseQuantity(text.trim())));
+const checkReformattedQuantity = checkText((text) => formatQuantity(parseQuantity(text.trim())));
 
 const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "map">, Check>> = {
   string(value, state, goType) {
@@ -367,8 +367,8 @@ const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "
   },
   int32: checkInt32,
   int64: checkInt64,
-  double(found, state, goType) {
-    const value = numberOf(found);
+  double(rawValue, state, goType) {
+    const value = numberOf(rawValue);
     if (typeof value !== "number") throw state.mismatch(value, goType);
     return value;
   },
@@ -380,7 +380,7 @@ const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "
     // Go's decoder parses the raw JSON text, whatever its type.
     const text = typeof value === "string" ? value : stringifyJson(value);
     return state.onlyCanonicalQuantities
-      ? checkOnlyCanonical(text, state, goType)
+      ? checkReformattedQuantity(text, state, goType)
       : checkQuantityText(text, state, goType);
   },
   intOrString(value, state) {

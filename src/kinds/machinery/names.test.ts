@@ -14,33 +14,48 @@ import {
   qualifiedNameProblems,
 } from "./names.ts";
 
-const long = (length: number) => "a".repeat(length);
+const nameOfLength = (length: number) => "a".repeat(length);
 
 const checks: [string, NameCheck, string[], string[]][] = [
   [
     "RFC 1123 label",
     dnsLabelProblems,
-    ["a", "my-name", "123-abc", long(63)],
-    ["", "-a", "a-", "A", "a_b", "a.b", long(64)],
+    ["a", "my-name", "123-abc", nameOfLength(63)],
+    ["", "-a", "a-", "A", "a_b", "a.b", nameOfLength(64)],
   ],
   [
     "RFC 1123 subdomain",
     dnsSubdomainProblems,
-    ["a", "example.com", "1.2.3.4", long(253)],
-    ["", ".a", "a..b", "a.", "A.b", "a_b", long(254)],
+    ["a", "example.com", "1.2.3.4", nameOfLength(253)],
+    ["", ".a", "a..b", "a.", "A.b", "a_b", nameOfLength(254)],
   ],
-  ["RFC 1035 label", dns1035LabelProblems, ["a", "my-name", "abc-123"], ["", "1a", "a.b", "A", long(64)]],
+  ["RFC 1035 label", dns1035LabelProblems, ["a", "my-name", "abc-123"], ["", "1a", "a.b", "A", nameOfLength(64)]],
   ["path segment", pathSegmentProblems, ["a", "A:b", "system:x"], [".", "..", "a/b", "a%b"]],
   [
     "qualified name",
     qualifiedNameProblems,
-    ["a", "MyName", "my.name", "123-abc", "example.com/Name_1", long(63)],
-    ["", "/a", "a/", "a/b/c", "-a", "Example.com/a", "a b", long(64)],
+    ["a", "MyName", "my.name", "123-abc", "example.com/Name_1", nameOfLength(63)],
+    ["", "/a", "a/", "a/b/c", "-a", "Example.com/a", "a b", nameOfLength(64)],
   ],
-  ["label value", labelValueProblems, ["", "a", "A_b.c", long(63)], ["-a", "a-", "a b", "a/b", long(64)]],
-  ["port name", portNameProblems, ["http", "http-2", "8080-tcp"], ["", "80", "HTTP", "a--b", "-a", "a-", long(16)]],
+  [
+    "label value",
+    labelValueProblems,
+    ["", "a", "A_b.c", nameOfLength(63)],
+    ["-a", "a-", "a b", "a/b", nameOfLength(64)],
+  ],
+  [
+    "port name",
+    portNameProblems,
+    ["http", "http-2", "8080-tcp"],
+    ["", "80", "HTTP", "a--b", "-a", "a-", nameOfLength(16)],
+  ],
   ["environment variable's name", envNameProblems, ["A", "a.b-c", "1", "a b", "{}"], ["", "a=b", "ä", "a\n"]],
-  ["config key", configKeyProblems, ["a", "A_b.c-d", ".hidden"], ["", ".", "..", "..a", "a/b", "a b", long(254)]],
+  [
+    "config key",
+    configKeyProblems,
+    ["a", "A_b.c-d", ".hidden"],
+    ["", ".", "..", "..a", "a/b", "a b", nameOfLength(254)],
+  ],
 ];
 for (const [what, check, valid, invalid] of checks)
   describe(`a ${what}`, () => {
@@ -57,7 +72,7 @@ describe("Kubernetes-compatible error messages", () => {
       "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')",
     ]);
     expect(dnsLabelProblems("a.b")).toEqual(["must not contain dots"]);
-    expect(dnsLabelProblems(long(64))).toEqual(["must be no more than 63 characters"]);
+    expect(dnsLabelProblems(nameOfLength(64))).toEqual(["must be no more than 63 characters"]);
   });
 
   test("identify which part of a qualified name is wrong", () => {

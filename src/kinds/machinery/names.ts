@@ -255,9 +255,9 @@ const rules: Readonly<Record<NameRule, NameCheck>> = {
  * Validates a name with the given rule. If `isPrefix` is true, the value is a generateName prefix, which may end in "-"
  * or "." because a random suffix is appended.
  */
-export function nameProblems(rule: NameRule, value: string, prefix = false): string[] {
+export function nameProblems(rule: NameRule, value: string, isPrefix = false): string[] {
   // Like Kubernetes, replace the trailing character with a letter.
   return rules[rule](
-    prefix && /[-.]$/.test(value) && rule !== "path" && rule !== "ip" ? `${value.slice(0, -1)}a` : value,
+    isPrefix && /[-.]$/.test(value) && rule !== "path" && rule !== "ip" ? `${value.slice(0, -1)}a` : value,
   );
 }

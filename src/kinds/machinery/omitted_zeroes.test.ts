@@ -38,9 +38,9 @@ for (const name of readdirSync(directory, { recursive: true, encoding: "utf8" })
   if (kind === undefined) continue;
   test(`${name}: zero values of omitempty fields are dropped`, () => {
     const { object } = checkObject(kind, { metadata: { name: "a" }, ...document?.toJS() });
-    const padded = structuredClone(object) as Record<string, unknown>;
-    expect(addZeroValues(kind.schema, padded)).toBeGreaterThan(0);
-    expect(checkObject(kind, padded).object).toEqual(object);
+    const objectWithZeroes = structuredClone(object) as Record<string, unknown>;
+    expect(addZeroValues(kind.schema, objectWithZeroes)).toBeGreaterThan(0);
+    expect(checkObject(kind, objectWithZeroes).object).toEqual(object);
   });
 }
 

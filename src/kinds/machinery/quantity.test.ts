@@ -70,13 +70,13 @@ describe("a quantity's canonical form", () => {
 });
 
 describe("an invalid quantity", () => {
-  const form = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'";
+  const formatMessage = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'";
   const cases: [string, string][] = [
-    ["", form],
-    ["abc", form],
-    ["1.2.3", form],
-    ["1 Gi", form],
-    ["5X", form],
+    ["", formatMessage],
+    ["abc", formatMessage],
+    ["1.2.3", formatMessage],
+    ["1 Gi", formatMessage],
+    ["5X", formatMessage],
     ["Gi", "unable to parse numeric part of quantity"],
     [".", "unable to parse numeric part of quantity"],
     ["5mm", "unable to parse quantity's suffix"],

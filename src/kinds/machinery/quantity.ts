@@ -15,9 +15,10 @@ export class QuantityError extends Error {
   override readonly name = "QuantityError";
 }
 
-const wrongForm = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'";
-const wrongNumber = "unable to parse numeric part of quantity";
-const wrongSuffix = "unable to parse quantity's suffix";
+const invalidFormatMessage =
+  "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'";
+const invalidNumberMessage = "unable to parse numeric part of quantity";
+const invalidSuffixMessage = "unable to parse quantity's suffix";
 
 const billion = 1_000_000_000n;
 /** The cap for binary quantities: 2^63-1. */
@@ -79,15 +80,15 @@ export function parseQuantity(text: string): Quantity {
 
 function parseUncached(text: string): Quantity {
   // Reject overlong input, because parsing a huge number takes superlinear time and the result would stay in the cache.
-  if (text.length > maxTextLength) throw new QuantityError(wrongNumber);
+  if (text.length > maxTextLength) throw new QuantityError(invalidNumberMessage);
   // Suffix digits must follow a letter or a sign. This keeps the pattern unambiguous, so it does not backtrack.
   const match = /^([+-]?)([0-9.]*)((?:[eEinumkKMGTP]+[-+]?|[-+])[0-9]*)?$/.exec(text);
-  if (match === null || text === "") throw new QuantityError(wrongForm);
+  if (match === null || text === "") throw new QuantityError(invalidFormatMessage);
   const [, sign = "", digits = "", suffix = ""] = match;
-  if (digits.indexOf(".") !== digits.lastIndexOf(".")) throw new QuantityError(wrongForm);
-  if (!/\d/.test(digits)) throw new QuantityError(wrongNumber);
+  if (digits.indexOf(".") !== digits.lastIndexOf(".")) throw new QuantityError(invalidFormatMessage);
+  if (!/\d/.test(digits)) throw new QuantityError(invalidNumberMessage);
   const scale = scaleOf(suffix);
-  if (scale === undefined) throw new QuantityError(wrongSuffix);
+  if (scale === undefined) throw new QuantityError(invalidSuffixMessage);
 
   const [whole = "", fraction = ""] = digits.split(".");
   const mantissa = BigInt(`${whole}${fraction}`);
@@ -191,12 +192,12 @@ export function quantityOf(value: number, format: QuantityFormat = "DecimalSI"):
 
 /** The value in thousandths (100 for "100m"), rounded away from zero. Saturates at 2^53-1. */
 export function milliValue(quantity: Quantity): number {
-  return saturated(divideUp(quantity.nanos, 1_000_000n));
+  return clampToSafeInteger(divideUp(quantity.nanos, 1_000_000n));
 }
 
 /** The value in whole units (such as bytes of memory), rounded away from zero. Saturates at 2^53-1. */
 export function integerValue(quantity: Quantity): number {
-  return saturated(divideUp(quantity.nanos, billion));
+  return clampToSafeInteger(divideUp(quantity.nanos, billion));
 }
 
 function divideUp(dividend: bigint, divisor: bigint): bigint {
@@ -205,7 +206,7 @@ function divideUp(dividend: bigint, divisor: bigint): bigint {
   return dividend < 0n ? -quotient : quotient;
 }
 
-function saturated(value: bigint): number {
+function clampToSafeInteger(value: bigint): number {
   const limit = BigInt(Number.MAX_SAFE_INTEGER);
   return Number(value > limit ? limit : value < -limit ? -limit : value);
 }

@@ -7,7 +7,7 @@ import type { AnyKind, KubeObject } from "../kind.ts";
 import type { FieldError } from "../meta/status_error.ts";
 
 const ratchetedErrors = new WeakSet<FieldError>();
-const rejectsEveryCreate = new WeakSet<FieldError>();
+const errorsEnforcedOnCreate = new WeakSet<FieldError>();
 
 /** Marks errors as coming from a ratcheted rule, and returns them. */
 export function ratcheted(errors: FieldError[]): FieldError[] {
@@ -20,13 +20,13 @@ export function ratcheted(errors: FieldError[]): FieldError[] {
  * client can falsely claim that a new object is being restored from a backup.
  */
 export function ratchetedOnUpdate(errors: FieldError[]): FieldError[] {
-  for (const error of errors) rejectsEveryCreate.add(error);
+  for (const error of errors) errorsEnforcedOnCreate.add(error);
   return ratcheted(errors);
 }
 
 /** Removes the errors of ratcheted rules, except for those marked with `ratchetedOnUpdate`. */
 export function withoutRatcheted(errors: readonly FieldError[]): readonly FieldError[] {
-  return errors.filter((error) => !ratchetedErrors.has(error) || rejectsEveryCreate.has(error));
+  return errors.filter((error) => !ratchetedErrors.has(error) || errorsEnforcedOnCreate.has(error));
 }
 
 /** Kinds that controllers create from the template of a stored object. */
@@ -58,7 +58,7 @@ export function errorsOfUpdate(
   validateStored: () => readonly FieldError[],
 ): readonly FieldError[] {
   if (!errors.some((error) => ratchetedErrors.has(error))) return errors;
-  const identity = ({ field, message }: FieldError) => `${field.replace(/\[\d+\]/g, "")}: ${message}`;
-  const storedErrors = new Set(validateStored().map(identity));
-  return errors.filter((error) => !ratchetedErrors.has(error) || !storedErrors.has(identity(error)));
+  const keyOf = ({ field, message }: FieldError) => `${field.replace(/\[\d+\]/g, "")}: ${message}`;
+  const storedErrors = new Set(validateStored().map(keyOf));
+  return errors.filter((error) => !ratchetedErrors.has(error) || !storedErrors.has(keyOf(error)));
 }

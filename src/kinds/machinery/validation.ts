@@ -75,7 +75,7 @@ export function checkImmutable(value: unknown, old: unknown, path: string): Erro
   return sameValue(value, old) ? [] : [invalidValue(path, value ?? null, "field is immutable")];
 }
 
-export function tooMany(path: string, count: number, limit: number): FieldError {
+export function tooManyItemsError(path: string, count: number, limit: number): FieldError {
   return {
     reason: "FieldValueTooMany",
     field: path,

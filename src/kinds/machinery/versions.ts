@@ -29,7 +29,7 @@ export function versionsOf(
 }
 
 /** Adapts the storage version's columns to objects of another version. */
-export function columnsThrough<T extends KubeObject, Stored extends KubeObject>(
+export function convertColumns<T extends KubeObject, Stored extends KubeObject>(
   conversion: Conversion<T, Stored>,
   columns: readonly Column<Stored>[],
 ): Column<T>[] {
@@ -41,7 +41,7 @@ export function columnsThrough<T extends KubeObject, Stored extends KubeObject>(
 }
 
 /** Converts `object` to the storage version, applies `change`, and writes the result back into `object`. */
-export function changeAsStored<T extends KubeObject, Stored extends KubeObject>(
+export function updateViaStorageVersion<T extends KubeObject, Stored extends KubeObject>(
   conversion: Conversion<T, Stored>,
   object: T,
   change: (stored: Stored) => void,

@@ -4,7 +4,7 @@ import type { DeepReadonly } from "../schema.ts";
 import type { Condition } from "./meta.ts";
 import { duplicateValue, invalidValue, requiredValue, tooLongValue } from "./status_error.ts";
 
-const reason = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?";
+const reasonPattern = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?";
 const maxReasonBytes = 1024;
 const maxMessageBytes = 32 * 1024;
 
@@ -26,12 +26,12 @@ export function validateConditions(conditions: readonly DeepReadonly<Condition>[
     );
     if (!lastTransitionTime) errors.push(requiredValue(`${at}.lastTransitionTime`, "must be set"));
     if (condition.reason === "") errors.push(requiredValue(`${at}.reason`, "must be set"));
-    else if (!new RegExp(`^${reason}$`).test(condition.reason))
+    else if (!new RegExp(`^${reasonPattern}$`).test(condition.reason))
       errors.push(
         invalidValue(
           `${at}.reason`,
           condition.reason,
-          `a condition reason must start with alphabetic character, optionally followed by a string of alphanumeric characters or '_,:', and must end with an alphanumeric character or '_' (e.g. 'my_name', or 'MY_NAME', or 'MyName', or 'ReasonA,ReasonB', or 'ReasonA:ReasonB', regex used for validation is '${reason}')`,
+          `a condition reason must start with alphabetic character, optionally followed by a string of alphanumeric characters or '_,:', and must end with an alphanumeric character or '_' (e.g. 'my_name', or 'MY_NAME', or 'MyName', or 'ReasonA,ReasonB', or 'ReasonA:ReasonB', regex used for validation is '${reasonPattern}')`,
         ),
       );
     if (byteLength(condition.reason) > maxReasonBytes) errors.push(tooLongValue(`${at}.reason`, maxReasonBytes));

@@ -1,5 +1,5 @@
 import type { AnyKind, FieldGetter, KubeObject, Observed } from "../kind.ts";
-import { maxRequirements, SelectorError, tooManyRequirements } from "./label_selector.ts";
+import { maxRequirements, SelectorError, tooManyRequirementsError } from "./label_selector.ts";
 
 export interface FieldRequirement {
   readonly field: string;
@@ -9,18 +9,18 @@ export interface FieldRequirement {
 
 /** Parses a field selector: comma-separated terms that use =, == or !=. A backslash escapes `\`, `,` and `=`. */
 export function parseFieldSelector(text: string): readonly FieldRequirement[] {
-  const found = splitTerms(text);
-  if (found.length > maxRequirements) throw tooManyRequirements();
-  return found.map((term) => {
+  const terms = splitTerms(text);
+  if (terms.length > maxRequirements) throw tooManyRequirementsError();
+  return terms.map((term) => {
     const match = /^((?:\\.|[^\\=!])*?)(!=|==|=)(.*)$/s.exec(term);
     if (match === null) throw new SelectorError(`invalid selector: '${text}'; can't understand '${term}'`);
     const [, field = "", operator, value = ""] = match;
-    return { field, operator: operator === "!=" ? "!=" : "=", value: unescaped(value) };
+    return { field, operator: operator === "!=" ? "!=" : "=", value: unescapeValue(value) };
   });
 }
 
 function splitTerms(text: string): string[] {
-  const found: string[] = [];
+  const terms: string[] = [];
   let term = "";
   for (let at = 0; at < text.length; at++) {
     const char = text[at] ?? "";
@@ -28,15 +28,15 @@ function splitTerms(text: string): string[] {
       term += char + (text[at + 1] ?? "");
       at++;
     } else if (char === ",") {
-      found.push(term);
+      terms.push(term);
       term = "";
     } else term += char;
   }
-  found.push(term);
-  return found.filter((candidate) => candidate !== "");
+  terms.push(term);
+  return terms.filter((candidate) => candidate !== "");
 }
 
-function unescaped(value: string): string {
+function unescapeValue(value: string): string {
   let text = "";
   for (let at = 0; at < value.length; at++) {
     const char = value[at] ?? "";
@@ -70,7 +70,7 @@ export function fieldMatcher(
   const getters = { ...metadataGetters, ...kind.selectableFields };
   const compiled = requirements.map(({ field, operator, value }) => {
     const get = Object.hasOwn(getters, field) ? getters[field] : undefined;
-    if (get === undefined) throw new SelectorError(unknownField(kind, field));
+    if (get === undefined) throw new SelectorError(unknownFieldMessage(kind, field));
     return { get, value, isEqual: operator === "=" };
   });
   // Use a plain loop for speed, because this runs twice per watcher for every change.
@@ -80,7 +80,7 @@ export function fieldMatcher(
   };
 }
 
-function unknownField(kind: AnyKind, field: string): string {
+function unknownFieldMessage(kind: AnyKind, field: string): string {
   return kind.selectableFields === undefined
     ? `${JSON.stringify(field)} is not a known field selector: only "metadata.name", "metadata.namespace"`
     : `field label not supported: ${field}`;

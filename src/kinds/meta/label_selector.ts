@@ -154,7 +154,7 @@ export function parseLabelSelector(text: string): LabelRequirements {
  */
 export const maxRequirements = 1000;
 
-const special = /^(==|!=|[=!(),<>])$/;
+const punctuationToken = /^(==|!=|[=!(),<>])$/;
 
 class Parser {
   readonly #tokens: string[];
@@ -176,23 +176,23 @@ class Parser {
   }
 
   #isIdentifier(token: string): boolean {
-    return token !== "" && !special.test(token);
+    return token !== "" && !punctuationToken.test(token);
   }
 
   parse(): LabelRequirement[] {
     const requirements: LabelRequirement[] = [];
     if (this.#peek() === "") return requirements;
     if (!this.#isIdentifier(this.#peek()) && this.#peek() !== "!")
-      throw unparsable(`found '${this.#peek()}', expected: !, identifier, or 'end of string'`);
+      throw parseError(`found '${this.#peek()}', expected: !, identifier, or 'end of string'`);
     for (;;) {
-      if (requirements.length === maxRequirements) throw tooManyRequirements();
+      if (requirements.length === maxRequirements) throw tooManyRequirementsError();
       requirements.push(this.#requirement());
       const separator = this.#take();
       if (separator === "") return requirements;
-      if (separator !== ",") throw unparsable(`found '${separator}', expected: ',' or 'end of string'`);
+      if (separator !== ",") throw parseError(`found '${separator}', expected: ',' or 'end of string'`);
       const next = this.#peek();
       if (!this.#isIdentifier(next) && next !== "!")
-        throw unparsable(`found '${next}', expected: identifier after ','`);
+        throw parseError(`found '${next}', expected: identifier after ','`);
     }
   }
 
@@ -200,9 +200,9 @@ class Parser {
     const negated = this.#peek() === "!";
     if (negated) this.#take();
     const key = this.#take();
-    if (!this.#isIdentifier(key)) throw unparsable(`found '${key}', expected: identifier`);
+    if (!this.#isIdentifier(key)) throw parseError(`found '${key}', expected: identifier`);
     const problem = qualifiedNameProblems(key)[0];
-    if (problem !== undefined) throw unparsable(`key: Invalid value: ${JSON.stringify(key)}: ${problem}`);
+    if (problem !== undefined) throw parseError(`key: Invalid value: ${JSON.stringify(key)}: ${problem}`);
     if (negated) return { key, operator: "!", values: [] };
     if (this.#peek() === "" || this.#peek() === ",") return { key, operator: "exists", values: [] };
 
@@ -216,7 +216,7 @@ class Parser {
       case "<": {
         const value = this.#exactValue();
         if (!/^[+-]?\d+$/.test(value))
-          throw unparsable(
+          throw parseError(
             `values[0]: Invalid value: ${JSON.stringify(value)}: for 'Gt', 'Lt' operators, the value must be an integer`,
           );
         return { key, operator, values: [value] };
@@ -225,29 +225,29 @@ class Parser {
       case "notin":
         return validateValues({ key, operator, values: this.#valueSet() });
       default:
-        throw unparsable(`found '${operator}', expected: in, notin, =, ==, !=, gt, lt`);
+        throw parseError(`found '${operator}', expected: in, notin, =, ==, !=, gt, lt`);
     }
   }
 
   #exactValue(): string {
     if (this.#peek() === "" || this.#peek() === ",") return "";
     const value = this.#take();
-    if (!this.#isIdentifier(value)) throw unparsable(`found '${value}', expected: identifier`);
+    if (!this.#isIdentifier(value)) throw parseError(`found '${value}', expected: identifier`);
     return value;
   }
 
   #valueSet(): string[] {
     const open = this.#take();
-    if (open !== "(") throw unparsable(`found '${open}' expected: '('`);
+    if (open !== "(") throw parseError(`found '${open}' expected: '('`);
     const values = new Set<string>();
     for (;;) {
       const token = this.#peek();
       if (this.#isIdentifier(token)) values.add(this.#take());
       else if (token === "," || token === ")") values.add("");
-      else throw unparsable(`found '${token}', expected: ',', ')' or identifier`);
+      else throw parseError(`found '${token}', expected: ',', ')' or identifier`);
       const separator = this.#take();
       if (separator === ")") return [...values];
-      if (separator !== ",") throw unparsable(`found '${separator}', expected: ',' or ')'`);
+      if (separator !== ",") throw parseError(`found '${separator}', expected: ',' or ')'`);
     }
   }
 }
@@ -256,15 +256,15 @@ function validateValues(requirement: LabelRequirement): LabelRequirement {
   for (const [index, value] of requirement.values.entries()) {
     const problem = labelValueProblems(value)[0];
     if (problem !== undefined)
-      throw unparsable(`values[${index}][${requirement.key}]: Invalid value: ${JSON.stringify(value)}: ${problem}`);
+      throw parseError(`values[${index}][${requirement.key}]: Invalid value: ${JSON.stringify(value)}: ${problem}`);
   }
   return requirement;
 }
 
-export function tooManyRequirements(): SelectorError {
+export function tooManyRequirementsError(): SelectorError {
   return new SelectorError(`the selector has more than ${maxRequirements} requirements`);
 }
 
-function unparsable(detail: string): SelectorError {
+function parseError(detail: string): SelectorError {
   return new SelectorError(`unable to parse requirement: ${detail}`);
 }

@@ -10,7 +10,7 @@ import type { DeepReadonly } from "../schema.ts";
 import type { ManagedFieldsEntry, ObjectMeta, OwnerReference } from "./meta.ts";
 import { type FieldError, forbiddenValue, invalidValue, requiredValue, tooLongValue } from "./status_error.ts";
 
-const annotationsLimit = 256 * 1024;
+const maxAnnotationBytes = 256 * 1024;
 
 /** Validates the metadata of a new object, after its name has been generated. */
 export function validateMetadata(kind: Pick<AnyKind, "nameRule" | "namespaced">, metadata: ObjectMeta): FieldError[] {
@@ -55,7 +55,7 @@ export function validateMetadataUpdate(metadata: ObjectMeta, old: DeepReadonly<O
     );
   if ((metadata.generation ?? 0) < (old.generation ?? 0))
     errors.push(invalidValue("metadata.generation", metadata.generation, "must not be decremented"));
-  const immutable = [
+  const immutableFields = [
     "name",
     "namespace",
     "uid",
@@ -63,7 +63,7 @@ export function validateMetadataUpdate(metadata: ObjectMeta, old: DeepReadonly<O
     "deletionTimestamp",
     "deletionGracePeriodSeconds",
   ] as const;
-  for (const field of immutable) {
+  for (const field of immutableFields) {
     if (metadata[field] !== old[field])
       errors.push(invalidValue(`metadata.${field}`, metadata[field], "field is immutable"));
   }
@@ -104,7 +104,7 @@ export function validateAnnotations(
     for (const problem of qualifiedNameProblems(key.toLowerCase())) errors.push(invalidValue(path, key, problem));
     size += byteLength(key) + byteLength(value);
   }
-  if (size > annotationsLimit) errors.push(tooLongValue(path, annotationsLimit));
+  if (size > maxAnnotationBytes) errors.push(tooLongValue(path, maxAnnotationBytes));
   return errors;
 }
 

@@ -1,16 +1,16 @@
 import { z } from "zod";
 import { type StatusDetails, StatusError } from "./status_error.ts";
 
-const text = z.string().optional().catch(undefined);
-const number = z.number().optional().catch(undefined);
+const lenientString = z.string().optional().catch(undefined);
+const lenientNumber = z.number().optional().catch(undefined);
 
 /** A Status response from any server. A field of an unexpected type is treated as absent. */
 const StatusBody = z.object({
-  kind: text,
-  status: text,
-  message: text,
-  reason: text,
-  code: number,
+  kind: lenientString,
+  status: lenientString,
+  message: lenientString,
+  reason: lenientString,
+  code: lenientNumber,
   details: z.record(z.string(), z.unknown()).optional().catch(undefined),
 });
 

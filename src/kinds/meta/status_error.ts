@@ -70,7 +70,7 @@ function recordError(error: FieldError): FieldError {
 
 /** Runs `validate`, which must be synchronous, and returns its errors. Validation is aborted after 1000 errors. */
 export function fieldErrors(validate: () => readonly FieldError[]): readonly FieldError[] {
-  const outer = currentErrors;
+  const outerErrors = currentErrors;
   const collected: FieldError[] = [];
   currentErrors = collected;
   try {
@@ -79,7 +79,7 @@ export function fieldErrors(validate: () => readonly FieldError[]): readonly Fie
     if (error instanceof ErrorLimitReached) return collected;
     throw error;
   } finally {
-    currentErrors = outer;
+    currentErrors = outerErrors;
   }
 }
 
@@ -87,13 +87,13 @@ export function fieldErrors(validate: () => readonly FieldError[]): readonly Fie
  * Runs a function without counting its errors towards the limit, for example while trying anyOf alternatives. The
  * function must limit its own errors.
  */
-export function withoutCounting<T>(search: () => T): T {
-  const outer = currentErrors;
+export function withoutCounting<T>(attempt: () => T): T {
+  const outerErrors = currentErrors;
   currentErrors = undefined;
   try {
-    return search();
+    return attempt();
   } finally {
-    currentErrors = outer;
+    currentErrors = outerErrors;
   }
 }
 

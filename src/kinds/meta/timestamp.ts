@@ -9,7 +9,7 @@ function parse(text: string): { readonly seconds: number; readonly fraction: str
   const [, year, month, day, hour, minute, second, fraction = "", sign, zoneHour = "0", zoneMinute = "0"] = match;
   const [y, mo, d, h, mi, s] = [Number(year), Number(month), Number(day), Number(hour), Number(minute), Number(second)];
   if (mo < 1 || mo > 12) throw new TimeError(text, "month out of range");
-  if (d < 1 || d > daysOf(y, mo)) throw new TimeError(text, "day out of range");
+  if (d < 1 || d > daysInMonth(y, mo)) throw new TimeError(text, "day out of range");
   if (h > 23) throw new TimeError(text, "hour out of range");
   if (mi > 59) throw new TimeError(text, "minute out of range");
   if (s > 59) throw new TimeError(text, "second out of range");
@@ -20,7 +20,7 @@ function parse(text: string): { readonly seconds: number; readonly fraction: str
   return { seconds: date.getTime() / 1000 - offset, fraction };
 }
 
-function daysOf(year: number, month: number): number {
+function daysInMonth(year: number, month: number): number {
   if (month === 2) return (year % 4 === 0 && year % 100 !== 0) || year % 400 === 0 ? 29 : 28;
   return month === 4 || month === 6 || month === 9 || month === 11 ? 30 : 31;
 }
@@ -68,11 +68,11 @@ export function formatTime(milliseconds: number): string {
  * Matches a time that is already canonical. Days after the 28th are excluded, because they must be checked against the
  * month.
  */
-const plainTime = /^\d{4}-(0[1-9]|1[0-2])-(0[1-9]|1\d|2[0-8])T([01]\d|2[0-3]):[0-5]\d:[0-5]\dZ$/;
+const canonicalTimePattern = /^\d{4}-(0[1-9]|1[0-2])-(0[1-9]|1\d|2[0-8])T([01]\d|2[0-3]):[0-5]\d:[0-5]\dZ$/;
 
 /** Converts a time to UTC with second precision. Throws TimeError if it is invalid. */
 export function canonicalTime(text: string): string {
-  return plainTime.test(text) ? text : formatTime(parse(text).seconds * 1000);
+  return canonicalTimePattern.test(text) ? text : formatTime(parse(text).seconds * 1000);
 }
 
 /** Converts a time to UTC, truncated to microsecond precision. Throws TimeError if it is invalid. */

@@ -149,10 +149,10 @@ function validatePath({ path = "", pathType, backend }: DeepReadonly<HTTPIngress
   if (pathType === "") return [requiredValue(`${at}.pathType`, "pathType must be specified")];
   const errors: Errors = [];
   const reportInvalidPath = (detail: string) => errors.push(invalidValue(`${at}.path`, path, detail));
-  const literal = pathType === "Exact" || pathType === "Prefix";
+  const isLiteralPath = pathType === "Exact" || pathType === "Prefix";
   if (!pathTypes.includes(pathType)) errors.push(notSupportedValue(`${at}.pathType`, pathType, pathTypes));
-  else if (!path.startsWith("/") && (literal || path !== "")) reportInvalidPath("must be an absolute path");
-  if (literal) {
+  else if (!path.startsWith("/") && (isLiteralPath || path !== "")) reportInvalidPath("must be an absolute path");
+  if (isLiteralPath) {
     for (const part of ["//", "/./", "/../", "%2f", "%2F"])
       if (path.includes(part)) reportInvalidPath(`must not contain '${part}'`);
     for (const end of ["/..", "/."]) if (path.endsWith(end)) reportInvalidPath(`cannot end with '${end}'`);

@@ -113,7 +113,7 @@ function validatePeer(peer: DeepReadonly<NetworkPolicyPeer>, path: string): Erro
   return errors;
 }
 
-/** Returns all ingress and egress rules. `at` is a rule's field path, and `of` is the name of its peer list. */
+/** Returns all ingress and egress rules. `at` is a rule's field path, and `exceptIndex` is the name of its peer list. */
 function rulesOf({ ingress = [], egress = [] }: DeepReadonly<NetworkPolicySpec>) {
   return [
     ...ingress.map(({ ports = [], from = [] }, index) => ({
@@ -178,7 +178,9 @@ export const networkPolicyKind = defineKind<typeof NetworkPolicy>({
         const block = `${at}.${of}[${index}].ipBlock`;
         return [
           ...cidrWarnings(ipBlock.cidr, `${block}.cidr`),
-          ...(ipBlock.except ?? []).flatMap((text, of) => cidrWarnings(text, `${block}.except[${of}]`)),
+          ...(ipBlock.except ?? []).flatMap((text, exceptIndex) =>
+            cidrWarnings(text, `${block}.except[${exceptIndex}]`),
+          ),
         ];
       }),
     ),

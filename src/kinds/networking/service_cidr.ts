@@ -33,15 +33,15 @@ export type ServiceCIDR = Infer<typeof ServiceCIDR>;
 const immutableMessage = "field is immutable";
 
 function validateRanges(cidrs: readonly string[], spec: unknown): Errors {
-  const at = "spec.cidrs";
-  if (cidrs.length === 0) return [requiredValue(at, "at least one CIDR required")];
-  if (cidrs.length > 2) return [invalidValue(at, spec, "may only hold up to 2 values")];
-  const errors = cidrs.flatMap((cidr, index) => checkName(strictCidrProblems, cidr, `${at}[${index}]`));
+  const path = "spec.cidrs";
+  if (cidrs.length === 0) return [requiredValue(path, "at least one CIDR required")];
+  if (cidrs.length > 2) return [invalidValue(path, spec, "may only hold up to 2 values")];
+  const errors = cidrs.flatMap((cidr, index) => checkName(strictCidrProblems, cidr, `${path}[${index}]`));
   const [first, second] = cidrs.map(cidrFamily);
   if (first !== undefined && first === second)
     errors.push(
       invalidValue(
-        at,
+        path,
         cidrs,
         "may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64",
       ),
@@ -53,10 +53,10 @@ function validateRanges(cidrs: readonly string[], spec: unknown): Errors {
 function validateChange(cidrs: readonly string[], old: readonly string[]): Errors {
   const addsSecondCidr = old.length === 1 && cidrs.length === 2;
   if (!addsSecondCidr && old.length !== cidrs.length) return [invalidValue("spec.cidrs", cidrs, immutableMessage)];
-  const changed = old.flatMap((before, index) =>
+  const changeErrors = old.flatMap((before, index) =>
     before === cidrs[index] ? [] : [invalidValue(`spec.cidrs[${index}]`, cidrs[index], immutableMessage)],
   );
-  return addsSecondCidr ? [...changed, ...validateRanges(cidrs, cidrs)] : changed;
+  return addsSecondCidr ? [...changeErrors, ...validateRanges(cidrs, cidrs)] : changeErrors;
 }
 
 export const serviceCidrKind = defineKind<typeof ServiceCIDR>({

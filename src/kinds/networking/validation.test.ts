@@ -10,9 +10,9 @@ import { serviceCidrKind } from "./service_cidr.ts";
 type Fields = Record<string, unknown>;
 const backend = { service: { name: "web", port: { number: 80 } } };
 const path = { path: "/", pathType: "Prefix", backend };
-const rule = (changes: Fields) => ({ rules: [{ http: { paths: [{ ...path, ...changes }] } }] });
-const from = (peer: Fields) => ({ ingress: [{ from: [peer] }] });
-const port = (port: Fields) => ({ ingress: [{ ports: [port] }] });
+const specWithPath = (changes: Fields) => ({ rules: [{ http: { paths: [{ ...path, ...changes }] } }] });
+const specWithPeer = (peer: Fields) => ({ ingress: [{ from: [peer] }] });
+const specWithPort = (specWithPort: Fields) => ({ ingress: [{ ports: [specWithPort] }] });
 
 describe("validation rejects, with Kubernetes' message,", () => {
   const cases: [string, AnyKind, Fields, string][] = [
@@ -25,25 +25,25 @@ describe("validation rejects, with Kubernetes' message,", () => {
     [
       "a path without its type",
       ingressKind,
-      rule({ pathType: undefined }),
+      specWithPath({ pathType: undefined }),
       "spec.rules[0].http.paths[0].pathType: Required value: pathType must be specified",
     ],
     [
       "a relative path",
       ingressKind,
-      rule({ path: "shop" }),
+      specWithPath({ path: "shop" }),
       'spec.rules[0].http.paths[0].path: Invalid value: "shop": must be an absolute path',
     ],
     [
       "a path that ends in '/..'",
       ingressKind,
-      rule({ path: "/a/.." }),
+      specWithPath({ path: "/a/.." }),
       "spec.rules[0].http.paths[0].path: Invalid value: \"/a/..\": cannot end with '/..'",
     ],
     [
       "an unknown type of path",
       ingressKind,
-      rule({ pathType: "Regex" }),
+      specWithPath({ pathType: "Regex" }),
       'spec.rules[0].http.paths[0].pathType: Unsupported value: "Regex": supported values: "Exact", "ImplementationSpecific", "Prefix"',
     ],
     [
@@ -76,29 +76,34 @@ describe("validation rejects, with Kubernetes' message,", () => {
       { controller: "a.io/b", parameters: { kind: "K", name: "n", scope: "Namespace" } },
       "spec.parameters.namespace: Required value: `parameters.scope` is set to 'Namespace'",
     ],
-    ["an empty peer", networkPolicyKind, from({}), "spec.ingress[0].from[0]: Required value: must specify a peer"],
+    [
+      "an empty peer",
+      networkPolicyKind,
+      specWithPeer({}),
+      "spec.ingress[0].from[0]: Required value: must specify a peer",
+    ],
     [
       "a peer with both a selector and an ipBlock",
       networkPolicyKind,
-      from({ podSelector: {}, ipBlock: { cidr: "10.0.0.0/8" } }),
+      specWithPeer({ podSelector: {}, ipBlock: { cidr: "10.0.0.0/8" } }),
       "spec.ingress[0].from[0]: Forbidden: may not specify both ipBlock and another peer",
     ],
     [
       "an except range outside the CIDR",
       networkPolicyKind,
-      from({ ipBlock: { cidr: "10.0.0.0/8", except: ["192.168.0.0/16"] } }),
+      specWithPeer({ ipBlock: { cidr: "10.0.0.0/8", except: ["192.168.0.0/16"] } }),
       'spec.ingress[0].from[0].ipBlock.except[0]: Invalid value: "192.168.0.0/16": must be a strict subset of `cidr`',
     ],
     [
       "an endPort below the port",
       networkPolicyKind,
-      port({ port: 80, endPort: 79 }),
+      specWithPort({ port: 80, endPort: 79 }),
       "spec.ingress[0].ports[0].endPort: Invalid value: 80: must be greater than or equal to `port`",
     ],
     [
       "an endPort without a port",
       networkPolicyKind,
-      port({ endPort: 79 }),
+      specWithPort({ endPort: 79 }),
       "spec.ingress[0].ports[0].endPort: Invalid value: 79: may not be specified when `port` is not specified",
     ],
     ["a ServiceCIDR without a CIDR", serviceCidrKind, {}, "spec.cidrs: Required value: at least one CIDR required"],

@@ -25,13 +25,13 @@ export function protects({ metadata, spec }: Budget, pod: Labelled): boolean {
   }
 }
 
-const disruptionAllowed = "DisruptionAllowed";
+const disruptionAllowedType = "DisruptionAllowed";
 
 /**
  * Returns the error message if the disruption controller's last sync failed, in which case the status is unreliable.
  */
-export function failedSync({ conditions }: DeepReadonly<PodDisruptionBudgetStatus>): string | undefined {
-  const condition = conditions?.find(({ type }) => type === disruptionAllowed);
+export function syncFailureMessage({ conditions }: DeepReadonly<PodDisruptionBudgetStatus>): string | undefined {
+  const condition = conditions?.find(({ type }) => type === disruptionAllowedType);
   return condition?.reason === "SyncFailed" ? condition.message : undefined;
 }
 
@@ -41,16 +41,19 @@ export function withDisruptionAllowed(
   now: string,
   failure?: string,
 ): DeepReadonly<PodDisruptionBudgetStatus> {
-  const before = status.conditions?.find(({ type }) => type === disruptionAllowed);
+  const oldCondition = status.conditions?.find(({ type }) => type === disruptionAllowedType);
   const allowed = status.disruptionsAllowed > 0;
   const condition: Condition = {
-    type: disruptionAllowed,
+    type: disruptionAllowedType,
     status: allowed ? "True" : "False",
     reason: failure !== undefined ? "SyncFailed" : allowed ? "SufficientPods" : "InsufficientPods",
     message: failure ?? "",
     lastTransitionTime: now,
   };
   if (status.observedGeneration !== undefined) condition.observedGeneration = status.observedGeneration;
-  if (before?.status === condition.status) condition.lastTransitionTime = before.lastTransitionTime;
-  return { ...status, conditions: [...(status.conditions ?? []).filter((existing) => existing !== before), condition] };
+  if (oldCondition?.status === condition.status) condition.lastTransitionTime = oldCondition.lastTransitionTime;
+  return {
+    ...status,
+    conditions: [...(status.conditions ?? []).filter((existing) => existing !== oldCondition), condition],
+  };
 }

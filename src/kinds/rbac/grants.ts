@@ -25,12 +25,12 @@ export function coversResource(list: readonly string[], full: string): boolean {
 
 export function coversPath(list: readonly string[], path: string): boolean {
   return list.some(
-    (heldEntry) => heldEntry === path || (heldEntry.endsWith("*") && path.startsWith(withoutStars(heldEntry))),
+    (pattern) => pattern === path || (pattern.endsWith("*") && path.startsWith(trimTrailingStars(pattern))),
   );
 }
 
 /** Removes trailing stars with a loop, because a regular expression would take quadratic time. */
-function withoutStars(text: string): string {
+function trimTrailingStars(text: string): string {
   let end = text.length;
   while (text[end - 1] === "*") end--;
   return text.slice(0, end);
@@ -62,7 +62,7 @@ export function missingGrants(held: readonly Rule[], requested: readonly Rule[])
     for (const grant of grantsOf(rule)) {
       if (++count > maxGrants)
         throw new TooManyGrants(`more than ${maxGrants} combinations of verb, group and resource`);
-      if (!held.some((heldEntry) => covers(heldEntry, grant))) missing.push(grant);
+      if (!held.some((heldRule) => covers(heldRule, grant))) missing.push(grant);
     }
   return missing;
 }
@@ -75,13 +75,13 @@ function* grantsOf(rule: Rule): Generator<Grant> {
       for (const verb of rule.verbs) for (const name of names) yield { verb, group, resource, name };
 }
 
-function covers(heldEntry: Rule, grant: Grant): boolean {
-  if (!includesOrWildcard(heldEntry.verbs, grant.verb)) return false;
-  if ("path" in grant) return coversPath(heldEntry.nonResourceURLs ?? none, grant.path);
+function covers(heldRule: Rule, grant: Grant): boolean {
+  if (!includesOrWildcard(heldRule.verbs, grant.verb)) return false;
+  if ("path" in grant) return coversPath(heldRule.nonResourceURLs ?? none, grant.path);
   return (
-    includesOrWildcard(heldEntry.apiGroups ?? none, grant.group) &&
-    coversResource(heldEntry.resources ?? none, grant.resource) &&
-    (!heldEntry.resourceNames?.length || (grant.name !== undefined && heldEntry.resourceNames.includes(grant.name)))
+    includesOrWildcard(heldRule.apiGroups ?? none, grant.group) &&
+    coversResource(heldRule.resources ?? none, grant.resource) &&
+    (!heldRule.resourceNames?.length || (grant.name !== undefined && heldRule.resourceNames.includes(grant.name)))
   );
 }
 

@@ -1,7 +1,7 @@
 import { humanDuration } from "../../lib/duration.ts";
 import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
-import { checkDnsLabel, checkDriverName, tooMany } from "../machinery/validation.ts";
+import { checkDnsLabel, checkDriverName, tooManyItemsError } from "../machinery/validation.ts";
 import { validateConditions } from "../meta/condition_validation.ts";
 import { Condition, ObjectMeta } from "../meta/meta.ts";
 import { type Infer, list, message, optional, required, string } from "../schema.ts";
@@ -87,7 +87,9 @@ export const deviceTaintRuleKind = defineKind<typeof DeviceTaintRule>({
   },
   validateStatus: ({ status: { conditions = [] } = {} }) => [
     ...validateConditions(conditions, "status.conditions"),
-    ...(conditions.length > maxConditions ? [tooMany("status.conditions", conditions.length, maxConditions)] : []),
+    ...(conditions.length > maxConditions
+      ? [tooManyItemsError("status.conditions", conditions.length, maxConditions)]
+      : []),
   ],
   warnings: () => [
     "this rule has no effect, because Wherry does not implement dynamic resource allocation: no pod is evicted, and " +

@@ -8,7 +8,7 @@ import {
   checkOneOf,
   checkQualifiedName,
   type Errors,
-  tooMany,
+  tooManyItemsError,
 } from "../machinery/validation.ts";
 import { duplicateValue, invalidValue, notSupportedValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
@@ -38,7 +38,7 @@ export function checkList<Item>(
   check: (item: Item, path: string) => Errors,
 ): Errors {
   if (items === undefined) return [];
-  if (items.length > maxItems) return [tooMany(path, items.length, maxItems)];
+  if (items.length > maxItems) return [tooManyItemsError(path, items.length, maxItems)];
   return items.flatMap((item, index) => check(item, `${path}[${index}]`));
 }
 
@@ -57,21 +57,21 @@ export function checkUnique<Item>(
 }
 
 /** Validates an attribute or capacity name, such as "model" or "gpu.example.com/model". */
-export function checkDeviceProperty(name: string, path: string, full = false): Errors {
+export function checkDeviceProperty(name: string, path: string, requiresDomain = false): Errors {
   const [first = "", second, ...extraSegments] = name.split("/");
   const errors: Errors = [];
-  const identifier = (id: string) => [
+  const checkIdentifier = (id: string) => [
     ...(byteLength(id) > maxIdentifierBytes ? [tooLongValue(path, maxIdentifierBytes)] : []),
     ...checkName(cIdentifierProblems, id, path),
   ];
-  if (second === undefined) errors.push(...identifier(first));
+  if (second === undefined) errors.push(...checkIdentifier(first));
   else if (extraSegments.length === 0) {
     errors.push(
       ...(first === "" ? [invalidValue(path, "", "the domain must not be empty")] : checkDriverName(first, path)),
-      ...(second === "" ? [invalidValue(path, "", "the name must not be empty")] : identifier(second)),
+      ...(second === "" ? [invalidValue(path, "", "the name must not be empty")] : checkIdentifier(second)),
     );
   }
-  if (full && second === undefined)
+  if (requiresDomain && second === undefined)
     errors.push(invalidValue(path, name, "a fully qualified name must be a domain and a name separated by a slash"));
   return errors;
 }
@@ -134,9 +134,9 @@ function validateExact(request: DeepReadonly<ExactDeviceRequest>, path: string):
 function validateRequest({ name, exactly, firstAvailable = [] }: DeepReadonly<DeviceRequest>, path: string): Errors {
   const errors = checkDnsLabel(name, `${path}.name`);
   const exactlyOneMessage = "exactly one of `exactly` or `firstAvailable` is required";
-  const alternatives = firstAvailable.length > 0;
-  if (exactly === undefined && !alternatives) errors.push(requiredValue(path, exactlyOneMessage));
-  else if (exactly !== undefined && alternatives)
+  const hasAlternatives = firstAvailable.length > 0;
+  if (exactly === undefined && !hasAlternatives) errors.push(requiredValue(path, exactlyOneMessage));
+  else if (exactly !== undefined && hasAlternatives)
     errors.push(invalidValue(path, null, `${exactlyOneMessage}, but multiple fields are set`));
   else if (exactly !== undefined) errors.push(...validateExact(exactly, `${path}.exactly`));
   else {

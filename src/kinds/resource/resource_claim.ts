@@ -11,7 +11,7 @@ import {
   checkName,
   checkOneOf,
   type Errors,
-  tooMany,
+  tooManyItemsError,
 } from "../machinery/validation.ts";
 import { validateConditions } from "../meta/condition_validation.ts";
 import { Condition, ObjectMeta } from "../meta/meta.ts";
@@ -132,10 +132,10 @@ const deviceText = ({ driver, pool, device, shareID }: DeviceId) =>
 
 function validateAllocation(allocation: AllocationResult, claim: ResourceClaim, path: string): Errors {
   const { devices = {}, nodeSelector } = allocation;
-  const validKeys = requestNamesOf(claim.spec.devices ?? {});
+  const requestNames = requestNamesOf(claim.spec.devices ?? {});
   return [
     ...checkList(devices.results, maxDeviceItems, `${path}.devices.results`, (result, at) => [
-      ...checkRequestName(result.request, validKeys, `${at}.request`),
+      ...checkRequestName(result.request, requestNames, `${at}.request`),
       ...checkDriverName(result.driver, `${at}.driver`),
       ...checkPoolName(result.pool, `${at}.pool`),
       ...checkDnsLabel(result.device, `${at}.device`),
@@ -145,7 +145,7 @@ function validateAllocation(allocation: AllocationResult, claim: ResourceClaim, 
     // The limit is doubled, because this list has the configurations of both the class and the claim.
     ...checkList(devices.config, 2 * maxDeviceItems, `${path}.devices.config`, ({ source, requests, opaque }, at) => [
       ...checkOneOf(source, ["FromClaim", "FromClass"], `${at}.source`, "required"),
-      ...checkRequestNames(requests, validKeys, `${at}.requests`),
+      ...checkRequestNames(requests, requestNames, `${at}.requests`),
       ...validateConfiguration(opaque, at),
     ]),
     ...(nodeSelector === undefined ? [] : validateNodeSelector(nodeSelector, `${path}.nodeSelector`)),
@@ -162,18 +162,19 @@ function validateDevice(device: AllocatedDeviceStatus, allocated: ReadonlySet<st
   ];
   if (!allocated.has(deviceText(device)))
     errors.push(invalidValue(path, deviceText(device), "must be an allocated device in the claim"));
-  if (conditions.length > maxConditions) errors.push(tooMany(`${path}.conditions`, conditions.length, maxConditions));
+  if (conditions.length > maxConditions)
+    errors.push(tooManyItemsError(`${path}.conditions`, conditions.length, maxConditions));
   errors.push(...validateConditions(conditions, `${path}.conditions`));
   if (data !== undefined) errors.push(...checkOpaqueObject(data, `${path}.data`));
   const { interfaceName = "", hardwareAddress = "", ips } = networkData;
-  const network = `${path}.networkData`;
-  if (byteLength(interfaceName) > 256) errors.push(tooLongValue(`${network}.interfaceName`, 256));
-  if (byteLength(hardwareAddress) > 128) errors.push(tooLongValue(`${network}.hardwareAddress`, 128));
+  const networkPath = `${path}.networkData`;
+  if (byteLength(interfaceName) > 256) errors.push(tooLongValue(`${networkPath}.interfaceName`, 256));
+  if (byteLength(hardwareAddress) > 128) errors.push(tooLongValue(`${networkPath}.hardwareAddress`, 128));
   errors.push(
-    ...checkList(ips, maxAddresses, `${network}.ips`, (address, at) =>
+    ...checkList(ips, maxAddresses, `${networkPath}.ips`, (address, at) =>
       checkName(interfaceAddressProblems, address, at),
     ),
-    ...checkUnique(ips, `${network}.ips`, (address) => address),
+    ...checkUnique(ips, `${networkPath}.ips`, (address) => address),
   );
   return errors;
 }
@@ -192,11 +193,11 @@ function validateStatus(claim: ResourceClaim, old: Observed<ResourceClaim> | und
   for (const [index, device] of (devices ?? []).entries())
     errors.push(...validateDevice(device, allocated, `status.devices[${index}]`));
   errors.push(...checkUnique(devices, "status.devices", deviceText));
-  const before = old?.status;
+  const oldStatus = old?.status;
   if (reservedFor.length > 0 && allocation === undefined)
     errors.push(forbiddenValue("status.reservedFor", "may not be specified when `allocated` is not set"));
   else if (claim.metadata?.deletionTimestamp !== undefined) {
-    const reservedUids = new Set(before?.reservedFor?.map(({ uid }) => uid));
+    const reservedUids = new Set(oldStatus?.reservedFor?.map(({ uid }) => uid));
     if (reservedFor.some(({ uid }) => !reservedUids.has(uid)))
       errors.push(
         forbiddenValue(
@@ -206,9 +207,9 @@ function validateStatus(claim: ResourceClaim, old: Observed<ResourceClaim> | und
       );
   }
   if (allocation === undefined) return errors;
-  return before?.allocation === undefined
+  return oldStatus?.allocation === undefined
     ? [...errors, ...validateAllocation(allocation, claim, "status.allocation")]
-    : [...errors, ...checkImmutable(allocation, before.allocation, "status.allocation")];
+    : [...errors, ...checkImmutable(allocation, oldStatus.allocation, "status.allocation")];
 }
 
 export const resourceClaimKind = defineKind<typeof ResourceClaim>({

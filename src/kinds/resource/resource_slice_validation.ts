@@ -11,7 +11,7 @@ import {
   checkOneOf,
   checkQualifiedName,
   type Errors,
-  tooMany,
+  tooManyItemsError,
 } from "../machinery/validation.ts";
 import { forbiddenValue, invalidValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
@@ -63,9 +63,11 @@ export function validateSliceSpec(spec: Spec, old: Spec | undefined): Errors {
   errors.push(...validateNodeSelection(spec));
   if (sharedCounters !== undefined && devices !== undefined)
     errors.push(invalidValue("spec", "", "only one of `sharedCounters` or `devices` is allowed"));
-  const large = devices?.some(({ taints = [], consumesCounters = [] }) => taints.length + consumesCounters.length > 0);
+  const hasLargeDevices = devices?.some(
+    ({ taints = [], consumesCounters = [] }) => taints.length + consumesCounters.length > 0,
+  );
   errors.push(
-    ...checkList(devices, large ? maxLargeDevices : maxDevices, "spec.devices", (device, at) =>
+    ...checkList(devices, hasLargeDevices ? maxLargeDevices : maxDevices, "spec.devices", (device, at) =>
       validateDevice(
         device,
         old?.devices?.find(({ name }) => name === device.name),
@@ -122,10 +124,14 @@ function validateDevice(
 ): Errors {
   const { attributes = {}, capacity = {}, taints = [], consumesCounters } = device;
   const errors = checkDnsLabel(device.name, `${path}.name`);
-  const properties = Object.keys(attributes).length + Object.keys(capacity).length;
-  if (properties > maxProperties)
+  const propertyCount = Object.keys(attributes).length + Object.keys(capacity).length;
+  if (propertyCount > maxProperties)
     errors.push(
-      invalidValue(path, properties, `the total number of attributes and capacities must not exceed ${maxProperties}`),
+      invalidValue(
+        path,
+        propertyCount,
+        `the total number of attributes and capacities must not exceed ${maxProperties}`,
+      ),
     );
   for (const [name, attribute] of Object.entries(attributes)) {
     const at = `${path}.attributes[${name}]`;
@@ -147,13 +153,13 @@ function validateDevice(
       ...validateCounters(counters, `${at}.counters`),
     ]),
     ...checkUnique(consumesCounters, `${path}.consumesCounters`, ({ counterSet }) => counterSet),
-    ...(isPerDeviceNodeSelection ? validateNodesOfDevice(device, path) : forbidNodesOfDevice(device, path)),
+    ...(isPerDeviceNodeSelection ? validateDeviceNodeSelection(device, path) : forbidDeviceNodeSelection(device, path)),
     ...checkBindingConditions(device, path),
   );
   return errors;
 }
 
-function validateNodesOfDevice({ nodeName, nodeSelector, allNodes }: DeepReadonly<Device>, path: string): Errors {
+function validateDeviceNodeSelection({ nodeName, nodeSelector, allNodes }: DeepReadonly<Device>, path: string): Errors {
   const errors: Errors = [];
   const setFields: string[] = [];
   if (nodeName === "") errors.push(invalidValue(`${path}.nodeName`, "", "must not be empty"));
@@ -174,7 +180,7 @@ function validateNodesOfDevice({ nodeName, nodeSelector, allNodes }: DeepReadonl
   return errors;
 }
 
-function forbidNodesOfDevice({ nodeName, nodeSelector, allNodes }: DeepReadonly<Device>, path: string): Errors {
+function forbidDeviceNodeSelection({ nodeName, nodeSelector, allNodes }: DeepReadonly<Device>, path: string): Errors {
   if (nodeName === undefined && nodeSelector === undefined && allNodes === undefined) return [];
   return [
     invalidValue(
@@ -193,9 +199,9 @@ function validateAttribute(attribute: DeepReadonly<DeviceAttribute>, path: strin
   for (const [field, text] of Object.entries({ string, version }))
     if (text !== undefined && byteLength(text) > maxAttributeBytes)
       errors.push(tooLongValue(`${path}.${field}`, maxAttributeBytes));
-  const values = Object.values(attribute).filter((value) => value !== undefined).length;
-  if (values !== 1)
-    errors.push(invalidValue(path, values === 0 ? "" : attribute, "exactly one value must be specified"));
+  const valueCount = Object.values(attribute).filter((value) => value !== undefined).length;
+  if (valueCount !== 1)
+    errors.push(invalidValue(path, valueCount === 0 ? "" : attribute, "exactly one value must be specified"));
   return errors;
 }
 
@@ -210,14 +216,14 @@ export function validateTaint({ key, value = "", effect }: DeepReadonly<DeviceTa
 function validateCounters(counters: Readonly<Record<string, DeepReadonly<Counter>>>, path: string): Errors {
   const names = Object.keys(counters);
   if (names.length === 0) return [requiredValue(path)];
-  if (names.length > maxCounters) return [tooMany(path, names.length, maxCounters)];
+  if (names.length > maxCounters) return [tooManyItemsError(path, names.length, maxCounters)];
   return names.flatMap((name) => checkDnsLabel(name, `${path}[${name}]`));
 }
 
-function validateCapacity({ value, requestPolicy }: DeepReadonly<DeviceCapacity>, shared: boolean, path: string) {
+function validateCapacity({ value, requestPolicy }: DeepReadonly<DeviceCapacity>, isShared: boolean, path: string) {
   if (requestPolicy === undefined) return [];
   const at = `${path}.requestPolicy`;
-  return shared
+  return isShared
     ? validatePolicy(value, requestPolicy, at)
     : [forbiddenValue(at, "allowMultipleAllocations must be true")];
 }
@@ -247,8 +253,8 @@ function validatePolicy(capacity: string, policy: DeepReadonly<CapacityRequestPo
 function validateValues(defaultValue: string, capacity: string, values: readonly string[], path: string): Errors {
   const errors: Errors = [];
   for (const [index, value] of values.entries()) {
-    const before = values[index - 1];
-    if (before !== undefined && isLessThan(value, before))
+    const previous = values[index - 1];
+    if (previous !== undefined && isLessThan(value, previous))
       errors.push(invalidValue(`${path}[${index}]`, value, "values must be sorted in ascending order"));
   }
   errors.push(

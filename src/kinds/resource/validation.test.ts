@@ -11,7 +11,7 @@ const claim = (devices: Fields) => ({ spec: { devices } });
 const slice = (spec: Fields) => ({
   spec: { driver: "gpu.example.com", nodeName: "boat", pool: { name: "boat", resourceSliceCount: 1 }, ...spec },
 });
-const device = (fields: Fields) => slice({ devices: [{ name: "gpu-0", ...fields }] });
+const sliceWithDevice = (fields: Fields) => slice({ devices: [{ name: "gpu-0", ...fields }] });
 
 describe("validation rejects, with Kubernetes' message,", () => {
   const capacity = (requestPolicy: Fields) => ({
@@ -75,25 +75,25 @@ describe("validation rejects, with Kubernetes' message,", () => {
     [
       "an attribute without a value",
       resourceSliceKind,
-      device({ attributes: { model: {} } }),
+      sliceWithDevice({ attributes: { model: {} } }),
       'spec.devices[0].attributes[model]: Invalid value: "": exactly one value must be specified',
     ],
     [
       "an invalid version",
       resourceSliceKind,
-      device({ attributes: { model: { version: "1.2" } } }),
+      sliceWithDevice({ attributes: { model: { version: "1.2" } } }),
       'spec.devices[0].attributes[model].version: Invalid value: "1.2": must be a string compatible with semver.org spec 2.0.0',
     ],
     [
       "a valid value above the device's capacity",
       resourceSliceKind,
-      device(capacity({ default: "1Gi", validValues: ["1Gi", "16Gi"] })),
+      sliceWithDevice(capacity({ default: "1Gi", validValues: ["1Gi", "16Gi"] })),
       'spec.devices[0].capacity[memory].requestPolicy.validValues[1]: Invalid value: "16Gi": option is larger than capacity value: 8Gi',
     ],
     [
       "a default that is not a multiple of the step",
       resourceSliceKind,
-      device(capacity({ default: "1536Mi", validRange: { min: "1Gi", step: "1Gi" } })),
+      sliceWithDevice(capacity({ default: "1536Mi", validRange: { min: "1Gi", step: "1Gi" } })),
       'spec.devices[0].capacity[memory].requestPolicy.validRange.step: Invalid value: "1536Mi": value is not a multiple of a given step (1Gi) from (1Gi)',
     ],
   ];
@@ -132,8 +132,8 @@ describe("the status of a ResourceClaim", () => {
   const result = { request: "gpu", driver: "gpu.example.com", pool: "boat", device: "gpu-0" };
   const allocation = { devices: { results: [result] } };
   const reservedFor = [{ resource: "pods", name: "web", uid: "1" }];
-  const problems = (before: Fields, status: Fields) =>
-    statusProblems(resourceClaimKind, singleRequestClaim, before, { status });
+  const problems = (oldStatus: Fields, status: Fields) =>
+    statusProblems(resourceClaimKind, singleRequestClaim, oldStatus, { status });
 
   test("may allocate and reserve", () => expect(problems({}, { allocation, reservedFor })).toEqual([]));
   test("cannot reserve without an allocation", () =>

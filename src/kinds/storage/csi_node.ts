@@ -88,14 +88,14 @@ export const csiNodeKind = defineKind<typeof CSINode>({
   ],
   validate({ spec: { drivers } }, { old }) {
     const errors: Errors = [];
-    const before = new Map(old?.spec.drivers.map((driver) => [driver.name, driver]));
+    const oldDrivers = new Map(old?.spec.drivers.map((driver) => [driver.name, driver]));
     const names = new Set<string>();
     for (const [index, driver] of drivers.entries()) {
       const at = `spec.drivers[${index}]`;
       errors.push(...validateDriver(driver, at));
       if (names.has(driver.name)) errors.push(duplicateValue(`${at}.name`, driver.name));
       names.add(driver.name);
-      const oldDriver = before.get(driver.name);
+      const oldDriver = oldDrivers.get(driver.name);
       if (oldDriver !== undefined && !sameValue(driver, oldDriver))
         errors.push(invalidValue("CSINodeDriver", driver, "field is immutable"));
     }

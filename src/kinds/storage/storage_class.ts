@@ -87,9 +87,9 @@ function validateUpdate(storageClass: StorageClass, old: Observed<StorageClass>)
  */
 function isEffectiveDefault(object: Observed<StorageClass>, all: readonly Observed<StorageClass>[]): boolean {
   const { creationTimestamp, name } = object.metadata;
-  const precedes = ({ metadata: other }: Observed<StorageClass>) =>
+  const takesPrecedence = ({ metadata: other }: Observed<StorageClass>) =>
     other.creationTimestamp === creationTimestamp ? other.name < name : other.creationTimestamp > creationTimestamp;
-  return isDefaultClass(object) && !all.some((other) => isDefaultClass(other) && precedes(other));
+  return isDefaultClass(object) && !all.some((other) => isDefaultClass(other) && takesPrecedence(other));
 }
 
 export const storageClassKind = defineKind<typeof StorageClass>({

@@ -48,12 +48,13 @@ const maxMessageBytes = 1024;
 const maxMetadataBytes = 256 * 1024;
 
 function validateSource({ inlineVolumeSpec, persistentVolumeName: name }: VolumeAttachmentSource): Errors {
-  const at = "spec.source";
+  const path = "spec.source";
   const exactlyOneMessage = "must specify exactly one of inlineVolumeSpec and persistentVolumeName";
-  if (inlineVolumeSpec === undefined && name === undefined) return [requiredValue(at, exactlyOneMessage)];
-  if (inlineVolumeSpec !== undefined && name !== undefined) return [forbiddenValue(at, exactlyOneMessage)];
-  if (name === "") return [requiredValue(`${at}.persistentVolumeName`, "must specify non empty persistentVolumeName")];
-  return name === undefined ? [] : checkDnsSubdomain(name, `${at}.persistentVolumeName`);
+  if (inlineVolumeSpec === undefined && name === undefined) return [requiredValue(path, exactlyOneMessage)];
+  if (inlineVolumeSpec !== undefined && name !== undefined) return [forbiddenValue(path, exactlyOneMessage)];
+  if (name === "")
+    return [requiredValue(`${path}.persistentVolumeName`, "must specify non empty persistentVolumeName")];
+  return name === undefined ? [] : checkDnsSubdomain(name, `${path}.persistentVolumeName`);
 }
 
 function validateStatus({ status }: VolumeAttachment): Errors {

@@ -34,7 +34,7 @@ export const VolumeHold = z.looseObject({
 });
 export type VolumeHold = z.infer<typeof VolumeHold>;
 
-interface Annotated {
+interface AnnotatedObject {
   readonly metadata: { readonly name: string; readonly annotations?: Readonly<Record<string, string>> | undefined };
 }
 
@@ -42,7 +42,7 @@ interface Annotated {
  * Returns the volume's hold, if any. Any value of the annotation counts as a hold, even an unparsable one written by a
  * user or a newer release.
  */
-export function holdOf({ metadata }: Annotated): VolumeHold | undefined {
+export function holdOf({ metadata }: AnnotatedObject): VolumeHold | undefined {
   const text = metadata.annotations?.[holdAnnotation];
   if (text === undefined) return undefined;
   try {
@@ -65,7 +65,7 @@ export function describeHold({ operation, reason, finish, cancel }: VolumeHold):
  * Whether the volume is held by a "move", "adopt" or "restore" operation. During these operations, the API allows
  * changes to its node affinity and local path, and the scheduler does not schedule pods that use it.
  */
-export function isRelocating(volume: Annotated): boolean {
+export function isRelocating(volume: AnnotatedObject): boolean {
   const operation = holdOf(volume)?.operation;
   return operation === "move" || operation === "adopt" || operation === "restore";
 }

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { tarHeader } from "../tar.ts";
-import { blobOf, chunksOf, classicFiles, configOf, type Files, ociFiles, tarOf } from "./archive.test_support.ts";
+import { blobPathOf, chunksOf, classicFiles, configOf, type Files, ociFiles, tarOf } from "./archive.test_support.ts";
 import { archivedImages, scanArchive, unpackFailure, verifiedArchive } from "./archive.ts";
 import { canRun } from "./platform.ts";
 
@@ -30,8 +30,8 @@ test.each(formats)("a complete %s archive is copied with all of its files", asyn
 test.each(formats)(
   "withholds the image names from Docker if a %s archive lacks a layer or its configuration",
   async (_, filesFor) => {
-    const needed = ["low", "top", configOf("amd64", ["low", "top"])];
-    for (const text of needed) {
+    const requiredContents = ["low", "top", configOf("amd64", ["low", "top"])];
+    for (const text of requiredContents) {
       const files = new Map([...filesFor("amd64")].filter(([, content]) => content !== text).reverse());
       const { bytes, error } = await copy(tarOf(files));
       expect(error).toMatchObject({ reason: "incomplete", message: expect.stringContaining("shop:1 is incomplete") });
@@ -49,7 +49,9 @@ test.each(formats)("a %s archive for another architecture is rejected", async (_
 
 test("rejects a corrupt blob, a truncated archive and input that is not an image archive", async () => {
   const files = ociFiles("shop:1", { amd64: ["low"] });
-  expect((await copy(tarOf(new Map(files).set(blobOf("low"), "lox")))).error).toMatchObject({ reason: "incomplete" });
+  expect((await copy(tarOf(new Map(files).set(blobPathOf("low"), "lox")))).error).toMatchObject({
+    reason: "incomplete",
+  });
   expect((await copy(tarOf(files).subarray(0, 700))).error).toMatchObject({ reason: "incomplete" });
   for (const other of [Buffer.alloc(0), Buffer.alloc(2000, "text"), tarOf(new Map([["etc/passwd", "root"]]))])
     expect((await copy(other)).error).toMatchObject({ reason: "invalid" });
@@ -60,13 +62,13 @@ test("selects the node's platform from a multi-platform archive for Docker's cla
   for (const [architecture, layer] of Object.entries({ amd64: "c", arm64: "a" })) {
     const contents = await scanArchive(chunksOf((await copy(archive, architecture)).bytes));
     contents.sizes.delete("oci-layout");
-    expect(archivedImages(contents)).toMatchObject([{ names: ["shop:1"], layers: [blobOf(layer)] }]);
+    expect(archivedImages(contents)).toMatchObject([{ names: ["shop:1"], layers: [blobPathOf(layer)] }]);
   }
 });
 
 test("the blobs of other platforms may be absent", async () => {
   const files = ociFiles("shop:1", { arm64: ["a"], amd64: ["b"] });
-  files.delete(blobOf("a"));
+  files.delete(blobPathOf("a"));
   expect((await copy(tarOf(files))).error).toBeUndefined();
   expect((await copy(tarOf(files), "arm64")).error).toMatchObject({ reason: "incomplete" });
 });
@@ -81,9 +83,9 @@ test("a layer may be a link to an identical one, and paths may start with ./", a
 });
 
 test("a node runs Linux images of its own architecture and of its 32-bit predecessor", () => {
-  const runs = (node: string) =>
+  const runnableArchitectures = (node: string) =>
     ["amd64", "386", "arm64", "arm"].filter((architecture) => canRun(node, { os: "linux", architecture }));
-  expect([runs("amd64"), runs("aarch64")]).toEqual([
+  expect([runnableArchitectures("amd64"), runnableArchitectures("aarch64")]).toEqual([
     ["amd64", "386"],
     ["arm64", "arm"],
   ]);

@@ -5,7 +5,7 @@ import { tarEnd, tarHeader, tarPadding } from "../tar.ts";
 export type Files = Map<string, string>;
 
 export const digestOf = (text: string) => `sha256:${createHash("sha256").update(text).digest("hex")}`;
-export const blobOf = (text: string) => `blobs/${digestOf(text).replace(":", "/")}`;
+export const blobPathOf = (text: string) => `blobs/${digestOf(text).replace(":", "/")}`;
 
 export const configOf = (architecture: string, layers: readonly string[]) =>
   JSON.stringify({ os: "linux", architecture, rootfs: { diff_ids: layers.map(digestOf) } });
@@ -26,20 +26,24 @@ export function classicFiles(name: string, architecture: string, layers: readonl
  */
 export function ociFiles(name: string, layersByArchitecture: Readonly<Record<string, readonly string[]>>): Files {
   const files: Files = new Map();
-  const add = (text: string) => {
-    files.set(blobOf(text), text);
+  const addBlob = (text: string) => {
+    files.set(blobPathOf(text), text);
     return { digest: digestOf(text) };
   };
   const variants = Object.entries({ ...layersByArchitecture, unknown: ["{}"] });
   const manifests = variants.map(([architecture, layers]) =>
-    add(JSON.stringify({ config: add(configOf(architecture, layers)), layers: layers.map(add) })),
+    addBlob(JSON.stringify({ config: addBlob(configOf(architecture, layers)), layers: layers.map(addBlob) })),
   );
-  const index = { ...add(JSON.stringify({ manifests })), annotations: { "io.containerd.image.name": name } };
+  const index = { ...addBlob(JSON.stringify({ manifests })), annotations: { "io.containerd.image.name": name } };
   const [architecture = "", layers = []] = variants[0] ?? [];
-  const first = { Config: blobOf(configOf(architecture, layers)), RepoTags: [name], Layers: layers.map(blobOf) };
+  const firstManifest = {
+    Config: blobPathOf(configOf(architecture, layers)),
+    RepoTags: [name],
+    Layers: layers.map(blobPathOf),
+  };
   return files
     .set("index.json", JSON.stringify({ manifests: [index] }))
-    .set("manifest.json", JSON.stringify([first]))
+    .set("manifest.json", JSON.stringify([firstManifest]))
     .set("oci-layout", '{"imageLayoutVersion":"1.0.0"}');
 }
 

@@ -60,12 +60,12 @@ const maxIndexDepth = 4;
 
 const cleanPath = (path: string) => posix.join("/", path).slice(1);
 const blobPath = ({ digest }: z.infer<typeof Descriptor>) => `blobs/${digest.replace(":", "/")}`;
-const noContents = (): ArchiveContents => ({ sizes: new Map(), links: new Map(), documents: new Map() });
+const emptyContents = (): ArchiveContents => ({ sizes: new Map(), links: new Map(), documents: new Map() });
 
 /** Yields the archive's entries, and adds each to `contents`. The caller must read each entry's content. */
 async function* recordedEntries(archive: AsyncIterable<Uint8Array>, contents: ArchiveContents) {
   let documentBytes = 0;
-  async function* recorded(path: string, { size, content }: ReadEntry): AsyncGenerator<Uint8Array> {
+  async function* recordContent(path: string, { size, content }: ReadEntry): AsyncGenerator<Uint8Array> {
     const digest = /^blobs\/sha256\/([0-9a-f]{64})$/.exec(path)?.[1];
     const hash = createHash("sha256");
     const chunks: Uint8Array[] = [];
@@ -87,7 +87,7 @@ async function* recordedEntries(archive: AsyncIterable<Uint8Array>, contents: Ar
     const path = cleanPath(entry.path);
     if (path === "") continue;
     if (entry.type === "file" && !entry.isHardLink) {
-      yield { ...entry, path, content: recorded(path, entry) };
+      yield { ...entry, path, content: recordContent(path, entry) };
       continue;
     }
     const directory = posix.dirname(`/${path}`);
@@ -110,7 +110,7 @@ function asArchiveError(error: unknown): unknown {
 
 /** Reads an uncompressed archive to its end. */
 export async function scanArchive(archive: AsyncIterable<Uint8Array>): Promise<ArchiveContents> {
-  const contents = noContents();
+  const contents = emptyContents();
   try {
     for await (const { content } of recordedEntries(archive, contents)) for await (const _ of content);
   } catch (error) {
@@ -145,20 +145,22 @@ function variantAt(contents: ArchiveContents, config: string, layers: readonly s
   return [{ platform: { os, architecture }, config, layers, diffIds: rootfs.diff_ids ?? [] }];
 }
 
-function variantsBelow(contents: ArchiveContents, path: string, depth = 0): DescribedImage["variants"] {
+function collectVariants(contents: ArchiveContents, path: string, depth = 0): DescribedImage["variants"] {
   const manifest = documentAt(contents, path, Manifest);
   if (manifest) return variantAt(contents, blobPath(manifest.config), (manifest.layers ?? []).map(blobPath));
   const children = depth < maxIndexDepth ? (documentAt(contents, path, Index)?.manifests ?? []) : [];
-  return children.flatMap((child) => variantsBelow(contents, blobPath(child), depth + 1));
+  return children.flatMap((child) => collectVariants(contents, blobPath(child), depth + 1));
 }
 
 function ociImages(contents: ArchiveContents): DescribedImage[] {
-  const listed = contents.sizes.has("oci-layout") ? documentAt(contents, "index.json", Index)?.manifests : undefined;
+  const indexEntries = contents.sizes.has("oci-layout")
+    ? documentAt(contents, "index.json", Index)?.manifests
+    : undefined;
   // Docker 29 also lists signatures and other referrers, which are not images.
-  const images = (listed ?? []).filter(({ annotations }) => !annotations?.["io.containerd.manifest.subject"]);
+  const images = (indexEntries ?? []).filter(({ annotations }) => !annotations?.["io.containerd.manifest.subject"]);
   return [...Map.groupBy(images, blobPath)].map(([path, descriptors]) => ({
     names: descriptors.flatMap(({ annotations }) => annotations?.["io.containerd.image.name"] ?? []),
-    variants: variantsBelow(contents, path),
+    variants: collectVariants(contents, path),
   }));
 }
 
@@ -174,7 +176,7 @@ function selectVariant({ sizes, links }: ArchiveContents, image: DescribedImage,
   const name = names[0]?.replace(/^docker\.io\/(library\/)?/, "") ?? "without a name";
   const isNative = ({ platform }: (typeof variants)[number]) =>
     goArchitecture(platform.architecture) === goArchitecture(architecture ?? "");
-  const usable = variants
+  const runnableVariants = variants
     .filter(({ platform }) => architecture === undefined || canRun(architecture, platform))
     .toSorted((a, b) => Number(isNative(b)) - Number(isNative(a)));
   if (architecture !== undefined && variants.length > 0) {
@@ -186,11 +188,11 @@ function selectVariant({ sizes, links }: ArchiveContents, image: DescribedImage,
     diffIds.filter((_, at) => !sizes.has(links.get(layers[at] ?? "") ?? layers[at] ?? "")).length;
   // Check only the preferred variant. Docker runs the native variant even if it is incomplete and a compatible one is
   // complete.
-  const complete = (architecture === undefined ? usable : usable.slice(0, 1)).find(
+  const completeVariant = (architecture === undefined ? runnableVariants : runnableVariants.slice(0, 1)).find(
     (entry) => missingLayerCount(entry) === 0,
   );
-  if (complete !== undefined) return { names, ...complete };
-  const [first] = usable;
+  if (completeVariant !== undefined) return { names, ...completeVariant };
+  const [first] = runnableVariants;
   const missing = first ? `${missingLayerCount(first)} of its ${first.diffIds.length} layers` : "its configuration";
   throw new ArchiveError(
     "incomplete",
@@ -204,10 +206,10 @@ function selectVariant({ sizes, links }: ArchiveContents, image: DescribedImage,
  */
 export function archivedImages(contents: ArchiveContents, architecture?: string): ArchivedImage[] {
   const oci = ociImages(contents);
-  const described = oci.length > 0 ? oci : classicImages(contents);
-  if (described.length === 0)
+  const describedImages = oci.length > 0 ? oci : classicImages(contents);
+  if (describedImages.length === 0)
     throw new ArchiveError("invalid", "the archive contains no image. Create it with docker save, not docker export");
-  return described.map((image) => selectVariant(contents, image, architecture));
+  return describedImages.map((image) => selectVariant(contents, image, architecture));
 }
 
 /**
@@ -243,7 +245,7 @@ export async function* verifiedArchive(
   archive: AsyncIterable<Uint8Array>,
   { architecture, omitted, rename }: VerifyOptions = {},
 ): AsyncGenerator<Uint8Array> {
-  const contents = noContents();
+  const contents = emptyContents();
   try {
     for await (const { content, ...header } of recordedEntries(archive, contents)) {
       if (entryPoints.includes(header.path) || omitted?.has(header.path)) {

@@ -38,7 +38,7 @@ const settings = [
 ];
 
 /** Sorts keys and maps zero values to null, because Docker 29 omits fields that earlier versions report as empty. */
-function canonical(value: unknown): unknown {
+function canonicalize(value: unknown): unknown {
   const sorted = isRecord(value) ? Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)) : value;
   return !sorted || (Array.isArray(sorted) && sorted.length === 0) ? null : sorted;
 }
@@ -49,7 +49,7 @@ function canonical(value: unknown): unknown {
  */
 export function contentDigestOf({ Os, Architecture, RootFS, Config }: ImageInspection): string | undefined {
   if (!RootFS?.Layers.length) return undefined;
-  const content = [Os, Architecture, RootFS.Layers, settings.map((name) => canonical(Config?.[name]))];
+  const content = [Os, Architecture, RootFS.Layers, settings.map((name) => canonicalize(Config?.[name]))];
   return createHash("sha256").update(JSON.stringify(content)).digest("hex");
 }
 

@@ -8,7 +8,7 @@ export interface Platform {
 
 const aliases: Readonly<Record<string, string>> = { x86_64: "amd64", "x86-64": "amd64", aarch64: "arm64", i386: "386" };
 /** The 32-bit architecture that Docker also accepts on a 64-bit host. */
-const compatible: Readonly<Record<string, string>> = { amd64: "386", arm64: "arm" };
+const compatible32Bit: Readonly<Record<string, string>> = { amd64: "386", arm64: "arm" };
 
 /** Converts an architecture name from uname or `docker info` to its GOARCH value. */
 export const goArchitecture = (name: string): string => aliases[name] ?? name;
@@ -17,14 +17,17 @@ export const platformName = ({ os, architecture }: Platform): string => `${os ||
 
 /** Whether a Linux node with this architecture runs the image without emulation. */
 export function canRun(architecture: string, image: Platform): boolean {
-  const [node, wanted] = [goArchitecture(architecture), goArchitecture(image.architecture)];
-  return ["", "linux"].includes(image.os) && ["", node, compatible[node]].includes(wanted);
+  const [nodeArchitecture, imageArchitecture] = [goArchitecture(architecture), goArchitecture(image.architecture)];
+  return (
+    ["", "linux"].includes(image.os) &&
+    ["", nodeArchitecture, compatible32Bit[nodeArchitecture]].includes(imageArchitecture)
+  );
 }
 
 /** Returns an error message if the node cannot run any of the image's platforms, or undefined if it can run one. */
 export function platformProblem(image: string, platforms: readonly Platform[], architecture: string) {
   if (platforms.some((platform) => canRun(architecture, platform))) return undefined;
-  const needed = `linux/${goArchitecture(architecture)}`;
+  const nodePlatform = `linux/${goArchitecture(architecture)}`;
   const available = [...new Set(platforms.map(platformName))].join(" and ");
-  return `the image ${image} is built for ${available}, but the node's architecture is ${needed}. Build or pull it with --platform ${needed}`;
+  return `the image ${image} is built for ${available}, but the node's architecture is ${nodePlatform}. Build or pull it with --platform ${nodePlatform}`;
 }

@@ -23,9 +23,9 @@ test("invalid JSON throws SyntaxError", () => {
 test("the global JSON object is not modified", () => {
   expect(() => JSON.stringify(2n ** 60n)).toThrow(TypeError);
   expect(stringifyJson({ b: [2n ** 60n], a: undefined }, "  ")).toBe('{\n  "b": [\n    1152921504606846976\n  ]\n}');
-  const circle: unknown[] = [1n];
-  circle.push(circle);
-  expect(() => stringifyJson(circle)).toThrow(TypeError);
+  const circularArray: unknown[] = [1n];
+  circularArray.push(circularArray);
+  expect(() => stringifyJson(circularArray)).toThrow(TypeError);
 });
 
 test.each([

@@ -22,8 +22,8 @@ export async function yamlDocuments(text: string): Promise<YamlDocument[]> {
     const [problem] = document.errors;
     const cause = fenceProblem(text) ?? spaceProblem ?? (problem && yamlErrorMessage(problem.message));
     if (cause !== undefined) return [...documents, { problem: cause }];
-    const read: unknown = document.toJS({ maxAliasCount: 100 });
-    documents.push({ value: parseJson(stringifyJson(read) ?? "null") });
+    const parsed: unknown = document.toJS({ maxAliasCount: 100 });
+    documents.push({ value: parseJson(stringifyJson(parsed) ?? "null") });
   }
   return documents;
 }

@@ -19,7 +19,7 @@ export interface Layout {
 
 const kubectlLayout: Layout = { width: 80, sortsKeys: true };
 /** The maximum length in bytes of a plain key. Longer keys are written as "? key". */
-const keyLimit = 128;
+const maxPlainKeyBytes = 128;
 
 type NodeContext = "document" | "value" | "item";
 
@@ -44,7 +44,7 @@ class Writer {
   }
 
   /** Starts an indented line. Adds a line break unless the current line is empty. */
-  #line(indent: number): void {
+  #startLine(indent: number): void {
     if (this.#column > 0) this.#put("\n");
     this.#put(" ".repeat(indent));
   }
@@ -58,12 +58,12 @@ class Writer {
         return;
       }
       // A list that is a mapping's value is not indented further than its key.
-      const inner = context === "item" ? indent + 2 : indent;
+      const itemIndent = context === "item" ? indent + 2 : indent;
       value.forEach((item: unknown, at) => {
         if (at === 0 && context === "item") this.#put(" ");
-        else this.#line(inner);
+        else this.#startLine(itemIndent);
         this.#put("-");
-        this.node(item ?? null, inner, "item");
+        this.node(item ?? null, itemIndent, "item");
       });
     } else if (typeof value === "object" && value !== null) {
       const members = Object.entries(value).filter(([, member]) => member !== undefined);
@@ -71,49 +71,49 @@ class Writer {
         this.#put(`${space}{}`);
         return;
       }
-      const inner = context === "document" ? indent : indent + 2;
+      const keyIndent = context === "document" ? indent : indent + 2;
       if (this.#layout.sortsKeys) members.sort(([a], [b]) => naturalOrder(a, b));
       members.forEach(([key, member], at) => {
         if (at === 0 && context === "item") this.#put(" ");
-        else this.#line(inner);
-        this.#key(key, inner);
-        this.node(member, inner, "value");
+        else this.#startLine(keyIndent);
+        this.#writeKey(key, keyIndent);
+        this.node(member, keyIndent, "value");
       });
     } else {
       this.#put(space);
-      if (typeof value === "string") this.#string(value, indent + 2, false);
+      if (typeof value === "string") this.#writeString(value, indent + 2, false);
       else this.#put(typeof value === "number" ? numberText(value) : String(value));
     }
   }
 
-  #key(key: string, indent: number): void {
-    if (new TextEncoder().encode(key).length <= keyLimit) this.#string(key, indent, true);
+  #writeKey(key: string, indent: number): void {
+    if (new TextEncoder().encode(key).length <= maxPlainKeyBytes) this.#writeString(key, indent, true);
     else {
       this.#put("? ");
-      this.#string(key, indent + 2, false);
-      this.#line(indent);
+      this.#writeString(key, indent + 2, false);
+      this.#startLine(indent);
     }
     this.#put(":");
   }
 
-  #string(text: string, indent: number, isKey: boolean): void {
+  #writeString(text: string, indent: number, isKey: boolean): void {
     const allowedStyles = allowedStylesOf(text);
     const style = isKey && text.includes("\n") ? "double" : styleOf(text, allowedStyles, isKey);
-    if (style === "literal") this.#literal(text, indent);
-    else if (style === "double") this.#double([...text], indent, !isKey);
-    else this.#plainOrSingleQuoted([...text], indent, !isKey, style === "single" ? "'" : "");
+    if (style === "literal") this.#writeLiteral(text, indent);
+    else if (style === "double") this.#writeDoubleQuoted([...text], indent, !isKey);
+    else this.#writePlainOrSingleQuoted([...text], indent, !isKey, style === "single" ? "'" : "");
   }
 
-  #literal(text: string, indent: number): void {
+  #writeLiteral(text: string, indent: number): void {
     const hint = /^[ \n\u0085\u2028\u2029]/.test(text) ? "2" : "";
     const chomp = !/[\n\u0085\u2028\u2029]$/.test(text) ? "-" : /^.$|[\n\u0085\u2028\u2029].$/su.test(text) ? "+" : "";
     this.#put(`|${hint}${chomp}\n`);
     for (const line of text.match(/[^\n\u0085\u2028\u2029]*[\n\u0085\u2028\u2029]|[^\n\u0085\u2028\u2029]+$/g) ?? [])
-      this.#put(breaks.has(line) ? line : `${" ".repeat(indent)}${line}`);
+      this.#put(lineBreaks.has(line) ? line : `${" ".repeat(indent)}${line}`);
   }
 
   /** Writes a plain or single-quoted string. */
-  #plainOrSingleQuoted(chars: readonly string[], indent: number, mayFold: boolean, quote: "" | "'"): void {
+  #writePlainOrSingleQuoted(chars: readonly string[], indent: number, mayFold: boolean, quote: "" | "'"): void {
     this.#put(quote);
     let wasSpace = false;
     let wasBreak = false;
@@ -121,14 +121,14 @@ class Writer {
       if (char === " ") {
         const inside = quote === "" || (at > 0 && at < chars.length - 1);
         if (mayFold && !wasSpace && this.#column > this.#layout.width && inside && chars[at + 1] !== " ")
-          this.#line(indent);
+          this.#startLine(indent);
         else this.#put(char);
         wasSpace = true;
-      } else if (breaks.has(char)) {
+      } else if (lineBreaks.has(char)) {
         this.#put(char);
         wasBreak = true;
       } else {
-        if (wasBreak) this.#line(indent);
+        if (wasBreak) this.#startLine(indent);
         this.#put(quote !== "" && char === "'" ? "''" : char);
         wasSpace = false;
         wasBreak = false;
@@ -137,22 +137,25 @@ class Writer {
     this.#put(quote);
   }
 
-  #double(chars: readonly string[], indent: number, mayFold: boolean): void {
+  #writeDoubleQuoted(chars: readonly string[], indent: number, mayFold: boolean): void {
     this.#put('"');
     let wasSpace = false;
     chars.forEach((char, at) => {
       const inside = at > 0 && at < chars.length - 1;
       if (char === " " && mayFold && !wasSpace && this.#column > this.#layout.width && inside) {
-        this.#line(indent);
+        this.#startLine(indent);
         if (chars[at + 1] === " ") this.#put("\\");
-      } else this.#put(isPrintable(char) && !breaks.has(char) && char !== '"' && char !== "\\" ? char : escaped(char));
+      } else
+        this.#put(
+          isPrintable(char) && !lineBreaks.has(char) && char !== '"' && char !== "\\" ? char : escapeChar(char),
+        );
       wasSpace = char === " ";
     });
     this.#put('"');
   }
 }
 
-const breaks: ReadonlySet<string> = new Set(["\r", "\n", "\u0085", "\u2028", "\u2029"]);
+const lineBreaks: ReadonlySet<string> = new Set(["\r", "\n", "\u0085", "\u2028", "\u2029"]);
 
 /** The scalar styles that can represent a string unambiguously. */
 interface AllowedStyles {
@@ -209,7 +212,7 @@ const shortEscapes: Readonly<Record<string, string>> = {
   "\u2029": "P",
 };
 
-function escaped(char: string): string {
+function escapeChar(char: string): string {
   const short = shortEscapes[char];
   if (short !== undefined) return `\\${short}`;
   const code = char.codePointAt(0) ?? 0;
@@ -220,7 +223,7 @@ function escaped(char: string): string {
 /** YAML 1.1's booleans and null. */
 const keywords = /^(?:y|yes|on|n|no|off|true|false|null)$/i;
 const sexagesimal = /^[-+]?\d[\d_]*(?::[0-5]?\d)+(?:\.[\d_]*)?$/;
-const time =
+const timestampPattern =
   /^\d{4}-(\d{1,2})-(\d{1,2})(?:[Tt]\d{1,2}:\d{1,2}:\d{1,2}(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)| \d{1,2}:\d{1,2}:\d{1,2}(?:\.\d+)?)?$/;
 
 /** Whether the unquoted text would be read as a number, a timestamp, a boolean or null. */
@@ -230,7 +233,7 @@ function readsAsNonString(text: string): boolean {
   if (keywords.test(text) && text === text[0]?.toUpperCase() + text.slice(1).toLowerCase()) return true;
   if (/^[-+]?\.(?:inf|Inf|INF)$|^\.(?:nan|NaN|NAN)$/.test(text)) return true;
   if (!/^[-+.\d]/.test(text)) return false;
-  return parseYamlNumber(text) !== undefined || sexagesimal.test(text) || time.test(text);
+  return parseYamlNumber(text) !== undefined || sexagesimal.test(text) || timestampPattern.test(text);
 }
 
 /** Integers are written in full, and other numbers in Go's %g format. */
@@ -253,11 +256,11 @@ function naturalOrder(a: string, b: string): number {
     // A zero is significant if it follows a non-zero digit.
     let before = at - 1;
     while (isDigit(as[before]) && as[before] === "0") before--;
-    const lead = (x === "0" || y === "0") && isDigit(as[before]) ? "1" : "";
+    const leadingDigit = (x === "0" || y === "0") && isDigit(as[before]) ? "1" : "";
     const numberAt = (chars: readonly string[]) => {
       let end = at;
       while (isDigit(chars[end])) end++;
-      return { end, value: Number(lead + chars.slice(at, end).join("")) };
+      return { end, value: Number(leadingDigit + chars.slice(at, end).join("")) };
     };
     const [left, right] = [numberAt(as), numberAt(bs)];
     return left.value - right.value || left.end - right.end || (x < y ? -1 : 1);

@@ -28,15 +28,15 @@ function numberTag(name: "int" | "float"): ScalarTag {
 
 /** Parses an unquoted scalar as go-yaml does, or returns undefined for a string. 64-bit integers are exact. */
 export function parseYamlNumber(text: string): number | bigint | undefined {
-  const plain = text.startsWith(".") ? text : text.replaceAll("_", "");
-  const [, sign = "", digits = ""] = /^([-+]?)(\d[\da-zA-Z]*)$/.exec(plain) ?? [];
+  const withoutUnderscores = text.startsWith(".") ? text : text.replaceAll("_", "");
+  const [, sign = "", digits = ""] = /^([-+]?)(\d[\da-zA-Z]*)$/.exec(withoutUnderscores) ?? [];
   const integer = digits === "" ? undefined : integerOf(digits);
   if (integer !== undefined) {
     const signed = sign === "-" ? -integer : integer;
     if (BigInt.asIntN(64, signed) === signed || BigInt.asUintN(64, signed) === signed) return narrowInteger(signed);
   }
-  if (!/^[-+]?(?:\.\d+|\d+(?:\.\d*)?)(?:[eE][-+]?\d+)?$/.test(plain)) return undefined;
-  const value = Number(plain);
+  if (!/^[-+]?(?:\.\d+|\d+(?:\.\d*)?)(?:[eE][-+]?\d+)?$/.test(withoutUnderscores)) return undefined;
+  const value = Number(withoutUnderscores);
   return Number.isFinite(value) ? value : undefined;
 }
 

@@ -32,8 +32,8 @@ export class BackOff {
   /** Records a retry, which doubles the next delay. */
   recordRetry(key: string, failedMs: number, nowMs: number): void {
     const entry = this.#entries.get(key);
-    const fresh = entry === undefined || failedMs - entry.updatedMs > this.#resetMs;
-    const delayMs = fresh ? this.#firstMs : nextBackoffMs(entry.delayMs, this.#maxMs);
+    const startsOver = entry === undefined || failedMs - entry.updatedMs > this.#resetMs;
+    const delayMs = startsOver ? this.#firstMs : nextBackoffMs(entry.delayMs, this.#maxMs);
     this.#entries.set(key, { delayMs, updatedMs: nowMs });
   }
 

@@ -42,13 +42,13 @@ function buildConfig(
 test("raised ulimits, GPUs and device rules require a hostPath volume in the pod", () => {
   const ulimits = [{ name: "nofile", soft: 65_536, hard: 65_536 }];
   expect(buildConfig({ ulimits })).toMatchObject({ ulimits });
-  const privileged: ContainerSettings[] = [
+  const privilegedSettings: ContainerSettings[] = [
     { ulimits: [{ name: "memlock", soft: -1, hard: -1 }] },
     { ulimits: [{ name: "rtprio", soft: 0, hard: 99 }] },
     { deviceRequests: [{ count: -1, capabilities: ["gpu"] }] },
     { deviceCgroupRules: ["b 8:* rwm"] },
   ];
-  for (const settings of privileged) {
+  for (const settings of privilegedSettings) {
     expect(() => buildConfig(settings)).toThrow("hostPath");
     expect(buildConfig(settings, [{ name: "v", hostPath: { path: "/dev/null" } }])).toMatchObject(settings);
   }
@@ -64,10 +64,15 @@ test("runAsNonRoot rejects a user that could be root, from either the Compose se
 });
 
 test("Compose settings cannot override a volume's sizeLimit or a read-only mount", () => {
-  const memory = [{ name: "v", emptyDir: { medium: "Memory", sizeLimit: "1Mi" } }];
+  const memoryVolumes = [{ name: "v", emptyDir: { medium: "Memory", sizeLimit: "1Mi" } }];
   const tmpfs = { "/v": ["rw", "size=100%", "exec"] };
-  expect(buildConfig({ tmpfs }, memory, { readOnly: true }).mounts[0]?.tmpfs).toEqual(["exec", "ro", "size=1048576"]);
-  const host = [{ name: "v", hostPath: { path: "/host" } }];
-  const isFilled = (readOnly: boolean) => buildConfig({ fill: ["/v"] }, host, { readOnly }).mounts[0]?.fillFromImage;
+  expect(buildConfig({ tmpfs }, memoryVolumes, { readOnly: true }).mounts[0]?.tmpfs).toEqual([
+    "exec",
+    "ro",
+    "size=1048576",
+  ]);
+  const hostPathVolumes = [{ name: "v", hostPath: { path: "/host" } }];
+  const isFilled = (readOnly: boolean) =>
+    buildConfig({ fill: ["/v"] }, hostPathVolumes, { readOnly }).mounts[0]?.fillFromImage;
   expect([isFilled(false), isFilled(true)]).toEqual([true, undefined]);
 });

@@ -72,12 +72,12 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
     // Never copy image files into a read-only hostPath, because an admission policy may allow the hostPath only for
     // reading.
     const isWritable = volume.hostPath === undefined || !mount.readOnly;
-    const isFilled =
+    const shouldFill =
       (isData || volume.emptyDir) && isWritable && settings.fill?.includes(containerPath) && input.isEmpty(volume.name);
-    if (isFilled) return [{ ...mount, fillFromImage: true }];
+    if (shouldFill) return [{ ...mount, fillFromImage: true }];
     return [isData && mount.readOnly && !mount.recursiveReadOnly ? { ...mount, defaultReadOnly: true } : mount];
   });
-  const check = settings.imageHealthCheck &&
+  const healthCheck = settings.imageHealthCheck &&
     image.healthCheck && { ...image.healthCheck, ...settings.imageHealthCheck };
   const { ulimits, deviceRequests, deviceCgroupRules } = settings;
   return {
@@ -95,7 +95,7 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
     ...(settings.init ? { init: true } : {}),
     labels: {
       ...labels,
-      ...(check ? { [healthCheckLabel]: JSON.stringify(check) } : {}),
+      ...(healthCheck ? { [healthCheckLabel]: JSON.stringify(healthCheck) } : {}),
       [imagePortsLabel]: (image.exposedPorts ?? []).slice(0, maxImagePorts).join(","),
     },
   };
@@ -151,15 +151,15 @@ function withImagePort(spec: AnyContainer, labels: ObservedContainer["labels"]):
 }
 
 /** Returns the container's spec with probes added for its image's HEALTHCHECK. */
-export function withImageProbes(declared: AnyContainer, { labels }: ObservedContainer): AnyContainer {
-  const spec = withImagePort(declared, labels);
+export function withImageProbes(declaredSpec: AnyContainer, { labels }: ObservedContainer): AnyContainer {
+  const spec = withImagePort(declaredSpec, labels);
   const text = labels[healthCheckLabel];
   if (!text || spec.readinessProbe !== undefined) return spec;
   try {
     const { command, ...timing } = HealthCheck.parse(JSON.parse(text));
     // Escape "$", because probes expand $(NAME) and read "$$" as "$".
-    const literal = command.map((argument) => argument.replaceAll(/\$(?=[$(])/g, () => "$$"));
-    return { ...healthProbes(literal, timing, true), ...spec };
+    const escapedCommand = command.map((argument) => argument.replaceAll(/\$(?=[$(])/g, () => "$$"));
+    return { ...healthProbes(escapedCommand, timing, true), ...spec };
   } catch {
     // Ignore a malformed label. It may be inherited from the image, which can set any value.
     return spec;

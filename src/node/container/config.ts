@@ -107,10 +107,10 @@ export function resourcesOf(container: AnyContainer, pod: Observed<Pod>, nodeMem
   const cpuLimit = limits?.cpu;
   const memoryLimit = limits?.memory;
   const cpuRequest = requests?.cpu ?? cpuLimit;
-  const millis = cpuRequest === undefined ? 0 : milliValue(parseQuantity(cpuRequest));
+  const cpuRequestMillis = cpuRequest === undefined ? 0 : milliValue(parseQuantity(cpuRequest));
   const quota = cpuLimit === undefined ? undefined : cpuQuotaMicrosOf(cpuLimit);
   return {
-    cpuShares: Math.min(262_144, Math.max(2, Math.floor((millis * 1024) / 1000))),
+    cpuShares: Math.min(262_144, Math.max(2, Math.floor((cpuRequestMillis * 1024) / 1000))),
     ...(quota === undefined ? {} : { cpuQuotaMicros: quota }),
     ...(memoryLimit === undefined ? {} : { memoryLimitBytes: integerValue(parseQuantity(memoryLimit)) }),
     oomScoreAdjust: oomScore(container, pod.status.qosClass, nodeMemoryBytes),
@@ -144,20 +144,20 @@ function securityOf(input: ContainerConfigInput, user: ResolvedUser["request"]):
   const { pod, container, profileRoot, seccompDefault } = input;
   const containerContext = container.securityContext ?? {};
   const podContext = pod.spec.securityContext ?? {};
-  const profile = containerContext.seccompProfile ??
+  const seccompProfile = containerContext.seccompProfile ??
     podContext.seccompProfile ?? { type: seccompDefault ? "RuntimeDefault" : "Unconfined" };
-  const label = { ...podContext.seLinuxOptions, ...containerContext.seLinuxOptions };
-  const capability = (name: string) => name.replace(/^CAP_/, "");
+  const seLinuxOptions = { ...podContext.seLinuxOptions, ...containerContext.seLinuxOptions };
+  const withoutCapPrefix = (name: string) => name.replace(/^CAP_/, "");
   return {
     privileged: containerContext.privileged ?? false,
     ...user,
     readOnlyRootFilesystem: containerContext.readOnlyRootFilesystem ?? false,
-    addCapabilities: (containerContext.capabilities?.add ?? []).map(capability),
-    dropCapabilities: (containerContext.capabilities?.drop ?? []).map(capability),
+    addCapabilities: (containerContext.capabilities?.add ?? []).map(withoutCapPrefix),
+    dropCapabilities: (containerContext.capabilities?.drop ?? []).map(withoutCapPrefix),
     noNewPrivileges: containerContext.allowPrivilegeEscalation === false,
-    seccompProfile: seccompOf(profile, profileRoot),
+    seccompProfile: seccompOf(seccompProfile, profileRoot),
     ...appArmorOf(containerContext.appArmorProfile ?? podContext.appArmorProfile),
-    seLinuxLabel: Object.entries(label).flatMap(([part, value]) => (value ? [`${part}:${value}`] : [])),
+    seLinuxLabel: Object.entries(seLinuxOptions).flatMap(([part, value]) => (value ? [`${part}:${value}`] : [])),
   };
 }
 

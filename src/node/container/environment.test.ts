@@ -36,13 +36,15 @@ const service = (name: string, clusterIP: string): Observed<Service> => ({
   },
   status: {},
 });
-const object = { apiVersion: "v1", metadata };
+const objectFields = { apiVersion: "v1", metadata };
 const sources = (changes: Partial<EnvironmentSources> = {}): EnvironmentSources => ({
   pod: podOf(),
   configMap: (name) =>
-    name === "settings" ? { ...object, kind: "ConfigMap", data: { COLOUR: "blue", SIZE: "9" } } : undefined,
+    name === "settings" ? { ...objectFields, kind: "ConfigMap", data: { COLOUR: "blue", SIZE: "9" } } : undefined,
   secret: (name) =>
-    name === "keys" ? { ...object, kind: "Secret", data: { KEY: Buffer.from("hush").toString("base64") } } : undefined,
+    name === "keys"
+      ? { ...objectFields, kind: "Secret", data: { KEY: Buffer.from("hush").toString("base64") } }
+      : undefined,
   token: ({ audience = "api" }) => `token for ${audience}`,
   services: [],
   podIp: "10.42.0.2",
@@ -50,8 +52,10 @@ const sources = (changes: Partial<EnvironmentSources> = {}): EnvironmentSources 
   allocatable: { cpuMillis: 4000, memoryBytes: 2 ** 30, storageBytes: 2 ** 31 },
   ...changes,
 });
-const environment = (container: Partial<Container>, from = sources()) =>
-  Object.fromEntries(environmentOf({ name: "main", ...container }, from).map(({ name, value }) => [name, value]));
+const environment = (container: Partial<Container>, environmentSources = sources()) =>
+  Object.fromEntries(
+    environmentOf({ name: "main", ...container }, environmentSources).map(({ name, value }) => [name, value]),
+  );
 
 describe("a container's environment", () => {
   test("expands references only to variables that were defined earlier", () => {
@@ -84,10 +88,10 @@ describe("a container's environment", () => {
   });
 
   test("reports a missing object or key", () => {
-    const key = (name: string, of: string) => () =>
-      environment({ env: [{ name: "X", valueFrom: { configMapKeyRef: { name, key: of } } }] });
-    expect(key("absent", "x")).toThrow('configmap "absent" not found');
-    expect(key("settings", "x")).toThrow("couldn't find key x in ConfigMap default/settings");
+    const lookUpKey = (name: string, keyName: string) => () =>
+      environment({ env: [{ name: "X", valueFrom: { configMapKeyRef: { name, key: keyName } } }] });
+    expect(lookUpKey("absent", "x")).toThrow('configmap "absent" not found');
+    expect(lookUpKey("settings", "x")).toThrow("couldn't find key x in ConfigMap default/settings");
     expect(() => environment({ envFrom: [{ secretRef: { name: "absent" } }] })).toThrow('secret "absent" not found');
   });
 
@@ -133,22 +137,24 @@ describe("a container's environment", () => {
 });
 
 describe("a volume with content from the API", () => {
-  const text = (files: ReturnType<typeof volumeFiles>) =>
+  const describeFiles = (files: ReturnType<typeof volumeFiles>) =>
     Object.fromEntries(
       (files ?? []).map(({ path, content, mode }) => [path, `${Buffer.from(content)} ${mode.toString(8)}`]),
     );
 
   test("has a file for every key, or only for the listed items", () => {
-    expect(text(volumeFiles({ name: "v", configMap: { name: "settings" } }, sources()))).toEqual({
+    expect(describeFiles(volumeFiles({ name: "v", configMap: { name: "settings" } }, sources()))).toEqual({
       COLOUR: "blue 644",
       SIZE: "9 644",
     });
     const items = [{ key: "KEY", path: "deep/key", mode: 0o400 }];
-    expect(text(volumeFiles({ name: "v", secret: { secretName: "keys", items } }, sources()))).toEqual({
+    expect(describeFiles(volumeFiles({ name: "v", secret: { secretName: "keys", items } }, sources()))).toEqual({
       "deep/key": "hush 400",
     });
     const labels = { items: [{ path: "labels", fieldRef: { fieldPath: "metadata.labels" } }] };
-    expect(text(volumeFiles({ name: "v", projected: { sources: [{ downwardAPI: labels }] } }, sources()))).toEqual({
+    expect(
+      describeFiles(volumeFiles({ name: "v", projected: { sources: [{ downwardAPI: labels }] } }, sources())),
+    ).toEqual({
       labels: 'app="web"\ntier="a \\"b\\"" 644',
     });
   });
@@ -156,12 +162,12 @@ describe("a volume with content from the API", () => {
   test("is readable by the pod's fsGroup, even if its mode allows only the owner", () => {
     const pod = podOf({ securityContext: { fsGroup: 2000 } });
     const volume = { name: "v", secret: { secretName: "keys", defaultMode: 0o400 } };
-    expect(text(volumeFiles(volume, sources({ pod })))).toEqual({ KEY: "hush 440" });
+    expect(describeFiles(volumeFiles(volume, sources({ pod })))).toEqual({ KEY: "hush 440" });
   });
 
   test("restricts the service account token to the pod's fsGroup or the containers' common user", () => {
     const projected = { sources: [{ serviceAccountToken: { path: "token", audience: "vault" } }] };
-    const files = (pod: Observed<Pod>) => text(volumeFiles({ name: "v", projected }, sources({ pod })));
+    const files = (pod: Observed<Pod>) => describeFiles(volumeFiles({ name: "v", projected }, sources({ pod })));
     expect(files(podOf())).toEqual({ token: "token for vault 644" });
     expect(files(podOf({ securityContext: { fsGroup: 2000 } }))).toEqual({ token: "token for vault 640" });
     const owner = (pod: Observed<Pod>) => volumeFiles({ name: "v", projected }, sources({ pod }))?.[0]?.owner;
@@ -195,8 +201,8 @@ describe("a volume with content from the API", () => {
 
 describe("a pod's DNS configuration", () => {
   const settings = { clusterDns: "10.43.0.10", clusterDomain: "cluster.local" };
-  const node = "nameserver 192.0.2.53\nsearch example.com.\noptions timeout:2\n";
-  const resolver = (spec: Partial<PodSpec> = {}) => resolvConf(podOf(spec), settings, node);
+  const nodeResolvConf = "nameserver 192.0.2.53\nsearch example.com.\noptions timeout:2\n";
+  const resolver = (spec: Partial<PodSpec> = {}) => resolvConf(podOf(spec), settings, nodeResolvConf);
 
   test.each([
     ["search .", ""],
@@ -244,11 +250,13 @@ describe("a pod's DNS configuration", () => {
       "Nameserver limits were exceeded, some nameservers have been omitted, the applied nameserver line is: 10.43.0.10 192.0.2.1 192.0.2.2",
     ]);
     const searches = (length: number) => Array.from({ length: 32 }, (_, n) => `${"s".repeat(length)}${n}.example`);
-    const many = resolver({ dnsConfig: { searches: searches(1) } });
-    expect(many.text.split("\n")[0]?.split(" ")).toHaveLength(1 + 32);
-    expect(many.warnings).toEqual([expect.stringMatching(/^Search Line limits were exceeded, .* s27.example$/)]);
-    const long = resolver({ dnsConfig: { searches: searches(60) } });
-    expect(long.text.split("\n")[0]?.length).toBeLessThan(2048 + 8);
+    const withManyDomains = resolver({ dnsConfig: { searches: searches(1) } });
+    expect(withManyDomains.text.split("\n")[0]?.split(" ")).toHaveLength(1 + 32);
+    expect(withManyDomains.warnings).toEqual([
+      expect.stringMatching(/^Search Line limits were exceeded, .* s27.example$/),
+    ]);
+    const withLongDomains = resolver({ dnsConfig: { searches: searches(60) } });
+    expect(withLongDomains.text.split("\n")[0]?.length).toBeLessThan(2048 + 8);
     expect(resolver({ dnsConfig: { searches: ["s".repeat(254)] } }).warnings).toHaveLength(1);
     expect(resolver().warnings).toEqual([]);
   });

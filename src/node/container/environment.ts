@@ -160,7 +160,7 @@ export function fieldOf(
     const map = subscript[1] === "labels" ? metadata.labels : metadata.annotations;
     return map?.[subscript[2] ?? ""] ?? "";
   }
-  const quoted = (map: Readonly<Record<string, string>> | undefined) =>
+  const formatMap = (map: Readonly<Record<string, string>> | undefined) =>
     Object.entries(map ?? {})
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([key, value]) => `${key}=${JSON.stringify(value)}`)
@@ -173,9 +173,9 @@ export function fieldOf(
     case "metadata.uid":
       return metadata.uid;
     case "metadata.labels":
-      return quoted(metadata.labels);
+      return formatMap(metadata.labels);
     case "metadata.annotations":
-      return quoted(metadata.annotations);
+      return formatMap(metadata.annotations);
     case "spec.nodeName":
       return spec.nodeName ?? "";
     case "spec.serviceAccountName":
@@ -202,14 +202,15 @@ export function resourceOf(
   allocatable: EnvironmentSources["allocatable"],
 ): string {
   const [kind, name = ""] = resource.split(".");
-  const set = kind === "limits" ? container.resources?.limits?.[name] : container.resources?.requests?.[name];
+  const configuredAmount =
+    kind === "limits" ? container.resources?.limits?.[name] : container.resources?.requests?.[name];
   const nodeAllocatable: Readonly<Record<string, Quantity>> = {
     cpu: { nanos: BigInt(allocatable.cpuMillis) * 1_000_000n, format: "DecimalSI" },
     memory: quantityOf(allocatable.memoryBytes),
     "ephemeral-storage": quantityOf(allocatable.storageBytes),
   };
   const defaultQuantity = kind === "limits" && !name.startsWith("hugepages-") ? nodeAllocatable[name] : quantityOf(0);
-  const quantity = set === undefined ? defaultQuantity : parseQuantity(set);
+  const quantity = configuredAmount === undefined ? defaultQuantity : parseQuantity(configuredAmount);
   if (quantity === undefined || (kind !== "limits" && kind !== "requests"))
     throw new ConfigError(`unsupported container resource: ${resource}`);
   const unit = divisor === undefined || divisor === "0" ? quantityOf(1) : parseQuantity(divisor);

@@ -17,8 +17,8 @@ const container = (id: string, attempt: number): ObservedContainer => ({
   labels: {},
 });
 
-const pod = "/var/log/pods/shop_web-1_u1";
-const link = (id: string) => `/var/log/containers/web-1_shop_app-${id}.log`;
+const podLogDir = "/var/log/pods/shop_web-1_u1";
+const linkPath = (id: string) => `/var/log/containers/web-1_shop_app-${id}.log`;
 
 /** Resolves symlinks like stat(2): `kindOf` returns undefined for a dangling symlink. */
 class LinkedFiles extends SimPodFiles {
@@ -35,17 +35,17 @@ test("each container instance has log symlinks under /var/log until Docker remov
   const files = new LinkedFiles();
   const links = new LogLinks(files, async () => "/docker", silentLog);
   await links.update("u1", [container("a", 0)]);
-  expect([...files.files.keys()]).toEqual([`${pod}/app/0.log`, link("a")]);
-  expect(new TextDecoder().decode(files.files.get(`${pod}/app/0.log`)?.content)).toBe(
+  expect([...files.files.keys()]).toEqual([`${podLogDir}/app/0.log`, linkPath("a")]);
+  expect(new TextDecoder().decode(files.files.get(`${podLogDir}/app/0.log`)?.content)).toBe(
     "/docker/containers/a/a-json.log",
   );
   await links.update("u1", [container("a", 0), { ...container("b", 1), state: "created" }]);
   expect(files.files.size).toBe(2);
   await links.update("u1", [container("b", 1)]);
-  expect([...files.files.keys()]).toEqual([`${pod}/app/1.log`, link("b")]);
+  expect([...files.files.keys()]).toEqual([`${podLogDir}/app/1.log`, linkPath("b")]);
   await links.update("u1", []);
   expect(files.files.size).toBe(0);
-  expect(files.directories.has(pod)).toBe(false);
+  expect(files.directories.has(podLogDir)).toBe(false);
 });
 
 test("only dangling symlinks are removed", async () => {
@@ -55,6 +55,6 @@ test("only dangling symlinks are removed", async () => {
   await links.update("u2", [{ ...container("b", 0), pod: { namespace: "shop", name: "web-2", uid: "u2" } }]);
   files.dockerFiles.add("/docker/containers/a/a-json.log");
   await removeBrokenLogLinks(files);
-  expect([...files.files.keys()]).toEqual([`${pod}/app/0.log`, link("a")]);
+  expect([...files.files.keys()]).toEqual([`${podLogDir}/app/0.log`, linkPath("a")]);
   expect(await files.list("/var/log/pods")).toEqual(["shop_web-1_u1"]);
 });

@@ -23,11 +23,11 @@ const prefix = "docker://";
 export function withRemovedContainers(pod: Observed<Pod>, observed: PodObservation): PodObservation {
   const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = pod.status;
   const statuses = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
-  const present = new Set(observed.containers.map(({ name }) => name));
+  const existingNames = new Set(observed.containers.map(({ name }) => name));
   const removed = statuses.flatMap((status) => {
-    if (present.has(status.name)) return [];
-    const one = removedInstance(pod, status, observed);
-    return one ? [one] : [];
+    if (existingNames.has(status.name)) return [];
+    const instance = removedInstance(pod, status, observed);
+    return instance ? [instance] : [];
   });
   return removed.length === 0 ? observed : { ...observed, containers: [...observed.containers, ...removed] };
 }
@@ -49,7 +49,7 @@ function removedInstance(
   return {
     id: id.slice(prefix.length),
     // A container that started before this sandbox was created ran in an earlier sandbox.
-    sandboxId: sandbox !== undefined && startedAtMs >= secondsOf(sandbox.createdAtMs) ? sandbox.id : "",
+    sandboxId: sandbox !== undefined && startedAtMs >= floorToSecondMs(sandbox.createdAtMs) ? sandbox.id : "",
     pod: { namespace: pod.metadata.namespace ?? "", name: pod.metadata.name, uid: pod.metadata.uid },
     name: status.name,
     attempt: status.restartCount,
@@ -68,7 +68,7 @@ function removedInstance(
 }
 
 /** Truncates to whole seconds, which is the precision of timestamps in a status. */
-const secondsOf = (ms: number) => Math.floor(ms / 1000) * 1000;
+const floorToSecondMs = (ms: number) => Math.floor(ms / 1000) * 1000;
 
 function timeMs(text: string | null | undefined): number | undefined {
   if (!text) return undefined;

@@ -132,15 +132,15 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       id: string,
       matches: (container: ObservedContainer) => boolean,
     ): Promise<ObservedContainer> {
-      const listening = new AbortController();
+      const controller = new AbortController();
       try {
-        for await (const _ of subject.runtime.events(listening.signal)) {
+        for await (const _ of subject.runtime.events(controller.signal)) {
           const { containers } = await subject.runtime.list();
           const found = containers.find((container) => container.id === id);
           if (found && matches(found)) return found;
         }
       } finally {
-        listening.abort();
+        controller.abort();
       }
       throw new Error("the events ended");
     }
@@ -187,15 +187,15 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
     });
 
     test("create replaces a container with the same name if its IP or sandbox differs", async () => {
-      const before = await subject.runtime.createPodSandbox(sandboxConfig());
-      const oldContainer = await subject.runtime.createContainer(before, containerConfig());
-      const after = await subject.runtime.createPodSandbox(sandboxConfig({ podAddress: "10.42.0.8/24" }));
-      expect(after).not.toBe(before);
-      const newContainer = await subject.runtime.createContainer(after, containerConfig());
+      const oldSandbox = await subject.runtime.createPodSandbox(sandboxConfig());
+      const oldContainer = await subject.runtime.createContainer(oldSandbox, containerConfig());
+      const newSandbox = await subject.runtime.createPodSandbox(sandboxConfig({ podAddress: "10.42.0.8/24" }));
+      expect(newSandbox).not.toBe(oldSandbox);
+      const newContainer = await subject.runtime.createContainer(newSandbox, containerConfig());
       expect(newContainer).not.toBe(oldContainer);
       const { sandboxes, containers } = await subject.runtime.list();
-      expect(sandboxes).toMatchObject([{ id: after, podAddress: "10.42.0.8/24" }]);
-      expect(containers).toMatchObject([{ id: newContainer, sandboxId: after }]);
+      expect(sandboxes).toMatchObject([{ id: newSandbox, podAddress: "10.42.0.8/24" }]);
+      expect(containers).toMatchObject([{ id: newContainer, sandboxId: newSandbox }]);
     });
 
     test("an exited container retains its exit code, stdout and stderr", async () => {
@@ -233,13 +233,13 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       await subject.runtime.stopContainer(id, 30);
       const terminated = await waitForContainer(id, (container) => container.state === "exited");
       expect(terminated.exitCode).not.toBe(137);
-      const stubborn = await subject.runtime.createContainer(
+      const stubbornId = await subject.runtime.createContainer(
         terminated.sandboxId,
         containerConfig({ name: "stubborn", command: subject.programs.ignoresSigterm }),
       );
-      await subject.runtime.startContainer(stubborn);
-      await subject.runtime.stopContainer(stubborn, 1);
-      const killed = await waitForContainer(stubborn, (container) => container.state === "exited");
+      await subject.runtime.startContainer(stubbornId);
+      await subject.runtime.stopContainer(stubbornId, 1);
+      const killed = await waitForContainer(stubbornId, (container) => container.state === "exited");
       expect(killed.exitCode).toBe(137);
     });
 
@@ -312,30 +312,30 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
 
     test("exec returns output and the exit code, forwards EOF on stdin, and times out", async () => {
       const { id } = await startPod();
-      const printed = await subject.runtime.exec(id, {
+      const printStream = await subject.runtime.exec(id, {
         command: subject.programs.printAndExit("here", "there", 7),
         stdin: false,
         tty: false,
       });
-      const chunks = await collect(printed.output);
+      const chunks = await collect(printStream.output);
       expect(decode(chunks, "stdout")).toBe("here\n");
       expect(decode(chunks, "stderr")).toBe("there\n");
-      expect(await printed.exitCode).toBe(7);
+      expect(await printStream.exitCode).toBe(7);
 
-      const copied = await subject.runtime.exec(id, { command: subject.programs.copy, stdin: true, tty: false });
-      await copied.writeStdin(new TextEncoder().encode("through"));
-      copied.endStdin();
-      expect(decode(await collect(copied.output), "stdout")).toBe("through");
-      expect(await copied.exitCode).toBe(0);
+      const copyStream = await subject.runtime.exec(id, { command: subject.programs.copy, stdin: true, tty: false });
+      await copyStream.writeStdin(new TextEncoder().encode("through"));
+      copyStream.endStdin();
+      expect(decode(await collect(copyStream.output), "stdout")).toBe("through");
+      expect(await copyStream.exitCode).toBe(0);
 
-      const timedOut = await subject.runtime.exec(id, {
+      const slowStream = await subject.runtime.exec(id, {
         command: subject.programs.ignoresSigterm,
         stdin: false,
         tty: false,
         timeoutMs: 200,
       });
-      const outcome = errorCodeOf(timedOut.exitCode);
-      await collect(timedOut.output);
+      const outcome = errorCodeOf(slowStream.exitCode);
+      await collect(slowStream.output);
       expect(await outcome).toBe("Timeout");
     });
 

@@ -13,16 +13,16 @@ beforeEach(async () => {
 afterEach(() => node.stop());
 
 const metadata = { namespace: "default", name: "late" };
-const optional = { name: "late", optional: true };
+const optionalRef = { name: "late", optional: true };
 const volumes = [
   { name: "secret", secret: { secretName: "late", optional: true } },
-  { name: "config", configMap: optional },
-  { name: "projected", projected: { sources: [{ secret: optional }] } },
+  { name: "config", configMap: optionalRef },
+  { name: "projected", projected: { sources: [{ secret: optionalRef }] } },
 ];
 const reader = {
   ...web,
-  envFrom: [{ secretRef: optional }],
-  env: [{ name: "SETTING", valueFrom: { configMapKeyRef: { ...optional, key: "key" } } }],
+  envFrom: [{ secretRef: optionalRef }],
+  env: [{ name: "SETTING", valueFrom: { configMapKeyRef: { ...optionalRef, key: "key" } } }],
   volumeMounts: volumes.map(({ name }) => ({ name, mountPath: `/${name}` })),
 };
 
@@ -41,14 +41,14 @@ async function valuesSeenByAttempt(attempt: number) {
   return [...env.map(({ value }) => value), ...files];
 }
 
-const current = ["new", "new", "new", "new", "new"];
+const allNewValues = ["new", "new", "new", "new", "new"];
 
 test("a restarted container sees current Secrets and ConfigMaps", async () => {
   await node.createPod("p", { containers: [reader], volumes });
   await node.until(() => node.isReady("p"), "a ready pod");
   await createSources();
   node.docker.kill(node.containerOf("web"));
-  expect(await valuesSeenByAttempt(1)).toEqual(current);
+  expect(await valuesSeenByAttempt(1)).toEqual(allNewValues);
 });
 
 test("a container sees Secrets and ConfigMaps created while its init container ran", async () => {
@@ -56,13 +56,16 @@ test("a container sees Secrets and ConfigMaps created while its init container r
   await node.createPod("p", spec);
   await node.until(() => node.containers().includes("main/0 running"), "the init container");
   await createSources();
-  expect(await valuesSeenByAttempt(0)).toEqual(current);
+  expect(await valuesSeenByAttempt(0)).toEqual(allNewValues);
 });
 
 test("a restarted container keeps the files of a deleted Secret", async () => {
   await createSources();
-  const required = [{ name: "secret", secret: { secretName: "late" } }, ...volumes.slice(1)];
-  await node.createPod("p", { containers: [{ ...web, volumeMounts: reader.volumeMounts }], volumes: required });
+  const volumesWithRequiredSecret = [{ name: "secret", secret: { secretName: "late" } }, ...volumes.slice(1)];
+  await node.createPod("p", {
+    containers: [{ ...web, volumeMounts: reader.volumeMounts }],
+    volumes: volumesWithRequiredSecret,
+  });
   await node.until(() => node.isReady("p"), "a ready pod");
   await node.clock.complete(node.client.delete(secretKind, metadata), 1000);
   node.docker.kill(node.containerOf("web"));

@@ -62,13 +62,13 @@ export class ContainerStarts {
     start: ContainerStart,
     sandboxId: string,
     podIp: string,
-    sandbox: Promise<void>,
+    sandboxReady: Promise<void>,
   ): Promise<PreparedContainer | { readonly retryMs: number } | undefined> {
     const { name } = start.container;
     try {
-      return await this.#create(pod, start, sandboxId, podIp, sandbox);
+      return await this.#create(pod, start, sandboxId, podIp, sandboxReady);
     } catch (error) {
-      await sandbox;
+      await sandboxReady;
       if (error instanceof VolumeError) {
         this.#podContext.event("Warning", error.reason, error.message);
         return { retryMs: configRetryMs };
@@ -101,7 +101,7 @@ export class ContainerStarts {
     start: ContainerStart,
     sandboxId: string,
     podIp: string,
-    sandbox: Promise<void>,
+    sandboxReady: Promise<void>,
   ): Promise<PreparedContainer | { readonly retryMs: number } | undefined> {
     const { container, attempt } = start;
     const { context, identity, starting } = this.#podContext;
@@ -112,7 +112,7 @@ export class ContainerStarts {
     const startedMs = clock.monotonicMs();
     // An unresponsive storage server may block the pod's start, but must not block its termination.
     const volumes = Promise.race([this.#directory.prepare(pod, podIp), this.#podContext.cancelled]);
-    const [outcome, { volumeStorage: storage, sources: prepared, readAtMs }] = await Promise.all([
+    const [outcome, { volumeStorage: storage, sources: preparedSources, readAtMs }] = await Promise.all([
       puller.ensure(identity.uid, container, event, starting, (image) => readPullCredentials(client, pod, image)),
       volumes,
     ]);
@@ -135,19 +135,20 @@ export class ContainerStarts {
     const accounts = await this.#readAccounts(outcome.image.id, name);
     const runtimeHandler = await runtimeHandlerOf(this.#podContext, pod);
     if (runtimeHandler !== undefined) {
-      await sandbox;
+      await sandboxReady;
       await ensurePodAddress(this.#podContext, pod);
     }
     const handlers = container.volumeMounts?.some(wantsRecursiveReadOnly) ? (await runtime.version()).handlers : [];
-    const canRecurse = handlers.find((one) => one.name === (runtimeHandler ?? ""))?.recursiveReadOnly ?? false;
+    const supportsRecursiveReadOnly =
+      handlers.find((one) => one.name === (runtimeHandler ?? ""))?.recursiveReadOnly ?? false;
     // The container must start with current ConfigMaps and Secrets, even after a restart, an init container or a slow
     // pull. So they are reloaded below, unless they were just read.
-    const isCurrent = readAtMs >= startedMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
+    const areSourcesFresh = readAtMs >= startedMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
     // A hold is an annotation that blocks pods from starting on a volume while its data is being replaced or moved.
-    if (!isCurrent) await this.#directory.checkHolds(pod);
-    const sources = isCurrent ? prepared : await this.#directory.reload(pod, podIp);
+    if (!areSourcesFresh) await this.#directory.checkHolds(pod);
+    const sources = areSourcesFresh ? preparedSources : await this.#directory.reload(pod, podIp);
     const env = environmentOf(container, sources, await readFileKeys(context.files, container, volumeStorage));
-    const mounts = await this.#directory.mounts(pod, container, attempt, volumeStorage, env, canRecurse);
+    const mounts = await this.#directory.mounts(pod, container, attempt, volumeStorage, env, supportsRecursiveReadOnly);
     const compose = containerSettings(pod, container);
     const baseConfig = containerConfig({
       pod,
@@ -169,12 +170,13 @@ export class ContainerStarts {
       hasAppArmor: hostInfo.hasAppArmor,
       pidNamespaceOf: this.#targetContainerId(start),
     });
-    const empty = new Set<string>();
+    const emptyVolumes = new Set<string>();
     for (const { name: volume, mountPath } of container.volumeMounts ?? []) {
       const storage = compose?.fill?.includes(mountPath) ? volumeStorage.get(volume) : undefined;
-      if (storage?.readOnly === false && (await context.files.list(storage.path)).length === 0) empty.add(volume);
+      if (storage?.readOnly === false && (await context.files.list(storage.path)).length === 0)
+        emptyVolumes.add(volume);
     }
-    const isEmpty = (volume: string) => empty.has(volume);
+    const isEmpty = (volume: string) => emptyVolumes.has(volume);
     const config = withComposeSettings(baseConfig, { pod, container, image: outcome.image, isEmpty });
     if (start.previousExitMs !== undefined) this.#backOff.recordRetry(name, start.previousExitMs, clock.now());
     const id = await this.#podContext.queueStart(() =>
@@ -190,9 +192,9 @@ export class ContainerStarts {
     const { context, identity, starting } = this.#podContext;
     const existingPath = await context.unpackedImages.find(identity.uid, name);
     if (existingPath !== undefined) return existingPath;
-    const wanted = { name, image: source?.reference, imagePullPolicy: source?.pullPolicy };
+    const pullRequest = { name, image: source?.reference, imagePullPolicy: source?.pullPolicy };
     const credentials = (image: string) => readPullCredentials(context.client, pod, image);
-    const outcome = await context.puller.ensure(identity.uid, wanted, event, starting, credentials);
+    const outcome = await context.puller.ensure(identity.uid, pullRequest, event, starting, credentials);
     return "image" in outcome ? context.unpackedImages.setUp(identity.uid, name, outcome.image.id, starting) : outcome;
   }
 

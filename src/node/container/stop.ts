@@ -8,7 +8,7 @@ import type { AnyContainer } from "./environment.ts";
 import { runHook } from "./lifecycle_hook.ts";
 
 /** The minimum time between SIGTERM and SIGKILL after a preStop hook, even if the hook used up the grace period. */
-const afterHookMs = 2000;
+const minGraceAfterHookMs = 2000;
 /** The minimum grace period of a sidecar, even if the containers stopped before it used up the pod's grace period. */
 const minGraceSeconds = 2;
 
@@ -28,7 +28,7 @@ export async function stopContainer(
     const { ok, message } = await runHook(podContext, hook, spec, id, podIp, graceMs);
     if (!ok) podContext.event("Warning", "FailedPreStopHook", `PreStopHook failed: ${message}`, spec.name);
   }
-  const leftMs = Math.max(graceMs - (clock.monotonicMs() - startedMs), hook ? afterHookMs : 0);
+  const leftMs = Math.max(graceMs - (clock.monotonicMs() - startedMs), hook ? minGraceAfterHookMs : 0);
   await runtime.stopContainer(id, Math.ceil(leftMs / 1000));
 }
 

@@ -22,7 +22,7 @@ export class TerminationMessages {
     this.#podContext = podContext;
   }
 
-  of(containerId: string): string | undefined {
+  get(containerId: string): string | undefined {
     return this.#messages.get(containerId);
   }
 

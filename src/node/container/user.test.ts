@@ -36,12 +36,12 @@ test.each([
   ["", { runAsGroup: 3000 }, [0, 3000, []], [0, 3000, [3000]]],
 ] satisfies [string, PodSecurityContext, unknown[], unknown[]][])(
   "resolves the IDs for an image with USER %j and the security context %j",
-  async (imageUser, securityContext, request, reported) => {
+  async (imageUser, securityContext, passedToDocker, reported) => {
     await start(imageUser, securityContext);
     await node.until(() => node.isReady("p"), "a ready pod");
     const { runAsUser, runAsGroup, supplementalGroups } =
       [...node.docker.containers.values()][0]?.config.security ?? {};
-    expect<unknown>([runAsUser, runAsGroup, supplementalGroups]).toEqual(request);
+    expect<unknown>([runAsUser, runAsGroup, supplementalGroups]).toEqual(passedToDocker);
     const user = node.pod("p")?.status.containerStatuses?.[0]?.user?.linux;
     expect<unknown>([user?.uid, user?.gid, user?.supplementalGroups]).toEqual(reported);
   },
@@ -50,7 +50,7 @@ test.each([
 test("an unreadable /etc/passwd blocks only pods with supplementalGroupsPolicy: Strict", async () => {
   await start("alice", {}, false);
   await node.createPod("strict", { securityContext: strict, containers: [web] });
-  const isStopped = () => node.events("strict").some((event) => event.includes("Set both runAsUser and runAsGroup"));
-  await node.until(() => node.isReady("p") && isStopped(), "one ready pod and one that waits");
+  const isBlocked = () => node.events("strict").some((event) => event.includes("Set both runAsUser and runAsGroup"));
+  await node.until(() => node.isReady("p") && isBlocked(), "one ready pod and one that waits");
   expect(node.containers()).toEqual(["web/0 running"]);
 });

@@ -155,31 +155,31 @@ export class DriverOnNode extends TestDriver {
   constructor(node: NodeInTest, options: Omit<DriverOptions, "mounts" | "clock"> = {}) {
     const directory = new KubeletRoot("/data");
     const mounts: DriverMounts = {
-      mount: async (source, target) => void node.files.mounts.set(directory.onHost(target), source),
-      unmount: async (target) => void node.files.mounts.delete(directory.onHost(target)),
+      mount: async (source, target) => void node.files.mounts.set(directory.toHostPath(target), source),
+      unmount: async (target) => void node.files.mounts.delete(directory.toHostPath(target)),
     };
     super({ ...options, mounts, clock: node.clock });
     this.#node = node;
   }
 
-  get #registration(): string {
+  get #registrationSocket(): string {
     return `${this.#directory.registry}/${this.name}-reg.sock`;
   }
 
   /** Starts the driver and its registrar sidecar. */
   start(): void {
-    this.#node.plugins.serve(this.#directory.onHost(this.socket), this.driver);
-    this.#node.plugins.serve(this.#registration, this.registrar);
+    this.#node.plugins.serve(this.#directory.toHostPath(this.socket), this.driver);
+    this.#node.plugins.serve(this.#registrationSocket, this.registrar);
   }
 
   /** Kills the driver. The sidecar keeps running, and the socket files remain. */
   kill(): void {
-    this.#node.plugins.kill(this.#directory.onHost(this.socket));
+    this.#node.plugins.kill(this.#directory.toHostPath(this.socket));
   }
 
   /** Stops the driver and its sidecar, and removes their sockets. */
   stop(): void {
-    this.#node.plugins.remove(this.#registration);
-    this.#node.plugins.remove(this.#directory.onHost(this.socket));
+    this.#node.plugins.remove(this.#registrationSocket);
+    this.#node.plugins.remove(this.#directory.toHostPath(this.socket));
   }
 }

@@ -13,40 +13,40 @@ async function start(): Promise<void> {
   await node.until(() => node.nodeReady(), "a ready node");
 }
 
-const drivers = () => node.api.stored(csiNodeKind)[0]?.spec.drivers;
+const csiNodeDrivers = () => node.api.stored(csiNodeKind)[0]?.spec.drivers;
 const nodeMetadata = () => node.node()?.metadata;
-const driver = (options: Omit<DriverOptions, "mounts" | "clock"> = {}) => new DriverOnNode(node, options);
+const newDriver = (options: Omit<DriverOptions, "mounts" | "clock"> = {}) => new DriverOnNode(node, options);
 
 test("a node has a CSINode even without drivers, and a deleted CSINode is re-created", async () => {
   await start();
-  await node.until(() => drivers() !== undefined, "the CSINode");
-  expect(drivers()).toEqual([]);
+  await node.until(() => csiNodeDrivers() !== undefined, "the CSINode");
+  expect(csiNodeDrivers()).toEqual([]);
   expect(node.api.stored(csiNodeKind)[0]?.metadata).toMatchObject({
     name: "boat",
     ownerReferences: [{ apiVersion: "v1", kind: "Node", name: "boat", uid: nodeMetadata()?.uid }],
   });
   await node.clock.complete(node.client.delete(csiNodeKind, { name: "boat" }), 1000);
-  await node.until(() => drivers() !== undefined, "the CSINode again");
+  await node.until(() => csiNodeDrivers() !== undefined, "the CSINode again");
 });
 
 test("a driver registers, and is deregistered when its socket is removed", async () => {
   await start();
   const topology = { "topology.example.com/quay": "east" };
-  const boats = driver({ nodeId: "berth-7", maxVolumes: 12, topology });
+  const boats = newDriver({ nodeId: "berth-7", maxVolumes: 12, topology });
   boats.start();
   await node.until(() => boats.notifications.length > 0, "the registration status");
   expect(boats.notifications).toEqual([{ pluginRegistered: true, error: "" }]);
   const entry = { name: boats.name, nodeID: "berth-7", topologyKeys: ["topology.example.com/quay"] };
-  expect(drivers()).toEqual([{ ...entry, allocatable: { count: 12 } }]);
+  expect(csiNodeDrivers()).toEqual([{ ...entry, allocatable: { count: 12 } }]);
   expect(nodeMetadata()?.labels).toMatchObject(topology);
   expect(nodeMetadata()?.annotations?.["csi.volume.kubernetes.io/nodeid"]).toBe('{"boats.example.com":"berth-7"}');
 
-  const other = driver({ name: "other.example.com" });
+  const other = newDriver({ name: "other.example.com" });
   other.start();
-  await node.until(() => drivers()?.length === 2, "two drivers");
+  await node.until(() => csiNodeDrivers()?.length === 2, "two drivers");
   boats.stop();
-  await node.until(() => drivers()?.length === 1, "one driver");
-  expect(drivers()).toEqual([{ name: "other.example.com", nodeID: "boat-1" }]);
+  await node.until(() => csiNodeDrivers()?.length === 1, "one driver");
+  expect(csiNodeDrivers()).toEqual([{ name: "other.example.com", nodeID: "boat-1" }]);
   await node.until(
     () => nodeMetadata()?.annotations?.["csi.volume.kubernetes.io/nodeid"] === '{"other.example.com":"boat-1"}',
     "the annotation",
@@ -56,28 +56,28 @@ test("a driver registers, and is deregistered when its socket is removed", async
 
 test("CSINode is updated if a driver registers again with different node info", async () => {
   await start();
-  driver({ nodeId: "a", maxVolumes: 1 }).start();
-  await node.until(() => drivers()?.[0]?.nodeID === "a", "the driver");
-  driver({ nodeId: "b", maxVolumes: 2 }).start();
-  await node.until(() => drivers()?.[0]?.nodeID === "b", "the new registration");
-  expect(drivers()).toEqual([{ name: "boats.example.com", nodeID: "b", allocatable: { count: 2 } }]);
+  newDriver({ nodeId: "a", maxVolumes: 1 }).start();
+  await node.until(() => csiNodeDrivers()?.[0]?.nodeID === "a", "the driver");
+  newDriver({ nodeId: "b", maxVolumes: 2 }).start();
+  await node.until(() => csiNodeDrivers()?.[0]?.nodeID === "b", "the new registration");
+  expect(csiNodeDrivers()).toEqual([{ name: "boats.example.com", nodeID: "b", allocatable: { count: 2 } }]);
 });
 
 test("drivers stay in CSINode during a kubelet restart, and register again afterwards", async () => {
   await start();
-  const boats = driver();
+  const boats = newDriver();
   boats.start();
   await node.until(() => boats.notifications.length === 1, "the driver");
   await node.stop();
-  expect(drivers()).toHaveLength(1);
+  expect(csiNodeDrivers()).toHaveLength(1);
   node.start();
   await node.until(() => boats.notifications.length === 2, "the driver again");
-  expect(drivers()).toHaveLength(1);
+  expect(csiNodeDrivers()).toHaveLength(1);
 });
 
 test("a failed registration is reported to the registrar, and retried", async () => {
   await start();
-  const boats = driver();
+  const boats = newDriver();
   boats.supportedVersions = ["2.0.0"];
   boats.start();
   await node.until(() => boats.notifications.length > 0, "the registration status");
@@ -90,9 +90,9 @@ test("a failed registration is reported to the registrar, and retried", async ()
     "the next registration status",
   );
   expect(boats.notifications.at(-1)?.error).toBe("rpc error: code = Internal desc = the harbour is closed");
-  expect(drivers()).toEqual([]);
+  expect(csiNodeDrivers()).toEqual([]);
   boats.failing.clear();
-  await node.until(() => drivers()?.length === 1, "the driver");
+  await node.until(() => csiNodeDrivers()?.length === 1, "the driver");
 });
 
 test("a driver is rejected if its topology conflicts with the node's labels", async () => {
@@ -100,7 +100,7 @@ test("a driver is rejected if its topology conflicts with the node's labels", as
   const labels = { "topology.example.com/quay": "west" };
   const patch = node.client.patch(nodeKind, { name: "boat" }, "application/merge-patch+json", { metadata: { labels } });
   await node.clock.complete(patch, 1000);
-  const boats = driver({ topology: { "topology.example.com/quay": "east" } });
+  const boats = newDriver({ topology: { "topology.example.com/quay": "east" } });
   boats.start();
   await node.until(() => boats.notifications.length > 0, "the registration status");
   expect(boats.notifications[0]?.error).toBe(

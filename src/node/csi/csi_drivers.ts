@@ -61,7 +61,7 @@ export class CsiDrivers {
   readonly #record: CsiNodeRecord;
   readonly #registrations = new Map<string, Registration>();
   /** Serialises API writes. */
-  #writing: Promise<void> = Promise.resolve();
+  #lastWrite: Promise<void> = Promise.resolve();
   #wake: () => void = () => undefined;
 
   constructor(options: CsiDriversOptions) {
@@ -82,8 +82,8 @@ export class CsiDrivers {
     const stopWatching = plugins.watch(directory.registry, () => this.#wake());
     let isFailing = false;
     while (!signal.aborted) {
-      const woken = new AbortController();
-      const wake = () => woken.abort();
+      const wakeController = new AbortController();
+      const wake = () => wakeController.abort();
       this.#wake = wake;
       signal.addEventListener("abort", wake, { once: true });
       let delayMs = syncIntervalMs;
@@ -97,7 +97,7 @@ export class CsiDrivers {
         delayMs = isFailing ? retryMs : firstRetryMs;
         isFailing = true;
       }
-      await sleep(clock, delayMs, woken.signal);
+      await sleep(clock, delayMs, wakeController.signal);
       signal.removeEventListener("abort", wake);
     }
     stopWatching();
@@ -107,14 +107,14 @@ export class CsiDrivers {
   /** Reconciles the registrations with the sockets in the registry directory. Returns the delay until the next sync. */
   async #sync(): Promise<number> {
     const { plugins, directory, clock } = this.#options;
-    const found = new Map((await plugins.sockets(directory.registry)).map((socket) => [socket.path, socket]));
+    const socketsByPath = new Map((await plugins.sockets(directory.registry)).map((socket) => [socket.path, socket]));
     for (const [path, { socket, driver, isInProgress }] of this.#registrations) {
-      if (found.get(path)?.id === socket.id || isInProgress) continue;
+      if (socketsByPath.get(path)?.id === socket.id || isInProgress) continue;
       this.#registrations.delete(path);
-      if (driver !== undefined) this.#deregister(driver, !found.has(path));
+      if (driver !== undefined) this.#deregister(driver, !socketsByPath.has(path));
     }
     let delayMs = syncIntervalMs;
-    for (const socket of found.values()) {
+    for (const socket of socketsByPath.values()) {
       const existing = this.#registrations.get(socket.path);
       const registration = existing ?? {
         socket,
@@ -131,19 +131,19 @@ export class CsiDrivers {
       else void this.#register(registration);
     }
     // Publish the drivers again if needed, because the CSINode is deleted together with its Node.
-    const listed = new Set((await this.#record.ensure()).spec.drivers?.map(({ name }) => name));
+    const publishedNames = new Set((await this.#record.ensure()).spec.drivers?.map(({ name }) => name));
     for (const { driver, info } of this.#registrations.values())
-      if (driver !== undefined && info !== undefined && !listed.has(driver.name))
+      if (driver !== undefined && info !== undefined && !publishedNames.has(driver.name))
         await this.#write(() => this.#record.add(driver.name, info));
     await this.#options.afterSync();
     return delayMs;
   }
 
-  #deregister(driver: CsiDriver, isGone: boolean): void {
+  #deregister(driver: CsiDriver, isSocketGone: boolean): void {
     driver.close();
     this.#log.info("CSI driver deregistered", { driver: driver.name });
     // If the socket was replaced, the driver is about to register again and update its entry.
-    if (!isGone) return;
+    if (!isSocketGone) return;
     this.#write(() => this.#record.remove(driver.name)).catch((error: unknown) => {
       this.#log.warn("cannot remove a deregistered CSI driver from CSINode", {
         driver: driver.name,
@@ -193,7 +193,7 @@ export class CsiDrivers {
       {},
       registrarTimeoutMs,
     );
-    const socket = endpoint === "" ? registration.socket.path : directory.onHost(endpoint);
+    const socket = endpoint === "" ? registration.socket.path : directory.toHostPath(endpoint);
     if (type === "DevicePlugin" && devices !== undefined) {
       await devices.register(name, socket, supportedVersions);
       registration.isDevicePlugin = true;
@@ -217,8 +217,8 @@ export class CsiDrivers {
   }
 
   #write(write: () => Promise<void>): Promise<void> {
-    const written = this.#writing.then(write);
-    this.#writing = written.catch(() => undefined);
+    const written = this.#lastWrite.then(write);
+    this.#lastWrite = written.catch(() => undefined);
     return written;
   }
 }

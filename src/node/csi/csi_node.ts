@@ -79,19 +79,19 @@ export class CsiNodeRecord {
 
   async #changeDrivers(change: (drivers: readonly CSINodeDriver[]) => readonly CSINodeDriver[]): Promise<void> {
     await this.#retryOnConflict(async () => {
-      const found = editable(await this.ensure());
-      const before = found.spec.drivers ?? [];
+      const csiNode = editable(await this.ensure());
+      const before = csiNode.spec.drivers ?? [];
       const after = change(before);
       // A driver's entry is immutable, so changing an entry takes two updates: a removal and then an addition.
       const unchangedDrivers = after.filter((driver) => before.includes(driver));
       if (unchangedDrivers.length < before.length)
         await this.#client
-          .update(csiNodeKind, { ...found, spec: { drivers: [...unchangedDrivers] } })
+          .update(csiNodeKind, { ...csiNode, spec: { drivers: [...unchangedDrivers] } })
           .then((written) => {
-            found.metadata = editable(written).metadata;
+            csiNode.metadata = editable(written).metadata;
           });
       if (unchangedDrivers.length < after.length)
-        await this.#client.update(csiNodeKind, { ...found, spec: { drivers: [...after] } });
+        await this.#client.update(csiNodeKind, { ...csiNode, spec: { drivers: [...after] } });
     });
   }
 
@@ -104,15 +104,15 @@ export class CsiNodeRecord {
     await this.#retryOnConflict(async () => {
       const node = await this.#client.get(nodeKind, { name: this.#nodeName });
       const { annotations = {}, labels = {}, resourceVersion } = node.metadata;
-      const before = annotations[nodeIdAnnotation];
-      const wanted = change(readIds(before), labels);
-      const after = Object.keys(wanted.ids).length === 0 ? undefined : JSON.stringify(wanted.ids);
-      const hasLabels = Object.entries(wanted.labels).every(([key, value]) => labels[key] === value);
-      if (hasLabels && after === before) return;
+      const oldAnnotation = annotations[nodeIdAnnotation];
+      const desired = change(readIds(oldAnnotation), labels);
+      const newAnnotation = Object.keys(desired.ids).length === 0 ? undefined : JSON.stringify(desired.ids);
+      const hasLabels = Object.entries(desired.labels).every(([key, value]) => labels[key] === value);
+      if (hasLabels && newAnnotation === oldAnnotation) return;
       const metadata = {
         resourceVersion,
-        labels: wanted.labels,
-        annotations: { [nodeIdAnnotation]: after ?? null },
+        labels: desired.labels,
+        annotations: { [nodeIdAnnotation]: newAnnotation ?? null },
       };
       await this.#client.patch(nodeKind, { name: this.#nodeName }, "application/merge-patch+json", { metadata });
     });

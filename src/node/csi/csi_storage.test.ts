@@ -189,22 +189,22 @@ test("a pod with an unregistered driver reports an event and can be deleted imme
   await createBoundClaim("data");
   await createPod("one", claimVolume("data"));
   const problem = "driver name boats.example.com not found in the list of registered CSI drivers";
-  const mounting = "kubernetes.io/csi: attacher.MountDevice failed to create newCsiDriverClient";
+  const mountDevicePrefix = "kubernetes.io/csi: attacher.MountDevice failed to create newCsiDriverClient";
   await waitForEvent(
     "one",
-    `Warning FailedMount: MountVolume.MountDevice failed for volume "data" : ${mounting}: ${problem}`,
+    `Warning FailedMount: MountVolume.MountDevice failed for volume "data" : ${mountDevicePrefix}: ${problem}`,
   );
   await createPod("two", { name: "scratch", csi: { driver: driver.name } });
-  const client = "kubernetes.io/csi: mounter.SetUpAt failed to get CSI client";
+  const setUpPrefix = "kubernetes.io/csi: mounter.SetUpAt failed to get CSI client";
   await waitForEvent(
     "two",
-    `Warning FailedMount: MountVolume.SetUp failed for volume "scratch" : ${client}: ${problem}`,
+    `Warning FailedMount: MountVolume.SetUp failed for volume "scratch" : ${setUpPrefix}: ${problem}`,
   );
   await node.deletePod("one");
   driver.start();
-  const mode =
+  const modeError =
     'failed to check volume lifecycle mode: volume mode "Ephemeral" not supported by driver boats.example.com';
-  await waitForEvent("two", `SetUpAt ${mode} (only supports ["Persistent"])`);
+  await waitForEvent("two", `SetUpAt ${modeError} (only supports ["Persistent"])`);
 });
 
 test("a driver's error is reported verbatim, and the call is retried until it succeeds", async () => {
@@ -272,11 +272,16 @@ test("an expanded volume is resized on the node while its pod runs", async () =>
   };
   driver.failing.set("expandVolume", "it leaks");
   await complete(node.client.updateStatus(persistentVolumeClaimKind, { ...claim, status }));
-  const failed = 'Warning VolumeResizeFailed: MountVolume.NodeExpandVolume failed for volume "data" : ';
-  await node.until(() => node.events("one").some((event) => event.startsWith(failed)), "the failure", 120_000);
+  const failureEventPrefix = 'Warning VolumeResizeFailed: MountVolume.NodeExpandVolume failed for volume "data" : ';
+  await node.until(
+    () => node.events("one").some((event) => event.startsWith(failureEventPrefix)),
+    "the failure",
+    120_000,
+  );
   driver.failing.clear();
-  const succeeded = 'Normal FileSystemResizeSuccessful: MountVolume.NodeExpandVolume succeeded for volume "data" boat';
-  await node.until(() => node.events("one").includes(succeeded), "the new size", 120_000);
+  const successEvent =
+    'Normal FileSystemResizeSuccessful: MountVolume.NodeExpandVolume succeeded for volume "data" boat';
+  await node.until(() => node.events("one").includes(successEvent), "the new size", 120_000);
   expect(driver.calls.at(-1)?.request).toMatchObject({ capacityRange: { requiredBytes: 2 ** 31 } });
   const claimStatus = node.api.stored(persistentVolumeClaimKind)[0]?.status;
   expect(claimStatus).toEqual({ phase: "Bound", capacity });

@@ -157,8 +157,8 @@ export class CsiStorage implements StoragePlugin {
     try {
       if (!(await driver.supports("getVolumeStats"))) return undefined;
       const isStaged = !volume.isInline && (await driver.supports("stageUnstageVolume"));
-      const staging = isStaged ? directory.inContainers(stagingPath(directory, volume)) : "";
-      return await driver.stats(volume.handle, directory.inContainers(path), staging);
+      const staging = isStaged ? directory.toContainerPath(stagingPath(directory, volume)) : "";
+      return await driver.stats(volume.handle, directory.toContainerPath(path), staging);
     } catch {
       return undefined;
     }
@@ -171,8 +171,8 @@ export class CsiStorage implements StoragePlugin {
     await finishExpansion(this.#options, request, async () =>
       driver.expand({
         volumeId: volume.handle,
-        volumePath: directory.inContainers(target),
-        stagingTargetPath: staging === "" ? "" : directory.inContainers(staging),
+        volumePath: directory.toContainerPath(target),
+        stagingTargetPath: staging === "" ? "" : directory.toContainerPath(staging),
         capacityRange: { requiredBytes },
         volumeCapability: await volumeCapabilityOf(driver, volume, request.pod),
         secrets: toEntries(await readSecret(client, volume.expandSecret)),
@@ -212,7 +212,7 @@ export class CsiStorage implements StoragePlugin {
     await driver.stage({
       volumeId: volume.handle,
       publishContext: toEntries(publishContext),
-      stagingTargetPath: directory.inContainers(path),
+      stagingTargetPath: directory.toContainerPath(path),
       volumeCapability: await volumeCapabilityOf(driver, volume, request.pod),
       secrets: toEntries(await readSecret(client, volume.stageSecret)),
       volumeContext: toEntries(volume.attributes),
@@ -228,8 +228,8 @@ export class CsiStorage implements StoragePlugin {
     await driver.publish({
       volumeId: volume.handle,
       publishContext: toEntries(publishContext),
-      stagingTargetPath: staging === "" ? "" : directory.inContainers(staging),
-      targetPath: directory.inContainers(target),
+      stagingTargetPath: staging === "" ? "" : directory.toContainerPath(staging),
+      targetPath: directory.toContainerPath(target),
       volumeCapability: await volumeCapabilityOf(driver, volume, request.pod),
       readonly: request.readOnly,
       secrets: toEntries({ ...(await readSecret(client, volume.publishSecret)), ...secrets }),
@@ -255,8 +255,8 @@ export class CsiStorage implements StoragePlugin {
   async #release(pod: PodLocation, data: VolumeData): Promise<void> {
     const { files, directory, attachments, dataFiles } = this.#options;
     const { driverName, volumeHandle: handle, stagingPath: staging, targetPath: target } = data;
-    const others = await this.#otherUsersOf(pod, data);
-    const isLastUser = staging !== undefined && !others.some((other) => other.stagingPath === staging);
+    const otherUsers = await this.#otherUsersOf(pod, data);
+    const isLastUser = staging !== undefined && !otherUsers.some((other) => other.stagingPath === staging);
     const mounted = await Promise.all(
       [target, isLastUser ? staging : undefined].map((path) => path && files.isMounted(path)),
     );
@@ -269,16 +269,16 @@ export class CsiStorage implements StoragePlugin {
       );
     if (target !== undefined) {
       this.#volumes.delete(target);
-      await ignoreNotFound(driver?.unpublish(handle, directory.inContainers(target)));
+      await ignoreNotFound(driver?.unpublish(handle, directory.toContainerPath(target)));
       await files.unmount(target);
       if (target.startsWith(directory.plugins)) await this.#removeParentIfEmpty(target);
     }
     if (isLastUser) {
-      await ignoreNotFound(driver?.unstage(handle, directory.inContainers(staging)));
+      await ignoreNotFound(driver?.unstage(handle, directory.toContainerPath(staging)));
       await files.unmount(staging);
       await this.#removeParentIfEmpty(staging);
     }
-    if (data.isAttachable && !others.some(({ isAttachable }) => isAttachable))
+    if (data.isAttachable && !otherUsers.some(({ isAttachable }) => isAttachable))
       await attachments.release({ driver: driverName, handle });
     await dataFiles.remove(pod.root, data);
   }
@@ -323,7 +323,7 @@ async function volumeCapabilityOf(driver: CsiDriver, volume: CsiVolume, pod: Obs
   const accessMode = { mode: csiAccessModes[mode] };
   if (volume.isBlock) return { block: {}, accessMode };
   const group = fsGroupOf(pod);
-  const isDelegated = group !== undefined && (await driver.supports("volumeMountGroup"));
-  const volumeMountGroup = isDelegated ? String(group) : "";
+  const driverAppliesFsGroup = group !== undefined && (await driver.supports("volumeMountGroup"));
+  const volumeMountGroup = driverAppliesFsGroup ? String(group) : "";
   return { mount: { fsType: volume.fsType, mountFlags: volume.mountOptions, volumeMountGroup }, accessMode };
 }

@@ -34,7 +34,7 @@ export async function podContext(
     throw new Error(`kubernetes.io/csi: mounter.SetUpAt failed to check volume lifecycle mode: ${problem}`);
   }
   const tokens = spec?.tokenRequests?.length ? { [tokensKey]: await tokensOf(client, pod, spec.tokenRequests) } : {};
-  const inSecrets = spec?.serviceAccountTokenInSecrets === true;
+  const passTokensAsSecrets = spec?.serviceAccountTokenInSecrets === true;
   const { name, namespace = "", uid } = pod.metadata;
   const info: StringMap = spec?.podInfoOnMount
     ? {
@@ -45,7 +45,7 @@ export async function podContext(
         "csi.storage.k8s.io/ephemeral": String(isInline),
       }
     : {};
-  return { context: { ...info, ...(inSecrets ? {} : tokens) }, secrets: inSecrets ? tokens : {} };
+  return { context: { ...info, ...(passTokensAsSecrets ? {} : tokens) }, secrets: passTokensAsSecrets ? tokens : {} };
 }
 
 async function tokensOf(

@@ -23,7 +23,7 @@ const volumeDataSchema = z.looseObject({
 export type VolumeData = z.infer<typeof volumeDataSchema>;
 
 const maxBytes = 64 << 10;
-const directoryOf = (root: string) => `${root}/volumes/kubernetes.io~csi`;
+const csiDirectoryOf = (podDirectory: string) => `${podDirectory}/volumes/kubernetes.io~csi`;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
@@ -34,16 +34,16 @@ export class VolumeDataFiles {
     this.#files = files;
   }
 
-  async write(root: string, data: VolumeData): Promise<void> {
+  async write(podDirectory: string, data: VolumeData): Promise<void> {
     const content = encoder.encode(JSON.stringify(data));
-    await this.#files.writeFile(`${directoryOf(root)}/${data.specVolID}/vol_data.json`, content, 0o600);
+    await this.#files.writeFile(`${csiDirectoryOf(podDirectory)}/${data.specVolID}/vol_data.json`, content, 0o600);
   }
 
   /** Lists one pod's volumes. Throws if a data file cannot be read, because its volume could then not be released. */
-  async list(root: string): Promise<VolumeData[]> {
+  async list(podDirectory: string): Promise<VolumeData[]> {
     const volumes: VolumeData[] = [];
-    for (const name of await this.#files.list(directoryOf(root))) {
-      const path = `${directoryOf(root)}/${name}/vol_data.json`;
+    for (const name of await this.#files.list(csiDirectoryOf(podDirectory))) {
+      const path = `${csiDirectoryOf(podDirectory)}/${name}/vol_data.json`;
       const content = await this.#files.readFile(path, maxBytes);
       // Nothing is mounted if the file is missing or empty: it was not written yet, was already removed, or was lost in
       // a power failure.
@@ -57,16 +57,16 @@ export class VolumeDataFiles {
     return volumes;
   }
 
-  /** Lists the volumes of all pods. In the result, `root` is the pod's directory. */
-  async listAll(pods: string): Promise<{ readonly root: string; readonly data: VolumeData }[]> {
-    const roots = (await this.#files.list(pods)).map((uid) => `${pods}/${uid}`);
+  /** Lists the volumes of all pods. In the result, `podDirectory` is the pod's directory. */
+  async listAll(podsDirectory: string): Promise<{ readonly root: string; readonly data: VolumeData }[]> {
+    const roots = (await this.#files.list(podsDirectory)).map((uid) => `${podsDirectory}/${uid}`);
     const found = await Promise.all(roots.map(async (root) => (await this.list(root)).map((data) => ({ root, data }))));
     return found.flat();
   }
 
   /** Removes the data file and the volume's directory. Throws if the directory contains anything else. */
-  async remove(root: string, { specVolID }: VolumeData): Promise<void> {
-    const directory = `${directoryOf(root)}/${specVolID}`;
+  async remove(podDirectory: string, { specVolID }: VolumeData): Promise<void> {
+    const directory = `${csiDirectoryOf(podDirectory)}/${specVolID}`;
     await this.#files.removeTree(`${directory}/vol_data.json`);
     await this.#files.unmount(directory);
   }

@@ -30,11 +30,15 @@ export function pendingExpansion({ persistent }: VolumeRequest): number | undefi
   const isRequested =
     status.allocatedResourceStatuses?.storage?.startsWith("NodeResize") ||
     status.conditions?.some((condition) => condition.type === "FileSystemResizePending" && condition.status === "True");
-  const wanted = persistent.volume.spec.capacity?.storage;
-  const present = status.capacity?.storage ?? "0";
-  if (!isRequested || wanted === undefined || compareQuantities(parseQuantity(wanted), parseQuantity(present)) <= 0)
+  const volumeSize = persistent.volume.spec.capacity?.storage;
+  const claimSize = status.capacity?.storage ?? "0";
+  if (
+    !isRequested ||
+    volumeSize === undefined ||
+    compareQuantities(parseQuantity(volumeSize), parseQuantity(claimSize)) <= 0
+  )
     return undefined;
-  return integerValue(parseQuantity(wanted));
+  return integerValue(parseQuantity(volumeSize));
 }
 
 /** Calls `expand`, then records the new size in the claim's status. Throws VolumeError if `expand` fails. */

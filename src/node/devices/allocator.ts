@@ -91,7 +91,7 @@ export class Allocator {
     if (response === undefined) throw new Error("no containers return in allocation response");
     // Older plugins list CDI devices in annotations instead of `cdiDevices`. Other annotations are ignored, as in
     // containerd.
-    const annotated = response.annotations.filter(({ key }) => key.startsWith("cdi.k8s.io/"));
+    const cdiAnnotations = response.annotations.filter(({ key }) => key.startsWith("cdi.k8s.io/"));
     return {
       podUid: pod.metadata.uid,
       container,
@@ -100,9 +100,12 @@ export class Allocator {
       bootId,
       preStartRequired: plugin.preStartRequired,
       env: response.envs.map(({ key, value }) => ({ name: key, value })),
-      mounts: response.mounts.map((mount) => ({ ...mount, hostPath: directory.onHost(mount.hostPath) })),
-      devices: response.devices.map((device) => ({ ...device, hostPath: directory.onHost(device.hostPath) })),
-      cdiDevices: [...response.cdiDevices.map(({ name }) => name), ...annotated.flatMap((one) => one.value.split(","))],
+      mounts: response.mounts.map((mount) => ({ ...mount, hostPath: directory.toHostPath(mount.hostPath) })),
+      devices: response.devices.map((device) => ({ ...device, hostPath: directory.toHostPath(device.hostPath) })),
+      cdiDevices: [
+        ...response.cdiDevices.map(({ name }) => name),
+        ...cdiAnnotations.flatMap((one) => one.value.split(",")),
+      ],
     };
   }
 
@@ -110,13 +113,13 @@ export class Allocator {
   #candidates(pod: Observed<Pod>, container: string, resource: string, plugin: DevicePlugin, count: number) {
     const { checkpoint, isActive } = this.#options;
     const healthy = healthyDevices(plugin).map(({ id }) => id);
-    const candidatesGiven = (assignments: readonly Assignment[]) =>
+    const candidatesWith = (assignments: readonly Assignment[]) =>
       candidatesFor({ uid: pod.metadata.uid, spec: pod.spec }, container, healthy, assignments);
     const assignments = checkpoint.state.assignments.filter((one) => one.resource === resource);
-    const current = candidatesGiven(assignments);
+    const current = candidatesWith(assignments);
     const needed = count - current.reusable.length;
     if (current.free.length >= needed) return current;
-    if (candidatesGiven(assignments.filter(({ podUid }) => isActive(podUid))).free.length >= needed)
+    if (candidatesWith(assignments.filter(({ podUid }) => isActive(podUid))).free.length >= needed)
       throw new DevicesPending(`a terminating pod still holds ${resource}`);
     throw new Error(
       `requested number of devices unavailable for ${resource}. Requested: ${needed}, Available: ${current.free.length}`,
@@ -126,11 +129,11 @@ export class Allocator {
 
 async function preferredDevices(
   plugin: DevicePlugin,
-  { reusable: own, free }: Candidates,
+  { reusable, free }: Candidates,
   size: number,
 ): Promise<readonly string[]> {
-  if (!plugin.hasPreferences || own.length >= size) return [];
-  const request = { containers: [{ available: [...own, ...free], mustInclude: own, size }] };
+  if (!plugin.hasPreferences || reusable.length >= size) return [];
+  const request = { containers: [{ available: [...reusable, ...free], mustInclude: reusable, size }] };
   const { containers } = await callPlugin(
     plugin.channel,
     devicePlugin.getPreferredAllocation,

@@ -65,13 +65,9 @@ export function candidatesFor(
  * Picks `count` devices: reusable devices first, then the plugin's preferred devices if they are free, then other free
  * devices.
  */
-export function chooseDevices(
-  { reusable: own, free }: Candidates,
-  preferred: readonly string[],
-  count: number,
-): string[] {
-  const isFree = new Set(free);
-  return [...new Set([...own, ...preferred.filter((id) => isFree.has(id)), ...free])].slice(0, count);
+export function chooseDevices({ reusable, free }: Candidates, preferred: readonly string[], count: number): string[] {
+  const freeIds = new Set(free);
+  return [...new Set([...reusable, ...preferred.filter((id) => freeIds.has(id)), ...free])].slice(0, count);
 }
 
 /**
@@ -80,18 +76,22 @@ export function chooseDevices(
  */
 export function withDevices(config: ContainerConfig, assignments: readonly Assignment[]): ContainerConfig {
   if (assignments.length === 0) return config;
-  const merged = <T>(own: readonly T[], added: readonly T[], keyOf: (item: T) => string): T[] => {
+  const mergeByKey = <T>(own: readonly T[], added: readonly T[], keyOf: (item: T) => string): T[] => {
     const keys = new Set(own.map(keyOf));
     return [...added.filter((item) => !keys.has(keyOf(item)) && keys.add(keyOf(item))), ...own];
   };
-  const all = <T>(itemsOf: (one: Assignment) => readonly T[]) => assignments.flatMap(itemsOf);
+  const collect = <T>(itemsOf: (one: Assignment) => readonly T[]) => assignments.flatMap(itemsOf);
   const pathOf = (item: { readonly containerPath: string }) => item.containerPath;
-  const [env, mounts, devices] = [all((one) => one.env), all((one) => one.mounts), all((one) => one.devices)];
+  const [env, mounts, devices] = [
+    collect((one) => one.env),
+    collect((one) => one.mounts),
+    collect((one) => one.devices),
+  ];
   return {
     ...config,
-    env: merged(config.env, env, ({ name }) => name),
-    mounts: merged(config.mounts, mounts, pathOf),
-    devices: merged(config.devices ?? [], devices, pathOf),
-    cdiDevices: [...new Set(all((one) => one.cdiDevices))],
+    env: mergeByKey(config.env, env, ({ name }) => name),
+    mounts: mergeByKey(config.mounts, mounts, pathOf),
+    devices: mergeByKey(config.devices ?? [], devices, pathOf),
+    cdiDevices: [...new Set(collect((one) => one.cdiDevices))],
   };
 }

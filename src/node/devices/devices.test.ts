@@ -31,8 +31,9 @@ class NodeWithPlugin extends NodeInTest {
 
   /** Waits until the Node reports this capacity and allocatable count, such as "2/1". */
   waitForCounts(counts: string, timeoutMs?: number): Promise<void> {
-    const now = () => `${this.node()?.status.capacity?.[widget]}/${this.node()?.status.allocatable?.[widget]}`;
-    return this.until(() => now() === counts, `${counts} widgets`, timeoutMs);
+    const currentCounts = () =>
+      `${this.node()?.status.capacity?.[widget]}/${this.node()?.status.allocatable?.[widget]}`;
+    return this.until(() => currentCounts() === counts, `${counts} widgets`, timeoutMs);
   }
 
   async run(name: string, count: number): Promise<void> {
@@ -55,7 +56,7 @@ class NodeWithPlugin extends NodeInTest {
   }
 }
 
-async function withPlugin(options = {}): Promise<NodeWithPlugin> {
+async function startNodeWithPlugin(options = {}): Promise<NodeWithPlugin> {
   const node = await new NodeWithPlugin().startNode();
   Object.assign(node.plugin.options, options);
   await node.register();
@@ -64,7 +65,7 @@ async function withPlugin(options = {}): Promise<NodeWithPlugin> {
 }
 
 test("each pod gets its own device, and further pods are rejected until a device is free", async () => {
-  const node = await withPlugin();
+  const node = await startNodeWithPlugin();
   for (const name of ["one", "two", "three"]) await node.run(name, 1);
   expect([node.devicesOf("one"), node.devicesOf("two")]).toEqual(["a", "b"]);
   expect(node.pod("three")?.status).toMatchObject({
@@ -78,7 +79,7 @@ test("each pod gets its own device, and further pods are rejected until a device
 });
 
 test("containers reuse the devices of init containers, but not those of sidecars", async () => {
-  const node = await withPlugin();
+  const node = await startNodeWithPlugin();
   const initContainers = [
     { ...scripted("exit", "0"), name: "init", ...widgets(2) },
     { ...web, name: "side", restartPolicy: "Always", ...widgets(1) },
@@ -96,7 +97,7 @@ test("containers reuse the devices of init containers, but not those of sidecars
 });
 
 test("the plugin's preference is honoured, and PreStartContainer is called before every start", async () => {
-  const node = await withPlugin({ preStartRequired: true, hasPreferences: true });
+  const node = await startNodeWithPlugin({ preStartRequired: true, hasPreferences: true });
   await node.run("one", 1);
   await node.restart("one");
   expect(node.plugin.calls).toEqual(["Allocate b", "PreStartContainer b", "PreStartContainer b"]);
@@ -104,7 +105,7 @@ test("the plugin's preference is honoured, and PreStartContainer is called befor
 });
 
 test("an unhealthy device is not assigned, and an unplugged device is replaced at the next restart", async () => {
-  const node = await withPlugin();
+  const node = await startNodeWithPlugin();
   node.plugin.list({ a: "Unhealthy", b: "Healthy" });
   await node.waitForCounts("2/1");
   await node.run("one", 1);
@@ -118,7 +119,7 @@ test("an unhealthy device is not assigned, and an unplugged device is replaced a
 });
 
 test("a dead plugin's devices are withdrawn, but existing containers still restart", async () => {
-  const node = await withPlugin();
+  const node = await startNodeWithPlugin();
   await node.run("one", 1);
   node.plugins.kill(socket);
   await node.waitForCounts("2/0");
@@ -133,7 +134,7 @@ test("a dead plugin's devices are withdrawn, but existing containers still resta
 });
 
 test("assignments survive a restart, and a new pod waits for the plugin to register again", async () => {
-  const node = await withPlugin();
+  const node = await startNodeWithPlugin();
   await node.run("one", 1);
   await node.stop();
   node.start();
@@ -147,11 +148,11 @@ test("assignments survive a restart, and a new pod waits for the plugin to regis
 });
 
 test("after a reboot, a container waits for its plugin and gets the same device", async () => {
-  const node = await withPlugin({ hasPreferences: true });
+  const node = await startNodeWithPlugin({ hasPreferences: true });
   await node.run("one", 1);
   await node.stop();
-  const earlier = node.files.text(checkpoint)?.replace(/"bootId":"/, '"bootId":"earlier') ?? "";
-  await node.files.writeDurably(checkpoint, Buffer.from(earlier));
+  const previousBootCheckpoint = node.files.text(checkpoint)?.replace(/"bootId":"/, '"bootId":"earlier') ?? "";
+  await node.files.writeDurably(checkpoint, Buffer.from(previousBootCheckpoint));
   node.plugin.options.hasPreferences = false;
   await node.restart("one", async () => {
     node.start();
@@ -163,7 +164,7 @@ test("after a reboot, a container waits for its plugin and gets the same device"
 });
 
 test("a plugin that hangs fails its own pod, and does not delay others", async () => {
-  const node = await withPlugin();
+  const node = await startNodeWithPlugin();
   node.plugin.beforeAllocate = () => new Promise(() => undefined);
   await node.createPod("stuck", { containers: [{ ...web, ...widgets(1) }] });
   await node.run("plain", 0);
@@ -174,7 +175,7 @@ test("a plugin that hangs fails its own pod, and does not delay others", async (
 });
 
 test("a pod waits while its assignment cannot be written", async () => {
-  const node = await withPlugin();
+  const node = await startNodeWithPlugin();
   const { writeDurably } = node.files;
   node.files.writeDurably = () => Promise.reject(new Error("no space left on device"));
   await node.createPod("p", { containers: [{ ...web, ...widgets(2) }] });

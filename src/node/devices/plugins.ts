@@ -147,11 +147,11 @@ export class DevicePlugins {
       const stream = plugin.channel.stream(path, {
         message: (bytes) => {
           try {
-            const listed = response.decode(bytes).devices.map(({ id, health, topology }): [string, Device] => {
+            const entries = response.decode(bytes).devices.map(({ id, health, topology }): [string, Device] => {
               const numaNodes = topology?.nodes.map((node) => node.id) ?? [];
               return [id, { id, isHealthy: health === "Healthy", numaNodes }];
             });
-            this.#update(resource, plugin, [...new Map(listed).values()]);
+            this.#update(resource, plugin, [...new Map(entries).values()]);
           } catch (error) {
             resolve(`it sent an invalid list of devices: ${describeError(error)}`);
             stream.cancel();
@@ -166,19 +166,19 @@ export class DevicePlugins {
 
   #update(resource: string, plugin: DevicePlugin, devices: readonly Device[]): void {
     const { changed, report } = this.#options;
-    const unhealthy = (list: readonly Device[]) => list.filter((one) => !one.isHealthy).map(({ id }) => id);
-    const [unhealthyBefore, unhealthyNow] = [new Set(unhealthy(plugin.devices)), unhealthy(devices)];
-    const failed = unhealthyNow.filter((id) => !unhealthyBefore.has(id));
-    const isNew = plugin.state !== "connected";
+    const unhealthyIds = (list: readonly Device[]) => list.filter((one) => !one.isHealthy).map(({ id }) => id);
+    const [unhealthyBefore, unhealthyNow] = [new Set(unhealthyIds(plugin.devices)), unhealthyIds(devices)];
+    const newlyUnhealthy = unhealthyNow.filter((id) => !unhealthyBefore.has(id));
+    const isNewlyConnected = plugin.state !== "connected";
     const hasSameCounts = devices.length === plugin.devices.length && unhealthyNow.length === unhealthyBefore.size;
     plugin.devices = devices;
     plugin.state = "connected";
-    if (isNew) report("Normal", "DevicePluginRegistered", `The device plugin for ${resource} is registered`);
-    if (failed.length > 0) {
-      const names = `${failed.slice(0, 10).join(", ")}${failed.length > 10 ? ", ..." : ""}`;
+    if (isNewlyConnected) report("Normal", "DevicePluginRegistered", `The device plugin for ${resource} is registered`);
+    if (newlyUnhealthy.length > 0) {
+      const names = `${newlyUnhealthy.slice(0, 10).join(", ")}${newlyUnhealthy.length > 10 ? ", ..." : ""}`;
       report("Warning", "DeviceUnhealthy", `The device plugin for ${resource} reports unhealthy devices: ${names}`);
     }
-    if (isNew || !hasSameCounts) changed();
+    if (isNewlyConnected || !hasSameCounts) changed();
   }
 }
 

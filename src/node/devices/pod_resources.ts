@@ -15,39 +15,41 @@ export interface PodResourcesSources {
 
 export function podResourcesMethods({ checkpoint, plugins, activePods }: PodResourcesSources): GrpcMethods {
   /** Builds the response entries for devices. As in Kubernetes, a device has one entry for each of its NUMA nodes. */
-  const entries = (resourceName: string, ids: readonly string[]) => {
+  const deviceEntries = (resourceName: string, ids: readonly string[]) => {
     const numaNodesById = new Map(plugins.find(resourceName)?.devices.map(({ id, numaNodes }) => [id, numaNodes]));
     return ids.flatMap((id) => {
       const entry = { resourceName, deviceIds: [id] };
-      const nodes = numaNodesById.get(id) ?? [];
-      return nodes.length === 0 ? [entry] : nodes.map((node) => ({ ...entry, topology: { nodes: [{ id: node }] } }));
+      const numaNodes = numaNodesById.get(id) ?? [];
+      return numaNodes.length === 0
+        ? [entry]
+        : numaNodes.map((node) => ({ ...entry, topology: { nodes: [{ id: node }] } }));
     });
   };
-  const describe = ({ metadata, spec }: Observed<Pod>) => ({
+  const podEntry = ({ metadata, spec }: Observed<Pod>) => ({
     name: metadata.name,
     namespace: metadata.namespace ?? "",
     containers: [...(spec.initContainers ?? []).filter(isSidecar), ...spec.containers].map(({ name }) => ({
       name,
       devices: checkpoint.state.assignments
         .filter(({ podUid, container }) => podUid === metadata.uid && container === name)
-        .flatMap(({ resource, deviceIds }) => entries(resource, deviceIds)),
+        .flatMap(({ resource, deviceIds }) => deviceEntries(resource, deviceIds)),
     })),
   });
   const { list, get, getAllocatable } = podResources;
-  const allocatable = () => {
+  const getAllocatableDevices = () => {
     const idsOf = (resource: string) => healthyDevices(plugins.find(resource)).map(({ id }) => id);
-    const devices = checkpoint.state.resources.flatMap((resource) => entries(resource, idsOf(resource)));
+    const devices = checkpoint.state.resources.flatMap((resource) => deviceEntries(resource, idsOf(resource)));
     return getAllocatable.response.encode({ devices });
   };
   const getPod = (bytes: Uint8Array) => {
     const { name, namespace } = get.request.decode(bytes);
     const pod = activePods().find(({ metadata }) => metadata.name === name && metadata.namespace === namespace);
     if (pod === undefined) throw new GrpcError(grpcCodes.unknown, `pod ${name} in namespace ${namespace} not found`);
-    return get.response.encode({ pod: describe(pod) });
+    return get.response.encode({ pod: podEntry(pod) });
   };
   return new Map<string, UnaryMethod>([
-    [list.path, { kind: "unary", handle: () => list.response.encode({ pods: activePods().map(describe) }) }],
-    [getAllocatable.path, { kind: "unary", handle: allocatable }],
+    [list.path, { kind: "unary", handle: () => list.response.encode({ pods: activePods().map(podEntry) }) }],
+    [getAllocatable.path, { kind: "unary", handle: getAllocatableDevices }],
     [get.path, { kind: "unary", handle: getPod }],
   ]);
 }

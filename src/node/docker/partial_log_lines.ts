@@ -18,27 +18,27 @@ interface PieceState {
 /** Removes the extra timestamps from long lines. Docker splits such a line into pieces and timestamps each piece. */
 export async function* withOneTimestampPerLine(chunks: AsyncIterable<LogChunk>): AsyncGenerator<LogChunk> {
   const newPiece = (isContinuation: boolean): PieceState => ({ stampLeft: stampBytes, isContinuation, length: 0 });
-  const lines = { stdout: newPiece(false), stderr: newPiece(false) };
+  const pieceByStream = { stdout: newPiece(false), stderr: newPiece(false) };
   for await (const { stream, bytes } of chunks) {
-    let line = lines[stream];
+    let piece = pieceByStream[stream];
     let from = 0;
     for (let at = 0; at < bytes.length; ) {
-      if (line.stampLeft > 0) {
-        const taken = Math.min(line.stampLeft, bytes.length - at);
-        line.stampLeft -= taken;
-        at += taken;
-        if (line.isContinuation) from = at;
+      if (piece.stampLeft > 0) {
+        const stampBytesRead = Math.min(piece.stampLeft, bytes.length - at);
+        piece.stampLeft -= stampBytesRead;
+        at += stampBytesRead;
+        if (piece.isContinuation) from = at;
         continue;
       }
-      const end = bytes.indexOf(newline, at);
-      const stop = Math.min(end < 0 ? bytes.length : end + 1, at + pieceBytes - line.length);
-      line.length += stop - at;
-      at = stop;
-      const isComplete = bytes[at - 1] === newline;
-      if (!isComplete && line.length < pieceBytes) continue;
-      line = newPiece(!isComplete);
-      lines[stream] = line;
-      if (isComplete) continue;
+      const newlineIndex = bytes.indexOf(newline, at);
+      const pieceEnd = Math.min(newlineIndex < 0 ? bytes.length : newlineIndex + 1, at + pieceBytes - piece.length);
+      piece.length += pieceEnd - at;
+      at = pieceEnd;
+      const isLineComplete = bytes[at - 1] === newline;
+      if (!isLineComplete && piece.length < pieceBytes) continue;
+      piece = newPiece(!isLineComplete);
+      pieceByStream[stream] = piece;
+      if (isLineComplete) continue;
       yield { stream, bytes: bytes.subarray(from, at) };
       from = at;
     }

@@ -39,10 +39,10 @@ const hostConfigWithout = (missingCapabilities: readonly string[]) => {
 test("a privileged container gets all available capabilities, even if the host lacks some", () => {
   expect(hostConfigWithout([])).toMatchObject({ Privileged: true, CgroupnsMode: "host" });
   expect(hostConfigWithout(["SYS_RESOURCE"])).toMatchObject({ CgroupnsMode: "host" });
-  const lacking = hostConfigWithout(["SYS_RESOURCE"]);
-  expect(lacking).toMatchObject({ CapAdd: ["ALL"], CapDrop: ["SYS_RESOURCE"], DeviceCgroupRules: ["a *:* rwm"] });
-  expect(lacking).toMatchObject({ Devices: [{ PathOnHost: "/dev/fuse", PathInContainer: "/dev/fuse" }] });
-  expect(lacking).not.toHaveProperty("Privileged");
+  const hostConfig = hostConfigWithout(["SYS_RESOURCE"]);
+  expect(hostConfig).toMatchObject({ CapAdd: ["ALL"], CapDrop: ["SYS_RESOURCE"], DeviceCgroupRules: ["a *:* rwm"] });
+  expect(hostConfig).toMatchObject({ Devices: [{ PathOnHost: "/dev/fuse", PathInContainer: "/dev/fuse" }] });
+  expect(hostConfig).not.toHaveProperty("Privileged");
 });
 
 test("missing capabilities are parsed from /proc/PID/status", () => {
@@ -69,12 +69,12 @@ test("a read-only mount is recursive only on request, whatever Docker's default 
 test('recursive read-only mounts require the runtime\'s "rro" option and Linux 5.12', () => {
   const runc = { status: { "org.opencontainers.runtime-spec.features": '{"mountOptions":["ro","rro"]}' } };
   const Runtimes = { runc, runsc: {}, "io.containerd.runc.v2": runc };
-  const supported = (KernelVersion: string) =>
+  const supportByHandler = (KernelVersion: string) =>
     runtimeHandlers(Info.parse({ ServerVersion: "26", OperatingSystem: "", KernelVersion, Runtimes })).map(
       ({ name, recursiveReadOnly }) => `${name}=${recursiveReadOnly}`,
     );
-  expect(supported("6.1.0-13-amd64")).toEqual(["=true", "runc=true", "runsc=false"]);
-  expect(supported("5.10.0")).toEqual(["=false", "runc=false", "runsc=false"]);
+  expect(supportByHandler("6.1.0-13-amd64")).toEqual(["=true", "runc=true", "runsc=false"]);
+  expect(supportByHandler("5.10.0")).toEqual(["=false", "runc=false", "runsc=false"]);
 });
 
 test("a registry's rate limit is a temporary failure", () => {

@@ -156,7 +156,10 @@ function securityOptions(security: ContainerSecurity, seccomp: string | undefine
  * Returns the HostConfig fields for a privileged container. If the host lacks a capability, as in some containers and
  * VMs, `Privileged: true` would make the start fail, so the available privileges are granted individually.
  */
-function privileges(limits: DockerLimits, { devices = [], security }: ContainerConfig): Record<string, unknown> {
+function privilegedHostConfig(
+  limits: DockerLimits,
+  { devices = [], security }: ContainerConfig,
+): Record<string, unknown> {
   if (limits.missingCapabilities.length === 0) return { Privileged: true };
   return {
     CapAdd: ["ALL"],
@@ -252,7 +255,7 @@ export function containerBody(
       SecurityOpt: securityOptions(security, seccomp),
       // Privileged containers use the host's cgroup namespace, as with containerd, because node agents need it.
       // Docker's default on cgroup v2 is a private namespace.
-      ...(security.privileged ? { CgroupnsMode: "host", ...privileges(limits, config) } : {}),
+      ...(security.privileged ? { CgroupnsMode: "host", ...privilegedHostConfig(limits, config) } : {}),
     },
   };
 }

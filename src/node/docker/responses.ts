@@ -35,8 +35,8 @@ export const Info = z.object({
   DefaultRuntime: z.string().default("runc"),
   Runtimes: z.record(z.string(), z.object({ status: z.record(z.string(), z.string()).nullish() })).nullish(),
 });
-export const Created = z.object({ Id: z.string() });
-const Summary = z.object({
+export const CreateResponse = z.object({ Id: z.string() });
+const ContainerSummary = z.object({
   Id: z.string(),
   State: z.string(),
   Image: z.string().default(""),
@@ -45,9 +45,9 @@ const Summary = z.object({
   Created: z.number().default(0),
   Labels: stringMap,
 });
-export type Summary = z.infer<typeof Summary>;
-export const Summaries = z.array(Summary);
-export const Inspected = z.object({
+export type ContainerSummary = z.infer<typeof ContainerSummary>;
+export const ContainerSummaries = z.array(ContainerSummary);
+export const InspectedContainer = z.object({
   Id: z.string(),
   Created: z.string(),
   Image: z.string(),
@@ -67,13 +67,20 @@ export const Inspected = z.object({
     CgroupParent: z.string().default(""),
   }),
 });
-export type Inspected = z.infer<typeof Inspected>;
+export type InspectedContainer = z.infer<typeof InspectedContainer>;
 
 /**
  * Builds an inspection result from the list entry of a container in the created state. Only the error message of a
  * failed start is missing.
  */
-export function inspectedFrom({ Id, State, Image, ImageID, Created: seconds, Labels }: Summary): Inspected {
+export function inspectionFromSummary({
+  Id,
+  State,
+  Image,
+  ImageID,
+  Created: seconds,
+  Labels,
+}: ContainerSummary): InspectedContainer {
   const zeroTime = "0001-01-01T00:00:00Z";
   return {
     Id,
@@ -140,17 +147,17 @@ function stateOf(status: string): "created" | "running" | "exited" {
   return status === "running" || status === "paused" || status === "restarting" ? "running" : "exited";
 }
 
-const podOf = (from: Readonly<Record<string, string>>) => ({
-  namespace: from[labels.podNamespace] ?? "",
-  name: from[labels.podName] ?? "",
-  uid: from[labels.podUid] ?? "",
+const podOf = (containerLabels: Readonly<Record<string, string>>) => ({
+  namespace: containerLabels[labels.podNamespace] ?? "",
+  name: containerLabels[labels.podName] ?? "",
+  uid: containerLabels[labels.podUid] ?? "",
 });
 
-export function isSandbox(inspected: Inspected): boolean {
+export function isSandbox(inspected: InspectedContainer): boolean {
   return inspected.Config.Labels[labels.containerName] === sandboxName;
 }
 
-export function observedSandbox(inspected: Inspected): ObservedSandbox {
+export function observedSandbox(inspected: InspectedContainer): ObservedSandbox {
   const containerLabels = inspected.Config.Labels;
   const address = containerLabels[labels.podAddress];
   return {
@@ -165,7 +172,7 @@ export function observedSandbox(inspected: Inspected): ObservedSandbox {
   };
 }
 
-export function observedContainer(inspected: Inspected): ObservedContainer {
+export function observedContainer(inspected: InspectedContainer): ObservedContainer {
   const { State: state } = inspected;
   const containerLabels = inspected.Config.Labels;
   const createdAtMs = Date.parse(inspected.Created);

@@ -1,14 +1,14 @@
 /** Handles SELinux options when Docker runs without SELinux. Pure. */
 
 /** The SELinux types that disable confinement. */
-const unconfined = new Set(["type:spc_t", "type:unconfined_t"]);
+const unconfinedTypes = new Set(["type:spc_t", "type:unconfined_t"]);
 
 /**
  * Whether a label (such as "level:s0:c1,c2") requests confinement, which Docker without SELinux would silently ignore.
  * Node agents and storage drivers often set a label only to disable confinement, and that works on every host.
  */
-export function confines(label: readonly string[]): boolean {
-  if (label.some((part) => unconfined.has(part))) return false;
+export function requestsConfinement(label: readonly string[]): boolean {
+  if (label.some((part) => unconfinedTypes.has(part))) return false;
   return label.some((part) => part !== "level:s0");
 }
 

@@ -45,8 +45,8 @@ test("low memory evicts one pod and sets MemoryPressure for five minutes", async
     "The node was low on resource: memory. Threshold quantity: 100Mi, available: 50Mi. " +
       "Container main was using 500Mi, request is 10Mi, has larger consumption of memory. ",
   );
-  const disrupted = status?.conditions?.find(({ type }) => type === "DisruptionTarget");
-  expect(disrupted).toMatchObject({ status: "True", reason: "TerminationByKubelet" });
+  const disruptionCondition = status?.conditions?.find(({ type }) => type === "DisruptionTarget");
+  expect(disruptionCondition).toMatchObject({ status: "True", reason: "TerminationByKubelet" });
   expect(node.events("greedy").some((event) => event.startsWith("Warning Evicted: The node was low"))).toBe(true);
   await node.until(() => nodeCondition("MemoryPressure")?.status === "True", "the condition");
   expect(nodeCondition("MemoryPressure")?.reason).toBe("KubeletHasInsufficientMemory");
@@ -78,8 +78,8 @@ test("disk pressure first removes exited containers and unused pulled images", a
   expect(tags()).toContain("tool:1");
   // The disk is full for as long as the image exists.
   const stats = node.diskStats.stats;
-  const full = { ...stats, availableBytes: stats.sizeBytes / 100 };
-  node.diskStats.fileSystem = async () => (tags().includes("tool:1") ? full : stats);
+  const fullDiskStats = { ...stats, availableBytes: stats.sizeBytes / 100 };
+  node.diskStats.fileSystem = async () => (tags().includes("tool:1") ? fullDiskStats : stats);
   await node.until(() => !tags().includes("tool:1"), "the image's removal");
   expect(node.containers().some((container) => container.endsWith("exited"))).toBe(false);
   await node.clock.advance(60_000);
@@ -146,12 +146,12 @@ test("a pod gets a warning event if its storage usage cannot be measured", async
 test("the image file system is monitored for disk pressure, with a warning if it cannot be measured", async () => {
   await startNode(["web"]);
   const { stats } = node.diskStats;
-  let images: typeof stats | undefined;
+  let imageFsStats: typeof stats | undefined;
   node.diskStats.fileSystem = async (path?: string) =>
-    (path === "/var/lib/containerd" ? images : stats) as typeof stats;
+    (path === "/var/lib/containerd" ? imageFsStats : stats) as typeof stats;
   const nodeName = node.node()?.metadata.name ?? "";
   await node.until(() => node.events(nodeName).some((event) => event.includes("InvalidDiskCapacity")), "the warning");
-  images = { ...stats, availableBytes: 0 };
+  imageFsStats = { ...stats, availableBytes: 0 };
   await node.until(() => nodeCondition("DiskPressure")?.status === "True", "the condition");
 });
 

@@ -16,14 +16,14 @@ import type { DiskStats, FileSystemStats } from "../metrics/disk_stats.ts";
 import { hostProcesses, hostWorkingSetBytes } from "../metrics/host_stats.ts";
 import type { KernelFiles } from "../metrics/kernel_files.ts";
 import type { KubeletMeters } from "../metrics/kubelet_meters.ts";
-import type { PodDisk, PodDisks } from "../metrics/pod_disk_usage.ts";
+import type { PodDiskUsage, PodDiskUsageMeter } from "../metrics/pod_disk_usage.ts";
 import type { RuntimeCache } from "../pod/runtime_cache.ts";
 import type { PodFailure } from "../pod/status.ts";
 import type { ImageGc } from "./image_gc.ts";
 import { assess, noPressure, type PressureCondition, type PressureState, resourceOf } from "./pressure.ts";
 import { type Candidate, evictionMessage, isCritical, rankForEviction } from "./ranking.ts";
 import type { EvictionSettings } from "./settings.ts";
-import { hasStorageLimit, storageExcess } from "./storage_limits.ts";
+import { hasStorageLimit, storageLimitViolation } from "./storage_limits.ts";
 import { amountOf, type Observations, type Threshold } from "./thresholds.ts";
 
 export interface EvictionOptions {
@@ -37,7 +37,7 @@ export interface EvictionOptions {
   readonly files: KernelFiles;
   readonly cgroups: Cgroups;
   readonly disks: DiskStats;
-  readonly podDisks: PodDisks;
+  readonly podDisks: PodDiskUsageMeter;
   readonly observed: RuntimeCache;
   readonly runtime: Pick<ContainerRuntime, "removeContainer" | "imageDirectory">;
   readonly images: ImageGc;
@@ -133,26 +133,30 @@ export class Eviction {
     // Memory is short if either the host or the pods' cgroup is nearly full.
     const hostBytes = hostWorkingSetBytes(files);
     const podsBytes = reservedBytes > 0 ? cgroups.podsWorkingSetBytes() : undefined;
-    const used = podsBytes === undefined ? hostBytes : Math.max(hostBytes ?? 0, podsBytes + reservedBytes);
+    const usedMemoryBytes = podsBytes === undefined ? hostBytes : Math.max(hostBytes ?? 0, podsBytes + reservedBytes);
     const processes = hostProcesses(files);
-    const [node, images] = await Promise.all([disks.fileSystem(dataDir), this.#imageFileSystem()]);
-    if (node === undefined) this.#reportUnmeasured("the file system of the data directory", `cannot read ${dataDir}`);
+    const [nodeFs, imageFs] = await Promise.all([disks.fileSystem(dataDir), this.#imageFileSystem()]);
+    if (nodeFs === undefined) this.#reportUnmeasured("the file system of the data directory", `cannot read ${dataDir}`);
     return {
-      ...(used === undefined
+      ...(usedMemoryBytes === undefined
         ? {}
-        : { "memory.available": { available: hostInfo.memoryBytes - used, capacity: hostInfo.memoryBytes } }),
+        : {
+            "memory.available": { available: hostInfo.memoryBytes - usedMemoryBytes, capacity: hostInfo.memoryBytes },
+          }),
       ...(Number.isFinite(processes.max)
         ? { "pid.available": { available: processes.max - processes.current, capacity: processes.max } }
         : {}),
-      ...(node && {
-        "nodefs.available": { available: node.availableBytes, capacity: node.sizeBytes },
+      ...(nodeFs && {
+        "nodefs.available": { available: nodeFs.availableBytes, capacity: nodeFs.sizeBytes },
         // File systems that allocate inodes dynamically report a total of 0.
-        ...(node.inodes > 0 ? { "nodefs.inodesFree": { available: node.freeInodes, capacity: node.inodes } } : {}),
+        ...(nodeFs.inodes > 0
+          ? { "nodefs.inodesFree": { available: nodeFs.freeInodes, capacity: nodeFs.inodes } }
+          : {}),
       }),
-      ...(images && {
-        "imagefs.available": { available: images.availableBytes, capacity: images.sizeBytes },
-        ...(images.inodes > 0
-          ? { "imagefs.inodesFree": { available: images.freeInodes, capacity: images.inodes } }
+      ...(imageFs && {
+        "imagefs.available": { available: imageFs.availableBytes, capacity: imageFs.sizeBytes },
+        ...(imageFs.inodes > 0
+          ? { "imagefs.inodesFree": { available: imageFs.freeInodes, capacity: imageFs.inodes } }
           : {}),
       }),
     };
@@ -177,7 +181,7 @@ export class Eviction {
 
   #reportUnmeasured(target: string, failureReason: string): void {
     const message = `Cannot measure ${target}, so the node does not notice if it fills up: ${failureReason}`;
-    this.#warn(this.#node, "InvalidDiskCapacity", message);
+    this.#warn(this.#nodeSubject, "InvalidDiskCapacity", message);
   }
 
   /**
@@ -206,20 +210,20 @@ export class Eviction {
   /** Updates the pressure conditions and reclaims resources. Returns the UIDs of the evicted pods. */
   async #sync(observations: Observations): Promise<string[]> {
     const { settings, clock, changed } = this.#options;
-    const evaluate = (observed: Observations) =>
-      assess(settings.thresholds, observed, this.#state, clock.monotonicMs(), settings.transitionMs);
+    const evaluate = (measured: Observations) =>
+      assess(settings.thresholds, measured, this.#state, clock.monotonicMs(), settings.transitionMs);
     const { state, conditions, starved } = evaluate(observations);
     this.#state = state;
     const before = this.#conditions;
     this.#conditions = conditions;
     if (before.join() !== conditions.join()) changed();
 
-    const overLimits = await this.#evictOverStorageLimits();
-    if (overLimits.length > 0 || starved === undefined) return overLimits;
+    const evictedUids = await this.#evictOverStorageLimits();
+    if (evictedUids.length > 0 || starved === undefined) return evictedUids;
     const { threshold } = starved;
     const resource = resourceOf(threshold.signal);
     const { events, log } = this.#options;
-    events.report(this.#node, "Warning", "EvictionThresholdMet", `Attempting to reclaim ${resource}`);
+    events.report(this.#nodeSubject, "Warning", "EvictionThresholdMet", `Attempting to reclaim ${resource}`);
     if (resource === "ephemeral-storage" || resource === "inodes") {
       await this.#removeTerminatedContainers();
       await this.#options.images.removeUnused();
@@ -255,16 +259,16 @@ export class Eviction {
 
   async #evictOverStorageLimits(): Promise<string[]> {
     const { podDisks } = this.#options;
-    const limited = this.#runningPods().filter((pod) => hasStorageLimit(pod) && !isCritical(pod));
-    if (limited.length === 0) return [];
+    const podsWithLimits = this.#runningPods().filter((pod) => hasStorageLimit(pod) && !isCritical(pod));
+    if (podsWithLimits.length === 0) return [];
     const usage = await podDisks.usage(maxDiskUsageAgeMs);
-    return limited.flatMap((pod) => {
+    return podsWithLimits.flatMap((pod) => {
       const disk = usage.get(pod.metadata.uid);
       if (disk !== undefined && disk.problems.length > 0) {
         const message = `The ephemeral storage limit may be exceeded: cannot measure ${disk.problems.join(", ")}`;
         this.#warn(pod, "DiskUsageUnknown", message);
       }
-      const excess = disk && storageExcess(pod, disk);
+      const excess = disk && storageLimitViolation(pod, disk);
       if (excess === undefined) return [];
       this.#evict(pod, excess.signal, { message: excess.message, graceSeconds: immediateGraceSeconds });
       return [pod.metadata.uid];
@@ -295,12 +299,14 @@ export class Eviction {
     return this.#runningPods().map((pod) => {
       const { uid } = pod.metadata;
       const containers = observed.of(uid).containers.filter(({ state }) => state === "running");
-      const used = containers.map(({ id, name }) => [name, cgroups.cpuAndMemory(id)?.workingSetBytes ?? 0] as const);
+      const memoryByContainer = containers.map(
+        ({ id, name }) => [name, cgroups.cpuAndMemory(id)?.workingSetBytes ?? 0] as const,
+      );
       const disk = usage.get(uid);
-      const processes = containers.map(({ id }) => Number(cgroups.readOf(id, "pids", "pids.current")) || 0);
+      const processes = containers.map(({ id }) => Number(cgroups.readContainerFile(id, "pids", "pids.current")) || 0);
       return {
         pod,
-        memory: new Map(used),
+        memory: new Map(memoryByContainer),
         disk: containerDiskUsage(disk),
         volumeBytes: [...(disk?.volumes.values() ?? [])].reduce((sum, bytes) => sum + bytes, 0),
         processes: processes.reduce((sum, count) => sum + count, 0),
@@ -324,7 +330,7 @@ export class Eviction {
         if (freed < wanted) {
           const shortfall = `Attempted to free ${wanted} bytes, but only found ${freed} bytes eligible to free.`;
           const text = `Failed to garbage collect required amount of images. ${shortfall}`;
-          events.report(this.#node, "Warning", "FreeDiskSpaceFailed", text);
+          events.report(this.#nodeSubject, "Warning", "FreeDiskSpaceFailed", text);
         }
       } catch (error) {
         log.debug("image garbage collection failed", { error: describeError(error) });
@@ -334,13 +340,13 @@ export class Eviction {
   }
 
   /** The Node as an event subject. Like the Kubernetes kubelet, this uses the node's name as its UID. */
-  get #node(): EventSubject {
+  get #nodeSubject(): EventSubject {
     const { nodeName } = this.#options;
     return { apiVersion: "v1", kind: "Node", metadata: { name: nodeName, uid: nodeName } };
   }
 }
 
-function containerDiskUsage(disk: PodDisk | undefined): Map<string, number> {
+function containerDiskUsage(disk: PodDiskUsage | undefined): Map<string, number> {
   const all = new Map(disk?.layers);
   for (const [name, bytes] of disk?.logs ?? []) all.set(name, (all.get(name) ?? 0) + bytes);
   return all;

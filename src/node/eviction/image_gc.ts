@@ -31,16 +31,16 @@ export interface KnownImage {
 export function imagesToRemove(
   unused: readonly KnownImage[],
   { minAgeMs, maxAgeMs }: Pick<ImageSettings, "minAgeMs" | "maxAgeMs">,
-  freeBytes: number,
+  targetBytes: number,
   nowMs: number,
 ): KnownImage[] {
-  let wanted = freeBytes;
+  let remainingBytes = targetBytes;
   return unused
     .toSorted((a, b) => a.usedAtMs - b.usedAtMs || a.seenAtMs - b.seenAtMs)
     .filter((image) => {
       const isOld = maxAgeMs > 0 && nowMs - image.usedAtMs > maxAgeMs;
-      if (!isOld && (wanted <= 0 || nowMs - image.seenAtMs < minAgeMs)) return false;
-      wanted -= image.sizeBytes;
+      if (!isOld && (remainingBytes <= 0 || nowMs - image.seenAtMs < minAgeMs)) return false;
+      remainingBytes -= image.sizeBytes;
       return true;
     });
 }
@@ -97,10 +97,10 @@ export class ImageGc {
     const keptIds = new Set<string>();
     for (const image of await runtime.listImages()) {
       // Docker knows no digest for an image that was copied from another node. Only Wherry's record of pulls has it.
-      const pulledAs = await Promise.all(
+      const recordedDigests = await Promise.all(
         image.tags.map(async (tag) => (await origins.policy(image, tag)).digest ?? tag),
       );
-      const names = [...image.tags, ...(image.digests ?? []), ...pulledAs];
+      const names = [...image.tags, ...(image.digests ?? []), ...recordedDigests];
       if (kept.has(image.id) || names.some((name) => kept.has(normalizedName(name)))) keptIds.add(image.id);
     }
     return images.filter(({ id }) => !keptIds.has(id));
@@ -112,8 +112,8 @@ export class ImageGc {
     const [images, { containers }] = await Promise.all([runtime.listImages(), runtime.list()]);
     const used = new Set(containers.flatMap(({ image, imageId }) => [image, imageId]));
     const isUsed = ({ id, tags }: ObservedImage) => used.has(id) || tags.some((tag) => used.has(tag));
-    const present = new Set(images.map(({ id }) => id));
-    for (const id of [...this.#timesById.keys()].filter((id) => !present.has(id))) {
+    const presentIds = new Set(images.map(({ id }) => id));
+    for (const id of [...this.#timesById.keys()].filter((id) => !presentIds.has(id))) {
       this.#timesById.delete(id);
       // Ignore a failed write, because this also runs while the disk is full.
       await origins.forget(id).catch(() => {});

@@ -3,7 +3,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { assess, noPressure } from "./pressure.ts";
 import { type Candidate, evictionMessage, rankForEviction } from "./ranking.ts";
-import { storageExcess } from "./storage_limits.ts";
+import { storageLimitViolation } from "./storage_limits.ts";
 import { type Observations, parseThresholds } from "./thresholds.ts";
 
 const mebibyte = 2 ** 20;
@@ -41,8 +41,8 @@ describe("node pressure", () => {
 
   test("memory pressure is handled before disk pressure", () => {
     const thresholds = parseThresholds({ ...emptyFlags, hard: "nodefs.available<10%,memory.available<100Mi" });
-    const both = { ...memory(1), "nodefs.available": { available: 0, capacity: 100 } };
-    const { conditions, starved } = assess(thresholds, both, noPressure, 0, 0);
+    const lowMemoryAndDisk = { ...memory(1), "nodefs.available": { available: 0, capacity: 100 } };
+    const { conditions, starved } = assess(thresholds, lowMemoryAndDisk, noPressure, 0, 0);
     expect(conditions.toSorted()).toEqual(["DiskPressure", "MemoryPressure"]);
     expect(starved?.threshold.signal).toBe("memory.available");
   });
@@ -114,8 +114,8 @@ test("storage limits are checked in the order volume, pod, container", () => {
     ],
     volumes: [{ name: "cache", emptyDir: { sizeLimit: "5Mi" } }],
   };
-  const excess = (layer: number, volume: number) =>
-    storageExcess(
+  const evictionMessageFor = (layer: number, volume: number) =>
+    storageLimitViolation(
       { ...pod, spec },
       {
         problems: [],
@@ -124,8 +124,10 @@ test("storage limits are checked in the order volume, pod, container", () => {
         volumes: new Map([["cache", volume * mebibyte]]),
       },
     )?.message;
-  expect(excess(30, 6)).toBe('Usage of EmptyDir volume "cache" exceeds the limit "5Mi". ');
-  expect(excess(17, 4)).toBe("Pod ephemeral local storage usage exceeds the total limit of containers 20Mi. ");
-  expect(excess(15, 4)).toBe('Container main exceeded its local ephemeral storage limit "10Mi". ');
-  expect(excess(10, 5)).toBeUndefined();
+  expect(evictionMessageFor(30, 6)).toBe('Usage of EmptyDir volume "cache" exceeds the limit "5Mi". ');
+  expect(evictionMessageFor(17, 4)).toBe(
+    "Pod ephemeral local storage usage exceeds the total limit of containers 20Mi. ",
+  );
+  expect(evictionMessageFor(15, 4)).toBe('Container main exceeded its local ephemeral storage limit "10Mi". ');
+  expect(evictionMessageFor(10, 5)).toBeUndefined();
 });

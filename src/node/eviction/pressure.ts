@@ -58,22 +58,22 @@ export function assess(
   nowMs: number,
   transitionMs: number,
 ): Assessment {
-  const met = thresholds.filter((threshold) => {
+  const metThresholds = thresholds.filter((threshold) => {
     const observation = observations[threshold.signal];
     return observation !== undefined && isMet(threshold, observation, previous.due.has(threshold));
   });
-  const since = new Map(met.map((threshold) => [threshold, previous.since.get(threshold) ?? nowMs]));
-  const due = met.filter((threshold) => nowMs - (since.get(threshold) ?? nowMs) >= threshold.graceMs);
+  const since = new Map(metThresholds.map((threshold) => [threshold, previous.since.get(threshold) ?? nowMs]));
+  const due = metThresholds.filter((threshold) => nowMs - (since.get(threshold) ?? nowMs) >= threshold.graceMs);
   const lastTrueMs = new Map(previous.seen);
-  for (const { signal } of met) lastTrueMs.set(conditionOf(signal), nowMs);
+  for (const { signal } of metThresholds) lastTrueMs.set(conditionOf(signal), nowMs);
   for (const [condition, seenMs] of lastTrueMs) if (nowMs - seenMs > transitionMs) lastTrueMs.delete(condition);
   // Memory comes first, because reclaiming anything else needs memory.
-  const [first] = [...due].sort((a, b) => rankOf(a) - rankOf(b));
-  const observation = first && observations[first.signal];
+  const [mostUrgent] = [...due].sort((a, b) => rankOf(a) - rankOf(b));
+  const observation = mostUrgent && observations[mostUrgent.signal];
   return {
     state: { since, due: new Set(due), seen: lastTrueMs },
     conditions: [...lastTrueMs.keys()],
-    starved: first && observation && { threshold: first, observation },
+    starved: mostUrgent && observation && { threshold: mostUrgent, observation },
   };
 }
 

@@ -29,7 +29,7 @@ export function isCritical({ metadata, spec }: Observed<Pod>): boolean {
 
 const sum = (stats: ReadonlyMap<string, number>) => [...stats.values()].reduce((total, one) => total + one, 0);
 
-function excessOf(candidate: Candidate, resource: StarvedResource): number {
+function usageAboveRequest(candidate: Candidate, resource: StarvedResource): number {
   if (resource === "pids") return candidate.processes;
   const [used, name] =
     resource === "memory"
@@ -47,10 +47,10 @@ export function rankForEviction(candidates: readonly Candidate[], resource: Star
   const priorityOf = ({ pod }: Candidate) => pod.spec.priority ?? 0;
   return candidates
     .filter(({ pod }) => !isCritical(pod))
-    .map((candidate) => ({ candidate, excess: excessOf(candidate, resource) }))
+    .map((candidate) => ({ candidate, excess: usageAboveRequest(candidate, resource) }))
     .sort((a, b) => {
-      const exceeds = resource === "pids" ? 0 : Number(b.excess > 0) - Number(a.excess > 0);
-      return exceeds || priorityOf(a.candidate) - priorityOf(b.candidate) || b.excess - a.excess;
+      const exceedsRequestOrder = resource === "pids" ? 0 : Number(b.excess > 0) - Number(a.excess > 0);
+      return exceedsRequestOrder || priorityOf(a.candidate) - priorityOf(b.candidate) || b.excess - a.excess;
     })
     .map(({ candidate }) => candidate);
 }

@@ -4,9 +4,9 @@ import { podResourcesWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { formatQuantity, integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
-import type { PodDisk } from "../metrics/pod_disk_usage.ts";
+import type { PodDiskUsage } from "../metrics/pod_disk_usage.ts";
 
-export interface Excess {
+export interface LimitViolation {
   /** The `eviction_signal` label in metrics. */
   readonly signal: "emptydirfs.limit" | "ephemeralpodfs.limit" | "ephemeralcontainerfs.limit";
   readonly message: string;
@@ -17,11 +17,15 @@ const sum = (...stats: readonly ReadonlyMap<string, number>[]) =>
 
 /** Whether the pod has a storage limit, so that its disk usage must be measured. */
 export function hasStorageLimit({ spec }: Observed<Pod>): boolean {
-  const limited = (spec.volumes ?? []).some(({ emptyDir }) => emptyDir?.sizeLimit && emptyDir.medium !== "Memory");
-  return limited || spec.containers.some(({ resources }) => resources?.limits?.["ephemeral-storage"] !== undefined);
+  const hasEmptyDirLimit = (spec.volumes ?? []).some(
+    ({ emptyDir }) => emptyDir?.sizeLimit && emptyDir.medium !== "Memory",
+  );
+  return (
+    hasEmptyDirLimit || spec.containers.some(({ resources }) => resources?.limits?.["ephemeral-storage"] !== undefined)
+  );
 }
 
-export function storageExcess({ spec }: Observed<Pod>, disk: PodDisk): Excess | undefined {
+export function storageLimitViolation({ spec }: Observed<Pod>, disk: PodDiskUsage): LimitViolation | undefined {
   for (const { name, emptyDir } of spec.volumes ?? []) {
     const limit = emptyDir?.sizeLimit ? parseQuantity(emptyDir.sizeLimit) : undefined;
     if (limit === undefined || limit.nanos <= 0n || (disk.volumes.get(name) ?? 0) <= integerValue(limit)) continue;

@@ -50,11 +50,11 @@ export interface ThresholdFlags {
 
 /** Throws an Error with the Kubernetes kubelet's message if a flag is invalid. */
 export function parseThresholds(flags: ThresholdFlags): Threshold[] {
-  const graces = pairsOf(flags.softGracePeriod, "=");
-  const reclaims = pairsOf(flags.minimumReclaim, "=");
+  const gracePeriods = pairsOf(flags.softGracePeriod, "=");
+  const minimumReclaims = pairsOf(flags.minimumReclaim, "=");
   const read = (text: string, graceOf: (signal: Signal) => number) =>
     [...pairsOf(text, "<")].map(([signal, value]): Threshold => {
-      const reclaim = reclaims.get(signal);
+      const reclaim = minimumReclaims.get(signal);
       return {
         signal,
         minAvailable: parseAmount(`eviction threshold ${signal}`, value),
@@ -63,7 +63,7 @@ export function parseThresholds(flags: ThresholdFlags): Threshold[] {
       };
     });
   const graceOf = (signal: Signal) => {
-    const text = graces.get(signal);
+    const text = gracePeriods.get(signal);
     if (text === undefined) throw new Error(`grace period must be specified for the soft eviction threshold ${signal}`);
     const graceMs = durationMs(text);
     if (graceMs === undefined || graceMs < 0)

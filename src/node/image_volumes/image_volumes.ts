@@ -56,7 +56,7 @@ const retryMs = 5000;
  * How long a pod waits before retrying after its PersistentVolumeClaim was rejected. Retries are spaced out because
  * each attempt writes a PersistentVolume.
  */
-const rejectionMs = 15_000;
+const rejectionRetryMs = 15_000;
 /** Slots that were released within this interval of each other are treated as equally recent. */
 const releasedTogetherMs = 5000;
 
@@ -74,14 +74,14 @@ export class ImageVolumes {
    * The IDs of the containers found at startup. Their volumes may be anonymous, so these containers must be removed
    * without their volumes.
    */
-  readonly #adopted = new Set<string>();
+  readonly #adoptedContainerIds = new Set<string>();
   /** One lock per service, so that two replicas never choose the same volumes. */
   readonly #locks = new Map<string, Promise<unknown>>();
   /** The UIDs of the pods that have a slot. */
   readonly #podsWithSlot = new Set<string>();
   /** Recent claim rejections, by pod UID. */
   readonly #rejections = new Map<string, { readonly error: RuntimeError; readonly untilMs: number }>();
-  readonly #firstPass = Promise.withResolvers<void>();
+  readonly #firstAdoptionAttempt = Promise.withResolvers<void>();
   #isScanned = false;
 
   constructor(options: ImageVolumesOptions) {
@@ -117,12 +117,12 @@ export class ImageVolumes {
         return runtime.createContainer(sandboxId, namedVolumes.length === 0 ? config : { ...config, namedVolumes });
       },
       removeContainer: async (id) => {
-        await this.#firstPass.promise;
+        await this.#firstAdoptionAttempt.promise;
         if (!this.#isScanned)
           throw new RuntimeError("Unavailable", "Cannot remove a container before its volumes are known");
-        if (this.#adopted.has(id)) await this.#options.docker.removeContainerOnly(id);
+        if (this.#adoptedContainerIds.has(id)) await this.#options.docker.removeContainerOnly(id);
         await runtime.removeContainer(id);
-        this.#adopted.delete(id);
+        this.#adoptedContainerIds.delete(id);
       },
     };
     return new Proxy(runtime, {
@@ -154,12 +154,12 @@ export class ImageVolumes {
           errors.push(error);
           pending.push(existing);
         });
-      this.#firstPass.resolve();
+      this.#firstAdoptionAttempt.resolve();
       if (errors.length === 0) return;
       log.warn("cannot record the image volumes of Compose services; retrying", { error: describeError(errors[0]) });
       await sleep(clock, retryMs, signal);
     }
-    this.#firstPass.resolve();
+    this.#firstAdoptionAttempt.resolve();
   }
 
   /**
@@ -178,7 +178,7 @@ export class ImageVolumes {
     }
     const mounted = found.flatMap(({ volumes }) => volumes.map(({ name }) => name));
     for (const name of new Set([...mounted, ...(await dockerVolumesOn(client, nodeName))]))
-      for (const { id } of await docker.usersOf(name)) this.#adopted.add(id);
+      for (const { id } of await docker.usersOf(name)) this.#adoptedContainerIds.add(id);
     return found;
   }
 
@@ -194,7 +194,7 @@ export class ImageVolumes {
     await ensureRecreateStrategy(client, service);
     for (const { name, containerPath } of volumes)
       if (!recorded.some(({ dockerVolume }) => dockerVolume === name)) {
-        const { volume, record } = await this.#record(pod, service, slot, containerPath, name);
+        const { volume, record } = await this.#createPersistentVolume(pod, service, slot, containerPath, name);
         // Do not fail if the claim is rejected, because the volume already holds data. The service's next pod will wait
         // until the claim exists.
         await ensureClaim(client, volume, record).catch((error: unknown) => {
@@ -220,7 +220,7 @@ export class ImageVolumes {
     const previous = (await docker.newestContainer(config.pod.uid, config.name))?.volumes ?? [];
     const inherited = previous.filter(({ containerPath }) => paths.includes(containerPath));
     if (inherited.length === paths.length) return inherited;
-    await this.#firstPass.promise;
+    await this.#firstAdoptionAttempt.promise;
     try {
       // A service that shares another service's network runs in that service's pod. Its volumes go in the same slot,
       // with the key "NAME:/PATH".
@@ -245,20 +245,20 @@ export class ImageVolumes {
     // Read the unavailable slots before the records, so that a volume that becomes available in between is not missed.
     const unavailable = await unavailableSlots(client, service);
     const records = (await recordsOf(client, service, nodeName)).filter(({ isLive }) => isLive);
-    const chosen = await this.#chooseSlot(records, uid);
-    const [blockedReason] = chosen === undefined ? unavailable.values() : [unavailable.get(chosen)];
+    const existingSlot = await this.#chooseSlot(records, uid);
+    const [blockedReason] = existingSlot === undefined ? unavailable.values() : [unavailable.get(existingSlot)];
     if (blockedReason !== undefined)
       throw new RuntimeError("Unknown", `waiting for the image's volume at ${blockedReason}`);
-    const slot = chosen ?? this.#newSlot();
-    const own = records.filter((record) => record.slot === slot);
+    const slot = existingSlot ?? this.#newSlot();
+    const slotRecords = records.filter((record) => record.slot === slot);
     await ensureRecreateStrategy(client, service);
-    for (const record of own) if (record.lastPod !== uid) await markUsed(client, record, uid, clock.now());
+    for (const record of slotRecords) if (record.lastPod !== uid) await markUsed(client, record, uid, clock.now());
     this.#podsWithSlot.add(uid);
     const volumes: MountedVolume[] = [];
     for (const path of paths) {
-      const record = own.find((each) => each.path === path);
+      const record = slotRecords.find((each) => each.path === path);
       if (record !== undefined) {
-        await this.#claim(pod, record.volume, record);
+        await this.#createClaim(pod, record.volume, record);
         if (!(await docker.exists(record.dockerVolume))) {
           const message = `the Docker volume ${record.dockerVolume} was removed outside Wherry, so ${path} starts empty`;
           this.#events.report(pod, "Warning", "ImageVolumeLost", message);
@@ -276,26 +276,26 @@ export class ImageVolumes {
    */
   async #chooseSlot(records: readonly RecordedVolume[], podUid: string): Promise<string | undefined> {
     const { pods, docker } = this.#options;
-    const own = records.find(({ lastPod }) => lastPod === podUid);
-    if (own !== undefined) return own.slot;
+    const podRecord = records.find(({ lastPod }) => lastPod === podUid);
+    if (podRecord !== undefined) return podRecord.slot;
     const isActive = ({ metadata, status }: Observed<Pod>) =>
       metadata.deletionTimestamp === undefined && status.phase !== "Succeeded" && status.phase !== "Failed";
-    const active = new Set(
+    const activePodUids = new Set(
       pods
         .list()
         .filter(isActive)
         .map(({ metadata }) => metadata.uid),
     );
-    const taken = new Set(records.flatMap(({ slot, lastPod = "" }) => (active.has(lastPod) ? slot : [])));
-    const unused = records.filter(({ slot }) => !taken.has(slot));
-    const lastUsedMs = Math.max(...unused.map((record) => record.lastUsedMs));
+    const takenSlots = new Set(records.flatMap(({ slot, lastPod = "" }) => (activePodUids.has(lastPod) ? slot : [])));
+    const freeRecords = records.filter(({ slot }) => !takenSlots.has(slot));
+    const lastUsedMs = Math.max(...freeRecords.map((record) => record.lastUsedMs));
     // If several replicas stopped together and fewer start again, prefer the oldest slot. Slot names sort by creation
     // time.
-    const [slot] = unused
+    const [slot] = freeRecords
       .flatMap((record) => (lastUsedMs - record.lastUsedMs <= releasedTogetherMs ? record.slot : []))
       .sort();
     if (slot === undefined) return undefined;
-    const volumes = unused.filter((record) => record.slot === slot);
+    const volumes = freeRecords.filter((record) => record.slot === slot);
     const users = await Promise.all(volumes.map(({ dockerVolume }) => docker.usersOf(dockerVolume)));
     if (!users.flat().some(({ state }) => state === "running" || state === "paused")) return slot;
     throw new RuntimeError("Unknown", "waiting for the previous pod to release the image's volumes");
@@ -307,7 +307,7 @@ export class ImageVolumes {
   }
 
   /** Records the Docker volume `existing`, or a new one, as a PersistentVolume. */
-  async #record(
+  async #createPersistentVolume(
     pod: Observed<Pod>,
     service: ComposeService,
     slot: string,
@@ -328,9 +328,9 @@ export class ImageVolumes {
    */
   async #create(pod: Observed<Pod>, service: ComposeService, slot: string, path: string): Promise<string> {
     const { client, docker } = this.#options;
-    const { volume, record } = await this.#record(pod, service, slot, path);
+    const { volume, record } = await this.#createPersistentVolume(pod, service, slot, path);
     try {
-      await this.#claim(pod, volume, record);
+      await this.#createClaim(pod, volume, record);
     } catch (error) {
       // Clean up only if the claim was definitely rejected. After any other error the claim may exist, and the next
       // attempt reuses this volume.
@@ -345,7 +345,7 @@ export class ImageVolumes {
   }
 
   /** Creates the volume's claim. Throws RuntimeError if admission denies it, for example because of a quota. */
-  async #claim(pod: Observed<Pod>, volume: Observed<PersistentVolume>, record: ImageVolume): Promise<void> {
+  async #createClaim(pod: Observed<Pod>, volume: Observed<PersistentVolume>, record: ImageVolume): Promise<void> {
     const { client, clock } = this.#options;
     try {
       await ensureClaim(client, volume, record);
@@ -355,7 +355,7 @@ export class ImageVolumes {
         "Unknown",
         `the image's VOLUME ${record.path} needs a claim, which was rejected: ${cause.message}. Have an administrator allow the claim, or mount a volume or a tmpfs at that path`,
       );
-      this.#rejections.set(pod.metadata.uid, { error, untilMs: clock.monotonicMs() + rejectionMs });
+      this.#rejections.set(pod.metadata.uid, { error, untilMs: clock.monotonicMs() + rejectionRetryMs });
       throw error;
     }
   }

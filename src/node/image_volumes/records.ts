@@ -121,7 +121,7 @@ export function createVolume(
     nowMs,
   }: { readonly id: string; readonly hostPath: string; readonly podUid: string; readonly nowMs?: number },
 ): Promise<Observed<PersistentVolume>> {
-  const onNode = { key: "kubernetes.io/hostname", operator: "In", values: [record.node] };
+  const nodeRequirement = { key: "kubernetes.io/hostname", operator: "In", values: [record.node] };
   return client.create(persistentVolumeKind, {
     metadata: {
       name: `compose-${id}`,
@@ -138,7 +138,7 @@ export function createVolume(
       capacity: nominalSize,
       claimRef: { namespace: record.namespace, name: claimNameOf(record, id) },
       local: { path: hostPath },
-      nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [onNode] }] } },
+      nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [nodeRequirement] }] } },
       persistentVolumeReclaimPolicy: "Delete",
     },
   });

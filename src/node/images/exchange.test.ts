@@ -10,7 +10,7 @@ import { ImagePuller } from "./puller.ts";
 
 const clock = new VirtualClock();
 const credentials: RegistryCredentials = { username: "me", password: "mine", serverAddress: "docker.io" };
-type Change = (offer: PeerOffer) => PeerOffer;
+type OfferModifier = (offer: PeerOffer) => PeerOffer;
 
 /**
  * Creates a simulated node with an image puller. It fetches images from `others`, and `change` can modify their offers.
@@ -18,7 +18,7 @@ type Change = (offer: PeerOffer) => PeerOffer;
 function createNode(
   name: string,
   others: readonly { offers(image: string): Promise<PeerOffer[]> }[] = [],
-  change?: Change,
+  change?: OfferModifier,
   architecture = "amd64",
 ) {
   const docker = new SimDocker({ clock, random: new SeededRandom(1) });
@@ -70,8 +70,8 @@ test("a locally built or public image is fetched from another node, once for all
   await first.has("open:1");
   first.restart();
   const second = createNode("n2", [first]);
-  const all = ["built:1", "built:1", "open:1"].map((image) => second.ensure(image));
-  for (const outcome of await clock.complete(Promise.all(all), 600_000)) expect(outcome).toHaveProperty("image");
+  const pulls = ["built:1", "built:1", "open:1"].map((image) => second.ensure(image));
+  for (const outcome of await clock.complete(Promise.all(pulls), 600_000)) expect(outcome).toHaveProperty("image");
   expect(first.served.sort()).toEqual(["built:1", "open:1"]);
   expect(second.events).toContainEqual(expect.stringMatching(/^Successfully pulled image "open:1" from the node n1 /));
   // Only an image that can be pulled again may be garbage-collected.
@@ -109,7 +109,7 @@ test("an image is fetched even if its ID differs between the nodes' image stores
   expect(await third.has("shop:1")).toBe(true);
 });
 
-const brokenOffers: Readonly<Record<string, Change>> = {
+const brokenOffers: Readonly<Record<string, OfferModifier>> = {
   "have different images with that name": (offer) => ({ ...offer, id: offer.node }),
   "failed: broken": (offer) => ({ ...offer, archive: () => Promise.reject(new Error("broken")) }),
   "failed: silent": (offer) => ({

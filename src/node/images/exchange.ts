@@ -60,8 +60,8 @@ export class ImageExchange {
 
   /** The archive of an image that `offer` returned. Undefined if the name no longer refers to `id`. */
   async archive(image: string, id: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array> | undefined> {
-    const offered = await this.offer(image);
-    return offered?.id === id ? this.#options.runtime.saveImage(offered.tag, signal) : undefined;
+    const currentOffer = await this.offer(image);
+    return currentOffer?.id === id ? this.#options.runtime.saveImage(currentOffer.tag, signal) : undefined;
   }
 
   /**
@@ -75,9 +75,13 @@ export class ImageExchange {
   ): Promise<FetchedImage | undefined> {
     const name = normalizedTag(image);
     if (name === undefined) return undefined;
-    for (let other = this.#inFlight.get(name); other !== undefined; other = this.#inFlight.get(name)) {
+    for (
+      let otherTransfer = this.#inFlight.get(name);
+      otherTransfer !== undefined;
+      otherTransfer = this.#inFlight.get(name)
+    ) {
       // If the other transfer fails, try again: it may have been aborted because its pod was deleted.
-      const fetched = await other;
+      const fetched = await otherTransfer;
       if (fetched !== undefined) return fetched;
     }
     const transfer = this.#fetchFromAny(image, name, signal, onFailure).finally(() => this.#inFlight.delete(name));
@@ -87,14 +91,14 @@ export class ImageExchange {
 
   async #fetchFromAny(image: string, name: string, signal: AbortSignal, onFailure: (reason: string) => void) {
     const { peers, architecture } = this.#options;
-    const all = await peers.offers(image);
-    const offers = all.filter((offer) => canRun(architecture, platformOf(offer)));
+    const allOffers = await peers.offers(image);
+    const offers = allOffers.filter((offer) => canRun(architecture, platformOf(offer)));
     // Warn about a wrong architecture only for a non-public image. A public image is usually in its registry for every
     // architecture.
-    const wrongArchitecture = offers.length === 0 ? all.find(({ isPublic }) => !isPublic) : undefined;
-    if (wrongArchitecture !== undefined)
+    const wrongArchitectureOffer = offers.length === 0 ? allOffers.find(({ isPublic }) => !isPublic) : undefined;
+    if (wrongArchitectureOffer !== undefined)
       onFailure(
-        `the node ${wrongArchitecture.node} has it only for ${platformOf(wrongArchitecture).architecture}, but this node is ${architecture}. Build it with --platform linux/${architecture}, or select nodes by the label kubernetes.io/arch`,
+        `the node ${wrongArchitectureOffer.node} has it only for ${platformOf(wrongArchitectureOffer).architecture}, but this node is ${architecture}. Build it with --platform linux/${architecture}, or select nodes by the label kubernetes.io/arch`,
       );
     if (offers.some((one) => offers.some((other) => !isSameImage(one, other)))) {
       onFailure(`the nodes ${offers.map(({ node }) => node).join(" and ")} have different images with that name`);
@@ -115,12 +119,12 @@ export class ImageExchange {
 
   async #fetchFrom(offer: PeerOffer, image: string, name: string, signal: AbortSignal): Promise<ObservedImage> {
     const { runtime, origins, clock } = this.#options;
-    const before = await runtime.listImages();
+    const imagesBefore = await runtime.listImages();
     const { isPublic, digest } = offer;
     // Record the origin first. Otherwise, after a crash during the load, the image would appear to be locally built.
     if (isPublic) await origins.record(name, offer, { isPublic, digest, isAdded: false });
-    const stop = new AbortController();
-    const abort = () => stop.abort();
+    const controller = new AbortController();
+    const abort = () => controller.abort();
     let idleTimer = clock.schedule(idleTimeoutMs, abort);
     signal.addEventListener("abort", abort);
     async function* withIdleTimeout(): AsyncGenerator<Uint8Array> {
@@ -134,8 +138,8 @@ export class ImageExchange {
     }
     let archive: AsyncIterable<Uint8Array>;
     try {
-      archive = await offer.archive(stop.signal);
-      await runtime.loadImage(withIdleTimeout(), stop.signal);
+      archive = await offer.archive(controller.signal);
+      await runtime.loadImage(withIdleTimeout(), controller.signal);
     } finally {
       idleTimer.cancel();
       signal.removeEventListener("abort", abort);
@@ -144,7 +148,7 @@ export class ImageExchange {
     const loaded = await runtime.imageStatus(image);
     if (loaded === undefined) throw new Error("its archive contains no image with that name");
     // The ID differs from the offer's if the nodes use different image stores.
-    const isAdded = !before.some(({ id }) => id === loaded.id);
+    const isAdded = !imagesBefore.some(({ id }) => id === loaded.id);
     if (isPublic) await origins.record(name, loaded, { isPublic, digest, isAdded });
     return loaded;
   }

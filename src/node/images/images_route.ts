@@ -34,9 +34,9 @@ async function inspect(name: string, runtime: Runtime): Promise<ObservedImage | 
 
 async function list(runtime: Runtime, origins: ImageOrigins) {
   const rows = [];
-  for (const listed of await runtime.listImages()) {
+  for (const listedImage of await runtime.listImages()) {
     // `listImages` omits each image's `sources`. Only untagged images need them, so inspect only those.
-    const image = (listed.tags.length === 0 && (await runtime.imageStatus(listed.id))) || listed;
+    const image = (listedImage.tags.length === 0 && (await runtime.imageStatus(listedImage.id))) || listedImage;
     const { id, tags, sizeBytes } = image;
     rows.push({ names: tags, sizeBytes, id, isRemovable: (await origins.policy(image)).isRemovable });
   }

@@ -11,11 +11,15 @@ const image = (tags: readonly string[], overrides: Partial<ObservedImage> = {}):
 });
 const openOrigins = (files = new SimPodFiles(), sources?: readonly string[]) =>
   new ImageOrigins(files, "/data", { imageSources: async () => sources });
-const pull = (isPublic: boolean) => ({ isPublic, digest: undefined, isAdded: true });
+const pullRecord = (isPublic: boolean) => ({ isPublic, digest: undefined, isAdded: true });
 
 /** The names of the policy's flags that are set. */
-async function policyFlags(origins: ImageOrigins, one: ObservedImage, name = one.tags[0] ?? one.id): Promise<string> {
-  const policy = await origins.fullPolicy(one, name);
+async function policyFlags(
+  origins: ImageOrigins,
+  observedImage: ObservedImage,
+  name = observedImage.tags[0] ?? observedImage.id,
+): Promise<string> {
+  const policy = await origins.fullPolicy(observedImage, name);
   return Object.entries(policy)
     .flatMap(([flag, value]) => (value === true ? [flag] : []))
     .join(" ");
@@ -41,21 +45,21 @@ test.each(["registry.example", "registry.example:5000"])(
 
 test("a recorded pull applies only to the same name and content", async () => {
   const origins = openOrigins();
-  await origins.record("shop:1", { id: "sha256:1", content: "c" }, pull(true));
-  const all = "isPullable isRemovable followsRegistry isShareable isPublic";
-  expect(await policyFlags(origins, image(["shop:1"]), "docker.io/library/shop:1")).toBe(all);
-  expect(await policyFlags(origins, image(["shop:1"], { id: "sha256:other-store", content: "c" }))).toBe(all);
+  await origins.record("shop:1", { id: "sha256:1", content: "c" }, pullRecord(true));
+  const allFlags = "isPullable isRemovable followsRegistry isShareable isPublic";
+  expect(await policyFlags(origins, image(["shop:1"]), "docker.io/library/shop:1")).toBe(allFlags);
+  expect(await policyFlags(origins, image(["shop:1"], { id: "sha256:other-store", content: "c" }))).toBe(allFlags);
   expect(await policyFlags(origins, image(["good:1", "shop:1"]))).toBe("isShareable");
   expect(await policyFlags(origins, image(["shop:1"], { id: "sha256:built", sources: [] }))).toBe("isShareable");
   // The tag moves to a new image in the registry. A user then gives the earlier image the same tag again.
-  await origins.record("shop:1", { id: "sha256:2" }, pull(true));
+  await origins.record("shop:1", { id: "sha256:2" }, pullRecord(true));
   expect(await policyFlags(origins, image(["shop:1"]))).toBe("isShareable");
   expect(await policyFlags(origins, image([]))).toBe("isRemovable isShareable");
 });
 
 test("an image that needed credentials is not shared under any name", async () => {
   const origins = openOrigins();
-  await origins.record("shop:1", { id: "sha256:1" }, pull(false));
+  await origins.record("shop:1", { id: "sha256:1" }, pullRecord(false));
   expect(await policyFlags(origins, image(["shop:1"]))).toBe("isPullable isRemovable followsRegistry");
   expect(await policyFlags(origins, image(["mine:1"], { sources: [] }))).toBe("");
 });
@@ -66,7 +70,7 @@ test("records from earlier releases are migrated to a backward-compatible format
     files.writeFile(`/data/${name}.json`, Buffer.from(JSON.stringify({ version: 1, images })), 0o600);
   await write("pulled-images", ["sha256:1", "sha256:2"]);
   await write("public-images", { "docker.io/library/open:1": "sha256:1" });
-  await openOrigins(files).record("new:1", { id: "sha256:3" }, pull(true));
+  await openOrigins(files).record("new:1", { id: "sha256:3" }, pullRecord(true));
   const origins = openOrigins(files);
   expect(await policyFlags(origins, image(["open:1"]))).toContain("isPullable isRemovable");
   expect(await policyFlags(origins, image(["private:1"], { id: "sha256:2", sources: [] }))).toBe("");
@@ -93,16 +97,16 @@ test("an image's content digest depends only on its layers and config", () => {
   const content = (Id: string, Config: object, Layers = ["a"]) =>
     contentDigestOf(ImageInspection.parse({ Id, Architecture: "amd64", Config, RootFS: { Layers } }));
   const expected = content("1", { Cmd: ["sh"], Labels: { a: "1", b: "2" } });
-  const older = { Hostname: "x", User: "", Env: null, Volumes: {}, Cmd: ["sh"], Labels: { b: "2", a: "1" } };
-  expect(content("2", older)).toBe(expected);
-  expect(content("1", { ...older, Cmd: ["bash"] })).not.toBe(expected);
-  expect(content("1", older, ["b"])).not.toBe(expected);
+  const olderConfig = { Hostname: "x", User: "", Env: null, Volumes: {}, Cmd: ["sh"], Labels: { b: "2", a: "1" } };
+  expect(content("2", olderConfig)).toBe(expected);
+  expect(content("1", { ...olderConfig, Cmd: ["bash"] })).not.toBe(expected);
+  expect(content("1", olderConfig, ["b"])).not.toBe(expected);
 });
 
 test("the images route reports a pulled image's digest even after the image has lost its tag", async () => {
   const origins = openOrigins();
-  await origins.record("shop:1", { id: "sha256:1" }, { ...pull(true), digest: "shop@sha256:a" });
-  await origins.record("shop:1", { id: "sha256:2" }, { ...pull(true), digest: "shop@sha256:b" });
+  await origins.record("shop:1", { id: "sha256:1" }, { ...pullRecord(true), digest: "shop@sha256:a" });
+  await origins.record("shop:1", { id: "sha256:2" }, { ...pullRecord(true), digest: "shop@sha256:b" });
   const runtime = { imageStatus: async () => image([]), listImages: async () => [] };
   const response = await handleImagesRequest("GET", new URLSearchParams({ name: "sha256:1" }), runtime, origins);
   expect(await response.json()).toMatchObject([{ digests: [], pulledAs: "shop@sha256:a" }]);

@@ -51,7 +51,7 @@ export class ImageOrigins {
   readonly #dataDir: string;
   readonly #runtime: Pick<ContainerRuntime, "imageSources">;
   #state: Promise<State> | undefined;
-  #written: Promise<unknown> = Promise.resolve();
+  #lastWrite: Promise<unknown> = Promise.resolve();
 
   constructor(
     files: Pick<PodFiles, "readFile" | "writeFile">,
@@ -107,12 +107,18 @@ export class ImageOrigins {
     const { id, content } = image;
     return this.#change((state) => {
       const isReplaced = (pull: Pull) => pull.name === name && isSameImage(pull, image);
-      const earlier = state.pulls.find(isReplaced);
+      const replacedPull = state.pulls.find(isReplaced);
       // Clear the name from earlier pulls, because it now refers to a different image in the registry.
       const others = state.pulls
         .filter((pull) => !isReplaced(pull))
         .map((pull) => (pull.name === name ? { ...pull, name: undefined } : pull));
-      const pull = { id, content, name, digest: digest ?? earlier?.digest, isPublic: isPublic || !!earlier?.isPublic };
+      const pull = {
+        id,
+        content,
+        name,
+        digest: digest ?? replacedPull?.digest,
+        isPublic: isPublic || !!replacedPull?.isPublic,
+      };
       state.pulls = [...others, pull].slice(-maxPulls);
       if (isAdded) state.added.add(id);
     });
@@ -136,11 +142,11 @@ export class ImageOrigins {
     const serialize = () => JSON.stringify({ version: 1, images: [...state.added], pulls: state.pulls });
     const before = serialize();
     change(state);
-    const write = this.#written.then(
+    const write = this.#lastWrite.then(
       () => (serialize() === before ? undefined : this.#write(serialize())),
       () => this.#write(serialize()),
     );
-    this.#written = write;
+    this.#lastWrite = write;
     await write;
   }
 
@@ -157,10 +163,12 @@ export class ImageOrigins {
     const stored = await this.#parse("pulled-images.json", PulledImagesFile);
     const added = new Set(stored?.images);
     if (stored?.pulls !== undefined) return { pulls: stored.pulls, added };
-    const earlier = await this.#parse("public-images.json", LegacyPublicImagesFile);
-    const named = Object.entries(earlier?.images ?? {}).map(([name, id]): Pull => ({ id, name, isPublic: true }));
-    const unnamed = [...added].filter((id) => !named.some((pull) => pull.id === id));
-    return { pulls: [...unnamed.map((id) => ({ id, isPublic: false })), ...named], added };
+    const legacyFile = await this.#parse("public-images.json", LegacyPublicImagesFile);
+    const publicPulls = Object.entries(legacyFile?.images ?? {}).map(
+      ([name, id]): Pull => ({ id, name, isPublic: true }),
+    );
+    const otherIds = [...added].filter((id) => !publicPulls.some((pull) => pull.id === id));
+    return { pulls: [...otherIds.map((id) => ({ id, isPublic: false })), ...publicPulls], added };
   }
 
   async #parse<T>(file: string, schema: z.ZodType<T>): Promise<T | undefined> {

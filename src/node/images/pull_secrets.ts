@@ -12,15 +12,15 @@ const Entry = z.object({
 });
 const DockerConfig = z.object({ auths: z.record(z.string(), Entry).default({}) });
 
-const hub = "docker.io";
+const dockerHub = "docker.io";
 
 /** The image's repository with its registry: "docker.io/library/nginx" for "nginx:1.27". */
 export function repositoryOf(image: string): string {
   const [first = "", ...rest] = image.split("/");
   const isHost = rest.length > 0 && (/[.:]/.test(first) || first === "localhost");
   const path = (isHost ? rest.join("/") : image).replace(/@.*$/, "").replace(/:[^/:]*$/, "");
-  if (isHost && first !== hub && first !== "index.docker.io") return `${first}/${path}`;
-  return `${hub}/${path.includes("/") ? path : `library/${path}`}`;
+  if (isHost && first !== dockerHub && first !== "index.docker.io") return `${first}/${path}`;
+  return `${dockerHub}/${path.includes("/") ? path : `library/${path}`}`;
 }
 
 interface RegistryLocation {
@@ -38,13 +38,17 @@ function locationOf(text: string): RegistryLocation {
     .join("/")
     .replace(/^v[12](\/|$)/, "")
     .replace(/\/$/, "");
-  return { host: host === "index.docker.io" || host === "registry-1.docker.io" ? hub : host, port, path: subPath };
+  return {
+    host: host === "index.docker.io" || host === "registry-1.docker.io" ? dockerHub : host,
+    port,
+    path: subPath,
+  };
 }
 
 /** Matches one label of a hostname against a pattern in which "*" is a wildcard. */
-function partMatches(pattern: string, part: string): boolean {
+function labelMatches(pattern: string, label: string): boolean {
   const [first = "", ...others] = pattern.split("*").map((text) => text.replace(/[^a-zA-Z0-9-]/g, "\\$&"));
-  return new RegExp(`^${[first, ...others].join(".*")}$`).test(part);
+  return new RegExp(`^${[first, ...others].join(".*")}$`).test(label);
 }
 
 /**
@@ -53,12 +57,12 @@ function partMatches(pattern: string, part: string): boolean {
  */
 function keyMatches(key: string, repository: string): boolean {
   const [scope, target] = [locationOf(key), locationOf(repository)];
-  const [patterns, parts] = [scope.host.split("."), target.host.split(".")];
+  const [patterns, labels] = [scope.host.split("."), target.host.split(".")];
   return (
     scope.port === target.port &&
     target.path.startsWith(scope.path) &&
-    patterns.length === parts.length &&
-    patterns.every((pattern, at) => partMatches(pattern, parts[at] ?? ""))
+    patterns.length === labels.length &&
+    patterns.every((pattern, at) => labelMatches(pattern, labels[at] ?? ""))
   );
 }
 
@@ -87,13 +91,13 @@ const descending = (a: string, b: string) => (a === b ? 0 : a < b ? 1 : -1);
 /** All matching credentials in the order to try them, with the most specific key first. */
 export function credentialsFor(image: string, secrets: readonly Observed<Secret>[]): RegistryCredentials[] {
   const repository = repositoryOf(image);
-  const found = secrets.flatMap(({ data = {} }) => {
+  const entries = secrets.flatMap(({ data = {} }) => {
     const configJson = data[".dockerconfigjson"];
     const content = parse(Buffer.from(configJson ?? data[".dockercfg"] ?? "", "base64").toString("utf8"));
     const config = DockerConfig.safeParse(configJson === undefined ? { auths: content } : content);
     return config.success ? Object.entries(config.data.auths) : [];
   });
-  return found
+  return entries
     .filter(([key]) => keyMatches(key, repository))
     .sort(([a], [b]) => descending(withoutScheme(a), withoutScheme(b)))
     .flatMap(([key, entry]) => credentialsOf(key, entry) ?? []);

@@ -109,9 +109,9 @@ export class ImagePuller {
     signal: AbortSignal,
   ): Promise<ImageOutcome | undefined> {
     const startedMs = this.#clock.monotonicMs();
-    const failed = (reason: string) =>
+    const reportFailure = (reason: string) =>
       event("Warning", "NotFromNodes", `Pulling image "${image}" from the registry instead of another node: ${reason}`);
-    const fetched = await this.#exchange.fetch(image, signal, failed);
+    const fetched = await this.#exchange.fetch(image, signal, reportFailure);
     if (fetched === undefined) return undefined;
     return this.#reportPulled(key, `"${image}" from the node ${fetched.node}`, fetched.image, startedMs, event);
   }
@@ -123,12 +123,12 @@ export class ImagePuller {
     startedMs: number,
     event: ImageEvent,
   ): ImageOutcome {
-    const took = `${Math.round(this.#clock.monotonicMs() - startedMs) / 1000}s`;
+    const duration = `${Math.round(this.#clock.monotonicMs() - startedMs) / 1000}s`;
     const size = `Image size: ${image.sizeBytes} bytes.`;
     event(
       "Normal",
       "Pulled",
-      `Successfully pulled image ${description} in ${took} (${took} including waiting). ${size}`,
+      `Successfully pulled image ${description} in ${duration} (${duration} including waiting). ${size}`,
     );
     this.#backOff.forget(key);
     return { image };
@@ -145,21 +145,24 @@ export class ImagePuller {
     const startedMs = this.#clock.monotonicMs();
     try {
       const logins = await credentials(image);
-      const before = await this.#runtime.listImages();
+      const imagesBeforePull = await this.#runtime.listImages();
       await this.#pullWithCredentials(image, signal, logins);
-      const pulled = await this.#runtime.imageStatus(image);
-      if (pulled === undefined)
+      const pulledImage = await this.#runtime.imageStatus(image);
+      if (pulledImage === undefined)
         throw new RuntimeError("ImageNotFound", `the image "${image}" was removed right after it was pulled`);
-      const digests = digestsIn(image, pulled);
+      const digests = digestsIn(image, pulledImage);
       // Pick the digest that this pull added. The classic image store also lists digests from earlier pulls of the same
       // content.
-      const isNew = (digest: string) => localImage?.id !== pulled.id || !digestsIn(image, localImage).includes(digest);
+      const isNew = (digest: string) =>
+        localImage?.id !== pulledImage.id || !digestsIn(image, localImage).includes(digest);
       const digest = image.includes("@") ? normalizedName(image) : digests.find(isNew);
-      const isAdded = !before.some(({ id }) => id === pulled.id);
+      const isAdded = !imagesBeforePull.some(({ id }) => id === pulledImage.id);
       // Ignore a failure to record the pull, so that a full disk does not fail the pull. An unrecorded image is simply
       // never garbage-collected.
-      await this.#origins.record(image, pulled, { isPublic: logins.length === 0, digest, isAdded }).catch(() => {});
-      return this.#reportPulled(key, `"${image}"`, pulled, startedMs, event);
+      await this.#origins
+        .record(image, pulledImage, { isPublic: logins.length === 0, digest, isAdded })
+        .catch(() => {});
+      return this.#reportPulled(key, `"${image}"`, pulledImage, startedMs, event);
     } catch (error) {
       const code = error instanceof RuntimeError ? error.code : "Unknown";
       if (code === "Unavailable") throw error;
@@ -191,15 +194,15 @@ export class ImagePuller {
     signal: AbortSignal,
     credentials: readonly RegistryCredentials[],
   ): Promise<void> {
-    const tries = credentials.length === 0 ? [undefined] : credentials;
-    for (const [at, attempt] of tries.entries()) {
+    const candidates = credentials.length === 0 ? [undefined] : credentials;
+    for (const [at, attempt] of candidates.entries()) {
       try {
         return await this.#runtime.pullImage(image, signal, attempt);
       } catch (error) {
         const code = error instanceof RuntimeError ? error.code : "Unknown";
         // Rate limits are per account, so other credentials may succeed.
         const isDown = code === "RegistryUnavailable" && !isRateLimited(describeError(error));
-        if (at + 1 === tries.length || code === "Unavailable" || isDown) throw error;
+        if (at + 1 === candidates.length || code === "Unavailable" || isDown) throw error;
       }
     }
   }

@@ -61,14 +61,14 @@ function startAnnouncers(sim: Simulation, names: readonly string[]) {
         log,
         nodeName: name,
         checkQuorum: () => (connected.has(name) ? Promise.resolve() : new Promise(() => undefined)),
-        neighbours: () => hosts.map((one) => one.address),
+        neighbours: () => hosts.map((host) => host.address),
       },
       AbortSignal.any([stop.signal, sim.signal]),
     );
-  const writeLease = async (wanted: Omit<AddressLease, "address">) => {
+  const writeLease = async (roles: Omit<AddressLease, "address">) => {
     const { items } = await client.list(leaseKind, { labelSelector: addressLabel });
     const lease: Lease = items[0] === undefined ? {} : editable(items[0]);
-    setAddressLease(lease, { address, ...wanted });
+    setAddressLease(lease, { address, ...roles });
     await (items[0] === undefined ? client.create(leaseKind, lease) : client.update(leaseKind, lease));
   };
   const holders = () =>
@@ -76,8 +76,8 @@ function startAnnouncers(sim: Simulation, names: readonly string[]) {
       .filter(({ addresses }) => addresses.held.includes(address))
       .map(({ name }) => name)
       .join();
-  const waitForHolders = (wanted: string, timeoutMs: number) =>
-    clock.runUntil(() => holders() === wanted, timeoutMs, wanted);
+  const waitForHolders = (expectedHolders: string, timeoutMs: number) =>
+    clock.runUntil(() => holders() === expectedHolders, timeoutMs, expectedHolders);
   return { unplugged, connected, hosts, writeLease, holders, waitForHolders };
 }
 

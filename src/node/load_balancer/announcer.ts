@@ -36,7 +36,7 @@ const tickMs = 200;
  * How long an IP must go without an ARP reply before this node takes it, by role. The delays differ so that the holder
  * and the standby do not take an IP at the same moment, which would make both release it again.
  */
-const silentMs = { holder: 600, standby: 800 };
+const takeoverAfterMs = { holder: 600, standby: 800 };
 /** The interval between quorum checks. Each costs a round of messages between the servers. */
 const quorumCheckIntervalMs = 800;
 /** After this long without a quorum, the neighbours are probed to check this host's own connectivity. */
@@ -49,7 +49,7 @@ const cutOffMs = { cluster: 1600, network: 1000 };
 /** A quorum check that hangs is repeated after this long. */
 const retryMs = 1000;
 /** Gratuitous ARP is repeated this many ticks after taking an IP, in case a neighbour missed it. */
-const announceAgainAt: ReadonlySet<number> = new Set([1, 5, 25]);
+const announceAgainTicks: ReadonlySet<number> = new Set([1, 5, 25]);
 
 export interface AnnouncerState {
   readonly role: "holder" | "standby";
@@ -71,7 +71,7 @@ export function mayHold(state: AnnouncerState): boolean {
   const { role, isHolding, isConnected, isOnNetwork } = state;
   if (role === "holder" && isConnected) return true;
   if (state.silentMs === 0 || !(isConnected || isOnNetwork)) return false;
-  return isHolding || state.silentMs >= silentMs[role];
+  return isHolding || state.silentMs >= takeoverAfterMs[role];
 }
 
 /**
@@ -83,11 +83,11 @@ export async function runAddressAnnouncer(options: AddressAnnouncerOptions, sign
   const select = { namespace: addressLeaseNamespace, labelSelector: addressLabel };
   const leases = new Informer(leaseKind, { ...options, select });
   let wake = () => {};
-  const changed = () => wake();
-  leases.on({ add: changed, update: changed, delete: changed });
-  signal.addEventListener("abort", changed, { once: true });
-  const running = leases.run(signal);
-  await Promise.race([leases.synced, running]);
+  const onChange = () => wake();
+  leases.on({ add: onChange, update: onChange, delete: onChange });
+  signal.addEventListener("abort", onChange, { once: true });
+  const informerRun = leases.run(signal);
+  await Promise.race([leases.synced, informerRun]);
   const watch = new AddressWatch(options);
   let assigned: readonly AddressLease[] = [];
   while (!signal.aborted) {
@@ -105,7 +105,7 @@ export async function runAddressAnnouncer(options: AddressAnnouncerOptions, sign
   }
   await watch.hold(assigned.filter(({ standby }) => standby === undefined));
   link.close();
-  await running;
+  await informerRun;
 }
 
 class AddressWatch {
@@ -113,12 +113,12 @@ class AddressWatch {
   /** For each IP, when another host last replied for it, or when it was first probed. */
   readonly #lastReplyMs = new Map<string, number>();
   /** For each IP that this host holds, the number of ticks since it took the IP. */
-  readonly #held = new Map<string, number>();
-  #hasSharedAddress = false;
+  readonly #ticksByHeldAddress = new Map<string, number>();
+  #hasAddressWithStandby = false;
   #lastQuorumMs = Number.NEGATIVE_INFINITY;
   #lastArpReplyMs = Number.NEGATIVE_INFINITY;
   #quorumCheckMs = Number.NEGATIVE_INFINITY;
-  #applied: string | undefined;
+  #appliedJson: string | undefined;
   #lastError = "";
 
   constructor(options: AddressAnnouncerOptions) {
@@ -132,25 +132,25 @@ class AddressWatch {
 
   async sync(assigned: readonly AddressLease[]): Promise<void> {
     const { clock, nodeName, link } = this.#options;
-    const shared = assigned.filter(({ standby }) => standby !== undefined);
+    const leasesWithStandby = assigned.filter(({ standby }) => standby !== undefined);
     // Quorum checks start only when the first IP with a standby is assigned, so none has succeeded yet. Treat the
     // arrival of that IP's Lease as proof of a quorum.
-    if (shared.length > 0 && !this.#hasSharedAddress) this.#lastQuorumMs = clock.monotonicMs();
-    this.#hasSharedAddress = shared.length > 0;
-    if (this.#hasSharedAddress) this.#checkQuorum();
+    if (leasesWithStandby.length > 0 && !this.#hasAddressWithStandby) this.#lastQuorumMs = clock.monotonicMs();
+    this.#hasAddressWithStandby = leasesWithStandby.length > 0;
+    if (this.#hasAddressWithStandby) this.#checkQuorum();
     const isConnected = clock.monotonicMs() - this.#lastQuorumMs < cutOffMs.cluster;
-    const nowMs = await this.#pollArp(shared, isConnected);
+    const nowMs = await this.#pollArp(leasesWithStandby, isConnected);
     const isOnNetwork = nowMs - this.#lastArpReplyMs < cutOffMs.network;
     const wanted = assigned.filter(({ address, holder, standby }) => {
       if (standby === undefined) return true;
       const role = holder === nodeName ? "holder" : "standby";
       const silentMs = nowMs - (this.#lastReplyMs.get(address) ?? nowMs);
-      return mayHold({ role, isHolding: this.#held.has(address), isConnected, isOnNetwork, silentMs });
+      return mayHold({ role, isHolding: this.#ticksByHeldAddress.has(address), isConnected, isOnNetwork, silentMs });
     });
     await this.hold(wanted);
-    for (const [address, ticks] of this.#held) {
-      if (announceAgainAt.has(ticks)) link.announce(address);
-      this.#held.set(address, ticks + 1);
+    for (const [address, ticks] of this.#ticksByHeldAddress) {
+      if (announceAgainTicks.has(ticks)) link.announce(address);
+      this.#ticksByHeldAddress.set(address, ticks + 1);
     }
   }
 
@@ -158,24 +158,26 @@ class AddressWatch {
    * Records ARP replies, and sends new probes for the IPs that this node may have to take or release. Returns the
    * current time.
    */
-  async #pollArp(shared: readonly AddressLease[], isConnected: boolean): Promise<number> {
+  async #pollArp(leasesWithStandby: readonly AddressLease[], isConnected: boolean): Promise<number> {
     const { clock, link, neighbours, nodeName } = this.#options;
-    const sharedAddresses = new Set(shared.map(({ address }) => address));
+    const addressesWithStandby = new Set(leasesWithStandby.map(({ address }) => address));
     for (const address of this.#lastReplyMs.keys())
-      if (!sharedAddresses.has(address)) this.#lastReplyMs.delete(address);
-    if (shared.length === 0) return clock.monotonicMs();
-    const probed = shared.filter(({ holder }) => !isConnected || holder !== nodeName).map(({ address }) => address);
+      if (!addressesWithStandby.has(address)) this.#lastReplyMs.delete(address);
+    if (leasesWithStandby.length === 0) return clock.monotonicMs();
+    const addressesToProbe = leasesWithStandby
+      .filter(({ holder }) => !isConnected || holder !== nodeName)
+      .map(({ address }) => address);
     const probesNeighbours = clock.monotonicMs() - this.#lastQuorumMs >= probeNeighboursAfterMs;
-    const observed = await link.poll(probed, probesNeighbours ? neighbours() : undefined);
+    const pollResult = await link.poll(addressesToProbe, probesNeighbours ? neighbours() : undefined);
     const nowMs = clock.monotonicMs();
-    if (observed.addresses.size > 0) this.#lastArpReplyMs = nowMs;
-    for (const address of sharedAddresses) {
-      const hasReply = observed.addresses.has(address);
+    if (pollResult.addresses.size > 0) this.#lastArpReplyMs = nowMs;
+    for (const address of addressesWithStandby) {
+      const hasReply = pollResult.addresses.has(address);
       // Also reset the timer if the IP could not be probed, because a missing reply then proves nothing.
-      if (hasReply || !observed.probed.has(address) || !this.#lastReplyMs.has(address))
+      if (hasReply || !pollResult.probed.has(address) || !this.#lastReplyMs.has(address))
         this.#lastReplyMs.set(address, nowMs);
       // Another host still responds for an IP that this node holds, so restart the gratuitous ARP.
-      if (hasReply && this.#held.has(address)) this.#held.set(address, 0);
+      if (hasReply && this.#ticksByHeldAddress.has(address)) this.#ticksByHeldAddress.set(address, 0);
     }
     return nowMs;
   }
@@ -187,24 +189,24 @@ class AddressWatch {
   #checkQuorum(): void {
     const { clock, checkQuorum } = this.#options;
     const nowMs = clock.monotonicMs();
-    const hasReply = this.#lastQuorumMs >= this.#quorumCheckMs;
-    if (nowMs - this.#quorumCheckMs < (hasReply ? quorumCheckIntervalMs : retryMs)) return;
+    const didLastCheckSucceed = this.#lastQuorumMs >= this.#quorumCheckMs;
+    if (nowMs - this.#quorumCheckMs < (didLastCheckSucceed ? quorumCheckIntervalMs : retryMs)) return;
     this.#quorumCheckMs = nowMs;
-    const confirmed = () => {
+    const onConfirmed = () => {
       // A success proves the quorum only for the time at which the check began.
       this.#lastQuorumMs = Math.max(this.#lastQuorumMs, nowMs);
     };
-    checkQuorum().then(confirmed, () => undefined);
+    checkQuorum().then(onConfirmed, () => undefined);
   }
 
   async hold(assigned: readonly AddressLease[]): Promise<void> {
     const { link, log } = this.#options;
     const wanted = assigned.map(({ address, standby }) => ({ address, isShared: standby !== undefined }));
     const text = JSON.stringify(wanted);
-    if (text === this.#applied) return;
+    if (text === this.#appliedJson) return;
     try {
       await link.hold(wanted);
-      this.#applied = text;
+      this.#appliedJson = text;
       this.#lastError = "";
     } catch (error) {
       const reason = describeError(error);
@@ -213,10 +215,10 @@ class AddressWatch {
       return;
     }
     const addresses = wanted.map(({ address }) => address);
-    const gained = addresses.filter((address) => !this.#held.has(address));
-    const lost = [...this.#held.keys()].filter((address) => !addresses.includes(address));
-    for (const address of gained) this.#held.set(address, 0);
-    for (const address of lost) this.#held.delete(address);
+    const gained = addresses.filter((address) => !this.#ticksByHeldAddress.has(address));
+    const lost = [...this.#ticksByHeldAddress.keys()].filter((address) => !addresses.includes(address));
+    for (const address of gained) this.#ticksByHeldAddress.set(address, 0);
+    for (const address of lost) this.#ticksByHeldAddress.delete(address);
     if (gained.length > 0) log.info("announcing load balancer IPs from this node", { addresses: gained.join() });
     if (lost.length > 0) log.info("no longer announcing load balancer IPs from this node", { addresses: lost.join() });
   }

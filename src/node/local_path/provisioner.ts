@@ -95,7 +95,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     },
   });
 
-  const baseOf = ({ parameters }: Observed<StorageClass>) => parameters?.[directoryParameter] ?? baseDirectory;
+  const baseDirectoryOf = ({ parameters }: Observed<StorageClass>) => parameters?.[directoryParameter] ?? baseDirectory;
 
   const volumeExists = (name: string) =>
     client.get(persistentVolumeKind, { name }).then(
@@ -116,7 +116,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
       const message = `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${reason}`;
       events.report(claim, "Warning", "ProvisioningFailed", message);
     };
-    const volume = localPathVolume(claim, storageClass, nodeName, baseOf(storageClass));
+    const volume = localPathVolume(claim, storageClass, nodeName, baseDirectoryOf(storageClass));
     // The volume may exist already without being in the cache.
     if (await volumeExists(volume.metadata.name)) return;
     const problem = unsupportedReason(claim, storageClass);
@@ -164,25 +164,25 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
       volume?.spec.claimRef?.uid !== claim.metadata.uid
     )
       return;
-    const wanted = claim.spec.resources?.requests?.storage ?? "0";
-    const isLarger = (current: string | undefined) =>
-      compareQuantities(parseQuantity(wanted), parseQuantity(current ?? "0")) > 0;
-    if (isLarger(volume.spec.capacity?.storage)) {
+    const requestedSize = claim.spec.resources?.requests?.storage ?? "0";
+    const isRequestLargerThan = (current: string | undefined) =>
+      compareQuantities(parseQuantity(requestedSize), parseQuantity(current ?? "0")) > 0;
+    if (isRequestLargerThan(volume.spec.capacity?.storage)) {
       events.report(claim, "Normal", "Resizing", `External resizer is resizing volume ${volume.metadata.name}`);
       try {
-        await directories.limit(location.path, integerValue(parseQuantity(wanted)));
+        await directories.limit(location.path, integerValue(parseQuantity(requestedSize)));
       } catch (error) {
         const message = `resize volume "${volume.metadata.name}" by resizer "${localPathProvisioner}" failed: ${describeError(error)}`;
         events.report(claim, "Warning", "VolumeResizeFailed", message);
         throw error;
       }
       const copy = editable(volume);
-      copy.spec.capacity = { storage: wanted };
+      copy.spec.capacity = { storage: requestedSize };
       await client.update(persistentVolumeKind, copy);
     }
-    if (!isLarger(claim.status.capacity?.storage)) return;
+    if (!isRequestLargerThan(claim.status.capacity?.storage)) return;
     const copy = editable(claim);
-    copy.status.capacity = { storage: wanted };
+    copy.status.capacity = { storage: requestedSize };
     await client.updateStatus(persistentVolumeClaimKind, copy);
     events.report(claim, "Normal", "VolumeResizeSuccessful", "Resize volume succeeded");
   };
@@ -225,7 +225,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
 
   const reportSpace = async () => {
     for (const storageClass of classes.list().filter(isLocalPathClass)) {
-      const freeBytes = await directories.freeBytes(baseOf(storageClass));
+      const freeBytes = await directories.freeBytes(baseDirectoryOf(storageClass));
       await reportStorageCapacity(client, { className: storageClass.metadata.name, nodeName, freeBytes });
     }
     return { requeueAfterMs: capacityIntervalMs };
@@ -248,7 +248,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
    * mounted them.
    */
   const removeOrphans = async () => {
-    for (const base of new Set([baseDirectory, ...classes.list().filter(isLocalPathClass).map(baseOf)]))
+    for (const base of new Set([baseDirectory, ...classes.list().filter(isLocalPathClass).map(baseDirectoryOf)]))
       for (const directory of await directories.list(base)) {
         const [volumeName = ""] = directory.split("_");
         const isPending = claims.list().some(({ metadata }) => volumeName === `pvc-${metadata.uid}`);

@@ -22,8 +22,8 @@ export async function reportStorageCapacity(
   const capacity = formatQuantity(quantityOf(Math.floor(freeBytes / mebibyte) * mebibyte, "BinarySI"));
   try {
     const found = await client.get(csiStorageCapacityKind, { namespace, name });
-    const before = integerValue(parseQuantity(found.capacity ?? "0"));
-    if (Math.abs(freeBytes - before) <= before * minRelativeChange) return;
+    const publishedBytes = integerValue(parseQuantity(found.capacity ?? "0"));
+    if (Math.abs(freeBytes - publishedBytes) <= publishedBytes * minRelativeChange) return;
     await client.update(csiStorageCapacityKind, { ...editable(found), capacity });
   } catch (error) {
     if (!isNotFound(error)) throw error;

@@ -26,12 +26,12 @@ async function withCgroups(files: Readonly<Record<string, string>>, check: (cgro
       await writeFile(join(root, "sys/fs/cgroup", path), text);
     }
     let time = 0;
-    const rooted = {
+    const kernelFiles = {
       read: (path: string) => realKernelFiles.read(root + path),
       directories: (path: string) => realKernelFiles.directories(root + path),
     };
     check(
-      new Cgroups(rooted, () => {
+      new Cgroups(kernelFiles, () => {
         time += 60_000;
         return time;
       }),

@@ -7,7 +7,7 @@ import type { KernelFiles } from "./kernel_files.ts";
 const root = "/sys/fs/cgroup";
 /** The depth limit of a scan. It allows for Docker running inside a container, which nests the cgroups. */
 const maxDepth = 8;
-const containerId = /[0-9a-f]{64}/;
+const containerIdPattern = /[0-9a-f]{64}/;
 /**
  * The minimum time between scans of the cgroup tree. Scans are rate-limited because a missing cgroup usually belongs to
  * an exited container, and no scan would find it.
@@ -18,13 +18,13 @@ const rescanMs = 5000;
  * The pattern of a container's cgroup path: the text before and after the ID, as in "/system.slice/docker-ID.scope".
  */
 interface CgroupLayout {
-  readonly before: string;
-  readonly after: string;
+  readonly prefix: string;
+  readonly suffix: string;
 }
 
 const defaultLayouts: readonly CgroupLayout[] = [
-  { before: "/docker/", after: "" },
-  { before: "/system.slice/docker-", after: ".scope" },
+  { prefix: "/docker/", suffix: "" },
+  { prefix: "/system.slice/docker-", suffix: ".scope" },
 ];
 
 export interface CpuAndMemory {
@@ -40,7 +40,7 @@ export class Cgroups {
   #layouts = [...defaultLayouts];
   /** The cached cgroup paths, by container ID. */
   readonly #paths = new Map<string, string>();
-  #walkedAt = Number.NEGATIVE_INFINITY;
+  #lastScanMs = Number.NEGATIVE_INFINITY;
   #version: 1 | 2 | undefined;
 
   constructor(files: KernelFiles, monotonicMs: () => number) {
@@ -56,8 +56,8 @@ export class Cgroups {
 
   /** Returns the container's cumulative CPU time, or undefined if it is not running. */
   cpuUsageMicros(id: string): number | undefined {
-    if (this.version === 2) return flatKeyed(this.readOf(id, "", "cpu.stat")).usage_usec;
-    const nanos = this.readOf(id, "cpuacct", "cpuacct.usage");
+    if (this.version === 2) return parseFlatKeyed(this.readContainerFile(id, "", "cpu.stat")).usage_usec;
+    const nanos = this.readContainerFile(id, "cpuacct", "cpuacct.usage");
     return nanos === undefined ? undefined : Number(nanos) / 1000;
   }
 
@@ -81,7 +81,7 @@ export class Cgroups {
     const usage = this.read(path, "memory", this.version === 2 ? "memory.current" : "memory.usage_in_bytes");
     if (usage === undefined) return undefined;
     const inactiveKey = this.version === 2 ? "inactive_file" : "total_inactive_file";
-    const { [inactiveKey]: inactive = 0 } = flatKeyed(this.read(path, "memory", "memory.stat"));
+    const { [inactiveKey]: inactive = 0 } = parseFlatKeyed(this.read(path, "memory", "memory.stat"));
     return Math.max(0, Number(usage) - inactive);
   }
 
@@ -89,7 +89,7 @@ export class Cgroups {
    * Reads a file of the container's cgroup. `controller` matters only in cgroups v1. Undefined if the container is not
    * running.
    */
-  readOf(id: string, controller: string, file: string): string | undefined {
+  readContainerFile(id: string, controller: string, file: string): string | undefined {
     const path = this.pathOf(id);
     return path === undefined ? undefined : this.read(path, controller, file);
   }
@@ -107,12 +107,12 @@ export class Cgroups {
   /** The container's cgroup path, such as "/docker/ID". Undefined if the container is not running. */
   pathOf(id: string): string | undefined {
     let path = this.#paths.get(id) ?? this.#findByLayout(id);
-    if (path === undefined && this.#monotonicMs() - this.#walkedAt >= rescanMs) {
-      this.#walkedAt = this.#monotonicMs();
+    if (path === undefined && this.#monotonicMs() - this.#lastScanMs >= rescanMs) {
+      this.#lastScanMs = this.#monotonicMs();
       // Reset the layouts before the scan. Each pod cgroup adds a layout, so the layouts of deleted pods would
       // otherwise accumulate.
       this.#layouts = [...defaultLayouts];
-      this.#walk("", 0);
+      this.#scan("", 0);
       path = this.#findByLayout(id);
     }
     if (path !== undefined) this.#paths.set(id, path);
@@ -121,27 +121,27 @@ export class Cgroups {
 
   #findByLayout(id: string): string | undefined {
     return this.#layouts
-      .map(({ before, after }) => `${before}${id}${after}`)
+      .map(({ prefix, suffix }) => `${prefix}${id}${suffix}`)
       .find((path) => this.read(path, "memory", "cgroup.procs") !== undefined);
   }
 
   /** Scans the hierarchy for container cgroups, and records their layouts. */
-  #walk(path: string, depth: number): void {
+  #scan(path: string, depth: number): void {
     const directory = `${root}${this.version === 2 ? "" : "/memory"}${path}`;
     for (const name of this.#files.directories(directory)) {
-      const [id = ""] = containerId.exec(name) ?? [];
+      const [id = ""] = containerIdPattern.exec(name) ?? [];
       if (id !== "") {
-        const [before, after] = [`${path}/${name.slice(0, name.indexOf(id))}`, name.slice(name.indexOf(id) + 64)];
-        if (!this.#layouts.some((layout) => layout.before === before && layout.after === after))
-          this.#layouts.push({ before, after });
+        const [prefix, suffix] = [`${path}/${name.slice(0, name.indexOf(id))}`, name.slice(name.indexOf(id) + 64)];
+        if (!this.#layouts.some((layout) => layout.prefix === prefix && layout.suffix === suffix))
+          this.#layouts.push({ prefix, suffix });
       }
-      if (depth < maxDepth) this.#walk(`${path}/${name}`, depth + 1);
+      if (depth < maxDepth) this.#scan(`${path}/${name}`, depth + 1);
     }
   }
 }
 
 /** Parses a flat keyed cgroup file ("name value" lines). Values that are not numbers are skipped. */
-export function flatKeyed(text: string | undefined): Readonly<Record<string, number>> {
+export function parseFlatKeyed(text: string | undefined): Readonly<Record<string, number>> {
   const found: Record<string, number> = {};
   for (const line of (text ?? "").split("\n")) {
     const at = line.indexOf(" ");

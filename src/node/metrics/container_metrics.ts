@@ -19,18 +19,18 @@ import type { MetricsSources } from "./metrics_sources.ts";
 type SamplesOf = (stats: ContainerStats) => readonly (readonly [extra: Labels, value: number])[];
 type MetricRow = readonly [name: string, type: Family["type"], help: string, samples: SamplesOf];
 
-const unlabelled =
+const singleSample =
   (value: (stats: ContainerStats) => number): SamplesOf =>
   (stats) => [[{}, value(stats)]];
-const cpuTotal =
+const cpuTotalSample =
   (value: (stats: ContainerStats) => number): SamplesOf =>
   (stats) => [[{ cpu: "total" }, value(stats)]];
 /** Omits the sample for a container without a CPU limit, which has no CFS periods. */
-const ifCpuLimited =
+const sampleIfCpuLimited =
   (value: (stats: ContainerStats) => number): SamplesOf =>
   (stats) =>
     stats.periods === 0 ? [] : [[{}, value(stats)]];
-const eachDisk =
+const perDiskSamples =
   (value: (stats: ContainerStats["disks"][number]) => number): SamplesOf =>
   ({ disks }) =>
     disks.map((disk) => [{ device: disk.device }, value(disk)]);
@@ -40,93 +40,93 @@ const metricTable: readonly MetricRow[] = [
     "container_cpu_usage_seconds_total",
     "counter",
     "Cumulative cpu time consumed in seconds.",
-    cpuTotal(({ cpuSeconds }) => cpuSeconds),
+    cpuTotalSample(({ cpuSeconds }) => cpuSeconds),
   ],
   [
     "container_cpu_user_seconds_total",
     "counter",
     "Cumulative user cpu time consumed in seconds.",
-    unlabelled(({ userSeconds }) => userSeconds),
+    singleSample(({ userSeconds }) => userSeconds),
   ],
   [
     "container_cpu_system_seconds_total",
     "counter",
     "Cumulative system cpu time consumed in seconds.",
-    unlabelled(({ systemSeconds }) => systemSeconds),
+    singleSample(({ systemSeconds }) => systemSeconds),
   ],
   [
     "container_cpu_cfs_periods_total",
     "counter",
     "Number of elapsed enforcement period intervals.",
-    ifCpuLimited(({ periods }) => periods),
+    sampleIfCpuLimited(({ periods }) => periods),
   ],
   [
     "container_cpu_cfs_throttled_periods_total",
     "counter",
     "Number of throttled period intervals.",
-    ifCpuLimited(({ throttledPeriods }) => throttledPeriods),
+    sampleIfCpuLimited(({ throttledPeriods }) => throttledPeriods),
   ],
   [
     "container_cpu_cfs_throttled_seconds_total",
     "counter",
     "Total time duration the container has been throttled.",
-    ifCpuLimited(({ throttledSeconds }) => throttledSeconds),
+    sampleIfCpuLimited(({ throttledSeconds }) => throttledSeconds),
   ],
   [
     "container_memory_usage_bytes",
     "gauge",
     "Current memory usage in bytes, including all memory regardless of when it was accessed",
-    unlabelled(({ memory }) => memory.usage),
+    singleSample(({ memory }) => memory.usage),
   ],
   [
     "container_memory_working_set_bytes",
     "gauge",
     "Current working set in bytes.",
-    unlabelled(({ memory }) => memory.workingSet),
+    singleSample(({ memory }) => memory.workingSet),
   ],
-  ["container_memory_rss", "gauge", "Size of RSS in bytes.", unlabelled(({ memory }) => memory.rss)],
+  ["container_memory_rss", "gauge", "Size of RSS in bytes.", singleSample(({ memory }) => memory.rss)],
   [
     "container_memory_cache",
     "gauge",
     "Number of bytes of page cache memory.",
-    unlabelled(({ memory }) => memory.cache),
+    singleSample(({ memory }) => memory.cache),
   ],
   [
     "container_memory_mapped_file",
     "gauge",
     "Size of memory mapped files in bytes.",
-    unlabelled(({ memory }) => memory.mapped),
+    singleSample(({ memory }) => memory.mapped),
   ],
-  ["container_memory_swap", "gauge", "Container swap usage in bytes.", unlabelled(({ memory }) => memory.swap)],
+  ["container_memory_swap", "gauge", "Container swap usage in bytes.", singleSample(({ memory }) => memory.swap)],
   [
     "container_memory_kernel_usage",
     "gauge",
     "Size of kernel memory allocated in bytes.",
-    unlabelled(({ memory }) => memory.kernel),
+    singleSample(({ memory }) => memory.kernel),
   ],
   [
     "container_memory_max_usage_bytes",
     "gauge",
     "Maximum memory usage recorded in bytes",
-    unlabelled(({ memory }) => memory.peak),
+    singleSample(({ memory }) => memory.peak),
   ],
   [
     "container_memory_total_active_file_bytes",
     "gauge",
     "Current total active file in bytes.",
-    unlabelled(({ memory }) => memory.activeFile),
+    singleSample(({ memory }) => memory.activeFile),
   ],
   [
     "container_memory_total_inactive_file_bytes",
     "gauge",
     "Current total inactive file in bytes.",
-    unlabelled(({ memory }) => memory.inactiveFile),
+    singleSample(({ memory }) => memory.inactiveFile),
   ],
   [
     "container_memory_failcnt",
     "counter",
     "Number of memory usage hits limits",
-    unlabelled(({ memory }) => memory.failures),
+    singleSample(({ memory }) => memory.failures),
   ],
   [
     "container_memory_failures_total",
@@ -141,33 +141,38 @@ const metricTable: readonly MetricRow[] = [
     "container_oom_events_total",
     "counter",
     "Count of out of memory events observed for the container",
-    unlabelled(({ memory }) => memory.kills),
+    singleSample(({ memory }) => memory.kills),
   ],
   [
     "container_processes",
     "gauge",
     "Number of processes running inside the container.",
-    unlabelled(({ processes }) => processes),
+    singleSample(({ processes }) => processes),
   ],
   [
     "container_threads",
     "gauge",
     "Number of threads running inside the container",
-    unlabelled(({ threads }) => threads),
+    singleSample(({ threads }) => threads),
   ],
-  ["container_fs_reads_total", "counter", "Cumulative count of reads completed", eachDisk(({ reads }) => reads)],
-  ["container_fs_writes_total", "counter", "Cumulative count of writes completed", eachDisk(({ writes }) => writes)],
+  ["container_fs_reads_total", "counter", "Cumulative count of reads completed", perDiskSamples(({ reads }) => reads)],
+  [
+    "container_fs_writes_total",
+    "counter",
+    "Cumulative count of writes completed",
+    perDiskSamples(({ writes }) => writes),
+  ],
   [
     "container_fs_reads_bytes_total",
     "counter",
     "Cumulative count of bytes read",
-    eachDisk(({ readBytes }) => readBytes),
+    perDiskSamples(({ readBytes }) => readBytes),
   ],
   [
     "container_fs_writes_bytes_total",
     "counter",
     "Cumulative count of bytes written",
-    eachDisk(({ writtenBytes }) => writtenBytes),
+    perDiskSamples(({ writtenBytes }) => writtenBytes),
   ],
 ];
 
@@ -195,7 +200,7 @@ const hostLabels = { container: "", id: "/", image: "", name: "", namespace: "",
 export function* containerMetrics(sources: MetricsSources): Generator<Family> {
   const { files, cgroups, observed, clock } = sources;
   const devices = hostBlockDevices(files);
-  const running = observed
+  const runningContainers = observed
     .containers()
     .filter(({ state }) => state === "running")
     .flatMap((container) => {
@@ -227,7 +232,7 @@ export function* containerMetrics(sources: MetricsSources): Generator<Family> {
   addHostSample("container_memory_cache", memory.Cached);
 
   for (const [name, type, help, samplesOf] of metricTable) {
-    const samples = running.flatMap(({ labels, stats }) =>
+    const samples = runningContainers.flatMap(({ labels, stats }) =>
       samplesOf(stats).map(([extra, value]) => ({ labels: { ...labels, ...extra }, value })),
     );
     const hostSample = hostSamples.get(name);
@@ -239,16 +244,16 @@ export function* containerMetrics(sources: MetricsSources): Generator<Family> {
     help: "Start time of the container since unix epoch in seconds.",
     samples: [
       { labels: hostLabels, value: hostStartedAtMs(files) / 1000 },
-      ...running.map(({ labels, startedAtMs }) => ({ labels, value: startedAtMs / 1000 })),
+      ...runningContainers.map(({ labels, startedAtMs }) => ({ labels, value: startedAtMs / 1000 })),
     ],
   };
   yield {
     name: "container_last_seen",
     type: "gauge",
     help: "Last time a container was seen by the exporter",
-    samples: running.map(({ labels }) => ({ labels, value: Math.floor(clock.now() / 1000) })),
+    samples: runningContainers.map(({ labels }) => ({ labels, value: Math.floor(clock.now() / 1000) })),
   };
-  yield* specMetrics(sources, running);
+  yield* specMetrics(sources, runningContainers);
   yield* networkMetrics(sources);
   yield* machineMetrics(sources);
 }
@@ -296,7 +301,7 @@ function* specMetrics({ pods }: MetricsSources, running: readonly { readonly lab
  */
 function* networkMetrics({ files, cgroups, observed }: MetricsSources): Generator<Family> {
   const links = hostLinks(files);
-  const found = [...links]
+  const labelledLinks = [...links]
     .filter(([name]) => isHostLink(name))
     .map(([name, link]) => ({ labels: { ...hostLabels, interface: name }, link }));
   for (const pod of observed.pods()) {
@@ -312,14 +317,14 @@ function* networkMetrics({ files, cgroups, observed }: MetricsSources): Generato
       namespace: pod.namespace,
       pod: pod.name,
     };
-    found.push({ labels, link: { received: link.sent, sent: link.received } });
+    labelledLinks.push({ labels, link: { received: link.sent, sent: link.received } });
   }
   for (const [name, help, value] of networkMetricTable)
     yield {
       name: `container_network_${name}`,
       type: "counter",
       help,
-      samples: found.map(({ labels, link }) => ({ labels, value: value(link) })),
+      samples: labelledLinks.map(({ labels, link }) => ({ labels, value: value(link) })),
     };
 }
 

@@ -1,5 +1,5 @@
 /** All cgroup statistics of one container, in a form that is independent of the cgroup version. */
-import { type Cgroups, flatKeyed } from "./cgroups.ts";
+import { type Cgroups, parseFlatKeyed } from "./cgroups.ts";
 
 export interface DiskTraffic {
   /** The device's major and minor number, such as "254:0". */
@@ -43,21 +43,21 @@ export interface ContainerStats {
 
 /** Reads the container's cgroup statistics. Returns undefined if it is not running. */
 export function containerStats(cgroups: Cgroups, id: string): ContainerStats | undefined {
-  const used = cgroups.cpuAndMemory(id);
-  if (used === undefined) return undefined;
-  const read = (controller: string, file: string) => cgroups.readOf(id, controller, file);
-  const number = (controller: string, file: string) => Number(read(controller, file)) || 0;
-  const table = (controller: string, file: string) => flatKeyed(read(controller, file));
+  const cpuAndMemory = cgroups.cpuAndMemory(id);
+  if (cpuAndMemory === undefined) return undefined;
+  const read = (controller: string, file: string) => cgroups.readContainerFile(id, controller, file);
+  const readNumber = (controller: string, file: string) => Number(read(controller, file)) || 0;
+  const readTable = (controller: string, file: string) => parseFlatKeyed(read(controller, file));
   const common = {
-    cpuSeconds: used.cpuMicros / 1e6,
+    cpuSeconds: cpuAndMemory.cpuMicros / 1e6,
     processes: (read("memory", "cgroup.procs") ?? "").split("\n").length - 1,
-    threads: number("pids", "pids.current"),
+    threads: readNumber("pids", "pids.current"),
   };
   if (cgroups.version === 2) {
-    const cpu = table("", "cpu.stat");
-    const memory = table("", "memory.stat");
-    const events = table("", "memory.events");
-    const usage = number("", "memory.current");
+    const cpu = readTable("", "cpu.stat");
+    const memory = readTable("", "memory.stat");
+    const events = readTable("", "memory.events");
+    const usage = readNumber("", "memory.current");
     return {
       ...common,
       userSeconds: (cpu.user_usec ?? 0) / 1e6,
@@ -67,13 +67,13 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
       throttledSeconds: (cpu.throttled_usec ?? 0) / 1e6,
       memory: {
         usage,
-        workingSet: used.workingSetBytes,
+        workingSet: cpuAndMemory.workingSetBytes,
         rss: memory.anon ?? 0,
         cache: memory.file ?? 0,
         mapped: memory.file_mapped ?? 0,
-        swap: number("", "memory.swap.current"),
+        swap: readNumber("", "memory.swap.current"),
         kernel: memory.kernel ?? 0,
-        peak: number("", "memory.peak"),
+        peak: readNumber("", "memory.peak"),
         activeFile: memory.active_file ?? 0,
         inactiveFile: memory.inactive_file ?? 0,
         pageFaults: memory.pgfault ?? 0,
@@ -81,35 +81,35 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
         failures: events.max ?? 0,
         kills: events.oom_kill ?? 0,
       },
-      disks: disksOfVersion2(read("", "io.stat")),
+      disks: parseIoStat(read("", "io.stat")),
     };
   }
-  const cpu = table("cpu", "cpu.stat");
-  const memory = table("memory", "memory.stat");
+  const cpu = readTable("cpu", "cpu.stat");
+  const memory = readTable("memory", "memory.stat");
   return {
     ...common,
-    userSeconds: number("cpuacct", "cpuacct.usage_user") / 1e9,
-    systemSeconds: number("cpuacct", "cpuacct.usage_sys") / 1e9,
+    userSeconds: readNumber("cpuacct", "cpuacct.usage_user") / 1e9,
+    systemSeconds: readNumber("cpuacct", "cpuacct.usage_sys") / 1e9,
     periods: cpu.nr_periods ?? 0,
     throttledPeriods: cpu.nr_throttled ?? 0,
     throttledSeconds: (cpu.throttled_time ?? 0) / 1e9,
     memory: {
-      usage: number("memory", "memory.usage_in_bytes"),
-      workingSet: used.workingSetBytes,
+      usage: readNumber("memory", "memory.usage_in_bytes"),
+      workingSet: cpuAndMemory.workingSetBytes,
       rss: memory.total_rss ?? 0,
       cache: memory.total_cache ?? 0,
       mapped: memory.total_mapped_file ?? 0,
       swap: memory.total_swap ?? 0,
-      kernel: number("memory", "memory.kmem.usage_in_bytes"),
-      peak: number("memory", "memory.max_usage_in_bytes"),
+      kernel: readNumber("memory", "memory.kmem.usage_in_bytes"),
+      peak: readNumber("memory", "memory.max_usage_in_bytes"),
       activeFile: memory.total_active_file ?? 0,
       inactiveFile: memory.total_inactive_file ?? 0,
       pageFaults: memory.total_pgfault ?? 0,
       majorPageFaults: memory.total_pgmajfault ?? 0,
-      failures: number("memory", "memory.failcnt"),
-      kills: table("memory", "memory.oom_control").oom_kill ?? 0,
+      failures: readNumber("memory", "memory.failcnt"),
+      kills: readTable("memory", "memory.oom_control").oom_kill ?? 0,
     },
-    disks: disksOfVersion1(
+    disks: parseBlkioStats(
       read("blkio", "blkio.throttle.io_serviced"),
       read("blkio", "blkio.throttle.io_service_bytes"),
     ),
@@ -117,7 +117,7 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
 }
 
 /** Parses io.stat, which has one line per device: "254:0 rbytes=1 wbytes=2 rios=3 wios=4 dbytes=0 dios=0". */
-function disksOfVersion2(text: string | undefined): DiskTraffic[] {
+function parseIoStat(text: string | undefined): DiskTraffic[] {
   return (text ?? "")
     .split("\n")
     .filter((line) => line !== "")
@@ -131,12 +131,12 @@ function disksOfVersion2(text: string | undefined): DiskTraffic[] {
 }
 
 /** Parses the blkio files, which have one line per device and operation: "254:0 Read 3". */
-function disksOfVersion1(counts: string | undefined, bytes: string | undefined): DiskTraffic[] {
-  const stats = (text: string | undefined) =>
+function parseBlkioStats(counts: string | undefined, bytes: string | undefined): DiskTraffic[] {
+  const parseCounters = (text: string | undefined) =>
     new Map(
       [...(text ?? "").matchAll(/^(\S+ (?:Read|Write)) (\d+)$/gm)].map(([, key = "", value]) => [key, Number(value)]),
     );
-  const [operationCounts, byteCounts] = [stats(counts), stats(bytes)];
+  const [operationCounts, byteCounts] = [parseCounters(counts), parseCounters(bytes)];
   return [...new Set([...operationCounts.keys()].map((key) => key.split(" ")[0] ?? ""))].map((device) => ({
     device,
     reads: operationCounts.get(`${device} Read`) ?? 0,

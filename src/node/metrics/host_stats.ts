@@ -69,8 +69,8 @@ export function hostBlockDevices(files: KernelFiles): ReadonlyMap<string, string
 
 /** The number of processes on the host, and the kernel's limit. */
 export function hostProcesses(files: KernelFiles): { readonly current: number; readonly max: number } {
-  const [, , , running = ""] = (files.read("/proc/loadavg") ?? "").split(" ");
+  const [, , , runningAndTotal = ""] = (files.read("/proc/loadavg") ?? "").split(" ");
   const threadsMax = Number(files.read("/proc/sys/kernel/threads-max")) || Number.POSITIVE_INFINITY;
   const pidMax = Number(files.read("/proc/sys/kernel/pid_max")) || Number.POSITIVE_INFINITY;
-  return { current: Number(running.split("/")[1] ?? 0), max: Math.min(threadsMax, pidMax) };
+  return { current: Number(runningAndTotal.split("/")[1] ?? 0), max: Math.min(threadsMax, pidMax) };
 }

@@ -17,14 +17,15 @@ export interface KubeletMetricsSources extends MetricsSources {
   requestMetrics(): readonly Family[] | Promise<readonly Family[]>;
 }
 
-const volumeRows: readonly (readonly [name: string, help: string, value: (stats: FileSystemStats) => number])[] = [
-  ["capacity_bytes", "Capacity in bytes of the volume", ({ sizeBytes }) => sizeBytes],
-  ["available_bytes", "Number of available bytes in the volume", ({ availableBytes }) => availableBytes],
-  ["used_bytes", "Number of used bytes in the volume", ({ sizeBytes, freeBytes }) => sizeBytes - freeBytes],
-  ["inodes", "Maximum number of inodes in the volume", ({ inodes }) => inodes],
-  ["inodes_free", "Number of free inodes in the volume", ({ freeInodes }) => freeInodes],
-  ["inodes_used", "Number of used inodes in the volume", ({ inodes, freeInodes }) => inodes - freeInodes],
-];
+const volumeStatMetrics: readonly (readonly [name: string, help: string, value: (stats: FileSystemStats) => number])[] =
+  [
+    ["capacity_bytes", "Capacity in bytes of the volume", ({ sizeBytes }) => sizeBytes],
+    ["available_bytes", "Number of available bytes in the volume", ({ availableBytes }) => availableBytes],
+    ["used_bytes", "Number of used bytes in the volume", ({ sizeBytes, freeBytes }) => sizeBytes - freeBytes],
+    ["inodes", "Maximum number of inodes in the volume", ({ inodes }) => inodes],
+    ["inodes_free", "Number of free inodes in the volume", ({ freeInodes }) => freeInodes],
+    ["inodes_used", "Number of used inodes in the volume", ({ inodes, freeInodes }) => inodes - freeInodes],
+  ];
 
 export async function kubeletMetrics(sources: KubeletMetricsSources): Promise<readonly Family[]> {
   const { meters, storage, observed, files, nodeName, kubeletVersion } = sources;
@@ -81,16 +82,16 @@ function volumeCounts({ pods }: MetricsSources): Sample[] {
 /** Builds the `kubelet_volume_stats_*` metrics. Each claim is reported once, even if several pods use it. */
 async function claimMetrics({ storage, disks }: KubeletMetricsSources): Promise<Family[]> {
   const claims = new Map(storage.claims().map((mounted) => [`${mounted.namespace}/${mounted.claim}`, mounted]));
-  const found = await Promise.all(
+  const statsPerClaim = await Promise.all(
     [...claims.values()].map(async ({ namespace, claim, path }) => {
       const stats = (await storage.stats(path)) ?? (await disks.fileSystem(path));
       return stats === undefined ? [] : [{ labels: { namespace, persistentvolumeclaim: claim }, stats }];
     }),
   );
-  return volumeRows.map(([name, help, value]) => ({
+  return volumeStatMetrics.map(([name, help, value]) => ({
     name: `kubelet_volume_stats_${name}`,
     type: "gauge",
     help,
-    samples: found.flat().map(({ labels, stats }) => ({ labels, value: value(stats) })),
+    samples: statsPerClaim.flat().map(({ labels, stats }) => ({ labels, value: value(stats) })),
   }));
 }

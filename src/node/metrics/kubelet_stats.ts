@@ -11,7 +11,7 @@ import type { KernelFiles } from "./kernel_files.ts";
 import type { KubeletMeters } from "./kubelet_meters.ts";
 import type { MeteredStorage } from "./metered_storage.ts";
 import { handleMetricsRequest, type MetricsRoutesSources } from "./metrics_routes.ts";
-import { PodDisks } from "./pod_disk_usage.ts";
+import { PodDiskUsageMeter } from "./pod_disk_usage.ts";
 import { UsageTracker } from "./usage_tracker.ts";
 
 export interface KubeletStatsOptions {
@@ -36,7 +36,7 @@ export interface KubeletStatsOptions {
 
 export class KubeletStats {
   readonly usage: UsageTracker;
-  readonly podDisks: PodDisks;
+  readonly podDisks: PodDiskUsageMeter;
   /** Docker's data root, which holds the containers' logs; undefined until Docker has responded. */
   readonly dockerRootDir: () => Promise<string | undefined>;
   readonly #sources: MetricsRoutesSources;
@@ -54,7 +54,7 @@ export class KubeletStats {
     const usage = new UsageTracker({ files: kernelFiles, clock, containers: () => observed.containers() });
     this.usage = usage;
     this.dockerRootDir = dockerRootDir;
-    this.podDisks = new PodDisks({ ...options, dockerRootDir });
+    this.podDisks = new PodDiskUsageMeter({ ...options, dockerRootDir });
     this.#sources = {
       ...options,
       pods: () => options.pods(),

@@ -52,14 +52,14 @@ export class RuntimeMeters {
 
 /** Wraps `runtime` so that its calls are recorded in `meters`. */
 export function meteredRuntime(runtime: ContainerRuntime, clock: Clock, meters: RuntimeMeters): ContainerRuntime {
-  let listedAt: number | undefined;
-  const count = (operation: string, startedAt: number) => {
+  let lastListStartMs: number | undefined;
+  const recordDuration = (operation: string, startedAt: number) => {
     const seconds = (clock.monotonicMs() - startedAt) / 1000;
     meters.durations.observe(seconds, { operation_type: operation });
     if (operation !== "list_containers") return;
     meters.relists.observe(seconds);
-    if (listedAt !== undefined) meters.relistIntervals.observe((startedAt - listedAt) / 1000);
-    listedAt = startedAt;
+    if (lastListStartMs !== undefined) meters.relistIntervals.observe((startedAt - lastListStartMs) / 1000);
+    lastListStartMs = startedAt;
   };
   return new Proxy(runtime, {
     get(target, name) {
@@ -76,7 +76,7 @@ export function meteredRuntime(runtime: ContainerRuntime, clock: Clock, meters: 
           meters.errors.add({ operation_type: operation });
           throw error;
         } finally {
-          count(operation, startedAt);
+          recordDuration(operation, startedAt);
         }
       };
     },

@@ -13,7 +13,7 @@ import { containerMetrics } from "./container_metrics.ts";
 import { type KubeletMetricsSources, kubeletMetrics } from "./kubelet_metrics.ts";
 import { processMetrics } from "./process_metrics.ts";
 import { resourceMetrics } from "./resource_metrics.ts";
-import { type SummarySources, summary } from "./summary.ts";
+import { type SummarySources, statsSummary } from "./summary.ts";
 
 export interface MetricsRoutesSources extends KubeletMetricsSources, SummarySources {
   history(minutes: number): UsageHistoryReport;
@@ -30,37 +30,42 @@ export async function handleMetricsRequest(sources: MetricsRoutesSources, url: U
     case usageHistoryPath:
       return Response.json(sources.history(Number(url.searchParams.get("minutes")) || 60));
     case usageTimeSeriesPath: {
-      const number = (name: string, fallback: number) => Math.floor(Number(url.searchParams.get(name))) || fallback;
+      const integerParam = (name: string, fallback: number) =>
+        Math.floor(Number(url.searchParams.get(name))) || fallback;
       const namespace = url.searchParams.get("namespace") ?? undefined;
       return Response.json(
-        sources.timeSeries(Math.max(1, number("minutes", 1440)), Math.max(1, number("steps", 96)), namespace),
+        sources.timeSeries(
+          Math.max(1, integerParam("minutes", 1440)),
+          Math.max(1, integerParam("steps", 96)),
+          namespace,
+        ),
       );
     }
     case nodeTrafficPath:
       return sources.traffic === undefined ? undefined : Response.json(await sources.traffic());
     case "/metrics":
-      return textOf(await kubeletMetrics(sources));
+      return prometheusResponse(await kubeletMetrics(sources));
     case "/metrics/cadvisor":
-      return textOf(containerMetrics(sources));
+      return prometheusResponse(containerMetrics(sources));
     case "/metrics/resource":
-      return textOf(resourceMetrics(sources));
+      return prometheusResponse(resourceMetrics(sources));
     case "/metrics/probes":
-      return textOf([sources.meters.probes.family(), ...processMetrics(sources.files)]);
+      return prometheusResponse([sources.meters.probes.family(), ...processMetrics(sources.files)]);
     case "/metrics/slis":
-      return textOf([healthOf()]);
+      return prometheusResponse([healthCheckMetric()]);
     case "/stats/summary":
-      return Response.json(await summary(sources, url.searchParams.get("only_cpu_and_memory") === "true"));
+      return Response.json(await statsSummary(sources, url.searchParams.get("only_cpu_and_memory") === "true"));
     default:
       return undefined;
   }
 }
 
-function textOf(families: Iterable<Family>): Response {
+function prometheusResponse(families: Iterable<Family>): Response {
   const headers = { "content-type": "text/plain; version=0.0.4; charset=utf-8" };
   return new Response(exposition(families), { headers });
 }
 
-function healthOf(): Family {
+function healthCheckMetric(): Family {
   return {
     name: "kubernetes_healthcheck",
     type: "gauge",

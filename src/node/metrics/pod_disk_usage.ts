@@ -15,7 +15,7 @@ import {
 import type { RuntimeCache } from "../pod/runtime_cache.ts";
 import type { DiskStats } from "./disk_stats.ts";
 
-export interface PodDisksOptions {
+export interface PodDiskUsageOptions {
   readonly clock: Clock;
   readonly disks: DiskStats;
   readonly runtime: Pick<ContainerRuntime, "writableLayer">;
@@ -26,7 +26,7 @@ export interface PodDisksOptions {
   pods(): readonly Observed<Pod>[];
 }
 
-export interface PodDisk {
+export interface PodDiskUsage {
   /** Bytes by container name. */
   readonly layers: ReadonlyMap<string, number>;
   readonly logs: ReadonlyMap<string, number>;
@@ -52,40 +52,40 @@ interface Measurement {
 
 const partNames = { layers: "the writable layer of container", logs: "the log of container", volumes: "the volume" };
 
-export class PodDisks {
-  readonly #options: PodDisksOptions;
+export class PodDiskUsageMeter {
+  readonly #options: PodDiskUsageOptions;
   /**
    * Caches each container's writable layer by container ID: either the layer's directory, or the layer's final size if
    * the container has exited.
    */
   readonly #layers = new Map<string, WritableLayer>();
-  #last: { readonly atMs: number; readonly found: Promise<ReadonlyMap<string, PodDisk>> } | undefined;
+  #cachedUsage: { readonly atMs: number; readonly found: Promise<ReadonlyMap<string, PodDiskUsage>> } | undefined;
 
-  constructor(options: PodDisksOptions) {
+  constructor(options: PodDiskUsageOptions) {
     this.#options = options;
   }
 
   /** The disk usage by pod UID. A cached result is returned if it is at most `maxAgeMs` old. */
-  usage(maxAgeMs: number): Promise<ReadonlyMap<string, PodDisk>> {
+  usage(maxAgeMs: number): Promise<ReadonlyMap<string, PodDiskUsage>> {
     const nowMs = this.#options.clock.monotonicMs();
-    if (this.#last === undefined || nowMs - this.#last.atMs > maxAgeMs)
-      this.#last = { atMs: nowMs, found: this.#measure() };
-    return this.#last.found;
+    if (this.#cachedUsage === undefined || nowMs - this.#cachedUsage.atMs > maxAgeMs)
+      this.#cachedUsage = { atMs: nowMs, found: this.#measure() };
+    return this.#cachedUsage.found;
   }
 
-  async #measure(): Promise<ReadonlyMap<string, PodDisk>> {
-    const items = [...(await this.#containerItems()), ...this.#volumeItems()];
-    const directories = items.flatMap(({ source }) => ("directory" in source ? [source.directory] : []));
+  async #measure(): Promise<ReadonlyMap<string, PodDiskUsage>> {
+    const measurements = [...(await this.#containerMeasurements()), ...this.#volumeMeasurements()];
+    const directories = measurements.flatMap(({ source }) => ("directory" in source ? [source.directory] : []));
     const sizes = await this.#options.disks.usedBytes(directories);
-    const found = new Map<string, Record<Part, Map<string, number>> & { problems: string[] }>();
-    for (const { uid, part, name, mustExist, source } of items) {
-      const disk = found.get(uid) ?? {
+    const usageByPod = new Map<string, Record<Part, Map<string, number>> & { problems: string[] }>();
+    for (const { uid, part, name, mustExist, source } of measurements) {
+      const disk = usageByPod.get(uid) ?? {
         layers: new Map(),
         logs: new Map(),
         volumes: new Map(),
         problems: [] as string[],
       };
-      found.set(uid, disk);
+      usageByPod.set(uid, disk);
       const bytes = "directory" in source ? sizes.get(source.directory) : "bytes" in source ? source.bytes : undefined;
       // Add up the sizes by name, because a restarted container still has the files of its previous instance.
       if (bytes !== undefined) disk[part].set(name, (disk[part].get(name) ?? 0) + bytes);
@@ -95,15 +95,15 @@ export class PodDisks {
         disk.problems.push(`${partNames[part]} ${name} (${reason})`);
       }
     }
-    return found;
+    return usageByPod;
   }
 
-  async #containerItems(): Promise<Measurement[]> {
+  async #containerMeasurements(): Promise<Measurement[]> {
     const root = await this.#options.dockerRootDir();
     const containers = this.#options.observed.containers();
     const present = new Set(containers.map(({ id }) => id));
     for (const id of this.#layers.keys()) if (!present.has(id)) this.#layers.delete(id);
-    const items: Measurement[] = [];
+    const measurements: Measurement[] = [];
     for (const container of containers.filter(({ state }) => state !== "created")) {
       const { id, name, pod, state } = container;
       const layer = await this.#layerOf(container);
@@ -111,9 +111,9 @@ export class PodDisks {
       const logs =
         root === undefined ? { problem: "Docker's data root is unknown" } : { directory: `${root}/containers/${id}` };
       const item = { uid: pod.uid, name, mustExist: state === "running" };
-      items.push({ ...item, part: "layers", source: layer }, { ...item, part: "logs", source: logs });
+      measurements.push({ ...item, part: "layers", source: layer }, { ...item, part: "logs", source: logs });
     }
-    return items;
+    return measurements;
   }
 
   /** Locates or measures the container's writable layer. Returns undefined if the container was removed. */
@@ -127,7 +127,7 @@ export class PodDisks {
     }
   }
 
-  #volumeItems(): Measurement[] {
+  #volumeMeasurements(): Measurement[] {
     const { podsDir, pods } = this.#options;
     return pods().flatMap(({ metadata: { uid }, spec }) =>
       (spec.volumes ?? [])
@@ -140,7 +140,7 @@ export class PodDisks {
   }
 }
 
-export function totalDiskBytes(disk: PodDisk | undefined): number {
+export function totalDiskBytes(disk: PodDiskUsage | undefined): number {
   if (disk === undefined) return 0;
   return [disk.layers, disk.logs, disk.volumes]
     .flatMap((part) => [...part.values()])

@@ -13,7 +13,7 @@ export function* processMetrics(files: KernelFiles): Generator<Family> {
     .slice(text.lastIndexOf(")") + 2)
     .split(" ")
     .map(Number);
-  const [user = 0, system = 0] = [fields[11], fields[12]];
+  const [userTicks = 0, systemTicks = 0] = [fields[11], fields[12]];
   const [startedTicks = 0, virtualBytes = 0] = [fields[19], fields[20]];
   // Use VmRSS, because /proc/self/stat reports pages and the page size varies on arm64.
   const residentKib = /^VmRSS:\s+(\d+) kB$/m.exec(files.read("/proc/self/status") ?? "")?.[1];
@@ -28,7 +28,7 @@ export function* processMetrics(files: KernelFiles): Generator<Family> {
     "process_cpu_seconds_total",
     "counter",
     "Total user and system CPU time spent in seconds.",
-    (user + system) / ticksPerSecond,
+    (userTicks + systemTicks) / ticksPerSecond,
   );
   if (residentKib !== undefined)
     yield family(

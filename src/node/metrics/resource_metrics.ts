@@ -4,15 +4,15 @@ import { hostCpuMicros, hostWorkingSetBytes } from "./host_stats.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
 
 export function* resourceMetrics({ files, cgroups, observed, clock }: MetricsSources): Generator<Family> {
-  const running = observed
+  const runningContainers = observed
     .containers()
     .filter(({ state }) => state === "running")
     .flatMap((container) => {
-      const used = cgroups.cpuAndMemory(container.id);
+      const usage = cgroups.cpuAndMemory(container.id);
       const { name, pod, startedAtMs = container.createdAtMs } = container;
       const { namespace, name: podName } = pod;
       const labels = { container: name, namespace, pod: podName };
-      return used === undefined ? [] : [{ labels, ...used, startedAtMs, atMs: clock.now() }];
+      return usage === undefined ? [] : [{ labels, ...usage, startedAtMs, atMs: clock.now() }];
     });
   const atMs = clock.now();
   const nodeSamples = (value: number | undefined): Sample[] => (value === undefined ? [] : [{ value, atMs }]);
@@ -20,7 +20,7 @@ export function* resourceMetrics({ files, cgroups, observed, clock }: MetricsSou
     string,
     { cpuMicros: number; workingSetBytes: number; labels: { namespace: string; pod: string } }
   >();
-  for (const { labels, cpuMicros, workingSetBytes } of running) {
+  for (const { labels, cpuMicros, workingSetBytes } of runningContainers) {
     const { namespace, pod } = labels;
     const sum = pods.get(`${namespace}/${pod}`) ?? { cpuMicros: 0, workingSetBytes: 0, labels: { namespace, pod } };
     sum.cpuMicros += cpuMicros;
@@ -32,19 +32,19 @@ export function* resourceMetrics({ files, cgroups, observed, clock }: MetricsSou
     name: "container_cpu_usage_seconds_total",
     type: "counter",
     help: "[STABLE] Cumulative cpu time consumed by the container in core-seconds",
-    samples: running.map((one) => ({ labels: one.labels, value: one.cpuMicros / 1e6, atMs: one.atMs })),
+    samples: runningContainers.map((one) => ({ labels: one.labels, value: one.cpuMicros / 1e6, atMs: one.atMs })),
   };
   yield {
     name: "container_memory_working_set_bytes",
     type: "gauge",
     help: "[STABLE] Current working set of the container in bytes",
-    samples: running.map((one) => ({ labels: one.labels, value: one.workingSetBytes, atMs: one.atMs })),
+    samples: runningContainers.map((one) => ({ labels: one.labels, value: one.workingSetBytes, atMs: one.atMs })),
   };
   yield {
     name: "container_start_time_seconds",
     type: "gauge",
     help: "[STABLE] Start time of the container since unix epoch in seconds",
-    samples: running.map(({ labels, startedAtMs }) => ({ labels, value: startedAtMs / 1000 })),
+    samples: runningContainers.map(({ labels, startedAtMs }) => ({ labels, value: startedAtMs / 1000 })),
   };
   yield {
     name: "node_cpu_usage_seconds_total",

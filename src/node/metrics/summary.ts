@@ -17,11 +17,11 @@ import {
 } from "./host_stats.ts";
 import type { MeteredStorage } from "./metered_storage.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
-import { type PodDisks, totalDiskBytes } from "./pod_disk_usage.ts";
+import { type PodDiskUsageMeter, totalDiskBytes } from "./pod_disk_usage.ts";
 
 export interface SummarySources extends MetricsSources {
   readonly disks: DiskStats;
-  readonly podDisks: PodDisks;
+  readonly podDisks: PodDiskUsageMeter;
   readonly storage: MeteredStorage;
   readonly dataDir: string;
   dockerRootDir(): Promise<string | undefined>;
@@ -33,12 +33,12 @@ export interface SummarySources extends MetricsSources {
 const maxDiskUsageAgeMs = 60_000;
 
 /** Builds the stats summary. With `onlyCpuAndMemory`, the more expensive disk and network statistics are omitted. */
-export async function summary(sources: SummarySources, onlyCpuAndMemory: boolean): Promise<object> {
+export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: boolean): Promise<object> {
   const { files, cgroups, observed, clock, nodeName, disks, podDisks, storage, dataDir, dockerRootDir, hostInfo } =
     sources;
   const time = rfc3339(clock.now());
   const usage = sources.usage();
-  const rates = new Map(
+  const cpuRates = new Map(
     usage.pods.flatMap(({ namespace, name, containers }) =>
       containers.map((container) => [`${namespace}/${name}/${container.name}`, container.cpuNanoCores] as const),
     ),
@@ -56,7 +56,7 @@ export async function summary(sources: SummarySources, onlyCpuAndMemory: boolean
         sources.imageDirectory().then(fileSystemOf),
         podDisks.usage(maxDiskUsageAgeMs),
       ]);
-  const fs = (stats: FileSystemStats | undefined, usedBytes?: number) =>
+  const fsStats = (stats: FileSystemStats | undefined, usedBytes?: number) =>
     stats && {
       time,
       availableBytes: stats.availableBytes,
@@ -68,8 +68,8 @@ export async function summary(sources: SummarySources, onlyCpuAndMemory: boolean
     };
 
   /** Like `fsStats`, but returns undefined if the usage could not be measured. */
-  const measuredFs = (stats: FileSystemStats | undefined, usedBytes: number | undefined) =>
-    usedBytes === undefined ? undefined : fs(stats, usedBytes);
+  const measuredFsStats = (stats: FileSystemStats | undefined, usedBytes: number | undefined) =>
+    usedBytes === undefined ? undefined : fsStats(stats, usedBytes);
 
   const pods = await Promise.all(
     observed.pods().map(async ({ uid, name, namespace }) => {
@@ -77,51 +77,51 @@ export async function summary(sources: SummarySources, onlyCpuAndMemory: boolean
       const sandbox = sandboxes.find(({ state }) => state === "running");
       if (sandbox === undefined) return [];
       const disk = diskUsage?.get(uid);
-      const found = containers.flatMap((container) => {
+      const containerSummaries = containers.flatMap((container) => {
         const stats = container.state === "running" ? containerStats(cgroups, container.id) : undefined;
         if (stats === undefined) return [];
-        const { memory: used } = stats;
+        const { memory: memoryStats } = stats;
         return [
           {
             name: container.name,
             startTime: rfc3339(container.startedAtMs ?? container.createdAtMs),
             cpu: {
               time,
-              usageNanoCores: rates.get(`${namespace}/${name}/${container.name}`) ?? 0,
+              usageNanoCores: cpuRates.get(`${namespace}/${name}/${container.name}`) ?? 0,
               usageCoreNanoSeconds: Math.round(stats.cpuSeconds * 1e9),
             },
             memory: {
               time,
-              usageBytes: used.usage,
-              workingSetBytes: used.workingSet,
-              rssBytes: used.rss,
-              pageFaults: used.pageFaults,
-              majorPageFaults: used.majorPageFaults,
+              usageBytes: memoryStats.usage,
+              workingSetBytes: memoryStats.workingSet,
+              rssBytes: memoryStats.rss,
+              pageFaults: memoryStats.pageFaults,
+              majorPageFaults: memoryStats.majorPageFaults,
             },
-            rootfs: measuredFs(imageFs, disk?.layers.get(container.name)),
-            logs: measuredFs(logFs, disk?.logs.get(container.name)),
+            rootfs: measuredFsStats(imageFs, disk?.layers.get(container.name)),
+            logs: measuredFsStats(logFs, disk?.logs.get(container.name)),
           },
         ];
       });
       const claims = onlyCpuAndMemory ? [] : storage.claims().filter(({ podUid }) => podUid === uid);
       const volume = [
-        ...[...(disk?.volumes ?? [])].map(([volumeName, bytes]) => ({ ...fs(nodeFs, bytes), name: volumeName })),
+        ...[...(disk?.volumes ?? [])].map(([volumeName, bytes]) => ({ ...fsStats(nodeFs, bytes), name: volumeName })),
         ...(await Promise.all(
           claims.map(async ({ path, volume: volumeName, namespace: claimNamespace, claim }) => ({
-            ...fs((await storage.stats(path)) ?? (await disks.fileSystem(path))),
+            ...fsStats((await storage.stats(path)) ?? (await disks.fileSystem(path))),
             name: volumeName,
             pvcRef: { name: claim, namespace: claimNamespace },
           })),
         )),
       ];
-      const sum = (value: (container: (typeof found)[number]) => number) =>
-        found.reduce((total, one) => total + value(one), 0);
+      const sum = (value: (container: (typeof containerSummaries)[number]) => number) =>
+        containerSummaries.reduce((total, one) => total + value(one), 0);
       const link = links.get(vethOf(uid));
       return [
         {
           podRef: { name, namespace, uid },
           startTime: rfc3339(sandbox.createdAtMs),
-          containers: found,
+          containers: containerSummaries,
           cpu: {
             time,
             usageNanoCores: sum(({ cpu }) => cpu.usageNanoCores),
@@ -137,7 +137,9 @@ export async function summary(sources: SummarySources, onlyCpuAndMemory: boolean
             ? { network: { time, ...linkStats("eth0", { received: link.sent, sent: link.received }) } }
             : {}),
           ...(volume.length > 0 ? { volume } : {}),
-          ...(disk?.problems.length === 0 && nodeFs ? { "ephemeral-storage": fs(nodeFs, totalDiskBytes(disk)) } : {}),
+          ...(disk?.problems.length === 0 && nodeFs
+            ? { "ephemeral-storage": fsStats(nodeFs, totalDiskBytes(disk)) }
+            : {}),
         },
       ];
     }),
@@ -169,8 +171,8 @@ export async function summary(sources: SummarySources, onlyCpuAndMemory: boolean
                   },
                 }
               : {}),
-            fs: fs(nodeFs),
-            runtime: { imageFs: fs(imageFs), containerFs: fs(imageFs) },
+            fs: fsStats(nodeFs),
+            runtime: { imageFs: fsStats(imageFs), containerFs: fsStats(imageFs) },
             rlimit: { time, maxpid: processes.max, curproc: processes.current },
           }),
     },

@@ -51,17 +51,17 @@ export class UsageHistory {
    * Returns a time series for the node and for the pods of one namespace. It covers the last `minuteCount` minutes,
    * divided into `steps` intervals of whole minutes.
    */
-  timeSeries(minute: number, count: number, steps: number, namespace: string | undefined): UsageTimeSeries {
-    const parts = Math.max(1, Math.min(steps, count, maxMinutes));
-    const stepMinutes = Math.ceil(Math.min(count, maxMinutes) / parts);
-    const from = minute - stepMinutes * parts;
+  timeSeries(minute: number, minuteCount: number, steps: number, namespace: string | undefined): UsageTimeSeries {
+    const stepCount = Math.max(1, Math.min(steps, minuteCount, maxMinutes));
+    const stepMinutes = Math.ceil(Math.min(minuteCount, maxMinutes) / stepCount);
+    const from = minute - stepMinutes * stepCount;
     const pods = new Map<string, MinuteSamples[]>();
     for (const [key, minutes] of this.#containers) {
       const [podNamespace, pod = ""] = key.split("/");
       if (podNamespace !== namespace || minutes.end <= from) continue;
       pods.set(pod, [...(pods.get(pod) ?? []), minutes]);
     }
-    const toSeries = (series: readonly MinuteSamples[]) => seriesOf(series, minute, stepMinutes * parts, parts);
+    const toSeries = (series: readonly MinuteSamples[]) => seriesOf(series, minute, stepMinutes * stepCount, stepCount);
     return {
       stepMinutes,
       node: toSeries([this.#node]),
@@ -70,8 +70,8 @@ export class UsageHistory {
   }
 
   /** The averages and peaks of the `minuteCount` minutes up to `minute`. */
-  report(minute: number, count: number): UsageHistoryReport {
-    const from = minute - Math.min(count, maxMinutes) + 1;
+  report(minute: number, minuteCount: number): UsageHistoryReport {
+    const from = minute - Math.min(minuteCount, maxMinutes) + 1;
     const pods = new Map<string, { readonly name: string; readonly minutes: MinuteSamples }[]>();
     for (const [key, minutes] of this.#containers) {
       if (minutes.end <= from) continue;
@@ -91,21 +91,21 @@ export class UsageHistory {
           minute,
         );
         if (usage === undefined) return [];
-        const each = containers.flatMap(({ name: container, minutes }) => {
+        const containerUsages = containers.flatMap(({ name: container, minutes }) => {
           const containerUsage = summarize([minutes], from, minute);
           return containerUsage === undefined ? [] : [{ name: container, ...containerUsage }];
         });
-        return [{ namespace, name, ...usage, containers: each }];
+        return [{ namespace, name, ...usage, containers: containerUsages }];
       }),
     };
   }
 }
 
 /** Splits the `minuteCount` minutes that end at minute `to` into `steps` intervals, and averages each interval. */
-function seriesOf(series: readonly MinuteSamples[], to: number, count: number, steps: number): UsageSeries {
-  const size = count / steps;
+function seriesOf(series: readonly MinuteSamples[], to: number, minuteCount: number, steps: number): UsageSeries {
+  const stepMinutes = minuteCount / steps;
   const parts = Array.from({ length: steps }, (_, step) =>
-    summarize(series, to - count + 1 + step * size, to - count + (step + 1) * size),
+    summarize(series, to - minuteCount + 1 + step * stepMinutes, to - minuteCount + (step + 1) * stepMinutes),
   );
   return {
     cpuMillis: parts.map((part) => part && Math.round(part.cpuMillis.average)).map((value) => value ?? null),
@@ -123,11 +123,11 @@ function summarize(series: readonly MinuteSamples[], from: number, to: number): 
   ];
   let minutes = 0;
   for (let minute = Math.max(0, from); minute <= to; minute++) {
-    const present = series.flatMap((each) => each.at(minute) ?? []);
-    if (present.length === 0) continue;
+    const samples = series.flatMap((each) => each.at(minute) ?? []);
+    if (samples.length === 0) continue;
     minutes++;
-    const cpuMillis = present.reduce((sum, one) => sum + one.cpuMillis, 0);
-    const memoryBytes = present.reduce((sum, one) => sum + one.memoryBytes, 0);
+    const cpuMillis = samples.reduce((sum, one) => sum + one.cpuMillis, 0);
+    const memoryBytes = samples.reduce((sum, one) => sum + one.memoryBytes, 0);
     cpu.sum += cpuMillis;
     memory.sum += memoryBytes;
     cpu.highest = Math.max(cpu.highest, cpuMillis);

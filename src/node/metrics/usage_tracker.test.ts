@@ -29,10 +29,10 @@ test("a pod's usage is available two seconds after its start, and follows change
   await node.clock.advance(60_000);
   node.kernelFiles.use("web", { cores: 2, memoryBytes: 64 << 20 });
   await node.clock.advance(30_000);
-  const [busy] = await usage();
-  expect(busy.containers[0].cpuNanoCores / 1e9).toBeCloseTo(2, 2);
-  expect(busy.windowMs).toBeGreaterThanOrEqual(10_000);
-  expect(busy.windowMs).toBeLessThanOrEqual(30_000);
+  const [busyPodUsage] = await usage();
+  expect(busyPodUsage.containers[0].cpuNanoCores / 1e9).toBeCloseTo(2, 2);
+  expect(busyPodUsage.windowMs).toBeGreaterThanOrEqual(10_000);
+  expect(busyPodUsage.windowMs).toBeLessThanOrEqual(30_000);
   await node.stop();
 });
 

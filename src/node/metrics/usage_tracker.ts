@@ -51,7 +51,7 @@ export class UsageTracker {
   readonly #history = new UsageHistory();
   /** The CPU samples from the start of the current minute. */
   #minuteStartSamples = new Map<string, CpuSample>();
-  #last: { readonly atMs: number; readonly report: UsageReport } | undefined;
+  #cachedReport: { readonly atMs: number; readonly report: UsageReport } | undefined;
 
   constructor(options: UsageTrackerOptions) {
     this.#options = options;
@@ -74,9 +74,10 @@ export class UsageTracker {
   report(): UsageReport {
     const { clock } = this.#options;
     const atMs = clock.monotonicMs();
-    if (this.#last !== undefined && atMs - this.#last.atMs < reportCacheMs) return this.#last.report;
+    if (this.#cachedReport !== undefined && atMs - this.#cachedReport.atMs < reportCacheMs)
+      return this.#cachedReport.report;
     const pods = new Map<string, UsageReport["pods"][number]>();
-    for (const container of this.#running()) {
+    for (const container of this.#runningContainers()) {
       const used = this.cgroups.cpuAndMemory(container.id);
       const rate = used && this.#rate(container.id, used.cpuMicros, container.startedAtMs);
       if (used === undefined || rate === undefined) continue;
@@ -86,8 +87,8 @@ export class UsageTracker {
       pod.containers.push({ name: container.name, cpuNanoCores, memoryBytes: used.workingSetBytes });
       pods.set(uid, { ...pod, windowMs: Math.min(pod.windowMs, windowMs) });
     }
-    const report = { ...this.#node(), pods: [...pods.values()] };
-    this.#last = { atMs, report };
+    const report = { ...this.#nodeUsage(), pods: [...pods.values()] };
+    this.#cachedReport = { atMs, report };
     return report;
   }
 
@@ -116,7 +117,7 @@ export class UsageTracker {
     const before = this.#minuteStartSamples;
     this.#minuteStartSamples = new Map();
     /** The average millicores over the last minute. Without a sample from a minute ago, the current rate is used. */
-    const millisOf = (id: string, cpuMicros: number, startedAtMs?: number) => {
+    const millicoresOf = (id: string, cpuMicros: number, startedAtMs?: number) => {
       const baseline = before.get(id);
       this.#minuteStartSamples.set(id, { atMs, cpuMicros });
       if (baseline !== undefined) return (cpuMicros - baseline.cpuMicros) / (atMs - baseline.atMs);
@@ -124,11 +125,12 @@ export class UsageTracker {
       return rate && rate.cpuNanoCores / 1e6;
     };
     const [cpuMicros = 0, memoryBytes = 0] = [hostCpuMicros(files), hostWorkingSetBytes(files)];
-    const hostMillis = millisOf(hostKey, cpuMicros);
-    const node = hostMillis === undefined || memoryBytes === 0 ? undefined : { cpuMillis: hostMillis, memoryBytes };
-    const containers = this.#running().flatMap(({ id, name: container, pod, startedAtMs }) => {
+    const hostMillicores = millicoresOf(hostKey, cpuMicros);
+    const node =
+      hostMillicores === undefined || memoryBytes === 0 ? undefined : { cpuMillis: hostMillicores, memoryBytes };
+    const containers = this.#runningContainers().flatMap(({ id, name: container, pod, startedAtMs }) => {
       const used = this.cgroups.cpuAndMemory(id);
-      const cpuMillis = used && millisOf(id, used.cpuMicros, startedAtMs);
+      const cpuMillis = used && millicoresOf(id, used.cpuMicros, startedAtMs);
       if (used === undefined || cpuMillis === undefined) return [];
       const { namespace, name } = pod;
       return [{ namespace, pod: name, container, cpuMillis, memoryBytes: used.workingSetBytes }];
@@ -136,7 +138,7 @@ export class UsageTracker {
     this.#history.record(minute, node, containers);
   }
 
-  #node(): Pick<UsageReport, "node"> {
+  #nodeUsage(): Pick<UsageReport, "node"> {
     const { files, clock } = this.#options;
     const cpuMicros = hostCpuMicros(files);
     const memoryBytes = hostWorkingSetBytes(files);
@@ -145,12 +147,12 @@ export class UsageTracker {
     return rate === undefined ? {} : { node: { atMs: clock.now(), ...rate, memoryBytes } };
   }
 
-  #running(): ObservedContainer[] {
+  #runningContainers(): ObservedContainer[] {
     return this.#options.containers().filter(({ state }) => state === "running");
   }
 
   #sampleAll(): void {
-    const running = this.#running();
+    const running = this.#runningContainers();
     const ids = new Set(running.map(({ id }) => id));
     this.cgroups.retain(ids);
     for (const id of this.#cpuSamples.keys()) if (id !== hostKey && !ids.has(id)) this.#cpuSamples.delete(id);
@@ -161,12 +163,12 @@ export class UsageTracker {
   #addSample(id: string, cpuMicros: number | undefined): void {
     if (cpuMicros === undefined) return;
     const atMs = this.#options.clock.monotonicMs();
-    const points = this.#cpuSamples.get(id) ?? [];
-    const latest = points.at(-1);
+    const samples = this.#cpuSamples.get(id) ?? [];
+    const latest = samples.at(-1);
     if (latest !== undefined && atMs - latest.atMs < minSampleGapMs) return;
     // Of the samples that are older than the window, only the newest is needed.
-    const from = points.findLastIndex((point) => atMs - point.atMs >= preferredWindowMs);
-    this.#cpuSamples.set(id, [...points.slice(Math.max(0, from)), { atMs, cpuMicros }]);
+    const from = samples.findLastIndex((point) => atMs - point.atMs >= preferredWindowMs);
+    this.#cpuSamples.set(id, [...samples.slice(Math.max(0, from)), { atMs, cpuMicros }]);
   }
 
   /**
@@ -176,10 +178,10 @@ export class UsageTracker {
   #rate(id: string, cpuMicros: number, startedAtMs?: number): Rate | undefined {
     const { clock } = this.#options;
     const atMs = clock.monotonicMs();
-    const points = this.#cpuSamples.get(id) ?? [];
+    const storedSamples = this.#cpuSamples.get(id) ?? [];
     const ageMs = startedAtMs === undefined ? Number.POSITIVE_INFINITY : clock.now() - startedAtMs;
     const start = ageMs < 2 * sampleIntervalMs ? [{ atMs: atMs - ageMs, cpuMicros: 0 }] : [];
-    const samples = [...start, ...points];
+    const samples = [...start, ...storedSamples];
     const baseline = samples.findLast((point) => atMs - point.atMs >= preferredWindowMs) ?? samples[0];
     this.#addSample(id, cpuMicros);
     if (baseline === undefined || atMs - baseline.atMs < minWindowMs) return undefined;

@@ -6,7 +6,7 @@ const maxWaitMs = 10_000;
  * Delays SIGTERM while the proxy may still send new connections to the pod. The wait is bounded, so a pod can always
  * terminate.
  */
-export async function withdraw(
+export async function waitForEndpointRemoval(
   { context, identity }: PodContext,
   address: string,
   graceSeconds: number,

@@ -47,10 +47,10 @@ export class NetworkRepair {
     try {
       const network = await podNetwork.restore();
       const rules = await policies.restore(network.rulesMayDiffer === true);
-      const services = gate.problem?.();
+      const serviceProblem = gate.problem?.();
       return {
         restored: [...network.restored, ...rules.restored],
-        problems: [...network.problems, ...rules.problems, ...(services === undefined ? [] : [services])],
+        problems: [...network.problems, ...rules.problems, ...(serviceProblem === undefined ? [] : [serviceProblem])],
       };
     } catch (error) {
       return { restored: [], problems: [describeError(error)] };

@@ -9,7 +9,7 @@ const forward = { ...input, name: "through", hook: "forward" } as const;
 
 test("firewallChains returns only other software's input and forward filter chains", () => {
   const chain = (name: string, type: string) => `\tchain ${name} {\n\t\t${type}\n\t}\n`;
-  const listed = [
+  const tableListings = [
     `table inet site {\n${chain("in1", "type filter hook input priority filter; policy drop;")}${chain("extra", "")}`,
     `${chain("through", "type filter hook forward priority filter; policy accept;")}}\n`,
     `table ip filter {\n${chain("INPUT", "type filter hook input priority filter; policy drop;")}}\n`,
@@ -20,27 +20,27 @@ test("firewallChains returns only other software's input and forward filter chai
     `table ip6 filter {\n${chain("INPUT", "type filter hook input priority filter; policy drop;")}}\n`,
     `table ip nat {\n${chain("pre", "type nat hook prerouting priority dstnat; policy accept;")}}\n`,
   ];
-  expect(firewallChains(listed.join(""))).toEqual([input, forward, { ...input, family: "ip6" }]);
+  expect(firewallChains(tableListings.join(""))).toEqual([input, forward, { ...input, family: "ip6" }]);
 });
 
 test("a chain that could drop pod traffic gets the accept rules once", () => {
-  const open = "type filter hook input priority filter; policy accept;\n";
-  const closed = "type filter hook input priority filter; policy drop;\n";
-  expect(missingAccepts(input, open, names)).toEqual([]);
-  const rules = missingAccepts(input, closed, names);
+  const acceptPolicy = "type filter hook input priority filter; policy accept;\n";
+  const dropPolicy = "type filter hook input priority filter; policy drop;\n";
+  expect(missingAccepts(input, acceptPolicy, names)).toEqual([]);
+  const rules = missingAccepts(input, dropPolicy, names);
   expect(rules).toEqual([
     'ip daddr 169.254.43.1 ct status dnat ct mark & 0x1000 == 0x0 accept comment "wherry pods"',
     'ct mark & 0x9000 == 0x8000 accept comment "wherry pods"',
   ]);
-  expect(missingAccepts(input, `${open}jump zones\n`, names)).toEqual(rules);
-  expect(missingAccepts(input, `${closed}${rules.join("\n")}`, names)).toEqual([]);
+  expect(missingAccepts(input, `${acceptPolicy}jump zones\n`, names)).toEqual(rules);
+  expect(missingAccepts(input, `${dropPolicy}${rules.join("\n")}`, names)).toEqual([]);
   // The rules are recognized although nft pads marks with zeroes in its listing.
-  const listed = `${closed}${rules.join("\n").replaceAll("0x8000", "0x00008000")}`;
-  expect(missingAccepts(input, listed, names)).toEqual([]);
+  const paddedListing = `${dropPolicy}${rules.join("\n").replaceAll("0x8000", "0x00008000")}`;
+  expect(missingAccepts(input, paddedListing, names)).toEqual([]);
   // Earlier Wherry versions inserted only the first rule.
-  expect(missingAccepts(input, `${closed}${rules[0]}`, names)).toEqual(rules.slice(1));
-  expect(missingAccepts(input, `${closed}\t\tct status dnat accept\n`, names)).toEqual([]);
-  expect(missingAccepts(forward, closed, names)).toHaveLength(3);
+  expect(missingAccepts(input, `${dropPolicy}${rules[0]}`, names)).toEqual(rules.slice(1));
+  expect(missingAccepts(input, `${dropPolicy}\t\tct status dnat accept\n`, names)).toEqual([]);
+  expect(missingAccepts(forward, dropPolicy, names)).toHaveLength(3);
 });
 
 test("Wherry's outdated and duplicate rules are deleted, and other rules are kept", () => {

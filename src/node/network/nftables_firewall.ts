@@ -3,7 +3,7 @@
  * drop in any chain is final. The accept rules for pods must therefore be inserted into each chain that could drop.
  * Pure; pod_firewall.ts applies the rules.
  */
-import { outsiderMark } from "./source_rules.ts";
+import { externalConnectionMark } from "./source_rules.ts";
 
 export interface FirewallChain {
   readonly family: string;
@@ -33,10 +33,10 @@ const iptablesTables = new Set(["filter", "mangle", "security", "raw", "nat"]);
  * Excludes Wherry's chains, iptables' chains (which must be changed with iptables), and the chain that firewalld
  * creates during a reload.
  */
-export function firewallChains(listed: string): FirewallChain[] {
-  const found: FirewallChain[] = [];
+export function firewallChains(listing: string): FirewallChain[] {
+  const chains: FirewallChain[] = [];
   let [family, table, name] = ["", "", ""];
-  for (const line of listed.split("\n")) {
+  for (const line of listing.split("\n")) {
     [, family = family, table = table] = /^table (\S+) (\S+) \{/.exec(line) ?? [];
     [, name = name] = /^\s+chain (\S+) \{/.exec(line) ?? [];
     const [, hook] = /^\s+type filter hook (input|forward) /.exec(line) ?? [];
@@ -45,28 +45,28 @@ export function firewallChains(listed: string): FirewallChain[] {
       (family === "inet" || family === "ip" || (family === "ip6" && hook === "input")) &&
       !isIptables &&
       !/^wherry|^firewalld_policy_drop$/.test(table);
-    if ((hook === "input" || hook === "forward") && isForeignChain) found.push({ family, table, name, hook });
+    if ((hook === "input" || hook === "forward") && isForeignChain) chains.push({ family, table, name, hook });
   }
-  return found;
+  return chains;
 }
 
 /**
  * Matches connections from inside the cluster that the proxy forwarded to an endpoint. The proxy sets mark 0x8000 on
  * them (see proxy/dataplane/nftables/chains.ts).
  */
-const proxiedMatch = `ct mark & 0x${(0x8000 | Number(outsiderMark)).toString(16)} == 0x8000`;
+const proxiedMatch = `ct mark & 0x${(0x8000 | Number(externalConnectionMark)).toString(16)} == 0x8000`;
 /** Matches connections without the "outsider" mark, which identifies clients outside the cluster. */
-const notOutsider = `ct mark & ${outsiderMark} == 0x0`;
+const notOutsiderMatch = `ct mark & ${externalConnectionMark} == 0x0`;
 
 function wantedMatches({ family, hook }: FirewallChain, foreignRules: string, names: FirewallNames): string[] {
   if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(foreignRules)) return [];
   if (hook === "forward")
-    return [`iifname "${names.bridge}"`, `oifname "${names.bridge}" ${notOutsider}`, proxiedMatch];
+    return [`iifname "${names.bridge}"`, `oifname "${names.bridge}" ${notOutsiderMatch}`, proxiedMatch];
   // If the chain already accepts DNATed connections, as firewalld does, only IPv6 needs a rule. IPv6 connections to the
   // proxy are marked but not DNATed.
   if (family === "ip6" || /^\s*ct status dnat accept/m.test(foreignRules))
     return family !== "ip" && names.ipv6Ports.length > 0 ? [proxiedMatch] : [];
-  return [`ip daddr ${names.proxyAddress} ct status dnat ${notOutsider}`, proxiedMatch];
+  return [`ip daddr ${names.proxyAddress} ct status dnat ${notOutsiderMatch}`, proxiedMatch];
 }
 
 export interface ChainChange {
@@ -102,8 +102,8 @@ export function changeScript(chain: FirewallChain, { missing, outdated }: ChainC
 }
 
 /** Parses the ports of the proxy's set (proxy/dataplane/nftables/ipv6_ports.ts) from the output of `nft list set`. */
-export function publishedPorts(listed: string): number[] {
-  return /elements = \{([^}]*)\}/.exec(listed)?.[1]?.split(",").map(Number) ?? [];
+export function publishedPorts(listing: string): number[] {
+  return /elements = \{([^}]*)\}/.exec(listing)?.[1]?.split(",").map(Number) ?? [];
 }
 
 export function insertRules({ family, table, name }: FirewallChain, rules: readonly string[]): string {
@@ -127,5 +127,5 @@ export function manualFixFor(chain: FirewallChain, rules: readonly string[], { c
   return `the firewall (nft ${chain.family} ${chain.table} ${chain.name}) may cut pods off from ${destination}, and cannot be changed by Wherry. Allow them: ${fix}`;
 }
 
-export const unreadableTables =
+export const legacyIptablesMessage =
   "this host also has legacy iptables rules, which may cut pods off from Services and the API. Wherry cannot change them because iptables-legacy is missing. Install it (package iptables; on Red Hat systems, iptables-legacy)";

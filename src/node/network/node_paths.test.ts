@@ -13,33 +13,33 @@ import type { PodNetworkMode } from "./pod_network_mode.ts";
 import { publicKeyOf } from "./real/wireguard_key.ts";
 
 const route = { nodeName: "b", podCidr: "10.42.1.0/24", via: "198.51.100.2", mode: "auto" } as const;
-const key = { ...route, publicKey: "KEY" };
+const routeWithKey = { ...route, publicKey: "KEY" };
 const underlay = { isOnLink: true, device: "eth0", mtu: 1500, linkMtu: 1500 };
-const text = (mode: PodNetworkMode, change: Partial<typeof underlay> = {}) =>
-  routeText(nodePathOf({ ...key, mode }, { ...underlay, ...change }), "10.42.0.0/24");
+const routeFor = (mode: PodNetworkMode, change: Partial<typeof underlay> = {}) =>
+  routeText(nodePathOf({ ...routeWithKey, mode }, { ...underlay, ...change }), "10.42.0.0/24");
 
 test("two nodes on one network use a direct route, unless a tunnel is configured", () => {
   const direct = "10.42.1.0/24 via 198.51.100.2 proto 199";
   const tunnel = "10.42.1.0/24 via 10.42.1.0 dev wherry-vxlan onlink src 10.42.0.1 proto 199 mtu 1450";
-  expect([text("auto"), text("routes")]).toEqual([direct, direct]);
-  expect([text("auto", { isOnLink: false }), text("vxlan")]).toEqual([tunnel, tunnel]);
-  expect(text("wireguard")).toBe("10.42.1.0/24 dev wherry-wg src 10.42.0.1 proto 199 mtu 1440");
-  expect(() => text("routes", { isOnLink: false })).toThrow("node b (198.51.100.2) is on another network");
+  expect([routeFor("auto"), routeFor("routes")]).toEqual([direct, direct]);
+  expect([routeFor("auto", { isOnLink: false }), routeFor("vxlan")]).toEqual([tunnel, tunnel]);
+  expect(routeFor("wireguard")).toBe("10.42.1.0/24 dev wherry-wg src 10.42.0.1 proto 199 mtu 1440");
+  expect(() => routeFor("routes", { isOnLink: false })).toThrow("node b (198.51.100.2) is on another network");
   expect(() => nodePathOf({ ...route, mode: "wireguard" }, underlay)).toThrow(
     "node b has not published a WireGuard key",
   );
 });
 
 test("a route is limited to the path MTU if that is below the link MTU", () => {
-  expect(text("auto", { mtu: 1400 })).toEndWith("proto 199 mtu 1400");
-  expect(text("vxlan", { mtu: 1400 })).toEndWith("mtu 1350");
-  expect(text("auto", { linkMtu: 9000, mtu: 9000 })).not.toContain("mtu");
+  expect(routeFor("auto", { mtu: 1400 })).toEndWith("proto 199 mtu 1400");
+  expect(routeFor("vxlan", { mtu: 1400 })).toEndWith("mtu 1350");
+  expect(routeFor("auto", { linkMtu: 9000, mtu: 9000 })).not.toContain("mtu");
 });
 
 test("VXLAN neighbour and FDB entries are derived from the peers' pod CIDRs", () => {
   const nodePath = nodePathOf({ ...route, mode: "vxlan" }, underlay);
-  const other = vxlanDevice("198.51.100.2", "10.42.1.0/24");
-  expect(other).toStartWith("link add wherry-vxlan address 0a:58:0a:2a:01:00 type vxlan id 4242 dstport 4789");
+  const deviceCommand = vxlanDevice("198.51.100.2", "10.42.1.0/24");
+  expect(deviceCommand).toStartWith("link add wherry-vxlan address 0a:58:0a:2a:01:00 type vxlan id 4242 dstport 4789");
   expect(vxlanNeighbours([nodePath])).toEqual([
     "neigh replace 10.42.1.0 lladdr 0a:58:0a:2a:01:00 dev wherry-vxlan nud permanent",
   ]);
@@ -50,7 +50,7 @@ test("VXLAN neighbour and FDB entries are derived from the peers' pod CIDRs", ()
 });
 
 test("the WireGuard configuration has each peer's key, allowed IPs and endpoint", () => {
-  const config = wireguardConfig("OWN", [nodePathOf({ ...key, mode: "wireguard" }, underlay)]);
+  const config = wireguardConfig("OWN", [nodePathOf({ ...routeWithKey, mode: "wireguard" }, underlay)]);
   expect(config.split("\n")).toEqual([
     "[Interface]",
     "PrivateKey = OWN",

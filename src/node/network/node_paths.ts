@@ -57,14 +57,14 @@ const tunnelAddress = ({ podCidr }: NodeRoute) => podCidr.replace(/\/.*/, "");
 export function routeText(nodePath: NodePath, ownPodCidr: string): string {
   const { kind, podCidr, via, mtu, linkMtu } = nodePath;
   const source = `src ${gatewayOf(ownPodCidr)}`;
-  const nodePaths = {
+  const nextHops = {
     direct: `via ${via}`,
     vxlan: `via ${tunnelAddress(nodePath)} dev ${vxlan.device} onlink ${source}`,
     wireguard: `dev ${wireguard.device} ${source}`,
   };
   // Tunnel routes always have an MTU, because one device serves nodes with different path MTUs.
-  const limit = kind !== "direct" || mtu < linkMtu ? ` mtu ${mtu}` : "";
-  return `${podCidr} ${nodePaths[kind]} proto ${routeProtocol}${limit}`;
+  const mtuOption = kind !== "direct" || mtu < linkMtu ? ` mtu ${mtu}` : "";
+  return `${podCidr} ${nextHops[kind]} proto ${routeProtocol}${mtuOption}`;
 }
 
 /** The route in the format of `readKernelRoutes`. */

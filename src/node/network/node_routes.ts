@@ -34,11 +34,15 @@ const keyAnnotation = "wherry.io/wireguard-key";
 export const roamingAnnotation = "wherry.io/wireguard-roaming";
 
 /** The routes to the pods of all other nodes, sorted by pod CIDR. `ownMode` is the local node's configured mode. */
-export function routesOf(nodes: readonly Observed<Node>[], own: string, ownMode: PodNetworkMode): NodeRoute[] {
+export function routesOf(
+  nodes: readonly Observed<Node>[],
+  localNodeName: string,
+  ownMode: PodNetworkMode,
+): NodeRoute[] {
   return nodes
     .flatMap(({ metadata: { name, annotations }, spec, status }) => {
       const via = status.addresses?.find(({ type }) => type === "InternalIP")?.address;
-      if (name === own || !spec.podCIDR || via === undefined) return [];
+      if (name === localNodeName || !spec.podCIDR || via === undefined) return [];
       const publicKey = annotations?.[keyAnnotation];
       const peerMode = podNetworkModes.find((one) => one === annotations?.[modeAnnotation]) ?? "auto";
       const mode = commonMode(ownMode, peerMode);
@@ -53,12 +57,12 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
   const { networkClient, podNetwork, clock, random, log, nodeName, own, mode, prepared } = options;
   const nodes = new Informer(nodeKind, { client: networkClient, clock, random, log });
   let wake = () => {};
-  const changed = () => wake();
-  nodes.on({ add: changed, update: changed, delete: changed });
-  signal.addEventListener("abort", changed, { once: true });
-  const running = nodes.run(signal);
-  await Promise.race([Promise.all([nodes.synced, prepared()]), running]);
-  let applied = "none yet";
+  const onChange = () => wake();
+  nodes.on({ add: onChange, update: onChange, delete: onChange });
+  signal.addEventListener("abort", onChange, { once: true });
+  const informerRun = nodes.run(signal);
+  await Promise.race([Promise.all([nodes.synced, prepared()]), informerRun]);
+  let appliedRoutesJson = "none yet";
   let resync: Timer | undefined;
   let lastError = "";
   while (!signal.aborted) {
@@ -66,19 +70,19 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
       wake = resolve;
     });
     const routes = routesOf(nodes.list(), nodeName, mode);
-    const wanted = JSON.stringify(routes);
-    if (wanted === applied) {
+    const routesJson = JSON.stringify(routes);
+    if (routesJson === appliedRoutesJson) {
       await woken;
       continue;
     }
     try {
       await publishSettings(options, routes, nodes.get(undefined, nodeName));
       await podNetwork.setRoutes(routes, own);
-      applied = wanted;
+      appliedRoutesJson = routesJson;
       resync?.cancel();
       if (routes.length > 0)
         resync = clock.schedule(resyncMs, () => {
-          applied = "needs resync";
+          appliedRoutesJson = "needs resync";
           wake();
         });
       lastError = "";
@@ -90,7 +94,7 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
     }
   }
   resync?.cancel();
-  await running;
+  await informerRun;
 }
 
 /** Publishes this node's mode and WireGuard settings as annotations, so that other nodes can configure their side. */
@@ -100,14 +104,16 @@ async function publishSettings(
   node: Observed<Node> | undefined,
 ): Promise<void> {
   const isEncrypted = mode === "wireguard" || routes.some((route) => route.mode === "wireguard");
-  const wanted = {
+  const desiredAnnotations = {
     [modeAnnotation]: mode === "auto" ? undefined : mode,
     [keyAnnotation]: isEncrypted ? await podNetwork.publicKey() : undefined,
     [roamingAnnotation]: isEncrypted && own.mayRoam ? "true" : undefined,
   };
-  const present = node?.metadata.annotations ?? {};
-  const changed = Object.entries(wanted).filter(([name, value]) => present[name] !== value);
-  if (node === undefined || changed.length === 0) return;
-  const annotations = Object.fromEntries(changed.map(([name, value]) => [name, value ?? null]));
+  const currentAnnotations = node?.metadata.annotations ?? {};
+  const changedEntries = Object.entries(desiredAnnotations).filter(
+    ([name, value]) => currentAnnotations[name] !== value,
+  );
+  if (node === undefined || changedEntries.length === 0) return;
+  const annotations = Object.fromEntries(changedEntries.map(([name, value]) => [name, value ?? null]));
   await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", { metadata: { annotations } });
 }

@@ -16,7 +16,7 @@ export interface PodNetwork {
    * Sets exactly these routes to other nodes' pod CIDRs, directly or through tunnels. If a route cannot be set, sets
    * the remaining routes and then throws. Idempotent.
    */
-  setRoutes(routes: readonly NodeRoute[], own: LocalEndpoint): Promise<void>;
+  setRoutes(routes: readonly NodeRoute[], localEndpoint: LocalEndpoint): Promise<void>;
   /** This node's WireGuard public key. The key pair is generated on first use. */
   publicKey(): Promise<string>;
   /**

@@ -9,7 +9,7 @@ export interface PolicyGate {
    * attached to the network before then. If the initial list of policies has loaded and there are no policies, returns
    * immediately. Never throws.
    */
-  guarded(pod: Observed<Pod>, address: string): Promise<void>;
+  waitUntilEnforced(pod: Observed<Pod>, address: string): Promise<void>;
   /** Called when the pod no longer has an IP. */
   released(podUid: string): void;
   /**
@@ -21,7 +21,7 @@ export interface PolicyGate {
 
 /** For a node that does not enforce NetworkPolicies. */
 export const noPolicyGate: PolicyGate = {
-  guarded: () => Promise.resolve(),
+  waitUntilEnforced: () => Promise.resolve(),
   released: () => undefined,
   restore: () => Promise.resolve({ restored: [], problems: [] }),
 };

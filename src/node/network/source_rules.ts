@@ -11,7 +11,7 @@ export const sourceTable = "wherry_sources";
  * The bit in the connection mark that identifies external connections. The proxy uses the same bit
  * (proxy/dataplane/nftables/chains.ts).
  */
-export const outsiderMark = "0x1000";
+export const externalConnectionMark = "0x1000";
 
 export interface Sources {
   readonly clusterCidr: string;
@@ -48,32 +48,34 @@ export function acceptsAllDnat(rules: string): boolean {
 export function sourceRules(sources: Sources): { readonly script: string; readonly digest: string } {
   const { clusterCidr, serviceCidr, nodes, dockerBridges } = sources;
   const digest = createHash("sha256").update(JSON.stringify(sources)).digest("hex").slice(0, 16);
-  const names = (devices: readonly string[]) => `{ ${devices.map((name) => `"${name}"`).join(", ")} }`;
+  const deviceSet = (devices: readonly string[]) => `{ ${devices.map((name) => `"${name}"`).join(", ")} }`;
   const podDevices = [bridgeName, vxlan.device, wireguard.device];
-  const mark = `ct mark set ct mark | ${outsiderMark}`;
-  const members = [clusterCidr, ...new Set(nodes)].map((from) => `ip saddr ${from} fib saddr . iif oif exists return`);
-  const onlyOutsiders = [`ct mark & ${outsiderMark} == 0 return`, "ct direction reply return"];
-  const services = sources.acceptsAllDnat ? ["ct status dnat drop"] : [];
+  const setMark = `ct mark set ct mark | ${externalConnectionMark}`;
+  const skipClusterSourceRules = [clusterCidr, ...new Set(nodes)].map(
+    (from) => `ip saddr ${from} fib saddr . iif oif exists return`,
+  );
+  const skipInternalRules = [`ct mark & ${externalConnectionMark} == 0 return`, "ct direction reply return"];
+  const dropDnatRules = sources.acceptsAllDnat ? ["ct status dnat drop"] : [];
   const chain = (hook: string, priority: string, rules: readonly string[]) =>
     `  chain ${hook} {\n    type filter hook ${hook} priority ${priority}; policy accept;\n    ${rules.join("\n    ")}\n  }\n`;
   const chains = [
     chain("prerouting", "mangle", [
       `ct state != new return comment "${digest}"`,
-      `iifname ${names(["lo", ...podDevices, ...dockerBridges])} return`,
-      ...members,
-      `ip saddr ${clusterCidr} ${mark}`,
-      `ip daddr ${clusterCidr} ${mark}`,
-      `ip daddr ${serviceCidr} ${mark}`,
+      `iifname ${deviceSet(["lo", ...podDevices, ...dockerBridges])} return`,
+      ...skipClusterSourceRules,
+      `ip saddr ${clusterCidr} ${setMark}`,
+      `ip daddr ${clusterCidr} ${setMark}`,
+      `ip daddr ${serviceCidr} ${setMark}`,
     ]),
     // Drop external packets that have a pod's source address, because they are spoofed.
-    chain("input", "filter - 6", [...onlyOutsiders, `ip saddr ${clusterCidr} drop`, ...services]),
+    chain("input", "filter - 6", [...skipInternalRules, `ip saddr ${clusterCidr} drop`, ...dropDnatRules]),
     // Drop only packets for pods and Services, because with br_netfilter this hook also sees traffic between bridged
     // virtual machines.
     chain("forward", "filter - 6", [
-      ...onlyOutsiders,
-      `ip saddr ${clusterCidr} oifname ${names(podDevices)} drop`,
+      ...skipInternalRules,
+      `ip saddr ${clusterCidr} oifname ${deviceSet(podDevices)} drop`,
       `ip saddr ${clusterCidr} ct status dnat drop`,
-      ...services,
+      ...dropDnatRules,
     ]),
   ];
   const table = `table ip ${sourceTable}`;

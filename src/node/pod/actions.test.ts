@@ -61,8 +61,8 @@ const input = (
   ...changes,
 });
 
-const plannedStarts = (from: PlanInput) =>
-  planPod(from).start.map(({ container: { name }, attempt }) => `${name}/${attempt}`);
+const plannedStarts = (planInput: PlanInput) =>
+  planPod(planInput).start.map(({ container: { name }, attempt }) => `${name}/${attempt}`);
 
 describe("the plan for a pod", () => {
   test("creates a sandbox and starts all containers for a new pod", () => {
@@ -119,15 +119,18 @@ describe("the plan for a pod", () => {
   });
 
   test("does not rerun a pod with the restart policy Never after its sandbox died", () => {
-    const once = podOf({ restartPolicy: "Never", initContainers: [{ name: "init", image: "nginx" }] });
+    const neverRestartPod = podOf({ restartPolicy: "Never", initContainers: [{ name: "init", image: "nginx" }] });
     const init = exited(0, { id: "i", name: "init" });
-    const dead = [sandbox({ state: "exited" })];
-    const plan = planPod(input(once, dead, [init, container()]));
+    const deadSandboxes = [sandbox({ state: "exited" })];
+    const plan = planPod(input(neverRestartPod, deadSandboxes, [init, container()]));
     expect(plan).toMatchObject({ start: [], stopSandboxes: ["s0"] });
     expect(plan.createSandbox).toBeUndefined();
-    expect(planPod(input(once, dead, [init, exited(137)]))).toMatchObject({ start: [], finished: true });
+    expect(planPod(input(neverRestartPod, deadSandboxes, [init, exited(137)]))).toMatchObject({
+      start: [],
+      finished: true,
+    });
     const onFailure = podOf({ restartPolicy: "OnFailure" });
-    expect(plannedStarts(input(onFailure, dead, [container()]))).toEqual(["main/1"]);
+    expect(plannedStarts(input(onFailure, deadSandboxes, [container()]))).toEqual(["main/1"]);
   });
 
   test("stops containers whose sandbox is gone before it starts new instances", () => {
@@ -151,10 +154,10 @@ describe("the plan for a pod", () => {
   });
 
   test("reuses the attempt number of a container that was created but never ran", () => {
-    const never = container({ state: "created" });
-    const planForOldSandbox = planPod(input(podOf(), [sandbox({ state: "exited" })], [never]));
+    const unstartedContainer = container({ state: "created" });
+    const planForOldSandbox = planPod(input(podOf(), [sandbox({ state: "exited" })], [unstartedContainer]));
     expect(planForOldSandbox).toMatchObject({ discard: ["c0"], start: [{ attempt: 0 }] });
-    const inCurrentSandbox = planPod(input(podOf(), [sandbox()], [never]));
+    const inCurrentSandbox = planPod(input(podOf(), [sandbox()], [unstartedContainer]));
     expect(inCurrentSandbox).toMatchObject({ discard: [], start: [{ attempt: 0 }] });
   });
 
@@ -166,57 +169,57 @@ describe("the plan for a pod", () => {
         { name: "job", image: "nginx" },
       ],
     });
-    const dead = [sandbox({ state: "exited" })];
-    expect(plannedStarts(input(twoContainerPod, dead, [exited(137), exited(0, { id: "j", name: "job" })]))).toEqual([
-      "main/1",
-    ]);
+    const deadSandboxes = [sandbox({ state: "exited" })];
+    expect(
+      plannedStarts(input(twoContainerPod, deadSandboxes, [exited(137), exited(0, { id: "j", name: "job" })])),
+    ).toEqual(["main/1"]);
   });
 
   test("runs init containers in order, and reruns them in a new sandbox", () => {
-    const staged = podOf({ initContainers: ["a", "b"].map((name) => ({ name, image: "nginx" })) });
+    const podWithInit = podOf({ initContainers: ["a", "b"].map((name) => ({ name, image: "nginx" })) });
     const a = exited(0, { id: "a", name: "a" });
     const b = exited(0, { id: "b", name: "b" });
-    expect(plannedStarts(input(staged, [], []))).toEqual(["a/0"]);
-    expect(plannedStarts(input(staged, [sandbox()], [a]))).toEqual(["b/0"]);
-    expect(plannedStarts(input(staged, [sandbox()], [a, exited(1, { id: "b", name: "b" })]))).toEqual(["b/1"]);
-    expect(plannedStarts(input(staged, [sandbox()], [a, b]))).toEqual(["main/0"]);
-    const dead = sandbox({ state: "exited" });
-    expect(plannedStarts(input(staged, [dead], [a, b, exited(137)]))).toEqual(["a/1"]);
+    expect(plannedStarts(input(podWithInit, [], []))).toEqual(["a/0"]);
+    expect(plannedStarts(input(podWithInit, [sandbox()], [a]))).toEqual(["b/0"]);
+    expect(plannedStarts(input(podWithInit, [sandbox()], [a, exited(1, { id: "b", name: "b" })]))).toEqual(["b/1"]);
+    expect(plannedStarts(input(podWithInit, [sandbox()], [a, b]))).toEqual(["main/0"]);
+    const deadSandbox = sandbox({ state: "exited" });
+    expect(plannedStarts(input(podWithInit, [deadSandbox], [a, b, exited(137)]))).toEqual(["a/1"]);
   });
 
   test("holds main containers back until a sidecar has started", () => {
-    const side = podOf({ initContainers: [{ name: "side", image: "nginx", restartPolicy: "Always" }] });
+    const podWithSidecar = podOf({ initContainers: [{ name: "side", image: "nginx", restartPolicy: "Always" }] });
     const running = container({ id: "side", name: "side" });
-    const notYet = { probes: () => ({ started: false, ready: false }) };
-    expect(plannedStarts(input(side, [sandbox()], [running], notYet))).toEqual([]);
-    expect(plannedStarts(input(side, [sandbox()], [running]))).toEqual(["main/0"]);
-    expect(plannedStarts(input(side, [sandbox()], [exited(1, { id: "side", name: "side" }), container()]))).toEqual([
-      "side/1",
-    ]);
+    const probeNotStarted = { probes: () => ({ started: false, ready: false }) };
+    expect(plannedStarts(input(podWithSidecar, [sandbox()], [running], probeNotStarted))).toEqual([]);
+    expect(plannedStarts(input(podWithSidecar, [sandbox()], [running]))).toEqual(["main/0"]);
+    expect(
+      plannedStarts(input(podWithSidecar, [sandbox()], [exited(1, { id: "side", name: "side" }), container()])),
+    ).toEqual(["side/1"]);
   });
 
   test("kills an older instance that is running beside a newer one", () => {
-    const later = exited(1, { id: "c1", attempt: 1 });
-    const plan = planPod(input(podOf(), [sandbox()], [container(), later], { backOffMs: () => 10_000 }));
+    const newerInstance = exited(1, { id: "c1", attempt: 1 });
+    const plan = planPod(input(podOf(), [sandbox()], [container(), newerInstance], { backOffMs: () => 10_000 }));
     expect(plan.kill).toMatchObject([{ id: "c0", replace: false }]);
     expect(plan.backingOff).toEqual(["main"]);
     const inOldSandbox = container({ sandboxId: "old" });
-    expect(planPod(input(podOf(), [sandbox()], [inOldSandbox, later])).kill).toEqual([]);
+    expect(planPod(input(podOf(), [sandbox()], [inOldSandbox, newerInstance])).kill).toEqual([]);
   });
 
   test("kills a container that fails its probe or whose image has changed", () => {
-    const failed = { probes: () => ({ started: true, ready: false, failed: { probe: "liveness" as const } }) };
-    expect(planPod(input(podOf(), [sandbox()], [container()], failed)).kill).toEqual([
+    const livenessFailed = { probes: () => ({ started: true, ready: false, failed: { probe: "liveness" as const } }) };
+    expect(planPod(input(podOf(), [sandbox()], [container()], livenessFailed)).kill).toEqual([
       { id: "c0", name: "main", message: "Container main failed liveness probe, will be restarted", replace: true },
     ]);
     const withGrace = (terminationGracePeriodSeconds: number) => ({ terminationGracePeriodSeconds });
     const probed = { name: "main", image: "nginx", startupProbe: withGrace(5), livenessProbe: withGrace(7) };
-    const slow = { probes: () => ({ started: false, ready: false, failed: { probe: "startup" as const } }) };
-    expect(planPod(input(podOf({ containers: [probed] }), [sandbox()], [container()], slow)).kill).toMatchObject([
-      { graceSeconds: 5 },
-    ]);
-    const other = podOf({ containers: [{ name: "main", image: "nginx:2" }] });
-    expect(planPod(input(other, [sandbox()], [container()])).kill).toMatchObject([
+    const startupFailed = { probes: () => ({ started: false, ready: false, failed: { probe: "startup" as const } }) };
+    expect(
+      planPod(input(podOf({ containers: [probed] }), [sandbox()], [container()], startupFailed)).kill,
+    ).toMatchObject([{ graceSeconds: 5 }]);
+    const podWithNewImage = podOf({ containers: [{ name: "main", image: "nginx:2" }] });
+    expect(planPod(input(podWithNewImage, [sandbox()], [container()])).kill).toMatchObject([
       { message: "Container main definition changed, will be restarted" },
     ]);
   });
@@ -257,9 +260,9 @@ describe("the plan for a pod", () => {
 });
 
 describe("the status of a pod", () => {
-  const status = (from: PlanInput, changes: Partial<StatusInput> = {}) =>
+  const status = (planInput: PlanInput, changes: Partial<StatusInput> = {}) =>
     podStatus({
-      ...from,
+      ...planInput,
       waiting: () => undefined,
       crashLoopMs: () => undefined,
       terminationMessage: () => undefined,
@@ -294,9 +297,9 @@ describe("the status of a pod", () => {
   });
 
   test("reports CrashLoopBackOff during the back-off, with the last exit in lastState", () => {
-    const loop = status(input(podOf(), [sandbox()], [exited(2)]), { crashLoopMs: () => 20_000 });
-    expect(loop.phase).toBe("Running");
-    expect(loop.containerStatuses?.[0]).toMatchObject({
+    const crashLoopStatus = status(input(podOf(), [sandbox()], [exited(2)]), { crashLoopMs: () => 20_000 });
+    expect(crashLoopStatus.phase).toBe("Running");
+    expect(crashLoopStatus.containerStatuses?.[0]).toMatchObject({
       ready: false,
       state: {
         waiting: {

@@ -169,17 +169,17 @@ export function planPod(input: PlanInput): PodPlan {
   };
 
   const initContainers = pod.spec.initContainers ?? [];
-  const main = pod.spec.containers;
+  const mainContainers = pod.spec.containers;
   const completion = completionOf(pod, observed);
   const initialised = !hasNoSandbox && isInitialised(pod, observed, sandbox, input);
   const start: ContainerStart[] = [];
 
   if (
     completion === "running" &&
-    !(hasNoSandbox && main.every((container) => needsNoNewSandbox(pod, container, observed)))
+    !(hasNoSandbox && mainContainers.every((container) => needsNoNewSandbox(pod, container, observed)))
   ) {
     if (initialised) {
-      for (const container of [...initContainers.filter(isSidecar), ...main]) {
+      for (const container of [...initContainers.filter(isSidecar), ...mainContainers]) {
         const containerStart = startOf(container, initContainers.includes(container));
         if (containerStart) start.push(containerStart);
       }
@@ -192,14 +192,14 @@ export function planPod(input: PlanInput): PodPlan {
         if (state !== "done") break;
       }
       if (initContainers.length === 0)
-        for (const container of main) {
+        for (const container of mainContainers) {
           const containerStart = startOf(container, false);
           if (containerStart) start.push(containerStart);
         }
     }
     // Ephemeral containers also start during initialisation, so that init containers can be debugged.
     if (!hasNoSandbox) start.push(...ephemeralStarts(pod, observed, sandbox));
-    for (const container of [...initContainers, ...main]) {
+    for (const container of [...initContainers, ...mainContainers]) {
       const { name } = container;
       const [latest, ...older] = instancesOf(observed, name);
       // Kill older instances that are still running, because two instances would conflict. This happens if an instance
@@ -215,11 +215,11 @@ export function planPod(input: PlanInput): PodPlan {
       if (latest === undefined || latest.state !== "running" || hasNoSandbox || latest.sandboxId !== sandbox.id)
         continue;
       const { id } = latest;
-      const failed = input.probes(latest).failed;
-      if (failed) {
+      const failedProbe = input.probes(latest).failed;
+      if (failedProbe) {
         const replace = shouldRestart(pod, container, initContainers.includes(container), asKilled(latest));
-        const message = `Container ${name} failed ${failed.probe} probe${replace ? ", will be restarted" : ""}`;
-        const graceSeconds = container[`${failed.probe}Probe`]?.terminationGracePeriodSeconds;
+        const message = `Container ${name} failed ${failedProbe.probe} probe${replace ? ", will be restarted" : ""}`;
+        const graceSeconds = container[`${failedProbe.probe}Probe`]?.terminationGracePeriodSeconds;
         kill.push({ id, name, message, replace, ...(graceSeconds === undefined ? {} : { graceSeconds }) });
       } else if (latest.image !== container.image) {
         const message = `Container ${name} definition changed, will be restarted`;
@@ -233,14 +233,14 @@ export function planPod(input: PlanInput): PodPlan {
   }
 
   const finished = completion !== "running";
-  const obsolete = observed.sandboxes
+  const obsoleteSandboxIds = observed.sandboxes
     .filter(({ id, state }) => (finished || id !== sandbox?.id) && (state === "running" || hasRunning(observed, id)))
     .map(({ id }) => id);
   // If a sandbox was removed manually, its containers keep running in an unreachable network namespace.
-  const removed = observed.containers
+  const removedSandboxIds = observed.containers
     .filter(({ state, sandboxId }) => state === "running" && !observed.sandboxes.some(({ id }) => id === sandboxId))
     .map(({ sandboxId }) => sandboxId);
-  const stopSandboxes = [...new Set([...obsolete, ...removed])];
+  const stopSandboxes = [...new Set([...obsoleteSandboxIds, ...removedSandboxIds])];
   const wantsSandbox = !finished && hasNoSandbox && start.length > 0;
   const attempts = observed.sandboxes.map(({ attempt }) => attempt);
   return {

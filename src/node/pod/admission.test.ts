@@ -32,7 +32,7 @@ describe("a pod that bypasses the scheduler", () => {
     return node;
   }
   const container = { name: "main", image: "busybox" };
-  const requesting = (requests: Record<string, string>) => ({
+  const specWithRequests = (requests: Record<string, string>) => ({
     containers: [{ ...container, resources: { requests } }],
   });
   const createRejectedPod = async (name: string, spec: Partial<PodSpec> & Pick<PodSpec, "containers">) => {
@@ -43,7 +43,7 @@ describe("a pod that bypasses the scheduler", () => {
 
   test("is rejected with Kubernetes' reason and message if it does not fit", async () => {
     await startNode();
-    expect(await createRejectedPod("big", requesting({ cpu: "900" }))).toMatchObject({
+    expect(await createRejectedPod("big", specWithRequests({ cpu: "900" }))).toMatchObject({
       reason: "OutOfcpu",
       message: "Pod was rejected: Node didn't have enough resource: cpu, requested: 900000, used: 0, capacity: 4000",
     });
@@ -54,10 +54,10 @@ describe("a pod that bypasses the scheduler", () => {
       message: "Pod was rejected: Predicate NodeAffinity failed: node(s) didn't match Pod's node affinity/selector",
     });
     const sysctls = [{ name: "kernel.msgmax", value: "1" }];
-    const odd = await createRejectedPod("odd", { containers: [container], securityContext: { sysctls } });
-    expect(odd).toMatchObject({ reason: "SysctlForbidden", phase: "Failed" });
-    expect(odd?.conditions).toBeUndefined();
-    expect(odd?.containerStatuses).toBeUndefined();
+    const sysctlStatus = await createRejectedPod("odd", { containers: [container], securityContext: { sysctls } });
+    expect(sysctlStatus).toMatchObject({ reason: "SysctlForbidden", phase: "Failed" });
+    expect(sysctlStatus?.conditions).toBeUndefined();
+    expect(sysctlStatus?.containerStatuses).toBeUndefined();
     const appArmorProfile = { type: "RuntimeDefault" };
     expect(
       await createRejectedPod("confined", { containers: [container], securityContext: { appArmorProfile } }),
@@ -71,15 +71,15 @@ describe("a pod that bypasses the scheduler", () => {
 
   test("competes for resources only with running pods, even after a kubelet restart", async () => {
     await startNode();
-    await createRejectedPod("big", requesting({ cpu: "900" }));
-    await node.createPod("first", requesting({ cpu: "3" }));
+    await createRejectedPod("big", specWithRequests({ cpu: "900" }));
+    await node.createPod("first", specWithRequests({ cpu: "3" }));
     await node.until(() => node.isReady("first"), "a pod that runs");
-    expect(await createRejectedPod("second", requesting({ cpu: "2" }))).toMatchObject({
+    expect(await createRejectedPod("second", specWithRequests({ cpu: "2" }))).toMatchObject({
       message: expect.stringContaining("requested: 2000, used: 3000, capacity: 4000"),
     });
     await node.stop();
     node.start();
-    await node.createPod("third", requesting({ cpu: "1" }));
+    await node.createPod("third", specWithRequests({ cpu: "1" }));
     await node.until(() => node.isReady("third") && node.isReady("first"), "both pods");
     expect(node.pod("second")?.status.reason).toBe("OutOfcpu");
   });

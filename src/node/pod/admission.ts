@@ -51,20 +51,23 @@ export function admissionRejection(input: AdmissionInput): AdmissionRejection | 
   const { spec } = pod;
   if (isRejectedByPressure(pod, input.pressures))
     return { reason: "Evicted", message: `The node had condition: [${input.pressures.join(" ")}]. ` };
-  const sysctl = forbiddenSysctl(spec, [...input.allowedSysctls, ...(composeSettingsOf(pod) ? dockerSysctls : [])]);
-  if (sysctl !== undefined) return { reason: "SysctlForbidden", message: sysctl };
+  const sysctlProblem = forbiddenSysctl(spec, [
+    ...input.allowedSysctls,
+    ...(composeSettingsOf(pod) ? dockerSysctls : []),
+  ]);
+  if (sysctlProblem !== undefined) return { reason: "SysctlForbidden", message: sysctlProblem };
   if (spec.os?.name && spec.os.name !== "linux")
     return { reason: "PodOSNotSupported", message: "Failed to admit pod as the OS field doesn't match node OS" };
-  const insufficient = resourceShortage(input);
-  if (insufficient !== undefined) return insufficient;
+  const shortage = resourceShortage(input);
+  if (shortage !== undefined) return shortage;
   const predicateFailure = (rule: string, detail: string) => ({
     reason: rule,
     message: `Predicate ${rule} failed: ${detail}`,
   });
   if (node !== undefined && !matchesNodeSelection(spec, node))
     return predicateFailure("NodeAffinity", "node(s) didn't match Pod's node affinity/selector");
-  const others = neighbours.map((one) => one.spec);
-  if (hostPortTaken(spec, others))
+  const neighbourSpecs = neighbours.map((one) => one.spec);
+  if (hostPortTaken(spec, neighbourSpecs))
     return predicateFailure("NodePorts", "node(s) didn't have free ports for the requested pod ports");
   const isTainted = (node?.spec.taints ?? []).some(
     (taint) => taint.effect === "NoExecute" && !tolerates(spec.tolerations ?? [], taint),
@@ -120,9 +123,9 @@ function resourceShortage(input: AdmissionInput): AdmissionRejection | undefined
       return [[name, integerValue(quantity), sum(({ spec }) => requestOf(spec, name)), capacity] as const];
     }),
   ];
-  const insufficient = amounts.find(([, requested, used, capacity]) => requested > 0 && requested > capacity - used);
-  if (insufficient === undefined) return undefined;
-  const [name, requested, used, capacity] = insufficient;
+  const shortage = amounts.find(([, requested, used, capacity]) => requested > 0 && requested > capacity - used);
+  if (shortage === undefined) return undefined;
+  const [name, requested, used, capacity] = shortage;
   const stats = `requested: ${requested}, used: ${used}, capacity: ${capacity}`;
   return { reason: `OutOf${name}`, message: `Node didn't have enough resource: ${name}, ${stats}` };
 }

@@ -96,7 +96,7 @@ export class PodAdmitter {
     });
     if (rejection !== undefined) return rejection;
     this.#admitted.add(uid);
-    allocations.hold(uid, podAllocation(pod.spec));
+    allocations.allocate(uid, podAllocation(pod.spec));
     return undefined;
   }
 

@@ -43,7 +43,7 @@ export interface PreparedVolumes {
 
 const encoder = new TextEncoder();
 
-const holdCheckMs = 1000;
+const holdCheckTimeoutMs = 1000;
 /** The maximum staleness of volumes with content from the API, as in the Kubernetes kubelet. */
 const refreshMs = 60_000;
 /**
@@ -98,10 +98,10 @@ export class PodDirectory {
   prepare(pod: Observed<Pod>, podIp: string): Promise<PreparedVolumes> {
     // Set up again if the number of mounted volumes has changed. A new ephemeral container may mount a volume that no
     // other container uses.
-    const wanted = mountedVolumes(pod).length;
-    const preparing = (this.#preparedCount === wanted && this.#prepared) || this.#setUp(pod, podIp);
+    const volumeCount = mountedVolumes(pod).length;
+    const preparing = (this.#preparedCount === volumeCount && this.#prepared) || this.#setUp(pod, podIp);
     this.#prepared = preparing;
-    this.#preparedCount = wanted;
+    this.#preparedCount = volumeCount;
     preparing.catch(() => {
       if (this.#prepared === preparing) this.#prepared = undefined;
     });
@@ -128,10 +128,10 @@ export class PodDirectory {
     const resolver = resolvConf(pod, dns, await context.nodeResolvConf());
     for (const warning of resolver.warnings) this.#podContext.event("Warning", "DNSConfigForming", warning);
     const { namespace } = this.#podContext.identity;
-    const listed = composeSettingsOf(pod)?.serviceHosts && (await context.client.list(serviceKind, { namespace }));
+    const serviceList = composeSettingsOf(pod)?.serviceHosts && (await context.client.list(serviceKind, { namespace }));
     const hosts =
       hostsFile(pod, podIp, hostInfo.hosts, dns.clusterDomain) +
-      composeHosts(pod, { nodeIp: context.nodeIp, podIp }, listed?.items ?? []);
+      composeHosts(pod, { nodeIp: context.nodeIp, podIp }, serviceList?.items ?? []);
     await Promise.all([
       files.writeFile(`${root}/etc-hosts`, encoder.encode(hosts), 0o644),
       files.writeFile(`${root}/resolv.conf`, encoder.encode(resolver.text), 0o644),
@@ -176,14 +176,14 @@ export class PodDirectory {
     const storageVolumes = mountedVolumes(pod).filter((volume) => context.storage.handles(volume));
     if (storageVolumes.length === 0 && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return;
     const done = new AbortController();
-    const paths = rejectHeldPaths(context.client, context.files, pod).catch((error: unknown) => {
+    const hostPathCheck = rejectHeldPaths(context.client, context.files, pod).catch((error: unknown) => {
       if (error instanceof VolumeError) throw error;
     });
     const checks = Promise.all([
-      paths,
+      hostPathCheck,
       ...storageVolumes.map((volume) => context.storage.checkHold(pod, volume, root)),
     ]);
-    await Promise.race([checks, sleep(context.clock, holdCheckMs, done.signal)]).finally(() => done.abort());
+    await Promise.race([checks, sleep(context.clock, holdCheckTimeoutMs, done.signal)]).finally(() => done.abort());
   }
 
   /**
@@ -224,12 +224,14 @@ export class PodDirectory {
     const { files } = context;
     const mounts = await Promise.all(
       volumeMounts(pod, container, volumeStorage, env, supportsRecursiveReadOnly).map(
-        async ({ subPath, ...wanted }, index): Promise<Mount> => {
-          const { propagation, ...withoutPropagation } = wanted;
+        async ({ subPath, ...requestedMount }, index): Promise<Mount> => {
+          const { propagation, ...withoutPropagation } = requestedMount;
           // Drop rslave if the source mount is private, because Docker would reject it. On a host without systemd, the
           // root mount is private.
           const mount =
-            propagation === "rslave" && !(await files.canFollowMounts(wanted.hostPath)) ? withoutPropagation : wanted;
+            propagation === "rslave" && !(await files.canFollowMounts(requestedMount.hostPath))
+              ? withoutPropagation
+              : requestedMount;
           if (subPath === undefined) return mount;
           const name = container.volumeMounts?.[index]?.name;
           const target = `${root}/volume-subpaths/${name}/${container.name}/${index}`;
@@ -247,15 +249,15 @@ export class PodDirectory {
         },
       ),
     );
-    const taken = new Set(mounts.map(({ containerPath }) => containerPath));
+    const mountedPaths = new Set(mounts.map(({ containerPath }) => containerPath));
     const managedFiles: readonly [string, string][] = [
       [`${root}/etc-hosts`, "/etc/hosts"],
       [`${root}/resolv.conf`, "/etc/resolv.conf"],
     ];
     for (const [hostPath, containerPath] of managedFiles)
-      if (!taken.has(containerPath)) mounts.push({ hostPath, containerPath, readOnly: false });
+      if (!mountedPaths.has(containerPath)) mounts.push({ hostPath, containerPath, readOnly: false });
     const messagePath = container.terminationMessagePath ?? "/dev/termination-log";
-    if (messagePath !== "" && !taken.has(messagePath)) {
+    if (messagePath !== "" && !mountedPaths.has(messagePath)) {
       const hostPath = terminationFile(root, container.name, attempt);
       await files.writeFile(hostPath, new Uint8Array(), 0o666);
       mounts.push({ hostPath, containerPath: messagePath, readOnly: false });

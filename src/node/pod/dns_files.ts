@@ -53,23 +53,24 @@ export interface ResolverFile {
 
 export function resolvConf(pod: Observed<Pod>, settings: DnsSettings, nodeResolvConf: string): ResolverFile {
   const { dnsPolicy = "ClusterFirst", hostNetwork, dnsConfig } = pod.spec;
-  const node = parseResolvConf(nodeResolvConf);
+  const nodeResolver = parseResolvConf(nodeResolvConf);
   const usesCluster = dnsPolicy === "ClusterFirstWithHostNet" || (dnsPolicy === "ClusterFirst" && !hostNetwork);
-  let resolver: Resolver = node;
+  let resolver: Resolver = nodeResolver;
   if (dnsPolicy === "None") resolver = { nameservers: [], searches: [], options: [] };
   else if (usesCluster && settings.clusterDns !== undefined) {
     const { clusterDomain: domain } = settings;
     const namespace = pod.metadata.namespace ?? "default";
     resolver = {
       nameservers: [settings.clusterDns],
-      searches: [`${namespace}.svc.${domain}`, `svc.${domain}`, domain, ...node.searches],
+      searches: [`${namespace}.svc.${domain}`, `svc.${domain}`, domain, ...nodeResolver.searches],
       options: ["ndots:5"],
     };
   } else if (!hostNetwork) {
     // A pod cannot reach a nameserver on the host's loopback address. Use the cluster DNS instead, which forwards to
     // that nameserver.
-    const reachable = (server: string) => (/^(127\.|::1$)/.test(server) ? (settings.clusterDns ?? server) : server);
-    resolver = { ...node, nameservers: node.nameservers.map(reachable) };
+    const replaceLoopback = (server: string) =>
+      /^(127\.|::1$)/.test(server) ? (settings.clusterDns ?? server) : server;
+    resolver = { ...nodeResolver, nameservers: nodeResolver.nameservers.map(replaceLoopback) };
   }
   const options = new Map(resolver.options.map((option) => [option.split(":")[0] ?? option, option]));
   for (const { name, value } of dnsConfig?.options ?? [])
@@ -77,7 +78,7 @@ export function resolvConf(pod: Observed<Pod>, settings: DnsSettings, nodeResolv
   const allServers = unique([...resolver.nameservers, ...(dnsConfig?.nameservers ?? [])]);
   const nameservers = allServers.slice(0, maxNameservers);
   const allSearches = unique([...resolver.searches, ...(dnsConfig?.searches ?? [])]);
-  const searches = fittingSearches(allSearches);
+  const searches = limitSearches(allSearches);
   const warnings: string[] = [];
   if (nameservers.length < allServers.length)
     warnings.push(
@@ -95,7 +96,7 @@ export function resolvConf(pod: Observed<Pod>, settings: DnsSettings, nodeResolv
   return { text: lines.map((line) => `${line}\n`).join(""), warnings };
 }
 
-function fittingSearches(all: readonly string[]): string[] {
+function limitSearches(all: readonly string[]): string[] {
   const searches = all.slice(0, maxSearches).filter((domain) => domain.length <= maxDomainLength);
   while (searches.join(" ").length > maxSearchLineLength) searches.pop();
   return searches;

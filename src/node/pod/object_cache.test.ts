@@ -7,14 +7,14 @@ import { ObjectCache } from "./object_cache.ts";
 
 const createCache = (get: (name: string) => ConfigMap) => {
   const clock = new VirtualClock();
-  const requested: string[] = [];
+  const requestedNames: string[] = [];
   const client = {
     get: async (_: unknown, { name }: { readonly name: string }) => {
-      requested.push(name);
+      requestedNames.push(name);
       return get(name);
     },
   } as unknown as Client;
-  return { clock, requested, recent: new ObjectCache(client, clock) };
+  return { clock, requested: requestedNames, recent: new ObjectCache(client, clock) };
 };
 
 test("an object is fetched once and cached for ten seconds", async () => {

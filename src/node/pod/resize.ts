@@ -72,8 +72,8 @@ export function grantResources(
 ): Grant {
   const { spec } = pod;
   const isResized = ({ name, resources }: AnyContainer) => {
-    const before = applied(name);
-    return before !== undefined && !sameValue(before, resources);
+    const appliedResources = applied(name);
+    return appliedResources !== undefined && !sameValue(appliedResources, resources);
   };
   if (![...spec.containers, ...(spec.initContainers ?? [])].some(isResized)) return { pod };
   const pending = resizeShortage(podAllocation(spec), nodeCapacity);

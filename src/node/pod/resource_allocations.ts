@@ -8,9 +8,9 @@ export interface PodAllocation {
   readonly memoryBytes: number;
 }
 
-const none: PodAllocation = { cpuMillis: 0, memoryBytes: 0 };
+const noAllocation: PodAllocation = { cpuMillis: 0, memoryBytes: 0 };
 
-interface Waiting {
+interface ResizeWaiter {
   readonly priority: number;
   readonly wake: () => void;
 }
@@ -19,10 +19,10 @@ export class ResourceAllocations {
   /** The allocations by pod UID. */
   readonly #allocations = new Map<string, PodAllocation>();
   /** The pods with a deferred resize, longest waiting first. */
-  readonly #waiting = new Map<string, Waiting>();
+  readonly #waiting = new Map<string, ResizeWaiter>();
 
   of(uid: string): PodAllocation {
-    return this.#allocations.get(uid) ?? none;
+    return this.#allocations.get(uid) ?? noAllocation;
   }
 
   /** The total allocation of all other pods. */
@@ -37,7 +37,7 @@ export class ResourceAllocations {
   }
 
   /** Sets the pod's allocation. If it shrinks, the waiting pods are woken in order of priority. */
-  hold(uid: string, allocation: PodAllocation): void {
+  allocate(uid: string, allocation: PodAllocation): void {
     const before = this.of(uid);
     this.#allocations.set(uid, allocation);
     if (allocation.cpuMillis >= before.cpuMillis && allocation.memoryBytes >= before.memoryBytes) return;
@@ -47,12 +47,12 @@ export class ResourceAllocations {
   /** Releases the allocation of a terminated pod. */
   free(uid: string): void {
     this.#waiting.delete(uid);
-    this.hold(uid, none);
+    this.allocate(uid, noAllocation);
     this.#allocations.delete(uid);
   }
 
-  wait(uid: string, waiting: Waiting): void {
-    if (!this.#waiting.has(uid)) this.#waiting.set(uid, waiting);
+  wait(uid: string, waiter: ResizeWaiter): void {
+    if (!this.#waiting.has(uid)) this.#waiting.set(uid, waiter);
   }
 
   cancelWait(uid: string): void {

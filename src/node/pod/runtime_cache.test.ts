@@ -22,7 +22,7 @@ test("an exit is seen promptly, even if Docker's event arrives before its list i
   await simulate(1, async ({ clock, log, signal }) => {
     let state: "running" | "exited" = "running";
     let observedState: string | undefined;
-    const observed: RuntimeCache = new RuntimeCache({
+    const cache: RuntimeCache = new RuntimeCache({
       runtime: {
         list: async () => ({ sandboxes: [], containers: [container(state)] }),
         ping: async () => undefined,
@@ -39,11 +39,11 @@ test("an exit is seen promptly, even if Docker's event arrives before its list i
       clock,
       log,
       changed: () => {
-        observedState = observed.of(pod.uid).containers[0]?.state;
+        observedState = cache.of(pod.uid).containers[0]?.state;
       },
       availability: () => undefined,
     });
-    observed.run(signal);
+    cache.run(signal);
     await clock.advance(500);
     expect(observedState).toBe("running");
     // Advance by much less than the poll interval, so that only the event can have triggered the refresh.
@@ -54,14 +54,14 @@ test("an exit is seen promptly, even if Docker's event arrives before its list i
 
 test("an idle runtime is rarely listed, but a missed exit event and an outage are still detected", async () => {
   await simulate(1, async ({ clock, log, signal }) => {
-    let [lists, isUp, isReachable] = [0, true, false];
+    let [listCount, isUp, isReachable] = [0, true, false];
     let state: "running" | "exited" = "running";
     const ping = async () => {
       if (!isUp) throw new Error("no response");
     };
     const list = async () => {
       await ping();
-      lists++;
+      listCount++;
       return { sandboxes: [], containers: [container(state)] };
     };
     async function* events() {
@@ -71,12 +71,12 @@ test("an idle runtime is rarely listed, but a missed exit event and an outage ar
     const availability = (reachable: boolean) => {
       isReachable = reachable;
     };
-    const observed = new RuntimeCache({ runtime: { list, ping, events }, clock, log, changed() {}, availability });
-    observed.run(signal);
+    const cache = new RuntimeCache({ runtime: { list, ping, events }, clock, log, changed() {}, availability });
+    cache.run(signal);
     await clock.advance(605_000);
-    expect(lists).toBeWithin(5, 8);
+    expect(listCount).toBeWithin(5, 8);
     state = "exited";
-    await clock.runUntil(() => observed.container("c1")?.state === "exited", 120_000);
+    await clock.runUntil(() => cache.container("c1")?.state === "exited", 120_000);
     await clock.advance(35_000);
     isUp = false;
     await clock.runUntil(() => !isReachable, 30_000);
@@ -85,9 +85,9 @@ test("an idle runtime is rarely listed, but a missed exit event and an outage ar
 
 test("a container start event triggers a list call, unless a pod worker refreshes the cache first", async () => {
   await simulate(1, async ({ clock, log, signal }) => {
-    let lists = 0;
+    let listCount = 0;
     const list = async () => {
-      lists++;
+      listCount++;
       return { sandboxes: [], containers: [container("running")] };
     };
     async function* events() {
@@ -98,15 +98,15 @@ test("a container start event triggers a list call, unless a pod worker refreshe
       await sleep(clock, 60_000, signal);
     }
     const runtime = { list, events, ping: async () => undefined };
-    const observed = new RuntimeCache({ runtime, clock, log, changed() {}, availability() {} });
-    observed.run(signal);
+    const cache = new RuntimeCache({ runtime, clock, log, changed() {}, availability() {} });
+    cache.run(signal);
     await clock.advance(1200);
-    const before = lists;
-    await observed.refresh();
+    const before = listCount;
+    await cache.refresh();
     await clock.advance(1500);
-    expect([before, lists]).toEqual([1, 2]);
+    expect([before, listCount]).toEqual([1, 2]);
     await clock.advance(1500);
-    expect(lists).toBe(3);
+    expect(listCount).toBe(3);
   });
 });
 
@@ -122,17 +122,17 @@ test("concurrent refreshes share one filtered list, and a failure forces a full 
       return { sandboxes: [], containers: uids.map((uid) => ({ ...container("running"), pod: { ...pod, uid } })) };
     };
     const runtime = { list, async *events() {}, ping: async () => undefined };
-    const observed = new RuntimeCache({ runtime, clock, log, changed: (uid) => changed.push(uid), availability() {} });
-    await observed.refresh("a");
+    const cache = new RuntimeCache({ runtime, clock, log, changed: (uid) => changed.push(uid), availability() {} });
+    await cache.refresh("a");
     [running, changed.length] = [["a"], 0];
-    await Promise.all(["a", "b", "c"].map((uid) => observed.refresh(uid)));
+    await Promise.all(["a", "b", "c"].map((uid) => cache.refresh(uid)));
     expect(changed).toEqual(["b", "c"]);
-    expect(observed.pods().map(({ uid }) => uid)).toEqual(["a", "d"]);
+    expect(cache.pods().map(({ uid }) => uid)).toEqual(["a", "d"]);
     isDown = true;
-    await expect(observed.refresh("a")).rejects.toThrow("unreachable");
+    await expect(cache.refresh("a")).rejects.toThrow("unreachable");
     isDown = false;
-    await observed.refresh("a");
-    expect(observed.pods().map(({ uid }) => uid)).toEqual(["a"]);
+    await cache.refresh("a");
+    expect(cache.pods().map(({ uid }) => uid)).toEqual(["a"]);
     expect(scopes).toEqual([undefined, ["a"], ["b", "c"], ["a"], undefined]);
   });
 });

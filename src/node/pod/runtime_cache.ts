@@ -19,7 +19,7 @@ export interface RuntimeCacheOptions {
   availability(reachable: boolean, reason: string): void;
 }
 
-type Listed = Awaited<ReturnType<ContainerRuntime["list"]>>;
+type ListResult = Awaited<ReturnType<ContainerRuntime["list"]>>;
 
 interface Entry {
   readonly pod: PodIdentity;
@@ -46,17 +46,17 @@ const eventRefreshDelayMs = 500;
 export class RuntimeCache {
   readonly #options: RuntimeCacheOptions;
   readonly #entries = new Map<string, Entry>();
-  #listing: Promise<void> | undefined;
-  #next: Promise<void> | undefined;
+  #currentList: Promise<void> | undefined;
+  #nextList: Promise<void> | undefined;
   #nextScope: Scope = new Set();
   /**
    * The timers of delayed refreshes, by pod UID. A pod's timer is cancelled when a list call that covers the pod
    * begins.
    */
-  readonly #deferred = new Map<string, Timer>();
+  readonly #refreshTimers = new Map<string, Timer>();
   #reachable: boolean | undefined;
   /** The time of the last list call if that call found no change, and otherwise undefined. */
-  #unchangedMs: number | undefined;
+  #lastUnchangedListMs: number | undefined;
 
   constructor(options: RuntimeCacheOptions) {
     this.#options = options;
@@ -85,11 +85,11 @@ export class RuntimeCache {
 
   /** Maps each IP that a sandbox holds (such as "10.42.0.7/24") to its pod's UID. */
   addresses(): Map<string, string> {
-    const held = new Map<string, string>();
+    const podUidByAddress = new Map<string, string>();
     for (const [uid, { observation }] of this.#entries)
       for (const { state, podAddress } of observation.sandboxes)
-        if (state !== "exited" && podAddress !== undefined) held.set(podAddress, uid);
-    return held;
+        if (state !== "exited" && podAddress !== undefined) podUidByAddress.set(podAddress, uid);
+    return podUidByAddress;
   }
 
   /**
@@ -99,31 +99,31 @@ export class RuntimeCache {
   refresh(podUid?: string): Promise<void> {
     if (!podUid) this.#nextScope = "all";
     else if (this.#nextScope !== "all") this.#nextScope.add(podUid);
-    if (this.#next === undefined && this.#listing === undefined) return this.#listNext();
+    if (this.#nextList === undefined && this.#currentList === undefined) return this.#listNext();
     // A list that is already in flight may have missed the caller's changes, so wait for the next list, which all
     // waiting callers share.
-    this.#next ??= Promise.allSettled([this.#listing]).then(() => this.#listNext());
-    return this.#next;
+    this.#nextList ??= Promise.allSettled([this.#currentList]).then(() => this.#listNext());
+    return this.#nextList;
   }
 
   #listNext(): Promise<void> {
     // Anything may have changed while the runtime was unreachable.
     const scope = this.#reachable === true ? this.#nextScope : "all";
     this.#nextScope = new Set();
-    this.#next = undefined;
-    this.#listing = this.#list(scope).finally(() => {
-      this.#listing = undefined;
+    this.#nextList = undefined;
+    this.#currentList = this.#list(scope).finally(() => {
+      this.#currentList = undefined;
     });
-    return this.#listing;
+    return this.#currentList;
   }
 
   async #list(scope: Scope): Promise<void> {
     const { runtime, changed, clock } = this.#options;
-    this.#unchangedMs = undefined;
+    this.#lastUnchangedListMs = undefined;
     this.#cancelDeferred(scope);
     let listed: Map<string, Entry>;
     try {
-      listed = byPod(await runtime.list(scope === "all" ? undefined : [...scope]));
+      listed = groupByPod(await runtime.list(scope === "all" ? undefined : [...scope]));
     } catch (error) {
       this.#setReachable(false, describeError(error));
       throw error;
@@ -136,7 +136,7 @@ export class RuntimeCache {
       else this.#entries.set(uid, entry);
     }
     this.#setReachable(true, "");
-    if (scope === "all" && changedUids.length === 0) this.#unchangedMs = clock.monotonicMs();
+    if (scope === "all" && changedUids.length === 0) this.#lastUnchangedListMs = clock.monotonicMs();
     for (const uid of changedUids) changed(uid);
   }
 
@@ -153,9 +153,9 @@ export class RuntimeCache {
   }
 
   #cancelDeferred(scope: Scope): void {
-    for (const uid of scope === "all" ? this.#deferred.keys() : scope) {
-      this.#deferred.get(uid)?.cancel();
-      this.#deferred.delete(uid);
+    for (const uid of scope === "all" ? this.#refreshTimers.keys() : scope) {
+      this.#refreshTimers.get(uid)?.cancel();
+      this.#refreshTimers.delete(uid);
     }
   }
 
@@ -164,12 +164,13 @@ export class RuntimeCache {
     try {
       for await (const { type, podUid, containerId } of runtime.events(signal)) {
         const refresh = () => {
-          this.#deferred.delete(podUid);
+          this.#refreshTimers.delete(podUid);
           this.refresh(podUid).catch(() => undefined);
         };
         if (type === "died" && containerId !== undefined) this.#refreshUntilExited(podUid, containerId, signal);
         else if (type !== "started" && type !== "removed") this.refresh(podUid).catch(() => undefined);
-        else if (!this.#deferred.has(podUid)) this.#deferred.set(podUid, clock.schedule(eventRefreshDelayMs, refresh));
+        else if (!this.#refreshTimers.has(podUid))
+          this.#refreshTimers.set(podUid, clock.schedule(eventRefreshDelayMs, refresh));
       }
     } catch (error) {
       if (!signal.aborted)
@@ -206,7 +207,8 @@ export class RuntimeCache {
   async #poll(signal: AbortSignal): Promise<void> {
     const { clock, runtime } = this.#options;
     while (!signal.aborted) {
-      const isIdle = this.#unchangedMs !== undefined && clock.monotonicMs() - this.#unchangedMs < idleListIntervalMs;
+      const isIdle =
+        this.#lastUnchangedListMs !== undefined && clock.monotonicMs() - this.#lastUnchangedListMs < idleListIntervalMs;
       const check = isIdle ? runtime.ping().catch(() => this.refresh()) : this.refresh();
       const succeeded = await check.then(
         () => true,
@@ -217,9 +219,9 @@ export class RuntimeCache {
   }
 }
 
-function byPod({ sandboxes, containers }: Listed): Map<string, Entry> {
+function groupByPod({ sandboxes, containers }: ListResult): Map<string, Entry> {
   const entries = new Map<string, Entry>();
-  const of = (pod: PodIdentity) => {
+  const observationOf = (pod: PodIdentity) => {
     let entry = entries.get(pod.uid);
     if (entry === undefined) {
       entry = { pod, observation: { sandboxes: [], containers: [] } };
@@ -227,8 +229,8 @@ function byPod({ sandboxes, containers }: Listed): Map<string, Entry> {
     }
     return entry.observation;
   };
-  for (const sandbox of sandboxes) of(sandbox.pod).sandboxes.push(sandbox);
-  for (const container of containers) of(container.pod).containers.push(container);
+  for (const sandbox of sandboxes) observationOf(sandbox.pod).sandboxes.push(sandbox);
+  for (const container of containers) observationOf(container.pod).containers.push(container);
   return entries;
 }
 

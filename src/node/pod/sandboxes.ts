@@ -80,7 +80,7 @@ export class PodSandboxes {
     if (address !== undefined) {
       await Promise.race([context.networkReady(), cancelled]);
       const { pod } = this.#podContext;
-      const policiesEnforced = pod && context.policies.guarded(pod, address.split("/")[0] ?? address);
+      const policiesEnforced = pod && context.policies.waitUntilEnforced(pod, address.split("/")[0] ?? address);
       // Only a new sandbox waits for the NetworkPolicy rules. If containers have already run in the sandbox, the kernel
       // still has the rules, so a restart need not wait for the API.
       const { containers } = this.#podContext.observation();

@@ -85,7 +85,7 @@ function terminatedStateOf(container: ObservedContainer, message: string | undef
   };
 }
 
-function amountsOf({ limits, requests }: Resources = {}): ResourceRequirements {
+function copyRequirements({ limits, requests }: Resources = {}): ResourceRequirements {
   return { ...(limits ? { limits: { ...limits } } : {}), ...(requests ? { requests: { ...requests } } : {}) };
 }
 
@@ -129,7 +129,7 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
     imageID: latest ? `docker://${latest.imageId}` : "",
     restartCount: latest?.attempt ?? 0,
     ...(requests ? { allocatedResources: { ...requests } } : {}),
-    resources: amountsOf(latest?.state === "running" ? input.applied(latest) : container.resources),
+    resources: copyRequirements(latest?.state === "running" ? input.applied(latest) : container.resources),
     ...(latest ? { containerID: containerId(latest) } : {}),
     ...settingsOf(input, container, latest),
   };
@@ -147,7 +147,7 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
   if (latest?.state === "exited") {
     const terminatedState = terminatedStateOf(latest, messageOf(latest));
     const isCompletedInit = init && !isSidecar(container) && latest.exitCode === 0;
-    const state = (waiting: Waiting) => ({
+    const waitingStatus = (waiting: Waiting) => ({
       ...base,
       ready: false,
       started: false,
@@ -155,14 +155,14 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
       lastState: terminatedState,
     });
     const willRestart = !input.isTerminating && !isCompletedInit && shouldRestart(pod, container, init, latest);
-    if (willRestart && startProblem) return state(startProblem);
+    if (willRestart && startProblem) return waitingStatus(startProblem);
     const delayMs = input.crashLoopMs(container.name);
     if (willRestart && delayMs !== undefined) {
       const { metadata } = pod;
       const containerRef = `${container.name} pod=${metadata.name}_${metadata.namespace}(${metadata.uid})`;
       const delay =
         delayMs >= 60_000 ? `${Math.floor(delayMs / 60_000)}m${(delayMs % 60_000) / 1000}s` : `${delayMs / 1000}s`;
-      return state({
+      return waitingStatus({
         reason: "CrashLoopBackOff",
         message: `back-off ${delay} restarting failed container=${containerRef}`,
       });
@@ -170,7 +170,7 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
     // The kubelet killed this container to replace it. Report it as waiting, because the API does not allow a
     // terminated container to restart against its restart policy.
     const isFinalByPolicy = !shouldRestart(pod, container, init, { ...latest, replaced: false });
-    if (willRestart && isFinalByPolicy) return state({ reason: "ContainerCreating" });
+    if (willRestart && isFinalByPolicy) return waitingStatus({ reason: "ContainerCreating" });
     return { ...base, ready: isCompletedInit, started: false, state: terminatedState, ...lastStateOf(previous) };
   }
   const reason = (pod.spec.initContainers ?? []).length > 0 ? "PodInitializing" : "ContainerCreating";
@@ -188,25 +188,25 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
 
 function phaseOf(input: StatusInput, main: readonly ContainerStatus[], initialised: boolean): string {
   const { pod, observed } = input;
-  const before = pod.status.phase;
-  if (before === "Succeeded" || before === "Failed") return before;
+  const previousPhase = pod.status.phase;
+  if (previousPhase === "Succeeded" || previousPhase === "Failed") return previousPhase;
   if (input.failure) return "Failed";
   // A pod enters a terminal phase only after its sidecars have stopped, because that phase guarantees that nothing is
   // running.
   const sidecarsStopped = !(pod.spec.initContainers ?? []).some(
     (container) => isSidecar(container) && instancesOf(observed, container.name)[0]?.state === "running",
   );
-  const finished = sidecarsStopped ? completionOf(pod, observed) : "running";
-  if (finished === "failed") return "Failed";
-  if (finished === "succeeded") return "Succeeded";
+  const completion = sidecarsStopped ? completionOf(pod, observed) : "running";
+  if (completion === "failed") return "Failed";
+  if (completion === "succeeded") return "Succeeded";
   if (sidecarsStopped && input.isTerminating && main.every(({ state }) => state?.terminated !== undefined))
     return main.some(({ state }) => state?.terminated?.exitCode !== 0) ? "Failed" : "Succeeded";
   if (!initialised && !main.some(({ lastState, state }) => lastState?.terminated || state?.terminated))
     return "Pending";
-  const neverRan = main.some(
+  const hasUnstartedContainer = main.some(
     ({ state, lastState }) => state?.waiting !== undefined && lastState?.terminated === undefined,
   );
-  return neverRan ? "Pending" : "Running";
+  return hasUnstartedContainer ? "Pending" : "Running";
 }
 
 function isResizing({ pod, observed, applied }: StatusInput): boolean {
@@ -246,8 +246,8 @@ export function podStatus(input: StatusInput): PodStatus {
         const [latest] = instancesOf(observed, container.name);
         return latest?.state === "exited" && latest.exitCode === 0;
       });
-  const inits = initContainers.map((container) => containerStatus(input, container, true));
-  const mains = pod.spec.containers
+  const initStatuses = initContainers.map((container) => containerStatus(input, container, true));
+  const mainStatuses = pod.spec.containers
     .map((container) => containerStatus(input, container, false))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
   const ephemeral = ephemeralContainers(pod).map((container) => {
@@ -255,7 +255,7 @@ export function podStatus(input: StatusInput): PodStatus {
     const { started, ...status } = containerStatus(input, container, false);
     return { ...status, ready: false };
   });
-  const phase = phaseOf(input, mains, initialised);
+  const phase = phaseOf(input, mainStatuses, initialised);
   const isTerminal = phase === "Succeeded" || phase === "Failed";
 
   const generation = pod.metadata.generation;
@@ -282,7 +282,7 @@ export function podStatus(input: StatusInput): PodStatus {
   // reports that phase.
   const hasTerminated = phase === "Succeeded" || phase === "Failed";
   setCondition("PodReadyToStartContainers", sandbox !== undefined && input.podIp !== undefined && !hasTerminated);
-  const uninitialised = inits.filter(({ ready }) => !ready).map(({ name }) => name);
+  const uninitialised = initStatuses.filter(({ ready }) => !ready).map(({ name }) => name);
   if (phase === "Succeeded") setCondition("Initialized", true, "PodCompleted");
   else if (initialised) setCondition("Initialized", true);
   else
@@ -292,7 +292,7 @@ export function podStatus(input: StatusInput): PodStatus {
       "ContainersNotInitialized",
       `containers with incomplete status: [${uninitialised.join(" ")}]`,
     );
-  const readiness = new Map([...inits, ...mains].map(({ name, ready }) => [name, ready]));
+  const readiness = new Map([...initStatuses, ...mainStatuses].map(({ name, ready }) => [name, ready]));
   const unready = [...initContainers.filter(isSidecar), ...pod.spec.containers]
     .map(({ name }) => name)
     .filter((name) => !readiness.get(name));
@@ -305,11 +305,11 @@ export function podStatus(input: StatusInput): PodStatus {
         : containersReady
           ? []
           : ["ContainersNotReady", `containers with unready status: [${unready.join(" ")}]`];
-  const gates = (pod.spec.readinessGates ?? []).filter(
+  const unmetGates = (pod.spec.readinessGates ?? []).filter(
     ({ conditionType }) => (pod.status.conditions ?? []).find(({ type }) => type === conditionType)?.status !== "True",
   );
-  if (containersReady && gates.length > 0) {
-    const texts = gates.map(({ conditionType }) =>
+  if (containersReady && unmetGates.length > 0) {
+    const texts = unmetGates.map(({ conditionType }) =>
       (pod.status.conditions ?? []).some(({ type }) => type === conditionType)
         ? `the status of pod readiness gate "${conditionType}" is not "True", but False`
         : `corresponding condition of pod readiness gate "${conditionType}" does not exist.`,
@@ -345,8 +345,8 @@ export function podStatus(input: StatusInput): PodStatus {
     qosClass: pod.status.qosClass,
     ...(reason ? { reason } : {}),
     ...(message ? { message } : {}),
-    ...(inits.length === 0 ? {} : { initContainerStatuses: inits }),
-    containerStatuses: mains,
+    ...(initStatuses.length === 0 ? {} : { initContainerStatuses: initStatuses }),
+    containerStatuses: mainStatuses,
     ...(ephemeral.length === 0 ? {} : { ephemeralContainerStatuses: ephemeral }),
   };
 }

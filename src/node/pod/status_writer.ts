@@ -78,10 +78,10 @@ export class PodStatusWriter implements PodStatusReporter {
   async #run(signal: AbortSignal): Promise<void> {
     let delayMs = firstDelayMs;
     while (this.#pendingStatus && !signal.aborted) {
-      const wanted = this.#pendingStatus;
+      const getStatus = this.#pendingStatus;
       this.#pendingStatus = undefined;
       const { metadata, status } = this.#latestPod;
-      const patch = statusPatch(status, wanted());
+      const patch = statusPatch(status, getStatus());
       if (patch === undefined) continue;
       const name = { namespace: metadata.namespace, name: metadata.name };
       try {
@@ -102,7 +102,7 @@ export class PodStatusWriter implements PodStatusReporter {
           namespace: metadata.namespace,
           error: describeError(error),
         });
-        this.#pendingStatus ??= wanted;
+        this.#pendingStatus ??= getStatus;
         await sleep(this.#clock, delayMs, signal);
         delayMs = nextBackoffMs(delayMs, maxDelayMs);
       }

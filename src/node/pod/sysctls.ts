@@ -37,11 +37,11 @@ export function forbiddenSysctl(spec: DeepReadonly<PodSpec>, allowed: readonly s
     allowed.some((one) => (one.endsWith("*") ? name.startsWith(one.slice(0, -1)) : name === dottedSysctl(one)));
   for (const { name: originalName } of spec.securityContext?.sysctls ?? []) {
     const name = dottedSysctl(originalName);
-    const forbidden = (reason: string) => `forbidden sysctl: "${originalName}" ${reason}`;
-    if (!isAllowed(name)) return forbidden("not allowlisted");
+    const errorMessage = (reason: string) => `forbidden sysctl: "${originalName}" ${reason}`;
+    if (!isAllowed(name)) return errorMessage("not allowlisted");
     const namespace = sysctlNamespace(name);
-    if (namespace === "network" && spec.hostNetwork) return forbidden("not allowed with host net enabled");
-    if (namespace === "ipc" && spec.hostIPC) return forbidden("not allowed with host ipc enabled");
+    if (namespace === "network" && spec.hostNetwork) return errorMessage("not allowed with host net enabled");
+    if (namespace === "ipc" && spec.hostIPC) return errorMessage("not allowed with host ipc enabled");
   }
   return undefined;
 }

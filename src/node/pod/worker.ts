@@ -17,7 +17,7 @@ import type { ObservedContainer } from "../container/runtime.ts";
 import { ContainerStarts } from "../container/start.ts";
 import { stopContainer, stopContainers } from "../container/stop.ts";
 import { TerminationMessages } from "../container/termination_messages.ts";
-import { withdraw } from "../network/endpoint_withdrawal.ts";
+import { waitForEndpointRemoval } from "../network/endpoint_withdrawal.ts";
 import { Prober } from "../probes/prober.ts";
 import {
   ephemeralContainers,
@@ -50,12 +50,12 @@ export class PodWorker {
   readonly #context: WorkerContext;
   readonly #directory: PodDirectory;
   readonly #sandboxes: PodSandboxes;
-  readonly #starts: ContainerStarts;
-  readonly #messages: TerminationMessages;
+  readonly #containerStarts: ContainerStarts;
+  readonly #terminationMessages: TerminationMessages;
   readonly #resizes: ContainerResizes;
   readonly #prober: Prober;
-  readonly #backOff: BackOff;
-  #backingOff: readonly string[] = [];
+  readonly #restartBackOff: BackOff;
+  #crashLoopingContainers: readonly string[] = [];
   /** True if the pod does not exist in the API, so it can only be terminated. */
   #isDeletedFromApi: boolean;
   #isStopping = false;
@@ -78,7 +78,7 @@ export class PodWorker {
    * True while backing off after a failed sync, so that Docker events caused by that sync do not trigger an immediate
    * retry.
    */
-  #isBackingOff = false;
+  #isSyncBackingOff = false;
   /** The delay until the pod's volumes must be refreshed, or undefined if they need no refresh. */
   #refreshMs: number | undefined;
   #wake: () => void = () => undefined;
@@ -93,17 +93,17 @@ export class PodWorker {
     const podContext = new PodContext(context, identity, pod, reporter);
     this.#podContext = podContext;
     this.#context = context;
-    this.#backOff = pod !== undefined && composeSettingsOf(pod) ? dockerBackOff() : new BackOff();
+    this.#restartBackOff = pod !== undefined && composeSettingsOf(pod) ? dockerBackOff() : new BackOff();
     this.#directory = new PodDirectory(podContext);
     this.#sandboxes = new PodSandboxes(podContext);
-    this.#starts = new ContainerStarts(podContext, this.#directory, this.#backOff);
-    this.#messages = new TerminationMessages(podContext);
+    this.#containerStarts = new ContainerStarts(podContext, this.#directory, this.#restartBackOff);
+    this.#terminationMessages = new TerminationMessages(podContext);
     this.#resizes = new ContainerResizes(podContext);
     this.#isDeletedFromApi = pod === undefined;
     // A pod that was started before a kubelet restart stays admitted.
     this.#isAdmitted = pod?.status.startTime !== undefined || podContext.observation().sandboxes.length > 0;
     if (this.#isAdmitted) context.admission.markAdmitted(identity.uid);
-    const before = new Map(
+    const lastProbeStates = new Map(
       [...(pod?.status.containerStatuses ?? []), ...(pod?.status.initContainerStatuses ?? [])].map((status) => [
         status.containerID,
         { ready: status.ready, started: status.started ?? false },
@@ -121,7 +121,7 @@ export class PodWorker {
       },
       warning: (container, message) => podContext.event("Warning", "ProbeWarning", message, container),
       unhealthy: (container, message) => podContext.event("Warning", "Unhealthy", message, container),
-      lastKnown: (id) => before.get(`docker://${id}`) ?? { ready: false, started: false },
+      lastKnown: (id) => lastProbeStates.get(`docker://${id}`) ?? { ready: false, started: false },
     });
   }
 
@@ -141,7 +141,7 @@ export class PodWorker {
   /** Requests a sync. If the last sync failed, the next one still waits for the back-off. */
   trigger(): void {
     this.#dirty = true;
-    if (!this.#isBackingOff) this.#wake();
+    if (!this.#isSyncBackingOff) this.#wake();
   }
 
   /** Requests a sync immediately, even during a back-off. */
@@ -152,14 +152,14 @@ export class PodWorker {
   }
 
   update(pod: Observed<Pod>): void {
-    const before = this.pod?.metadata;
+    const oldMetadata = this.pod?.metadata;
     this.#podContext.writer?.observe(pod);
     const grace = pod.metadata.deletionGracePeriodSeconds;
     if (grace !== undefined) this.#shortenGracePeriod(Number(grace));
     if (pod.metadata.deletionTimestamp) this.#podContext.cancelStart();
     const { generation, deletionTimestamp } = pod.metadata;
     // A status change does not skip the back-off, because this worker may have written it.
-    if (generation !== before?.generation || deletionTimestamp !== before?.deletionTimestamp) this.retry();
+    if (generation !== oldMetadata?.generation || deletionTimestamp !== oldMetadata?.deletionTimestamp) this.retry();
     else this.trigger();
   }
 
@@ -222,9 +222,9 @@ export class PodWorker {
           againMs: retryMs,
         });
       }
-      this.#isBackingOff = failures > 0;
+      this.#isSyncBackingOff = failures > 0;
       if (!this.#done) await this.#waitForNextSync(retryMs, signal);
-      this.#isBackingOff = false;
+      this.#isSyncBackingOff = false;
     }
     this.#prober.stop();
   }
@@ -245,12 +245,12 @@ export class PodWorker {
   }
 
   #sleep(ms: number | undefined, signal: AbortSignal): Promise<void> {
-    const woken = new AbortController();
-    const stop = () => woken.abort();
+    const wakeController = new AbortController();
+    const stop = () => wakeController.abort();
     this.#wake = stop;
-    if (signal.aborted || this.#isUrgent || (this.#dirty && !this.#isBackingOff)) return Promise.resolve();
+    if (signal.aborted || this.#isUrgent || (this.#dirty && !this.#isSyncBackingOff)) return Promise.resolve();
     signal.addEventListener("abort", stop, { once: true });
-    return sleep(this.#context.clock, ms ?? 24 * 3_600_000, woken.signal).finally(() => {
+    return sleep(this.#context.clock, ms ?? 24 * 3_600_000, wakeController.signal).finally(() => {
       signal.removeEventListener("abort", stop);
     });
   }
@@ -263,8 +263,8 @@ export class PodWorker {
       return undefined;
     }
     if (!this.#isAdmitted) await this.#admit(pod);
-    const deadline = this.#activeDeadlineMs(pod);
-    if (deadline !== undefined && deadline <= 0 && this.#failure === undefined) {
+    const msUntilDeadline = this.#msUntilActiveDeadline(pod);
+    if (msUntilDeadline !== undefined && msUntilDeadline <= 0 && this.#failure === undefined) {
       this.#failure = {
         reason: "DeadlineExceeded",
         message: "Pod was active on the node longer than the specified deadline",
@@ -280,10 +280,10 @@ export class PodWorker {
       return undefined;
     }
     const plan = this.#plan(pod);
-    this.#backingOff = plan.backingOff;
+    this.#crashLoopingContainers = plan.backingOff;
     this.#reportBackOff(pod, plan);
     this.#publish(signal);
-    let retryMs = soonest(plan.retryMs, deadline);
+    let retryMs = soonest(plan.retryMs, msUntilDeadline);
     for (const { id, name, message, replace, graceSeconds } of plan.kill) {
       const spec = containerSpec(pod, name);
       if (replace) this.#podContext.replace(id);
@@ -317,7 +317,7 @@ export class PodWorker {
       this.#refreshMs = await this.#directory.refresh(pod, this.#podContext.podIp(pod) ?? "");
     for (const id of plan.removeContainers) {
       await this.#context.runtime.removeContainer(id);
-      this.#messages.forget(id);
+      this.#terminationMessages.forget(id);
       this.#resizes.forget(id);
       this.#podContext.forget(id);
     }
@@ -343,7 +343,7 @@ export class PodWorker {
   }
 
   /** Returns the milliseconds left until activeDeadlineSeconds expires, or undefined if there is no deadline. */
-  #activeDeadlineMs(pod: Observed<Pod>): number | undefined {
+  #msUntilActiveDeadline(pod: Observed<Pod>): number | undefined {
     const seconds = pod.spec.activeDeadlineSeconds;
     const { startTime } = pod.status;
     if (seconds === undefined || !startTime) return undefined;
@@ -351,12 +351,12 @@ export class PodWorker {
   }
 
   /** Lists the containers again if needed, reads termination messages, updates the probes and publishes the status. */
-  async #observe(signal: AbortSignal, changed = true): Promise<void> {
-    if (changed) await this.#relist();
+  async #observe(signal: AbortSignal, mustRelist = true): Promise<void> {
+    if (mustRelist) await this.#relist();
     const pod = this.pod;
     if (pod === undefined) return;
     const observation = this.#podContext.observation();
-    await this.#messages.read(pod);
+    await this.#terminationMessages.read(pod);
     const sandbox = runningSandbox(observation);
     const running = sandbox
       ? [
@@ -368,7 +368,7 @@ export class PodWorker {
           return latest?.state === "running" && latest.sandboxId === sandbox.id ? [{ spec, container: latest }] : [];
         })
       : [];
-    for (const { spec } of running) this.#starts.clearWaiting(spec.name);
+    for (const { spec } of running) this.#containerStarts.clearWaiting(spec.name);
     this.#prober.sync(running, this.#podContext.podIp(pod) ?? "");
     this.#publish(signal);
   }
@@ -385,13 +385,13 @@ export class PodWorker {
 
   /** Decides which resources the pod's containers are allocated. */
   #grant(pod: Observed<Pod>, observed: PodObservation): Grant {
-    const applied = (name: string) => {
+    const appliedResourcesOf = (name: string) => {
       const [latest] = instancesOf(observed, name);
       return latest && this.#resizes.applied(latest);
     };
     const { allocatable, allocations } = this.#context;
     const { uid } = this.#podContext.identity;
-    return grantResources(pod, applied, {
+    return grantResources(pod, appliedResourcesOf, {
       allocatable,
       own: allocations.of(uid),
       others: allocations.ofOtherPods(uid),
@@ -407,7 +407,7 @@ export class PodWorker {
     if (pending?.reason === "Deferred")
       allocations.wait(uid, { priority: pod.spec.priority ?? 0, wake: () => this.trigger() });
     else allocations.cancelWait(uid);
-    allocations.hold(uid, podAllocation(pod.spec));
+    allocations.allocate(uid, podAllocation(pod.spec));
     return pod;
   }
 
@@ -419,7 +419,7 @@ export class PodWorker {
       observed,
       probes: (container) => this.#probeState(container),
       applied: (container) => this.#resizes.applied(container),
-      backOffMs: (name, finishedAtMs) => this.#backOff.waitMs(name, finishedAtMs, nowMs),
+      backOffMs: (name, finishedAtMs) => this.#restartBackOff.waitMs(name, finishedAtMs, nowMs),
       nowMs,
     });
   }
@@ -429,7 +429,7 @@ export class PodWorker {
     for (const container of plan.backingOff) {
       const containerRef = `${container} in pod ${name}_${namespace}(${uid})`;
       this.#podContext.event("Warning", "BackOff", `Back-off restarting failed container ${containerRef}`, container);
-      this.#starts.clearWaiting(container);
+      this.#containerStarts.clearWaiting(container);
     }
     if (pod.spec.containers.length === 0) this.#podContext.log.warn("a pod has no containers");
   }
@@ -447,9 +447,10 @@ export class PodWorker {
       applied: (container) => this.#resizes.applied(container),
       resize: { pending: grant.pending, errorMessage: this.#resizes.errorMessage },
       nowMs: this.#context.clock.now(),
-      waiting: (name) => this.#starts.waiting(name),
-      crashLoopMs: (name) => (this.#backingOff.includes(name) ? this.#backOff.delayMs(name) : undefined),
-      terminationMessage: (id) => this.#messages.of(id),
+      waiting: (name) => this.#containerStarts.waiting(name),
+      crashLoopMs: (name) =>
+        this.#crashLoopingContainers.includes(name) ? this.#restartBackOff.delayMs(name) : undefined,
+      terminationMessage: (id) => this.#terminationMessages.get(id),
       podIp,
       nodeIp: this.#context.nodeIp,
       isTerminating: pod.metadata.deletionTimestamp !== undefined || this.#failure !== undefined,
@@ -466,32 +467,34 @@ export class PodWorker {
   /** Starts the planned sandbox and containers. Returns a retry delay if a container could not be started. */
   async #start(pod: Observed<Pod>, plan: PodPlan, signal: AbortSignal): Promise<number | undefined> {
     const { runtime } = this.#context;
-    const found = runningSandbox(this.#podContext.observation());
-    let sandboxId = found?.id;
+    const existingSandbox = runningSandbox(this.#podContext.observation());
+    let sandboxId = existingSandbox?.id;
     let podIp = this.#podContext.podIp(pod);
-    let ready: Promise<void> = Promise.resolve();
+    let sandboxReady: Promise<void> = Promise.resolve();
     if (plan.createSandbox !== undefined) {
       this.#directory.reset();
       const created = await this.#sandboxes.create(pod, plan.createSandbox);
       sandboxId = created.id;
       podIp = created.podIp;
-      ready = created.ready;
-      // `ready` is awaited below. Prevent an unhandled rejection if it fails before then.
-      ready.catch(() => undefined);
-    } else if (found !== undefined && !this.#sandboxes.isAttached(found.id)) {
+      sandboxReady = created.ready;
+      // `sandboxReady` is awaited below. Prevent an unhandled rejection if it fails before then.
+      sandboxReady.catch(() => undefined);
+    } else if (existingSandbox !== undefined && !this.#sandboxes.isAttached(existingSandbox.id)) {
       // An earlier kubelet process started this sandbox. That process may have exited before attaching the network, or
       // the veth or bridge may have been removed since.
-      ready = this.#sandboxes.attach(found.id, found.pid ?? 0, found.podAddress);
-      ready.catch(() => undefined);
+      sandboxReady = this.#sandboxes.attach(existingSandbox.id, existingSandbox.pid ?? 0, existingSandbox.podAddress);
+      sandboxReady.catch(() => undefined);
     }
     if (sandboxId === undefined) return undefined;
     const targetSandboxId = sandboxId;
     const address = podIp ?? "";
-    const preparing = plan.start.map((start) => this.#starts.prepare(pod, start, targetSandboxId, address, ready));
-    const outcomes = await Promise.all([ready, ...preparing]).catch(async (error: unknown) => {
+    const preparations = plan.start.map((start) =>
+      this.#containerStarts.prepare(pod, start, targetSandboxId, address, sandboxReady),
+    );
+    const outcomes = await Promise.all([sandboxReady, ...preparations]).catch(async (error: unknown) => {
       // Wait for the pending creations and stop the new sandbox, so that they do not conflict with the next sync's
       // sandbox.
-      await Promise.allSettled(preparing);
+      await Promise.allSettled(preparations);
       if (plan.createSandbox !== undefined) await runtime.stopPodSandbox(targetSandboxId).catch(() => undefined);
       throw error;
     });
@@ -499,7 +502,8 @@ export class PodWorker {
     for (const outcome of outcomes) {
       if (outcome === undefined) continue;
       if ("retryMs" in outcome) retryMs = soonest(retryMs, outcome.retryMs);
-      else if (!signal.aborted && !this.#podContext.starting.aborted) await this.#starts.start(pod, outcome, address);
+      else if (!signal.aborted && !this.#podContext.starting.aborted)
+        await this.#containerStarts.start(pod, outcome, address);
     }
     return retryMs;
   }
@@ -522,7 +526,7 @@ export class PodWorker {
     if (sandboxes.length === 0) return;
     await this.#relist();
     if (pod) {
-      await this.#messages.read(pod);
+      await this.#terminationMessages.read(pod);
       this.#publish(signal);
     }
     await this.#sandboxes.stop(sandboxes.map(({ id }) => id));
@@ -540,7 +544,7 @@ export class PodWorker {
     const graceOf = (currentPod = this.pod) =>
       currentPod?.metadata.deletionGracePeriodSeconds ?? currentPod?.spec.terminationGracePeriodSeconds;
     if (address !== undefined && this.#podContext.observation().containers.some(({ state }) => state === "running"))
-      await withdraw(this.#podContext, address, Number(graceOf() ?? 30), signal);
+      await waitForEndpointRemoval(this.#podContext, address, Number(graceOf() ?? 30), signal);
     if (signal.aborted) return;
     const graceSeconds = this.#isDeletedFromApi && pod !== undefined ? forcedGraceSeconds : graceOf();
     await this.#stopEverything(pod, signal, graceSeconds);

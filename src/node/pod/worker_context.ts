@@ -86,10 +86,10 @@ export class PodContext {
   /** Rejects when the pod begins to terminate. Start steps race against this promise so that they can be cancelled. */
   readonly cancelled: Promise<never>;
   /** The IDs of the containers that were killed in order to be restarted. */
-  readonly #replaced = new Set<string>();
+  readonly #replacedIds = new Set<string>();
   readonly #finalExits = new FinalExits();
   readonly #starting = new AbortController();
-  readonly #ticket: number;
+  readonly #startQueueTicket: number;
 
   /** For a static pod, `reporter` replaces the default status writer. */
   constructor(
@@ -100,14 +100,14 @@ export class PodContext {
   ) {
     this.context = context;
     this.identity = identity;
-    this.#ticket = context.startQueue.newTicket();
+    this.#startQueueTicket = context.startQueue.newTicket();
     this.log = context.log.with({ pod: `${identity.namespace}/${identity.name}` });
     this.writer = reporter ?? (pod && new PodStatusWriter(context.client, context.clock, this.log, pod));
     // Restore `#replacedIds` after a kubelet restart. A container that is waiting and has a `lastState` still has to be
     // restarted.
     for (const { state, lastState } of pod?.status.containerStatuses ?? [])
       if (state?.waiting && lastState?.terminated?.containerID)
-        this.#replaced.add(lastState.terminated.containerID.replace("docker://", ""));
+        this.#replacedIds.add(lastState.terminated.containerID.replace("docker://", ""));
     this.cancelled = new Promise<never>((_, reject) => {
       this.starting.addEventListener("abort", () => reject(new Error("the pod is terminating")), { once: true });
     });
@@ -130,7 +130,7 @@ export class PodContext {
 
   /** Runs one step of the pod's start through the node's start queue. */
   queueStart<T>(step: () => Promise<T>): Promise<T> {
-    return this.context.startQueue.run(this.#ticket, step);
+    return this.context.startQueue.run(this.#startQueueTicket, step);
   }
 
   /** The pod's directory. */
@@ -142,20 +142,20 @@ export class PodContext {
   observation(): PodObservation {
     const listed = this.context.observed.of(this.identity.uid);
     const observed = this.pod ? this.#finalExits.mark(this.pod, withRemovedContainers(this.pod, listed)) : listed;
-    if (this.#replaced.size === 0) return observed;
-    const marked = (container: ObservedContainer) =>
-      this.#replaced.has(container.id) ? { ...container, replaced: true } : container;
-    return { ...observed, containers: observed.containers.map(marked) };
+    if (this.#replacedIds.size === 0) return observed;
+    const markIfReplaced = (container: ObservedContainer) =>
+      this.#replacedIds.has(container.id) ? { ...container, replaced: true } : container;
+    return { ...observed, containers: observed.containers.map(markIfReplaced) };
   }
 
   /** Records that the container is being killed in order to be restarted. */
   replace(containerId: string): void {
-    this.#replaced.add(containerId);
+    this.#replacedIds.add(containerId);
   }
 
   /** Called when the container has been removed. */
   forget(containerId: string): void {
-    this.#replaced.delete(containerId);
+    this.#replacedIds.delete(containerId);
   }
 
   podIp(pod: Observed<Pod>): string | undefined {
@@ -168,10 +168,10 @@ export class PodContext {
   event(type: "Normal" | "Warning", reason: string, message: string, container?: string): void {
     const { pod } = this;
     if (pod === undefined) return;
-    const list = (["initContainers", "ephemeralContainers"] as const).find((field) =>
+    const containersField = (["initContainers", "ephemeralContainers"] as const).find((field) =>
       pod.spec[field]?.some(({ name }) => name === container),
     );
-    const path = container === undefined ? undefined : `spec.${list ?? "containers"}{${container}}`;
+    const path = container === undefined ? undefined : `spec.${containersField ?? "containers"}{${container}}`;
     this.context.events.report(pod, type, reason, message, path);
   }
 }

@@ -26,7 +26,7 @@ const mirrorPodTimeoutMs = 2000;
 export class PodWorkers {
   readonly #context: WorkerContext;
   readonly #informer: Informer<Pod>;
-  readonly #static: StaticPods;
+  readonly #staticPods: StaticPods;
   readonly #workers = new Map<string, PodWorker>();
   readonly #running = new Set<Promise<void>>();
   /** True once workers may start. The containers must have been listed first, so that none is created twice. */
@@ -37,7 +37,7 @@ export class PodWorkers {
     const { client, events, files, clock, log, settings } = context;
     this.#context = context;
     this.#informer = informer;
-    this.#static = new StaticPods({
+    this.#staticPods = new StaticPods({
       client,
       events,
       files,
@@ -57,17 +57,17 @@ export class PodWorkers {
     this.#signal = signal;
     this.#informer.on({
       add: (pod) => {
-        if (isMirrorPod(pod)) return this.#static.mirrorUpdated(pod);
+        if (isMirrorPod(pod)) return this.#staticPods.mirrorUpdated(pod);
         this.#context.meters.observePod(pod);
-        this.#add(pod);
+        this.#startOrUpdateWorker(pod);
       },
       update: (pod) => {
-        if (isMirrorPod(pod)) return this.#static.mirrorUpdated(pod);
+        if (isMirrorPod(pod)) return this.#staticPods.mirrorUpdated(pod);
         this.#context.meters.observePod(pod);
         this.#workers.get(pod.metadata.uid)?.update(pod);
       },
       delete: (pod) => {
-        if (isMirrorPod(pod)) this.#static.mirrorDeleted(pod);
+        if (isMirrorPod(pod)) this.#staticPods.mirrorDeleted(pod);
         else this.#workers.get(pod.metadata.uid)?.deleted();
       },
     });
@@ -77,7 +77,7 @@ export class PodWorkers {
    * Starts the workers once the containers and the pods have been listed and the kubelet's root directory exists. Call
    * `watch` first.
    */
-  async start(directory: Promise<void>): Promise<void> {
+  async start(rootDirectoryReady: Promise<void>): Promise<void> {
     const signal = this.#signal;
     while (!signal.aborted) {
       try {
@@ -88,23 +88,23 @@ export class PodWorkers {
         await sleep(this.#context.clock, listRetryMs, signal);
       }
     }
-    await directory;
+    await rootDirectoryReady;
     await this.#context.devices.loaded;
     const synced = Promise.race([this.#informer.synced.then(() => true), aborted(signal).then(() => false)]);
     // Static pods restore their status from their mirror pods, but must also start without the API.
     await Promise.race([synced, sleep(this.#context.clock, mirrorPodTimeoutMs, signal)]);
-    const staticPodsLoop = this.#static.run(signal);
+    const staticPodsLoop = this.#staticPods.run(signal);
     this.#running.add(staticPodsLoop);
     if (!(await synced) || signal.aborted) return;
-    while (!this.#static.hasSynced && !signal.aborted) await sleep(this.#context.clock, staticPodsPollMs, signal);
+    while (!this.#staticPods.hasSynced && !signal.aborted) await sleep(this.#context.clock, staticPodsPollMs, signal);
     this.#canStartWorkers = true;
     // Restore all resource allocations before any worker starts, so that no pod is given resources that another pod
     // already has.
     const pods = this.#informer.list().filter((pod) => !isMirrorPod(pod));
-    for (const pod of pods) this.#context.allocations.hold(pod.metadata.uid, reportedAllocation(pod));
+    for (const pod of pods) this.#context.allocations.allocate(pod.metadata.uid, reportedAllocation(pod));
     // After a reboot all pods start at once, so start them in order of priority.
     const priority = ({ spec }: Observed<Pod>) => spec.priority ?? 0;
-    for (const pod of pods.sort((a, b) => priority(b) - priority(a))) this.#add(pod);
+    for (const pod of pods.sort((a, b) => priority(b) - priority(a))) this.#startOrUpdateWorker(pod);
     await this.#sweep();
   }
 
@@ -115,7 +115,7 @@ export class PodWorkers {
 
   /** The pods that are assigned to this node. Static pods are listed in place of their mirror pods. */
   assignedPods(): Observed<Pod>[] {
-    return [...this.#informer.list().filter((pod) => !isMirrorPod(pod)), ...this.#static.pods()];
+    return [...this.#informer.list().filter((pod) => !isMirrorPod(pod)), ...this.#staticPods.pods()];
   }
 
   /** The pods that have a worker, in their latest known state. */
@@ -133,7 +133,7 @@ export class PodWorkers {
 
   /** Maps a mirror pod's UID to its static pod's UID. Other UIDs are returned unchanged. */
   localUid(uid: string): string {
-    return this.#static.localUid(uid);
+    return this.#staticPods.localUid(uid);
   }
 
   /** Terminates a pod permanently, for example to evict it. */
@@ -181,7 +181,7 @@ export class PodWorkers {
     }
   }
 
-  #add(pod: Observed<Pod>): void {
+  #startOrUpdateWorker(pod: Observed<Pod>): void {
     if (!this.#canStartWorkers) return;
     const { uid, deletionTimestamp } = pod.metadata;
     const existing = this.#workers.get(uid);

@@ -63,14 +63,14 @@ function implementedLeaves(path: string, initial: Json, values: Settings, base: 
 }
 
 /** Creates the entries for a reference to a ConfigMap or Secret. The fixtures include objects named "a" and "b". */
-function reference(path: string, otherFields: Settings, base: Settings, name = "name"): Handling[] {
+function referenceEntries(path: string, otherFields: Settings, base: Settings, name = "name"): Handling[] {
   return [
     implemented(`${path}.${name}`, "b", { ...base, [path]: { ...otherFields, [name]: "a" } }),
     implemented(`${path}.optional`, true, { ...base, [path]: { ...otherFields, [name]: "missing" } }),
   ];
 }
 
-function fieldSelectors(path: string, base: Settings): Handling[] {
+function fieldSelectorEntries(path: string, base: Settings): Handling[] {
   const selector = { containerName: "limited", resource: "limits.cpu" };
   return [
     ...implementedLeaves(`${path}.fieldRef`, { fieldPath: "metadata.name" }, { fieldPath: "metadata.namespace" }, base),
@@ -84,7 +84,7 @@ function fieldSelectors(path: string, base: Settings): Handling[] {
   ];
 }
 
-function actions(path: string, base: Settings): Handling[] {
+function actionEntries(path: string, base: Settings): Handling[] {
   const request = { port: 80, httpHeaders: [{ name: "A", value: "1" }] };
   const changes = {
     host: "h",
@@ -101,13 +101,13 @@ function actions(path: string, base: Settings): Handling[] {
   ];
 }
 
-function probe(path: string, name: string): Handling[] {
+function probeEntries(path: string, name: string): Handling[] {
   const failing = { exec: { command: ["sim", "exit", "1"] }, periodSeconds: 1 };
   const passing = { exec: { command: ["sim", "exit", "0"] }, periodSeconds: 1 };
   const at = `${path}.${name}`;
   const isReadiness = name === "readinessProbe";
   return [
-    ...actions(at, {}),
+    ...actionEntries(at, {}),
     ...implementedLeaves(`${at}.grpc`, { port: 80 }, { port: 81, service: "s" }),
     ...implementedLeaves(at, passing, { initialDelaySeconds: 3, timeoutSeconds: 5 }),
     ...implementedLeaves(at, failing, { periodSeconds: 2 }),
@@ -124,7 +124,7 @@ function probe(path: string, name: string): Handling[] {
 }
 
 /** The entries for the fields that pod and container security contexts have in common. */
-function security(path: string): Handling[] {
+function securityContextEntries(path: string): Handling[] {
   return [
     ...implementedLeaves(path, {}, { runAsUser: 1000, runAsGroup: 3000 }),
     unsupported(`${path}.runAsNonRoot`, true, /runAsNonRoot and image will run as root/),
@@ -147,7 +147,7 @@ function security(path: string): Handling[] {
 }
 
 /** The entries for the fields that regular, init and ephemeral containers all have. */
-function container(path: string): Handling[] {
+function containerEntries(path: string): Handling[] {
   const variable = { [`${path}.env.name`]: "V" };
   const from = `${path}.env.valueFrom`;
   const volumes = ["v", "w"].map((name) => ({ name, emptyDir: {} }));
@@ -171,16 +171,16 @@ function container(path: string): Handling[] {
     ),
     handledElsewhere(`${path}.name`, "node/container/config.ts"),
     ...implementedLeaves(`${path}.env`, [{ name: "V", value: "1" }], { name: "W", value: "2" }),
-    ...fieldSelectors(from, variable),
+    ...fieldSelectorEntries(from, variable),
     ...["configMapKeyRef", "secretKeyRef"].flatMap((source) => [
-      ...reference(`${from}.${source}`, { key: "one" }, variable),
+      ...referenceEntries(`${from}.${source}`, { key: "one" }, variable),
       ...implementedLeaves(`${from}.${source}`, { name: "a", key: "one" }, { key: "two" }, variable),
     ]),
     ...implementedLeaves(`${from}.fileKeyRef`, fileKey, { key: "TWO", path: "b.env", volumeName: "w" }, envFiles),
     ...implementedLeaves(`${from}.fileKeyRef`, { ...fileKey, key: "MISSING" }, { optional: true }, envFiles),
-    ...["configMapRef", "secretRef"].flatMap((source) => reference(`${path}.envFrom.${source}`, {}, {})),
+    ...["configMapRef", "secretRef"].flatMap((source) => referenceEntries(`${path}.envFrom.${source}`, {}, {})),
     ...implementedLeaves(`${path}.envFrom`, [{ configMapRef: { name: "a" } }], { prefix: "P_" }),
-    ...security(`${path}.securityContext`),
+    ...securityContextEntries(`${path}.securityContext`),
     ...implementedLeaves(
       `${path}.securityContext`,
       {},
@@ -222,13 +222,13 @@ function container(path: string): Handling[] {
 }
 
 /** The entries for the container fields that ephemeral containers may not set. */
-function longLivedContainer(path: string): Handling[] {
+function nonEphemeralContainerEntries(path: string): Handling[] {
   const rule = { action: "Restart", exitCodes: { operator: "In", values: [1] } };
-  const never = { [`${path}.restartPolicy`]: "Never" };
+  const neverRestart = { [`${path}.restartPolicy`]: "Never" };
   return [
-    ...["livenessProbe", "readinessProbe", "startupProbe"].flatMap((name) => probe(path, name)),
+    ...["livenessProbe", "readinessProbe", "startupProbe"].flatMap((name) => probeEntries(path, name)),
     ...["postStart", "preStop"].flatMap((hook) => [
-      ...actions(`${path}.lifecycle.${hook}`, {}),
+      ...actionEntries(`${path}.lifecycle.${hook}`, {}),
       ...implementedLeaves(`${path}.lifecycle.${hook}.sleep`, { seconds: 0 }, { seconds: 3 }),
     ]),
     implemented(`${path}.lifecycle.stopSignal`, "SIGUSR1"),
@@ -238,39 +238,39 @@ function longLivedContainer(path: string): Handling[] {
     unsupported(`${path}.resources.claims`, [{ name: "gpu" }], /resourceClaims \(gpu\)/, {
       resourceClaims: [{ name: "gpu" }],
     }),
-    implemented(`${path}.restartPolicy`, "OnFailure", never),
+    implemented(`${path}.restartPolicy`, "OnFailure", neverRestart),
     ...implementedLeaves(
       `${path}.restartPolicyRules`,
       [rule],
       { "exitCodes.operator": "NotIn", "exitCodes.values": [3] },
-      never,
+      neverRestart,
     ),
     implemented(`${path}.restartPolicyRules.action`, "Restart", {
-      ...never,
+      ...neverRestart,
       [`${path}.restartPolicyRules.exitCodes`]: { operator: "In", values: [3] },
     }),
   ];
 }
 
-const mounted: Settings = { "volumes.name": "v", "containers.volumeMounts": [{ name: "v", mountPath: "/v" }] };
+const mountedVolume: Settings = { "volumes.name": "v", "containers.volumeMounts": [{ name: "v", mountPath: "/v" }] };
 
-function keysAsFiles(path: string, name = "name"): Handling[] {
+function keyProjectionEntries(path: string, name = "name"): Handling[] {
   const source = { [name]: "a", items: [{ key: "one", path: "f" }] };
   return [
-    ...reference(path, {}, mounted, name),
-    ...implementedLeaves(path, source, { "items.key": "two", "items.path": "g", "items.mode": 0o400 }, mounted),
+    ...referenceEntries(path, {}, mountedVolume, name),
+    ...implementedLeaves(path, source, { "items.key": "two", "items.path": "g", "items.mode": 0o400 }, mountedVolume),
   ];
 }
 
-function downwardFiles(path: string): Handling[] {
+function downwardApiEntries(path: string): Handling[] {
   return [
     ...implementedLeaves(
       `${path}.items`,
       [{ path: "f", fieldRef: { fieldPath: "metadata.name" } }],
       { path: "g", mode: 0o400 },
-      mounted,
+      mountedVolume,
     ),
-    ...fieldSelectors(`${path}.items`, { ...mounted, [`${path}.items.path`]: "f" }),
+    ...fieldSelectorEntries(`${path}.items`, { ...mountedVolume, [`${path}.items.path`]: "f" }),
   ];
 }
 
@@ -278,44 +278,61 @@ const unsupportedVolumes = `awsElasticBlockStore azureDisk azureFile cephfs cind
   gcePersistentDisk gitRepo glusterfs iscsi photonPersistentDisk portworxVolume quobyte rbd scaleIO storageos
   vsphereVolume`.split(/\s+/);
 
-const projected = "volumes.projected.sources";
+const projectedSources = "volumes.projected.sources";
 const volumes: Handling[] = [
   handledElsewhere("volumes.name", "node/volumes/pod_volumes.ts"),
-  ...keysAsFiles("volumes.configMap"),
-  ...keysAsFiles("volumes.secret", "secretName"),
-  ...keysAsFiles(`${projected}.configMap`),
-  ...keysAsFiles(`${projected}.secret`),
-  ...downwardFiles("volumes.downwardAPI"),
-  ...downwardFiles(`${projected}.downwardAPI`),
+  ...keyProjectionEntries("volumes.configMap"),
+  ...keyProjectionEntries("volumes.secret", "secretName"),
+  ...keyProjectionEntries(`${projectedSources}.configMap`),
+  ...keyProjectionEntries(`${projectedSources}.secret`),
+  ...downwardApiEntries("volumes.downwardAPI"),
+  ...downwardApiEntries(`${projectedSources}.downwardAPI`),
   ...Object.entries({
     configMap: { name: "a" },
     secret: { secretName: "a" },
     downwardAPI: { items: [{ path: "f", fieldRef: { fieldPath: "metadata.name" } }] },
     projected: { sources: [{ secret: { name: "a" } }] },
-  }).flatMap(([source, initial]) => implementedLeaves(`volumes.${source}`, initial, { defaultMode: 0o400 }, mounted)),
+  }).flatMap(([source, initial]) =>
+    implementedLeaves(`volumes.${source}`, initial, { defaultMode: 0o400 }, mountedVolume),
+  ),
   ...implementedLeaves(
-    `${projected}.serviceAccountToken`,
+    `${projectedSources}.serviceAccountToken`,
     { path: "t" },
     { path: "u", audience: "a", expirationSeconds: 600 },
-    mounted,
+    mountedVolume,
   ),
   ...["clusterTrustBundle", "podCertificate"].map((name) =>
-    handledElsewhere(`${projected}.${name}`, "node/volumes", "kinds/meta/label_selector.ts"),
+    handledElsewhere(`${projectedSources}.${name}`, "node/volumes", "kinds/meta/label_selector.ts"),
   ),
-  ...implementedLeaves("volumes.emptyDir", {}, { medium: "Memory" }, mounted),
-  ...implementedLeaves("volumes.emptyDir", { medium: "Memory" }, { sizeLimit: "1Mi" }, mounted),
-  ...implementedLeaves("volumes.image", { reference: "pulled" }, { reference: "nginx", pullPolicy: "Always" }, mounted),
-  ...implementedLeaves("volumes.hostPath", { path: "/srv/new" }, { path: "/srv/a", type: "FileOrCreate" }, mounted),
-  ...implementedLeaves("volumes.nfs", { server: "s", path: "/" }, { server: "t", path: "/p", readOnly: true }, mounted),
+  ...implementedLeaves("volumes.emptyDir", {}, { medium: "Memory" }, mountedVolume),
+  ...implementedLeaves("volumes.emptyDir", { medium: "Memory" }, { sizeLimit: "1Mi" }, mountedVolume),
+  ...implementedLeaves(
+    "volumes.image",
+    { reference: "pulled" },
+    { reference: "nginx", pullPolicy: "Always" },
+    mountedVolume,
+  ),
+  ...implementedLeaves(
+    "volumes.hostPath",
+    { path: "/srv/new" },
+    { path: "/srv/a", type: "FileOrCreate" },
+    mountedVolume,
+  ),
+  ...implementedLeaves(
+    "volumes.nfs",
+    { server: "s", path: "/" },
+    { server: "t", path: "/p", readOnly: true },
+    mountedVolume,
+  ),
   handledElsewhere("volumes.csi", "node/csi"),
   handledElsewhere("volumes.persistentVolumeClaim", "node/volumes/pod_storage.ts"),
   handledElsewhereAsWhole("volumes.ephemeral.volumeClaimTemplate", "control/storage"),
   ...unsupportedVolumes.map((name) =>
-    unsupported(`volumes.${name}`, {}, new RegExp(`type ${name} are not supported`), mounted),
+    unsupported(`volumes.${name}`, {}, new RegExp(`type ${name} are not supported`), mountedVolume),
   ),
 ];
 
-const scheduling = [
+const schedulingSources = [
   "control/scheduler",
   "kinds/core/pod/node_fit.ts",
   "kinds/meta/label_selector.ts",
@@ -347,8 +364,11 @@ const pod: Handling[] = [
     { nameservers: ["192.0.2.1"], searches: ["s"], "options.name": "b", "options.value": "1" },
   ),
   ...implementedLeaves("hostAliases", [{ ip: "192.0.2.1", hostnames: ["a"] }], { ip: "192.0.2.2", hostnames: ["b"] }),
-  implemented("serviceAccountName", "other", { ...mounted, [`${projected}.serviceAccountToken.path`]: "t" }),
-  ...security("securityContext"),
+  implemented("serviceAccountName", "other", {
+    ...mountedVolume,
+    [`${projectedSources}.serviceAccountToken.path`]: "t",
+  }),
+  ...securityContextEntries("securityContext"),
   ...implementedLeaves(
     "securityContext",
     {},
@@ -374,20 +394,24 @@ const pod: Handling[] = [
   ...["overhead", "resources.requests"].map((path) => handledElsewhere(path, "kinds/core/pod/resources.ts")),
   ...`affinity nodeName nodeSelector preemptionPolicy priority schedulerName tolerations topologySpreadConstraints`
     .split(" ")
-    .map((path) => handledElsewhere(path, ...scheduling, "api/admission")),
+    .map((path) => handledElsewhere(path, ...schedulingSources, "api/admission")),
   handledElsewhereAsWhole("schedulingGates", "control/scheduler"),
 ];
 
-const notForEphemeral = `lifecycle livenessProbe readinessProbe startupProbe ports resizePolicy resources restartPolicy
+const forbiddenEphemeralFields =
+  `lifecycle livenessProbe readinessProbe startupProbe ports resizePolicy resources restartPolicy
   restartPolicyRules`.split(/\s+/);
 
 export const fieldTable: readonly Handling[] = [
   ...pod,
   ...volumes,
-  ...["containers", "initContainers"].flatMap((path) => [...container(path), ...longLivedContainer(path)]),
-  ...container("ephemeralContainers"),
+  ...["containers", "initContainers"].flatMap((path) => [
+    ...containerEntries(path),
+    ...nonEphemeralContainerEntries(path),
+  ]),
+  ...containerEntries("ephemeralContainers"),
   implemented("ephemeralContainers.targetContainerName", "other"),
-  ...notForEphemeral.map((name) =>
+  ...forbiddenEphemeralFields.map((name) =>
     handledElsewhereAsWhole(`ephemeralContainers.${name}`, "kinds/core/pod/container_validation.ts"),
   ),
 ];

@@ -14,8 +14,8 @@ function leavesOf(type: Type, path: readonly string[] = []): string[] {
   if (type.type === "list") return leavesOf(type.item, path);
   if (type.type !== "message") return [path.join(".")];
   // The API server drops a field whose feature gate is off, with a warning.
-  const stored = Object.entries(type.fields).filter(([, { options }]) => options.disabledGate === undefined);
-  return stored.flatMap(([name, field]) => leavesOf(fieldType(field), [...path, name]));
+  const enabledFields = Object.entries(type.fields).filter(([, { options }]) => options.disabledGate === undefined);
+  return enabledFields.flatMap(([name, field]) => leavesOf(fieldType(field), [...path, name]));
 }
 
 const leaves = leavesOf(PodSpec);
@@ -95,9 +95,9 @@ test("each implemented field changes what the kubelet does", async () => {
     if (entry.kind !== "implemented") continue;
     const { path, base, value } = entry;
     if (isRepetition(path, seen)) continue;
-    const [without, withField] = [await run(path, base), await run(path, base, { [path]: value })];
+    const [withoutField, withField] = [await run(path, base), await run(path, base, { [path]: value })];
     if (!withField.started) problems.push(`${path}: the container did not start: ${withField.warnings}`);
-    else if (withField.trace === without.trace) problems.push(`${path} is ignored`);
+    else if (withField.trace === withoutField.trace) problems.push(`${path} is ignored`);
   }
   expect(problems).toEqual([]);
 }, 120_000);
@@ -113,13 +113,13 @@ test("each unsupported field stops the pod with a reason", async () => {
 }, 120_000);
 
 test("each field handled by another component is mentioned in that component's source", () => {
-  const unused = fieldTable.flatMap((entry) => {
+  const unmentionedPaths = fieldTable.flatMap((entry) => {
     if (entry.kind !== "elsewhere") return [];
     const text = entry.sources.map(sourceText).join("\n");
     const paths = entry.whole ? [entry.path] : leaves.filter((leaf) => isWithin(leaf, entry.path));
     return paths.filter((path) => !new RegExp(`\\b${path.split(".").at(-1)}\\b`).test(text));
   });
-  expect(unused).toEqual([]);
+  expect(unmentionedPaths).toEqual([]);
 });
 
 test.each([

@@ -97,7 +97,7 @@ export async function runPod(spec: PodSpec): Promise<PodRun> {
   const warnings = node.events("p").filter((event) => event.startsWith("Warning"));
   await node.deletePod("p");
   await node.stop();
-  const readable = (_: string, value: unknown) =>
+  const jsonReplacer = (_: string, value: unknown) =>
     value instanceof Headers ? [...value] : value instanceof Uint8Array ? Buffer.from(value).toString() : value;
-  return { trace: JSON.stringify(trace, readable), started, warnings: warnings.join("\n") };
+  return { trace: JSON.stringify(trace, jsonReplacer), started, warnings: warnings.join("\n") };
 }

@@ -43,7 +43,7 @@ export interface ProbeResult {
 
 const maxRedirects = 10;
 /** Output beyond this size is discarded. */
-const maxOutput = 10 * 1024;
+const maxOutputLength = 10 * 1024;
 
 export function portOf(container: AnyContainer, port: number | string): number {
   if (typeof port === "number") return port;
@@ -111,19 +111,19 @@ async function tryExec(
   const stream = await runtime.exec(containerId, { command, stdin: false, tty: false, timeoutMs });
   const decoder = new TextDecoder();
   let output = "";
-  const code = stream.exitCode.then(
+  const exit = stream.exitCode.then(
     (value) => ({ value, error: undefined }),
     (error: unknown) => ({ value: undefined, error }),
   );
   for await (const { bytes } of stream.output)
-    if (output.length < maxOutput) output += decoder.decode(bytes, { stream: true });
-  const { value, error } = await code;
+    if (output.length < maxOutputLength) output += decoder.decode(bytes, { stream: true });
+  const { value, error } = await exit;
   if (error instanceof RuntimeError && error.code === "Timeout") {
     const commandLine = command.join(" ");
     return { ok: false, message: `command timed out: "${commandLine}" timed out after ${timeoutMs / 1000}s` };
   }
   if (error !== undefined) throw error;
-  return { ok: value === 0, message: output.slice(0, maxOutput) };
+  return { ok: value === 0, message: output.slice(0, maxOutputLength) };
 }
 
 async function tryHttp(
@@ -199,7 +199,7 @@ async function tryTcp(
 }
 
 /** The gRPC status code UNIMPLEMENTED. */
-const unimplemented = 12;
+const grpcUnimplemented = 12;
 
 async function tryGrpc(
   { dialer, clock }: ProbeEffects,
@@ -208,18 +208,18 @@ async function tryGrpc(
   timeoutMs: number,
 ): Promise<ProbeResult> {
   const timeout = abortAfter(clock, timeoutMs);
-  const failed = (message: string): ProbeResult => ({ ok: false, message });
+  const failure = (message: string): ProbeResult => ({ ok: false, message });
   try {
     const response = await dialer.callGrpc(host, port, healthMethod, healthRequest(service), timeout.signal);
-    if (response.code === unimplemented)
-      return failed(
+    if (response.code === grpcUnimplemented)
+      return failure(
         `error: this server does not implement the grpc health protocol (grpc.health.v1.Health): ${response.message}`,
       );
-    if (response.code !== 0) return failed(`error: health rpc probe failed: ${response.message}`);
+    if (response.code !== 0) return failure(`error: health rpc probe failed: ${response.message}`);
     const status = healthStatus(response.body);
-    return status === "SERVING" ? { ok: true, message: "" } : failed(`service unhealthy (responded with "${status}")`);
+    return status === "SERVING" ? { ok: true, message: "" } : failure(`service unhealthy (responded with "${status}")`);
   } catch (error) {
-    return failed(
+    return failure(
       timeout.signal.aborted
         ? `timeout: health rpc did not complete within ${timeoutMs / 1000}s`
         : `error: failed to connect service at "${host}:${port}": ${describeError(error)}`,

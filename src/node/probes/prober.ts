@@ -43,22 +43,22 @@ interface ProbedContainer {
   failed: "liveness" | "startup" | undefined;
 }
 
-const unprobed: ProbeState = { started: true, ready: true };
+const stateWithoutProbes: ProbeState = { started: true, ready: true };
 
 type ProbeName = "startup" | "readiness" | "liveness";
 
 export class Prober {
   readonly #options: ProberOptions;
-  readonly #probed = new Map<string, ProbedContainer>();
+  readonly #probedContainers = new Map<string, ProbedContainer>();
 
   constructor(options: ProberOptions) {
     this.#options = options;
   }
 
-  state(container: ObservedContainer, declared: AnyContainer): ProbeState {
-    const spec = withImageProbes(declared, container);
-    if (!spec.startupProbe && !spec.readinessProbe && !spec.livenessProbe) return unprobed;
-    const probed = this.#probed.get(container.id);
+  state(container: ObservedContainer, declaredSpec: AnyContainer): ProbeState {
+    const spec = withImageProbes(declaredSpec, container);
+    if (!spec.startupProbe && !spec.readinessProbe && !spec.livenessProbe) return stateWithoutProbes;
+    const probed = this.#probedContainers.get(container.id);
     // This kubelet has not probed the container yet, so the result in the pod's status still applies.
     if (probed === undefined) return this.#options.lastKnown(container.id);
     const { started, ready, failed } = probed;
@@ -71,14 +71,14 @@ export class Prober {
     podIp: string,
   ): void {
     const wanted = new Set(running.map(({ container }) => container.id));
-    for (const [id, probed] of this.#probed) {
+    for (const [id, probed] of this.#probedContainers) {
       if (wanted.has(id)) continue;
       probed.stop.abort();
-      this.#probed.delete(id);
+      this.#probedContainers.delete(id);
     }
-    for (const { spec: declared, container } of running) {
-      if (this.#probed.has(container.id)) continue;
-      const spec = withImageProbes(declared, container);
+    for (const { spec: declaredSpec, container } of running) {
+      if (this.#probedContainers.has(container.id)) continue;
+      const spec = withImageProbes(declaredSpec, container);
       if (!spec.startupProbe && !spec.readinessProbe && !spec.livenessProbe) continue;
       const lastState = this.#options.lastKnown(container.id);
       const probed: ProbedContainer = {
@@ -87,7 +87,7 @@ export class Prober {
         ready: spec.readinessProbe === undefined || lastState.ready,
         failed: undefined,
       };
-      this.#probed.set(container.id, probed);
+      this.#probedContainers.set(container.id, probed);
       const target = { container: spec, containerId: container.id, podIp };
       void this.#probe(probed, target, container.startedAtMs ?? container.createdAtMs);
     }
@@ -139,8 +139,8 @@ export class Prober {
     const delayMs = (probe.initialDelaySeconds ?? 0) * 1000 - Math.max(0, clock.now() - startedAtMs);
     if (delayMs > 0) await sleep(clock, delayMs, signal);
     const handler = withVariables(probe, target.container);
-    let last: boolean | undefined;
-    let consecutive = 0;
+    let lastResult: boolean | undefined;
+    let consecutiveCount = 0;
     while (!signal.aborted) {
       const beganMs = clock.monotonicMs();
       const wasFrozen = () => (this.#options.lastFrozenMs?.() ?? Number.NEGATIVE_INFINITY) >= beganMs;
@@ -154,12 +154,12 @@ export class Prober {
         continue;
       }
       this.#options.attempted(target.container.name, title, ok);
-      consecutive = ok === last ? consecutive + 1 : 1;
-      last = ok;
+      consecutiveCount = ok === lastResult ? consecutiveCount + 1 : 1;
+      lastResult = ok;
       if (!ok) unhealthy(target.container.name, `${title} probe failed: ${message}`);
       else if (isWarning) warning(target.container.name, `${title} probe warning: ${message}`);
       const threshold = ok ? (probe.successThreshold ?? 1) : (probe.failureThreshold ?? 3);
-      if (consecutive === threshold) {
+      if (consecutiveCount === threshold) {
         const next = onThreshold(ok);
         changed();
         if (next === "stop") return;

@@ -21,7 +21,7 @@ export function isStaticPod({ metadata }: Observed<Pod>): boolean {
   return metadata.annotations?.[hashAnnotation] === metadata.uid;
 }
 
-export interface ReadManifest {
+export interface ParsedManifest {
   readonly pods: readonly Observed<Pod>[];
   /** Errors in the file or in any of its documents. */
   readonly problems: readonly string[];
@@ -31,7 +31,12 @@ export interface ReadManifest {
  * Parses a manifest file. As in the Kubernetes kubelet, each pod's name gets the node's name as a suffix, and its UID
  * changes with its content.
  */
-export async function readManifest(text: string, path: string, nodeName: string, nowMs: number): Promise<ReadManifest> {
+export async function readManifest(
+  text: string,
+  path: string,
+  nodeName: string,
+  nowMs: number,
+): Promise<ParsedManifest> {
   const pods: Observed<Pod>[] = [];
   const problems: string[] = [];
   // Accept a byte order mark, and Windows or classic Mac line endings.

@@ -61,12 +61,12 @@ const fullName = ({ metadata }: Observed<Pod>) => `${metadata.namespace}/${metad
 export class StaticPods {
   readonly #options: StaticPodsOptions;
   #files = new Map<string, ManifestFile>();
-  #wanted = new Map<string, Observed<Pod>>();
+  #desiredPods = new Map<string, Observed<Pod>>();
   readonly #running = new Map<string, RunningPod>();
   /** This node's mirror pods, by their own UID. */
   readonly #mirrors = new Map<string, Observed<Pod>>();
   /** Manifest errors that have yet to be reported as events. */
-  readonly #unreported: string[] = [];
+  readonly #unreportedErrors: string[] = [];
   #hasSynced = false;
   #directoryProblem = "";
 
@@ -147,7 +147,7 @@ export class StaticPods {
 
   async #read(directory: string): Promise<Map<string, ManifestFile>> {
     const { files, clock, nodeName } = this.#options;
-    const read = new Map<string, ManifestFile>();
+    const manifests = new Map<string, ManifestFile>();
     for (const name of await files.list(directory)) {
       if (name.startsWith(".")) continue;
       const path = `${directory}/${name}`;
@@ -156,15 +156,19 @@ export class StaticPods {
       if (bytes === undefined) continue;
       const text = new TextDecoder().decode(bytes);
       const before = this.#files.get(path);
-      const old = before?.pods ?? [];
-      if (before?.text === text && before.isParsed) read.set(path, before);
+      const previousPods = before?.pods ?? [];
+      if (before?.text === text && before.isParsed) manifests.set(path, before);
       else if (before?.text === text || !this.#hasSynced) {
         const { pods, problems } = await readManifest(text, path, nodeName, clock.now());
         for (const problem of problems) this.#reportInvalid(path, problem);
-        read.set(path, { text, isParsed: true, pods: problems.length > 0 && old.length > 0 ? old : pods });
-      } else read.set(path, { text, isParsed: false, pods: old });
+        manifests.set(path, {
+          text,
+          isParsed: true,
+          pods: problems.length > 0 && previousPods.length > 0 ? previousPods : pods,
+        });
+      } else manifests.set(path, { text, isParsed: false, pods: previousPods });
     }
-    return read;
+    return manifests;
   }
 
   /** Starts and terminates pods to match the current files. */
@@ -182,7 +186,7 @@ export class StaticPods {
           sources.set(name, path);
         }
       }
-    this.#wanted = wanted;
+    this.#desiredPods = wanted;
     for (const [name, { pod, terminate }] of this.#running)
       if (wanted.get(name)?.metadata.uid !== pod.metadata.uid) terminate();
     for (const pod of wanted.values()) this.#start(pod);
@@ -192,14 +196,15 @@ export class StaticPods {
     const name = fullName(pod);
     if (this.#running.has(name)) return;
     const { clock } = this.#options;
-    const existing = [...this.#mirrors.values()].find((mirror) => fullName(mirror) === name);
-    const matchingMirror = existing && mirroredUid(existing) === pod.metadata.uid ? existing : undefined;
+    const existingMirror = [...this.#mirrors.values()].find((mirror) => fullName(mirror) === name);
+    const matchingMirror =
+      existingMirror && mirroredUid(existingMirror) === pod.metadata.uid ? existingMirror : undefined;
     // After a kubelet restart, resume from the mirror pod's status so that probe results are preserved. If a node
     // shutdown terminated the pod, start from scratch instead.
     const isNew = matchingMirror === undefined || matchingMirror.status.reason === "Terminated";
-    const initial = isNew ? pod : { ...pod, status: matchingMirror.status };
-    const mirror = new MirrorPod(this.#options, initial, existing);
-    const { done, terminate } = this.#options.startWorker(initial, mirror);
+    const initialPod = isNew ? pod : { ...pod, status: matchingMirror.status };
+    const mirror = new MirrorPod(this.#options, initialPod, existingMirror);
+    const { done, terminate } = this.#options.startWorker(initialPod, mirror);
     let isTerminating = false;
     this.#running.set(name, {
       pod,
@@ -215,23 +220,23 @@ export class StaticPods {
     void done.then((isCleanedUp) => {
       if (!isCleanedUp) return;
       this.#running.delete(name);
-      const next = this.#wanted.get(name);
+      const next = this.#desiredPods.get(name);
       if (next !== undefined) this.#start(next);
     });
   }
 
   #reportInvalid(path: string, problem: string): void {
     this.#options.log.warn("cannot use a static pod manifest", { path, problem });
-    this.#unreported.push(`Could not process manifest file ${path}: ${problem}`);
+    this.#unreportedErrors.push(`Could not process manifest file ${path}: ${problem}`);
   }
 
   /** Reports the manifest errors as Node events, once the Node exists. */
   async #reportEvents(): Promise<void> {
-    if (this.#unreported.length === 0) return;
+    if (this.#unreportedErrors.length === 0) return;
     const { client, events, nodeName } = this.#options;
     const node = await client.get(nodeKind, { name: nodeName }).catch(() => undefined);
     if (node === undefined) return;
-    for (const text of this.#unreported.splice(0)) events.report(node, "Warning", "InvalidStaticPod", text);
+    for (const text of this.#unreportedErrors.splice(0)) events.report(node, "Warning", "InvalidStaticPod", text);
   }
 }
 

@@ -26,32 +26,39 @@ export function declaredMetadata(
   const { labels: oldLabels = {}, annotations: oldAnnotations = {}, resourceVersion } = node.metadata ?? {};
   const labels = {
     ...(isServer ? { [controlPlaneLabel]: "" } : {}),
-    ...without(oldLabels, oldAnnotations[declaredLabelsAnnotation]?.split(",") ?? []),
+    ...omitKeys(oldLabels, oldAnnotations[declaredLabelsAnnotation]?.split(",") ?? []),
     ...settings.labels,
   };
 
   const oldTaints = node.spec?.taints ?? [];
-  const [wasDeclared, wanted] = [declaredTaintsOf(node), settings.taints.map(taintText)];
-  const kept = oldTaints.filter(
-    (taint) => !wasDeclared.includes(taintText(taint)) || wanted.includes(taintText(taint)),
+  const [previouslyDeclared, flagTaints] = [declaredTaintsOf(node), settings.taints.map(taintText)];
+  const keptTaints = oldTaints.filter(
+    (taint) => !previouslyDeclared.includes(taintText(taint)) || flagTaints.includes(taintText(taint)),
   );
-  const added = settings.taints.filter(({ key, effect }) => !kept.some((it) => it.key === key && it.effect === effect));
-  const taints = [...kept, ...added].map((taint) => ({ ...taint }));
-  const present = taints.map(taintText);
-  const declared = wanted.filter((text) => wasDeclared.includes(text) || added.map(taintText).includes(text));
+  const addedTaints = settings.taints.filter(
+    ({ key, effect }) => !keptTaints.some((it) => it.key === key && it.effect === effect),
+  );
+  const taints = [...keptTaints, ...addedTaints].map((taint) => ({ ...taint }));
+  const resultingTaints = taints.map(taintText);
+  const taintsToRecord = flagTaints.filter(
+    (text) => previouslyDeclared.includes(text) || addedTaints.map(taintText).includes(text),
+  );
 
   const records = [
     [declaredLabelsAnnotation, Object.keys(settings.labels).sort().join()],
-    [declaredTaintsAnnotation, declared.sort().join()],
+    [declaredTaintsAnnotation, taintsToRecord.sort().join()],
   ] as const;
   const annotations = {
-    ...without(oldAnnotations, [declaredLabelsAnnotation, declaredTaintsAnnotation]),
+    ...omitKeys(oldAnnotations, [declaredLabelsAnnotation, declaredTaintsAnnotation]),
     ...Object.fromEntries(records.filter(([, text]) => text !== "")),
   };
 
-  const changed = { labels: changes(oldLabels, labels), annotations: changes(oldAnnotations, annotations) };
-  const hasSameTaints = added.length === 0 && kept.length === oldTaints.length;
-  const isSame = hasSameTaints && Object.values(changed).every((part) => Object.keys(part).length === 0);
+  const metadataPatch = {
+    labels: mergePatchOf(oldLabels, labels),
+    annotations: mergePatchOf(oldAnnotations, annotations),
+  };
+  const hasSameTaints = addedTaints.length === 0 && keptTaints.length === oldTaints.length;
+  const isSame = hasSameTaints && Object.values(metadataPatch).every((part) => Object.keys(part).length === 0);
   return {
     labels,
     annotations,
@@ -60,25 +67,25 @@ export function declaredMetadata(
      * Declared taints that are not applied, because an administrator's taint has the same key and effect with another
      * value.
      */
-    overruled: wanted.filter((text) => !present.includes(text)),
+    overruled: flagTaints.filter((text) => !resultingTaints.includes(text)),
     /**
      * The labels and taints to remove, because they were declared by the flags of an earlier run but not by the current
      * flags.
      */
     removed: {
       labels: Object.keys(oldLabels).filter((key) => !Object.hasOwn(labels, key)),
-      taints: oldTaints.map(taintText).filter((text) => !present.includes(text)),
+      taints: oldTaints.map(taintText).filter((text) => !resultingTaints.includes(text)),
     },
     /** A merge patch with a resourceVersion precondition, or undefined if the Node is already up to date. */
-    patch: isSame ? undefined : { metadata: { resourceVersion, ...changed }, spec: { taints } },
+    patch: isSame ? undefined : { metadata: { resourceVersion, ...metadataPatch }, spec: { taints } },
   };
 }
 
-function without(all: Strings, keys: readonly string[]): Strings {
+function omitKeys(all: Strings, keys: readonly string[]): Strings {
   return Object.fromEntries(Object.entries(all).filter(([key]) => !keys.includes(key)));
 }
 
-function changes(before: Strings, after: Strings): Record<string, string | null> {
+function mergePatchOf(before: Strings, after: Strings): Record<string, string | null> {
   const keys = Object.keys({ ...before, ...after }).filter((key) => before[key] !== after[key]);
   return Object.fromEntries(keys.map((key) => [key, Object.hasOwn(after, key) ? (after[key] ?? null) : null]));
 }

@@ -20,16 +20,16 @@ test("the Node reports the host's reachable ports, and is updated only when they
       listener(5432, "127.0.0.1"),
       listener(81, "10.0.0.1"),
     ];
-    let run = new AbortController();
+    let runAbort = new AbortController();
     const start = () => {
-      run.abort();
-      run = new AbortController();
+      runAbort.abort();
+      runAbort = new AbortController();
       const host = {
         listeningPorts: async () => ports,
         localNetworks: () => ["192.0.2.0/24"],
         localAddresses: () => ["192.0.2.7", "198.51.100.7"],
       };
-      const stopSignal = AbortSignal.any([signal, run.signal]);
+      const stopSignal = AbortSignal.any([signal, runAbort.signal]);
       runHostReport({ client, clock, log, nodeName: "a", nodeIp: "192.0.2.7", ...host }, stopSignal);
     };
     start();
@@ -39,21 +39,21 @@ test("the Node reports the host's reachable ports, and is updated only when they
     const reportedPorts = async () => hostReportOf(await client.get(nodeKind, { name: "a" }))?.ports;
     expect(await reportedPorts()).toEqual(["22/TCP", "53/UDP", "80/TCP"]);
     expect(hostReportOf(await client.get(nodeKind, { name: "a" }))?.otherAddresses).toEqual(["198.51.100.7"]);
-    const writes = () => api.calls.filter((call) => call.startsWith("patch")).length;
-    const before = writes();
+    const patchCount = () => api.calls.filter((call) => call.startsWith("patch")).length;
+    const before = patchCount();
     await clock.advance(600_000);
-    expect(writes()).toBe(before);
+    expect(patchCount()).toBe(before);
     // The ports close briefly, as during an upgrade of the SSH server.
     const usualPorts = ports;
     ports = [];
     await clock.advance(20_000);
     ports = usualPorts;
     await clock.advance(60_000);
-    expect(writes()).toBe(before);
+    expect(patchCount()).toBe(before);
     // A user removes ports 22 and 80 from the report. Only port 22 is reported again, because it still has a listener.
     ports = usualPorts.filter(({ port }) => port !== 80);
-    const released = { metadata: { annotations: { "wherry.io/taken-ports": "53/UDP" } } };
-    await client.patch(nodeKind, { name: "a" }, "application/merge-patch+json", released);
+    const releasePatch = { metadata: { annotations: { "wherry.io/taken-ports": "53/UDP" } } };
+    await client.patch(nodeKind, { name: "a" }, "application/merge-patch+json", releasePatch);
     await clock.advance(30_000);
     expect(await reportedPorts()).toEqual(["22/TCP", "53/UDP"]);
     ports = usualPorts;

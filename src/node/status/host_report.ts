@@ -58,21 +58,21 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
   const { client, listeningPorts, localNetworks, clock, log, nodeName, nodeIp } = options;
   /** When each port's entry expires. */
   const expiries = new Map<string, number>();
-  let reported: string | undefined;
+  let lastReportJson: string | undefined;
   while (!signal.aborted) {
     try {
       const nowMs = clock.monotonicMs();
-      if (reported === undefined) {
-        const before = hostReportOf(await client.get(nodeKind, { name: nodeName }));
-        for (const port of before?.ports ?? []) expiries.set(port, nowMs + startupRetentionMs);
-        reported = JSON.stringify(before ?? "nothing");
+      if (lastReportJson === undefined) {
+        const previousReport = hostReportOf(await client.get(nodeKind, { name: nodeName }));
+        for (const port of previousReport?.ports ?? []) expiries.set(port, nowMs + startupRetentionMs);
+        lastReportJson = JSON.stringify(previousReport ?? "nothing");
       } else {
         const stored = await client.get(nodeKind, { name: nodeName }).then(hostReportOf, () => undefined);
-        if (stored !== undefined && JSON.stringify(stored) !== reported) {
+        if (stored !== undefined && JSON.stringify(stored) !== lastReportJson) {
           // Release the ports that a user has removed from the annotation.
           for (const port of expiries.keys())
-            if (!stored.ports.includes(port) && reported.includes(`"${port}"`)) expiries.delete(port);
-          reported = JSON.stringify(stored);
+            if (!stored.ports.includes(port) && lastReportJson.includes(`"${port}"`)) expiries.delete(port);
+          lastReportJson = JSON.stringify(stored);
         }
       }
       for (const port of reachablePorts(await listeningPorts(), nodeIp))
@@ -84,10 +84,10 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
         networks: localNetworks(),
         ...(otherAddresses.length > 0 && { otherAddresses }),
       };
-      if (JSON.stringify(report) !== reported) {
+      if (JSON.stringify(report) !== lastReportJson) {
         const body = { metadata: { annotations: reportPatch(report) } };
         await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
-        reported = JSON.stringify(report);
+        lastReportJson = JSON.stringify(report);
       }
       await nextAlignedTick(clock, pollIntervalMs, signal);
     } catch (error) {

@@ -17,7 +17,7 @@ import type { HostInfo } from "../host.ts";
 import type { NodeSettings } from "../node_settings.ts";
 import { declaredMetadata } from "./declared_metadata.ts";
 import { type DeviceCounts, statusPatch } from "./node_resources.ts";
-import { differs, networkProblem, nodeLabels, nodeStatus } from "./node_status.ts";
+import { networkProblemType, nodeLabels, nodeStatus, statusesDiffer } from "./node_status.ts";
 
 export interface RegistrationOptions {
   readonly client: Client;
@@ -46,11 +46,11 @@ export interface RegistrationOptions {
   ready(): void;
 }
 
-const checkMs = 10_000;
-const reportMs = 300_000;
+const checkIntervalMs = 10_000;
+const forcedReportIntervalMs = 300_000;
 const retryMs = 1000;
 /** How long after startup the first status report may be delayed while the runtime or network is still starting. */
-const settlingMs = 1000;
+const startupGraceMs = 1000;
 /**
  * How long to wait for the not-ready taint to be removed from a Ready node. The wait is bounded because the node
  * lifecycle controller may not be running.
@@ -60,9 +60,9 @@ const taintCheckMs = 25;
 const notReadyTaint = "node.kubernetes.io/not-ready";
 const leaseNamespace = "kube-node-lease";
 const leaseSeconds = 40;
-const renewMs = 10_000;
+const renewIntervalMs = 10_000;
 
-interface Reported {
+interface ReportResult {
   readonly node: Observed<Node>;
   readonly before: Observed<Node> | undefined;
   readonly wrote: boolean;
@@ -92,10 +92,10 @@ export class NodeRegistration {
 
   /** Runs until `signal` is aborted. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
-    await Promise.all([this.#report(signal), this.#renew(signal)]);
+    await Promise.all([this.#runStatusLoop(signal), this.#runLeaseLoop(signal)]);
   }
 
-  async #report(signal: AbortSignal): Promise<void> {
+  async #runStatusLoop(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options;
     const startedMs = clock.monotonicMs();
     let reportedMs = Number.NEGATIVE_INFINITY;
@@ -104,18 +104,18 @@ export class NodeRegistration {
     while (!signal.aborted) {
       this.#dirty = false;
       const hasProblems = this.#options.problems().length > 0;
-      const settlingForMs = startedMs + settlingMs - clock.monotonicMs();
-      let delayMs = hasProblems ? retryMs : checkMs;
+      const graceLeftMs = startedMs + startupGraceMs - clock.monotonicMs();
+      let delayMs = hasProblems ? retryMs : checkIntervalMs;
       try {
         // Delay the first report while the runtime and network start. Otherwise a new Node would get a not-ready taint,
         // and a restarted node would briefly become NotReady.
-        if (hasProblems && settlingForMs > 0) delayMs = settlingForMs;
+        if (hasProblems && graceLeftMs > 0) delayMs = graceLeftMs;
         else {
-          const force = clock.monotonicMs() - reportedMs >= reportMs;
+          const force = clock.monotonicMs() - reportedMs >= forcedReportIntervalMs;
           const { node, before, wrote } = await this.#reportOnce(force);
           isFailing = false;
           if (wrote) reportedMs = clock.monotonicMs();
-          this.#reportChanges(node, before);
+          this.#recordChangeEvents(node, before);
           readySinceMs = isReady(node) ? (readySinceMs ?? clock.monotonicMs()) : undefined;
           if (readySinceMs !== undefined) {
             const tainted = node.spec.taints?.some(({ key }) => key === notReadyTaint) ?? false;
@@ -130,28 +130,29 @@ export class NodeRegistration {
         isFailing = true;
         delayMs = retryMs;
       }
-      const woken = new AbortController();
-      const stop = () => woken.abort();
+      const sleepAbort = new AbortController();
+      const stop = () => sleepAbort.abort();
       this.#wake = stop;
       signal.addEventListener("abort", stop, { once: true });
-      if (!this.#dirty) await (delayMs === checkMs ? nextAlignedTick : sleep)(clock, delayMs, woken.signal);
+      if (!this.#dirty)
+        await (delayMs === checkIntervalMs ? nextAlignedTick : sleep)(clock, delayMs, sleepAbort.signal);
       signal.removeEventListener("abort", stop);
     }
   }
 
   /** Records Node events when a condition changes, or when the node is cordoned or uncordoned. */
-  #reportChanges(node: Observed<Node>, before: Observed<Node> | undefined): void {
+  #recordChangeEvents(node: Observed<Node>, before: Observed<Node> | undefined): void {
     const report = (reason: string) =>
       this.#options.events.report(node, "Normal", reason, `Node ${node.metadata.name} status is now: ${reason}`);
-    const ready = isReady(node);
-    if (ready !== (before !== undefined && isReady(before))) report(ready ? "NodeReady" : "NodeNotReady");
+    const isNodeReady = isReady(node);
+    if (isNodeReady !== (before !== undefined && isReady(before))) report(isNodeReady ? "NodeReady" : "NodeNotReady");
     for (const [type, [startReason, endReason]] of Object.entries(pressureReasons)) {
       const isSet = (snapshot: Observed<Node> | undefined) => snapshot !== undefined && isTrue(snapshot, type);
       if (isSet(node) !== isSet(before)) report(isSet(node) ? startReason : endReason);
     }
     const problem = networkProblemOf(node);
     if (problem !== undefined && problem !== (before && networkProblemOf(before)))
-      this.#options.events.report(node, "Warning", networkProblem, problem);
+      this.#options.events.report(node, "Warning", networkProblemType, problem);
     const storeSwitch = this.#version?.storeSwitch;
     if (storeSwitch !== undefined && storeSwitch !== this.#reportedStoreSwitch) {
       this.#options.events.report(node, "Warning", "ImageStoreChanged", storeSwitch);
@@ -162,7 +163,7 @@ export class NodeRegistration {
     this.#cordoned = cordoned;
   }
 
-  async #reportOnce(force: boolean): Promise<Reported> {
+  async #reportOnce(force: boolean): Promise<ReportResult> {
     const { client, runtime, clock, hostInfo, nodeIp, nodeName, kubeletPort, kubeletVersion, podCidr } = this.#options;
     const problems = [...this.#options.problems()];
     // Refresh the runtime's information with each periodic report, because reloading Docker's configuration can add
@@ -178,11 +179,11 @@ export class NodeRegistration {
     }
     // Forget the version during an outage, because Docker may have been upgraded by the time it is reachable again.
     if (problems.length > 0) this.#version = undefined;
-    const node = await this.#find();
-    const before = node?.status ?? {};
-    const mayList = force && problems.length === 0;
-    const images = mayList ? await runtime.listImages().catch(() => undefined) : undefined;
-    const reportedImages = before.images?.map(({ names, sizeBytes }) => ({
+    const node = await this.#getAndLabelNode();
+    const oldStatus = node?.status ?? {};
+    const shouldListImages = force && problems.length === 0;
+    const images = shouldListImages ? await runtime.listImages().catch(() => undefined) : undefined;
+    const reportedImages = oldStatus.images?.map(({ names, sizeBytes }) => ({
       id: "",
       tags: names ?? [],
       sizeBytes: Number(sizeBytes ?? 0),
@@ -201,10 +202,10 @@ export class NodeRegistration {
         networkProblems: this.#options.networkProblems(),
         settings: this.#options.settings,
         pressures: this.#options.pressures(),
-        devices: await this.#options.devices?.(before.capacity ?? {}),
+        devices: await this.#options.devices?.(oldStatus.capacity ?? {}),
         nowMs: clock.now(),
       },
-      before,
+      oldStatus,
     );
     if (node === undefined) {
       const { settings, serverClient } = this.#options;
@@ -218,19 +219,19 @@ export class NodeRegistration {
       this.#declaredMetadataNodeUid = created.metadata.uid;
       return { node: created, before: undefined, wrote: true };
     }
-    if (!force && !differs(node.status, status)) return { node, before: node, wrote: false };
+    if (!force && !statusesDiffer(node.status, status)) return { node, before: node, wrote: false };
     const written = await client.patch(
       nodeKind,
       { name: nodeName },
       "application/merge-patch+json",
-      { status: statusPatch(before, status) },
+      { status: statusPatch(oldStatus, status) },
       { subresource: "status" },
     );
     return { node: written, before: node, wrote: true };
   }
 
   /** Gets the Node and adds any missing labels. Returns undefined if it does not exist yet. */
-  async #find(): Promise<Observed<Node> | undefined> {
+  async #getAndLabelNode(): Promise<Observed<Node> | undefined> {
     const { client, nodeName, hostInfo } = this.#options;
     const labels = nodeLabels(nodeName, hostInfo);
     let node: Observed<Node>;
@@ -268,11 +269,11 @@ export class NodeRegistration {
     return written ?? node;
   }
 
-  async #renew(signal: AbortSignal): Promise<void> {
+  async #runLeaseLoop(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options;
     let lease: Observed<Lease> | undefined;
     while (!signal.aborted) {
-      let delayMs = renewMs;
+      let delayMs = renewIntervalMs;
       try {
         lease = await this.#renewOnce(lease);
       } catch (error) {
@@ -322,7 +323,7 @@ function isTrue({ status }: Observed<Node>, condition: string): boolean {
 }
 
 function networkProblemOf({ status }: Observed<Node>): string | undefined {
-  return status.conditions?.find(({ type }) => type === networkProblem)?.message;
+  return status.conditions?.find(({ type }) => type === networkProblemType)?.message;
 }
 
 function isReady(node: Observed<Node>): boolean {

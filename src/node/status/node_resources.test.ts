@@ -4,11 +4,11 @@ import { defaultNodeSettings } from "../node_settings.ts";
 import { withExtendedResources } from "./node_resources.ts";
 import { allocatableOf } from "./node_status.ts";
 
-const none = { capacity: {}, allocatable: {} };
+const noResources = { capacity: {}, allocatable: {} };
 
 test("huge pages are allocatable by size, and are subtracted from allocatable memory", () => {
   const host = { ...simHostInfo, hugePages: [{ pageBytes: 2 << 20, count: 4 }] };
-  const { allocatable } = withExtendedResources(none, host, new Map(), { capacity: { "hugepages-1Gi": "1Gi" } });
+  const { allocatable } = withExtendedResources(noResources, host, new Map(), { capacity: { "hugepages-1Gi": "1Gi" } });
   expect(allocatable).toEqual({ "hugepages-2Mi": "8Mi", "hugepages-1Gi": "0" });
   const [before, after] = [simHostInfo, host].map((one) => allocatableOf(one, defaultNodeSettings).memoryBytes);
   expect(after).toBe((before ?? 0) - (8 << 20));

@@ -11,7 +11,7 @@ test("quantities are in the API's canonical form, so that an unchanged Node caus
     [2 ** 30 + 1, 10 ** 12],
   ] as const) {
     const hostInfo = { ...simHostInfo, memoryBytes, storageBytes };
-    const fixed = {
+    const nodeFields = {
       nodeIp: "192.0.2.7",
       nodeName: "boat",
       kubeletPort: 10250,
@@ -20,7 +20,7 @@ test("quantities are in the API's canonical form, so that an unchanged Node caus
     };
     const { capacity, allocatable } = nodeStatus(
       {
-        ...fixed,
+        ...nodeFields,
         hostInfo,
         images: [],
         problems: [],

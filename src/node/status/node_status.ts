@@ -32,7 +32,7 @@ export interface NodeStatusInput {
 }
 
 /** The type of a Wherry-specific Node condition. The condition is present only while it is true. */
-export const networkProblem = "NetworkProblem";
+export const networkProblemType = "NetworkProblem";
 const maxImages = 50;
 
 export type CapacitySettings = Pick<NodeSettings, "eviction" | "reserved" | "maxPods">;
@@ -47,8 +47,13 @@ export interface Allocatable {
 /** Computes the allocatable resources: the capacity minus reservations, huge pages and hard eviction thresholds. */
 export function allocatableOf(hostInfo: HostInfo, { eviction, reserved, maxPods }: CapacitySettings): Allocatable {
   const remaining = (signal: Signal, capacity: number, reservedAmount: number) => {
-    const hard = eviction.thresholds.find((threshold) => threshold.signal === signal && threshold.graceMs === 0);
-    return Math.max(0, capacity - reservedAmount - (hard === undefined ? 0 : amountOf(hard.minAvailable, capacity)));
+    const hardThreshold = eviction.thresholds.find(
+      (threshold) => threshold.signal === signal && threshold.graceMs === 0,
+    );
+    return Math.max(
+      0,
+      capacity - reservedAmount - (hardThreshold === undefined ? 0 : amountOf(hardThreshold.minAvailable, capacity)),
+    );
   };
   const hugeBytes = [...hugePagesOf(hostInfo).values()].reduce((sum, bytes) => sum + bytes, 0);
   return {
@@ -98,11 +103,11 @@ const pressureTexts: readonly (readonly [PressureCondition, short: ConditionText
 export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>): NodeStatus {
   const { hostInfo } = input;
   const now = rfc3339(input.nowMs);
-  const before = new Map((old.conditions ?? []).map((condition) => [condition.type, condition]));
+  const remainingConditions = new Map((old.conditions ?? []).map((condition) => [condition.type, condition]));
   const condition = (type: string, isTrue: boolean, reason: string, message: string): NodeCondition => {
     const status = isTrue ? "True" : "False";
-    const previous = before.get(type);
-    before.delete(type);
+    const previous = remainingConditions.get(type);
+    remainingConditions.delete(type);
     return {
       type,
       status,
@@ -127,8 +132,8 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
     ),
   ];
   if (input.networkProblems.length > 0)
-    kubeletConditions.push(condition(networkProblem, true, networkProblem, input.networkProblems.join("; ")));
-  else before.delete(networkProblem);
+    kubeletConditions.push(condition(networkProblemType, true, networkProblemType, input.networkProblems.join("; ")));
+  else remainingConditions.delete(networkProblemType);
   const allocatable = allocatableOf(hostInfo, input.settings);
   const runtime = input.runtime;
   const handlers =
@@ -153,7 +158,7 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
   };
   return {
     ...withExtendedResources(resources, hostInfo, input.devices ?? new Map(), old),
-    conditions: [...kubeletConditions, ...[...before.values()].map((other) => ({ ...other }))],
+    conditions: [...kubeletConditions, ...[...remainingConditions.values()].map((other) => ({ ...other }))],
     addresses: [
       { type: "InternalIP", address: input.nodeIp },
       { type: "Hostname", address: input.nodeName },
@@ -184,8 +189,8 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
 }
 
 /** Whether two statuses differ in more than their heartbeat times. */
-export function differs(a: DeepReadonly<NodeStatus>, b: DeepReadonly<NodeStatus>): boolean {
-  const relevant = (status: DeepReadonly<NodeStatus>) =>
+export function statusesDiffer(a: DeepReadonly<NodeStatus>, b: DeepReadonly<NodeStatus>): boolean {
+  const comparableText = (status: DeepReadonly<NodeStatus>) =>
     JSON.stringify(
       [
         status.capacity,
@@ -195,19 +200,19 @@ export function differs(a: DeepReadonly<NodeStatus>, b: DeepReadonly<NodeStatus>
         status.images,
         status.features,
         status.runtimeHandlers?.map(({ name = "", features }) => ({ name, features })),
-        (status.conditions ?? []).map(({ lastHeartbeatTime: _, ...rest }) => sorted(rest)),
-      ].map((part) => sorted(part)),
+        (status.conditions ?? []).map(({ lastHeartbeatTime: _, ...rest }) => withSortedKeys(rest)),
+      ].map((part) => withSortedKeys(part)),
     );
-  return relevant(a) !== relevant(b);
+  return comparableText(a) !== comparableText(b);
 }
 
-function sorted(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(sorted);
+function withSortedKeys(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withSortedKeys);
   if (typeof value !== "object" || value === null) return value;
   return Object.fromEntries(
     Object.entries(value)
       .filter(([, one]) => one !== undefined)
       .sort(([x], [y]) => (x < y ? -1 : 1))
-      .map(([key, one]) => [key, sorted(one)]),
+      .map(([key, one]) => [key, withSortedKeys(one)]),
   );
 }

@@ -25,7 +25,7 @@ let uid = "";
 const complete = <T>(work: Promise<T>) => node.clock.complete(work, 1000);
 const file = (name: string) => node.files.text(`/data/kubelet/memory/${uid}/tls/${name}`);
 const requests = () => node.api.stored(podCertificateRequestKind);
-const pending = () => requests().filter(({ status }) => !status?.conditions?.length);
+const pendingRequests = () => requests().filter(({ status }) => !status?.conditions?.length);
 const waitForEvent = (text: string, timeoutMs = 2 * minuteMs) =>
   node.until(() => node.events("web").some((each) => each.includes(text)), text, timeoutMs);
 
@@ -55,8 +55,8 @@ const createBundle = (name: string, trustBundle: string, labels = { live: "yes" 
 
 /** Approves or rejects the next pending PodCertificateRequest, and returns the key that it contains. */
 async function answerNextRequest(type: string, chain = ""): Promise<string> {
-  await node.until(() => pending().length > 0, "a request", 40 * minuteMs);
-  const [request] = editable(pending());
+  await node.until(() => pendingRequests().length > 0, "a request", 40 * minuteMs);
+  const [request] = editable(pendingRequests());
   if (request === undefined) throw new Error("no request is pending");
   const at = (minutes: number) => rfc3339(node.clock.now() + minutes * minuteMs);
   request.status = {
@@ -112,9 +112,9 @@ test("a pod starts when its certificate is issued, and gets a new key at the ref
   expect([file("key"), file("chain"), file("both")]).toEqual([key, pem("first"), key + pem("first")]);
   await node.clock.advance(28 * minuteMs);
   expect(requests()).toHaveLength(1);
-  const next = await answerNextRequest("Issued", "second");
-  expect(next).not.toBe(key);
-  await node.until(() => file("both") === next + pem("second"), "the renewal", 2 * minuteMs);
+  const renewedKey = await answerNextRequest("Issued", "second");
+  expect(renewedKey).not.toBe(key);
+  await node.until(() => file("both") === renewedKey + pem("second"), "the renewal", 2 * minuteMs);
   expect(node.containers()).toEqual(["main/0 running"]);
 });
 

@@ -11,7 +11,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { CertificateFiles } from "../container/environment.ts";
 import type { PodContext } from "../pod/worker_context.ts";
-import { advanceCertificate, CertificateState, lateRenewal, waitingProblem } from "./pod_certificate.ts";
+import { advanceCertificate, CertificateState, lateRenewalEvent, waitingProblem } from "./pod_certificate.ts";
 import { mountedVolumes, sourceKey } from "./pod_volumes.ts";
 import { missingBundleProblem, readTrustAnchors } from "./trust_bundles.ts";
 
@@ -36,7 +36,7 @@ export class CertificateSources {
   #savedText = "";
   #syncing: Promise<AllCertificateFiles> | undefined;
   /** For each certificate, the reason of the last event about a late renewal. */
-  readonly #reported = new Map<string, string | undefined>();
+  readonly #reportedReasons = new Map<string, string | undefined>();
 
   constructor(podContext: PodContext) {
     this.#podContext = podContext;
@@ -106,16 +106,17 @@ export class CertificateSources {
       this.#podContext.log.warn("cannot renew the pod's certificate; retrying", { error: describeError(error) });
     }
     if (state.issued === undefined) return { problem: waitingProblem(projection, state) };
-    const late = lateRenewal(projection, state, this.#podContext.context.clock.now());
-    if (late && late.reason !== this.#reported.get(key)) this.#podContext.event("Warning", late.reason, late.message);
-    this.#reported.set(key, late?.reason);
+    const renewalWarning = lateRenewalEvent(projection, state, this.#podContext.context.clock.now());
+    if (renewalWarning && renewalWarning.reason !== this.#reportedReasons.get(key))
+      this.#podContext.event("Warning", renewalWarning.reason, renewalWarning.message);
+    this.#reportedReasons.set(key, renewalWarning?.reason);
     const { keyPem, chainPem } = state.issued;
-    const all = [
+    const candidateFiles = [
       { path: projection.credentialBundlePath ?? "", text: keyPem + chainPem },
       { path: projection.keyPath ?? "", text: keyPem },
       { path: projection.certificateChainPath ?? "", text: chainPem },
     ];
-    return { files: all.filter(({ path }) => path !== "") };
+    return { files: candidateFiles.filter(({ path }) => path !== "") };
   }
 
   /**
@@ -124,7 +125,7 @@ export class CertificateSources {
    */
   get #path(): string {
     const { context, identity } = this.#podContext;
-    return `${context.directory.memoryOf(identity.uid)}/.certificates.json`;
+    return `${context.directory.tmpfsDirectoryOf(identity.uid)}/.certificates.json`;
   }
 
   async #load(): Promise<State> {

@@ -27,7 +27,7 @@ export async function checkHostPath(
   source: DeepReadonly<HostPathVolumeSource>,
 ): Promise<string> {
   const { type = "" } = source;
-  const path = directory.onHost(source.path);
+  const path = directory.toHostPath(source.path);
   if (type === "" || type === "DirectoryOrCreate") {
     const kind = await files.kindOf(path);
     if (kind === undefined) await files.makeDirectory(path, 0o755);
@@ -39,10 +39,10 @@ export async function checkHostPath(
     if ((await files.kindOf(path)) === undefined) await files.writeFile(path, new Uint8Array(), 0o644);
     return path;
   }
-  const wanted = hostPathKinds[type];
-  if (wanted === undefined) throw new VolumeError(name, `unknown hostPath type "${type}"`);
-  if ((await files.kindOf(path)) !== wanted.kind)
-    throw new VolumeError(name, `hostPath type check failed: ${path} is not a ${wanted.label}`);
+  const expected = hostPathKinds[type];
+  if (expected === undefined) throw new VolumeError(name, `unknown hostPath type "${type}"`);
+  if ((await files.kindOf(path)) !== expected.kind)
+    throw new VolumeError(name, `hostPath type check failed: ${path} is not a ${expected.label}`);
   return path;
 }
 

@@ -27,12 +27,12 @@ export function hugePageLimits(spec: DeepReadonly<PodSpec>): HugePageLimit[] {
  * Kubernetes'.
  */
 export function hugePagesOfMedium(spec: DeepReadonly<PodSpec>, medium: string): HugePageLimit {
-  const [limit, other] = hugePageLimits(spec).filter(
+  const [limit, secondLimit] = hugePageLimits(spec).filter(
     ({ pageBytes }) => medium === "HugePages" || pageBytes === pageBytesOf(medium),
   );
   if (limit === undefined)
     throw new Error(`medium ${medium}: hugePages storage requested, but there is no resource request for huge pages`);
-  if (other !== undefined)
+  if (secondLimit !== undefined)
     throw new Error(`medium: ${medium} can't be used if container requests multiple huge page sizes`);
   return limit;
 }

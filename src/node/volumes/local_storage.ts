@@ -27,9 +27,9 @@ const optionsOf = ({ persistent }: VolumeRequest) => persistent?.volume.spec.mou
  */
 export function localStorage(files: PodFiles): StoragePlugin {
   /** Serialises operations per pod directory, so that a pending mount finishes before the directory is cleaned up. */
-  const queue = new KeyedMutex();
+  const podLocks = new KeyedMutex();
 
-  async function checkedKind(request: VolumeRequest) {
+  async function requireFileKind(request: VolumeRequest) {
     const kind = await files.kindOf(pathOf(request));
     if (kind !== undefined) return kind;
     const step = "MountVolume.NewMounter initialization failed";
@@ -55,7 +55,7 @@ export function localStorage(files: PodFiles): StoragePlugin {
    */
   function publish(request: VolumeRequest, kind: string): Promise<VolumeError | undefined> {
     const { name, root, signal } = request;
-    return queue.run(root, async () => {
+    return podLocks.run(root, async () => {
       signal.throwIfAborted();
       await files.makeDirectory(`${markersDir(root)}/${name}`, 0o700);
       if (kind === "blockDevice") await files.link(`${devicesDir(root)}/${name}`, pathOf(request));
@@ -73,7 +73,7 @@ export function localStorage(files: PodFiles): StoragePlugin {
   return {
     source: "local",
     async setUp(request) {
-      const kind = await checkedKind(request);
+      const kind = await requireFileKind(request);
       if (kind === "directory") await applyFsGroup(request);
       const failure = await publish(request, kind);
       // Without mountOptions, containers mount the volume's path directly. A failed bind mount then does not block the
@@ -91,11 +91,11 @@ export function localStorage(files: PodFiles): StoragePlugin {
       const { name, root } = request;
       if (await files.isMounted(`${mountsDir(root)}/${name}`)) return;
       if ((await files.list(devicesDir(root))).includes(name)) return;
-      const failure = await publish(request, await checkedKind(request));
+      const failure = await publish(request, await requireFileKind(request));
       if (failure !== undefined) throw failure;
     },
     tearDown({ root }) {
-      return queue.run(root, async () => {
+      return podLocks.run(root, async () => {
         for (const name of await files.list(devicesDir(root))) await files.removeTree(`${devicesDir(root)}/${name}`);
         // Remove the markers last, because the provisioner may delete a volume as soon as its marker is gone.
         for (const directory of [mountsDir(root), markersDir(root)])

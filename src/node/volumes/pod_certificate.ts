@@ -29,7 +29,7 @@ type Projection = DeepReadonly<PodCertificateProjection>;
  */
 const requestTimeoutMs = 10 * 60_000;
 const retryAfterRejectionMs = 5 * 60_000;
-const overdueMs = 10 * 60_000;
+const overdueAfterMs = 10 * 60_000;
 
 /**
  * Advances the certificate's state by one step: checks a pending request, or creates a request if one is due. An issued
@@ -122,7 +122,7 @@ export function waitingProblem({ signerName }: Projection, { rejected }: Certifi
 }
 
 /** Returns the event to report if the certificate has expired or its renewal is overdue. */
-export function lateRenewal(
+export function lateRenewalEvent(
   { signerName }: Projection,
   { issued }: CertificateState,
   nowMs: number,
@@ -130,6 +130,6 @@ export function lateRenewal(
   if (issued === undefined) return undefined;
   const advice = `Check that the controller of the signer ${signerName} is running`;
   if (nowMs >= issued.notAfterMs) return { reason: "CertificateExpired", message: `PodCertificate expired. ${advice}` };
-  if (nowMs < issued.refreshAtMs + overdueMs) return undefined;
+  if (nowMs < issued.refreshAtMs + overdueAfterMs) return undefined;
   return { reason: "CertificateOverdueForRefresh", message: `PodCertificate refresh overdue. ${advice}` };
 }

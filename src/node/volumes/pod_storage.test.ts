@@ -17,19 +17,19 @@ async function startNode(): Promise<void> {
   await node.until(() => node.nodeReady(), "a ready node");
 }
 
-const data = { namespace: "default", name: "data" };
+const dataClaimName = { namespace: "default", name: "data" };
 const claimVolume: Volume = { name: "v", persistentVolumeClaim: { claimName: "data" } };
 const containerWithMount = { name: "main", image: "nginx", volumeMounts: [{ name: "v", mountPath: "/v" }] };
 
-/** Creates the claim `data`, bound to a volume with this source. */
+/** Creates the claim `dataClaimName`, bound to a volume with this source. */
 async function createBoundClaim(
   source: PersistentVolume["spec"],
   annotations: Record<string, string> = {},
 ): Promise<void> {
   const { client, clock } = node;
   const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } }, volumeName: "pv" };
-  const claim = await clock.complete(client.create(persistentVolumeClaimKind, { metadata: data, spec }), 1000);
-  const claimRef = { ...data, uid: claim.metadata.uid };
+  const claim = await clock.complete(client.create(persistentVolumeClaimKind, { metadata: dataClaimName, spec }), 1000);
+  const claimRef = { ...dataClaimName, uid: claim.metadata.uid };
   const volume = { metadata: { name: "pv", annotations }, spec: { ...source, claimRef } };
   await clock.complete(client.create(persistentVolumeKind, volume), 1000);
   const bound = { ...editable(claim), status: { phase: "Bound" } };
@@ -62,10 +62,10 @@ test("a pod waits with an event while its claim or its volume's directory is una
     "Warning FailedMount: Unable to attach or mount volumes: unmounted volumes=[v], unattached volumes=[], failed to process volumes=[v]: error processing PVC default/data: ";
   await waitForEvent(`${prefix}failed to fetch PVC from API server: persistentvolumeclaims "data" not found`);
   const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
-  const unbound = node.client.create(persistentVolumeClaimKind, { metadata: data, spec });
-  await node.clock.complete(unbound, 1000);
+  const claimCreation = node.client.create(persistentVolumeClaimKind, { metadata: dataClaimName, spec });
+  await node.clock.complete(claimCreation, 1000);
   await waitForEvent(`${prefix}PVC is not bound`);
-  await node.clock.complete(node.client.delete(persistentVolumeClaimKind, data), 1000);
+  await node.clock.complete(node.client.delete(persistentVolumeClaimKind, dataClaimName), 1000);
   await createBoundClaim({ local: { path: "/srv/none" } });
   await waitForEvent('MountVolume.NewMounter initialization failed for volume "pv" : path "/srv/none" does not exist');
   expect(await node.files.kindOf("/srv/none")).toBeUndefined();
@@ -80,9 +80,9 @@ test("fsGroupChangePolicy defaults to OnRootMismatch only for local-path volumes
     local: { path: "/srv/pv_default_data" },
     nodeAffinity: { required: { nodeSelectorTerms: [onThisNode] } },
   };
-  const provisioned = { "pv.kubernetes.io/provisioned-by": "rancher.io/local-path" };
+  const localPathAnnotations = { "pv.kubernetes.io/provisioned-by": "rancher.io/local-path" };
   for (const [spec, annotations] of [
-    [localPathSpec, provisioned],
+    [localPathSpec, localPathAnnotations],
     [{ local: { path: "/srv/data" } }, {}],
   ] as const) {
     await startNode();
@@ -115,8 +115,8 @@ test("an unused volume is set up only when an ephemeral container mounts it", as
   });
   await node.until(() => node.isReady("web"), "a ready pod");
   expect(node.events("web").filter((event) => event.includes("FailedMount"))).toEqual([]);
-  const late = { metadata: { namespace: "default", name: "late" }, data: { a: "1" } };
-  await node.clock.complete(node.client.create(configMapKind, late), 1000);
+  const lateConfigMap = { metadata: { namespace: "default", name: "late" }, data: { a: "1" } };
+  await node.clock.complete(node.client.create(configMapKind, lateConfigMap), 1000);
   await node.debug("web", { name: "debug", image: "busybox", volumeMounts: [{ name: "v", mountPath: "/v" }] });
   const isDebugging = () =>
     [...node.docker.containers.values()].some(({ config, state }) => config.name === "debug" && state === "running");
@@ -143,20 +143,20 @@ test("HostToContainer propagation is dropped for a private host mount, so that t
   expect([propagationOf("/"), propagationOf("/srv")]).toEqual([undefined, "rslave"]);
 });
 
-const inPodDirectory = (uid: string) => `/data/kubelet/pods/${uid}/volumes/kubernetes.io~local-volume/pv`;
+const mountPathInPod = (uid: string) => `/data/kubelet/pods/${uid}/volumes/kubernetes.io~local-volume/pv`;
 const isInUse = () => isLocalVolumeInUse(node.files, "/data/kubelet/pods", "pv");
 
-async function withLocalVolume(spec: PersistentVolume["spec"] = {}): Promise<void> {
+async function startWithLocalVolume(spec: PersistentVolume["spec"] = {}): Promise<void> {
   await startNode();
   await node.files.makeDirectory("/srv/data", 0o755);
   await createBoundClaim({ local: { path: "/srv/data" }, ...spec });
 }
 
 test("a local volume is bind-mounted in the pod's directory, even if an older version started the pod", async () => {
-  await withLocalVolume();
+  await startWithLocalVolume();
   const uid = await node.createPod("web", { containers: [containerWithMount], volumes: [claimVolume] });
   await node.until(() => node.isReady("web"), "a ready pod");
-  expect([...node.files.mounts]).toEqual([[inPodDirectory(uid), "/srv/data"]]);
+  expect([...node.files.mounts]).toEqual([[mountPathInPod(uid), "/srv/data"]]);
 
   // Older versions left only an empty directory.
   await node.stop();
@@ -164,7 +164,7 @@ test("a local volume is bind-mounted in the pod's directory, even if an older ve
   await node.files.removeTree(`/data/kubelet/pods/${uid}/local-volumes`);
   expect(await isInUse()).toBe(true);
   node.start();
-  await node.until(() => node.files.mounts.has(inPodDirectory(uid)), "the mount", 5000);
+  await node.until(() => node.files.mounts.has(mountPathInPod(uid)), "the mount", 5000);
   expect(node.containers()).toEqual(["main/0 running"]);
 
   await node.deletePod("web");
@@ -173,7 +173,7 @@ test("a local volume is bind-mounted in the pod's directory, even if an older ve
 });
 
 test("a pod runs, with a warning, if its local volume cannot be mounted in its directory", async () => {
-  await withLocalVolume();
+  await startWithLocalVolume();
   node.files.bindMount = () => Promise.reject(new Error("not permitted"));
   await node.createPod("web", { containers: [containerWithMount], volumes: [claimVolume] });
   await node.until(() => node.isReady("web"), "a ready pod");
@@ -183,24 +183,24 @@ test("a pod runs, with a warning, if its local volume cannot be mounted in its d
 });
 
 test("containers get a local volume with its mountOptions", async () => {
-  await withLocalVolume({ mountOptions: ["noexec"] });
+  await startWithLocalVolume({ mountOptions: ["noexec"] });
   const bindMount = spyOn(node.files, "bindMount");
   const uid = await node.createPod("web", { containers: [containerWithMount], volumes: [claimVolume] });
   await node.until(() => node.isReady("web"), "a ready pod");
-  expect(bindMount).toHaveBeenCalledWith("/srv/data", inPodDirectory(uid), ["noexec"]);
-  expect(mountsOfMain()?.hostPath).toBe(inPodDirectory(uid));
+  expect(bindMount).toHaveBeenCalledWith("/srv/data", mountPathInPod(uid), ["noexec"]);
+  expect(mountsOfMain()?.hostPath).toBe(mountPathInPod(uid));
 });
 
 test.each(["applyFsGroup", "bindMount"] as const)("a pod deleted during %s leaves no mount behind", async (step) => {
-  await withLocalVolume();
+  await startWithLocalVolume();
   let isRunning = false;
-  const slowly = async () => {
+  const slowStep = async () => {
     isRunning = true;
     await sleep(node.clock, 5000);
   };
   const bindMount = node.files.bindMount.bind(node.files);
-  if (step === "applyFsGroup") node.files.applyFsGroup = slowly;
-  else node.files.bindMount = (...args) => slowly().then(() => bindMount(...args));
+  if (step === "applyFsGroup") node.files.applyFsGroup = slowStep;
+  else node.files.bindMount = (...args) => slowStep().then(() => bindMount(...args));
   await node.createPod("web", {
     securityContext: { fsGroup: 9 },
     containers: [containerWithMount],

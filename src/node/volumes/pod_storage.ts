@@ -46,8 +46,8 @@ export class PodStorage {
   ): Promise<MountedStorage> {
     const request = { ...(await this.#resolve(pod, volume, root)), signal };
     const source = request.persistent?.volume.spec ?? volume;
-    rejectHeld(request);
-    if (request.persistent !== undefined) await this.#checkNode(request.persistent.volume);
+    throwIfOnHold(request);
+    if (request.persistent !== undefined) await this.#checkNodeAffinity(request.persistent.volume);
     const plugin = this.#pluginFor(source);
     if (plugin === undefined) throw new VolumeError(request.name, "no volume plugin matched");
     try {
@@ -64,7 +64,7 @@ export class PodStorage {
    */
   async checkHold(pod: Observed<Pod>, volume: DeepReadonly<Volume>, root: string): Promise<void> {
     const request = await this.#resolve(pod, volume, root).catch(() => undefined);
-    if (request !== undefined) rejectHeld(request);
+    if (request !== undefined) throwIfOnHold(request);
   }
 
   /** Refreshes a running pod's volume. Throws VolumeError on failure. */
@@ -88,7 +88,7 @@ export class PodStorage {
   }
 
   /** Checks the volume's node affinity, because a pod may have bypassed the scheduler. */
-  async #checkNode({ metadata, spec }: Observed<PersistentVolume>): Promise<void> {
+  async #checkNodeAffinity({ metadata, spec }: Observed<PersistentVolume>): Promise<void> {
     const terms = spec.nodeAffinity?.required?.nodeSelectorTerms;
     if (terms === undefined) return;
     const node = await this.#client.get(nodeKind, { name: this.#nodeName });
@@ -143,7 +143,7 @@ export class PodStorage {
   }
 }
 
-function rejectHeld({ name, persistent }: Pick<VolumeRequest, "name" | "persistent">): void {
+function throwIfOnHold({ name, persistent }: Pick<VolumeRequest, "name" | "persistent">): void {
   const hold = persistent && holdOf(persistent.volume);
   if (hold !== undefined) throw new VolumeError(name, describeHold(hold));
 }
@@ -153,7 +153,7 @@ function rejectHeld({ name, persistent }: Pick<VolumeRequest, "name" | "persiste
  */
 function claimNameOf(
   { name, persistentVolumeClaim, ephemeral }: DeepReadonly<Volume>,
-  pod: string,
+  podName: string,
 ): string | undefined {
-  return persistentVolumeClaim?.claimName ?? (ephemeral === undefined ? undefined : `${pod}-${name}`);
+  return persistentVolumeClaim?.claimName ?? (ephemeral === undefined ? undefined : `${podName}-${name}`);
 }

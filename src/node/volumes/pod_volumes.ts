@@ -65,8 +65,8 @@ export function volumeReferences(volumes: readonly AnyVolume[]): { configMaps: s
 /** Identifies one source of a projected volume within its pod. */
 export const sourceKey = (volume: string, index: number): string => `${volume}/${index}`;
 
-const noConfigKey = "configmap references non-existent config key";
-const noSecretKey = "references non-existent secret key";
+const missingConfigKeyMessage = "configmap references non-existent config key";
+const missingSecretKeyMessage = "references non-existent secret key";
 
 type Items = DeepReadonly<{ key: string; path: string; mode?: number | undefined }[]> | undefined;
 
@@ -78,7 +78,7 @@ function selectKeyFiles(
   items: Items,
   mode: number,
   optional: boolean | undefined,
-  missing: string,
+  missingKeyMessage: string,
   volume: string,
 ): PodFile[] {
   if (items === undefined || items.length === 0)
@@ -87,7 +87,7 @@ function selectKeyFiles(
     const bytes = content.get(item.key);
     if (bytes !== undefined) return [{ path: item.path, content: bytes, mode: item.mode ?? mode }];
     if (optional) return [];
-    throw new VolumeError(volume, `${missing}: ${item.key}`);
+    throw new VolumeError(volume, `${missingKeyMessage}: ${item.key}`);
   });
 }
 
@@ -160,23 +160,37 @@ export function volumeFiles(volume: AnyVolume, sources: EnvironmentSources): Pod
 
 function contentOf(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | undefined {
   const { namespace = "default" } = sources.pod.metadata;
-  const needConfigMap = (name: string | undefined, optional: boolean | undefined) => {
+  const readConfigMap = (name: string | undefined, optional: boolean | undefined) => {
     const found = sources.configMap(name ?? "");
     if (!found && !optional) throw new VolumeError(volume.name, `configmap "${name}" not found`);
     return configMapContent(found);
   };
-  const needSecret = (name: string | undefined, optional: boolean | undefined) => {
+  const readSecret = (name: string | undefined, optional: boolean | undefined) => {
     const found = sources.secret(name ?? "");
     if (!found && !optional) throw new VolumeError(volume.name, `secret "${name}" not found`);
     return secretContent(found);
   };
   if (volume.configMap) {
     const { name, items, defaultMode = 0o644, optional } = volume.configMap;
-    return selectKeyFiles(needConfigMap(name, optional), items, defaultMode, optional, noConfigKey, volume.name);
+    return selectKeyFiles(
+      readConfigMap(name, optional),
+      items,
+      defaultMode,
+      optional,
+      missingConfigKeyMessage,
+      volume.name,
+    );
   }
   if (volume.secret) {
     const { secretName, items, defaultMode = 0o644, optional } = volume.secret;
-    return selectKeyFiles(needSecret(secretName, optional), items, defaultMode, optional, noSecretKey, volume.name);
+    return selectKeyFiles(
+      readSecret(secretName, optional),
+      items,
+      defaultMode,
+      optional,
+      missingSecretKeyMessage,
+      volume.name,
+    );
   }
   if (volume.downwardAPI)
     return downwardFiles(volume.downwardAPI.items, volume.downwardAPI.defaultMode ?? 0o644, sources, volume.name);
@@ -186,20 +200,20 @@ function contentOf(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | 
       const { configMap, secret, downwardAPI, serviceAccountToken } = source;
       if (configMap)
         return selectKeyFiles(
-          needConfigMap(configMap.name, configMap.optional),
+          readConfigMap(configMap.name, configMap.optional),
           configMap.items,
           mode,
           configMap.optional,
-          noConfigKey,
+          missingConfigKeyMessage,
           volume.name,
         );
       if (secret)
         return selectKeyFiles(
-          needSecret(secret.name, secret.optional),
+          readSecret(secret.name, secret.optional),
           secret.items,
           mode,
           secret.optional,
-          noSecretKey,
+          missingSecretKeyMessage,
           volume.name,
         );
       if (downwardAPI) return downwardFiles(downwardAPI.items, mode, sources, volume.name);
@@ -219,18 +233,18 @@ function contentOf(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | 
 
 /** Builds a file for a token or key. If the pod's user or fsGroup is known, other users are denied access. */
 function credentialFile(pod: Observed<Pod>, path: string, text: string, mode: number): PodFile {
-  const owner = onlyUserOf(pod);
-  const isKnown = owner !== undefined || fsGroupOf(pod) !== undefined;
+  const owner = commonUserOf(pod);
+  const hasOwnerOrGroup = owner !== undefined || fsGroupOf(pod) !== undefined;
   return {
     path,
     content: encoder.encode(text),
-    mode: isKnown ? 0o600 : mode,
+    mode: hasOwnerOrGroup ? 0o600 : mode,
     ...(owner === undefined ? {} : { owner }),
   };
 }
 
 /** The UID that all containers run as. Undefined if they differ, or if one takes its user from the image. */
-function onlyUserOf({ spec }: Observed<Pod>): number | undefined {
+function commonUserOf({ spec }: Observed<Pod>): number | undefined {
   const containers = [...(spec.initContainers ?? []), ...spec.containers];
   const users = containers.map(({ securityContext }) => securityContext?.runAsUser ?? spec.securityContext?.runAsUser);
   const [first] = users;
@@ -269,17 +283,20 @@ export async function setUpVolume(
     if (volume.emptyDir) {
       const path = `${root}/volumes/kubernetes.io~empty-dir/${volume.name}`;
       const { medium, sizeLimit } = volume.emptyDir;
-      const huge = medium?.startsWith("HugePages") ? hugePagesOfMedium(sources.pod.spec, medium) : undefined;
-      if (medium && medium !== "Memory" && huge === undefined)
+      const hugePages = medium?.startsWith("HugePages") ? hugePagesOfMedium(sources.pod.spec, medium) : undefined;
+      if (medium && medium !== "Memory" && hugePages === undefined)
         throw new VolumeError(
           volume.name,
           `unknown storage medium "${medium}": use "Memory" or "HugePages", or omit it`,
         );
       await files.makeDirectory(path, group === undefined ? 0o777 : 0o2777, group);
       if (medium === "Memory") await files.mountMemory(path, memorySize(sources, sizeLimit));
-      if (huge !== undefined) {
-        const sizeBytes = Math.min(huge.limitBytes, integerValue(parseQuantity(sizeLimit ?? "0")) || huge.limitBytes);
-        await files.mountHugePages(path, huge.pageBytes, sizeBytes);
+      if (hugePages !== undefined) {
+        const sizeBytes = Math.min(
+          hugePages.limitBytes,
+          integerValue(parseQuantity(sizeLimit ?? "0")) || hugePages.limitBytes,
+        );
+        await files.mountHugePages(path, hugePages.pageBytes, sizeBytes);
       }
       return path;
     }
@@ -291,7 +308,9 @@ export async function setUpVolume(
       // If an earlier Wherry version started the pod, its containers still mount the volume's old location.
       const legacyPath = `${root}/volumes/kubernetes.io~projected/${volume.name}`;
       const usesLegacyPath = (await files.kindOf(legacyPath)) !== undefined;
-      const path = usesLegacyPath ? legacyPath : `${paths.directory.memoryOf(sources.pod.metadata.uid)}/${volume.name}`;
+      const path = usesLegacyPath
+        ? legacyPath
+        : `${paths.directory.tmpfsDirectoryOf(sources.pod.metadata.uid)}/${volume.name}`;
       // Use the same directory modes as the Kubernetes kubelet: 0777 for a ConfigMap, which Kubernetes stores on disk,
       // and 1777 for the other types, which it stores on tmpfs. These permissive modes are harmless, because the mounts
       // are read-only.
@@ -316,22 +335,22 @@ export interface VolumeMount extends Mount {
   readonly subPath?: string;
 }
 
-type WantedMount = NonNullable<AnyContainer["volumeMounts"]>[number];
+type MountSpec = NonNullable<AnyContainer["volumeMounts"]>[number];
 
-export function wantsRecursiveReadOnly({ recursiveReadOnly }: WantedMount): boolean {
+export function wantsRecursiveReadOnly({ recursiveReadOnly }: MountSpec): boolean {
   return recursiveReadOnly === "Enabled" || recursiveReadOnly === "IfPossible";
 }
 
 /** Throws ConfigError if the mount must be recursively read-only and cannot be. */
-function isRecursivelyReadOnly(mount: WantedMount, isSupported: boolean): boolean {
+function isRecursivelyReadOnly(mount: MountSpec, isSupported: boolean): boolean {
   if (!wantsRecursiveReadOnly(mount)) return false;
-  const request = `volume "${mount.name}" requested recursive read-only mode`;
-  if (!mount.readOnly) throw new ConfigError(`${request}, but it is not read-only`);
+  const messagePrefix = `volume "${mount.name}" requested recursive read-only mode`;
+  if (!mount.readOnly) throw new ConfigError(`${messagePrefix}, but it is not read-only`);
   if ((mount.mountPropagation ?? "None") !== "None")
-    throw new ConfigError(`${request}, but its mountPropagation is not "None"`);
+    throw new ConfigError(`${messagePrefix}, but its mountPropagation is not "None"`);
   if (isSupported || mount.recursiveReadOnly === "IfPossible") return isSupported;
   throw new ConfigError(
-    `${request}, but it is not supported by the runtime: it needs Docker 25, runc 1.1 and Linux 5.12 or later. ` +
+    `${messagePrefix}, but it is not supported by the runtime: it needs Docker 25, runc 1.1 and Linux 5.12 or later. ` +
       "Upgrade the node, or use recursiveReadOnly: IfPossible",
   );
 }
@@ -346,11 +365,11 @@ export function volumeMounts(
 ): VolumeMount[] {
   const variables = new Map(env.map(({ name, value }) => [name, value]));
   return (container.volumeMounts ?? []).map((mount) => {
-    const mounted = volumeStorage.get(mount.name);
+    const storage = volumeStorage.get(mount.name);
     const volume = (pod.spec.volumes ?? []).find(({ name }) => name === mount.name);
-    if (mounted === undefined || volume === undefined)
+    if (storage === undefined || volume === undefined)
       throw new ConfigError(`cannot find volume "${mount.name}" to mount into container "${container.name}"`);
-    const base = mounted.path;
+    const base = storage.path;
     const subPath = mount.subPathExpr === undefined ? mount.subPath : expandStrict(mount.subPathExpr, variables);
     if (subPath?.split("/").includes("..") || subPath?.startsWith("/"))
       throw new ConfigError(`subPath "${subPath}" of the volume "${mount.name}" is outside the volume`);
@@ -365,7 +384,7 @@ export function volumeMounts(
       ...(subPath && !fromApi ? { hostPath: base, subPath } : { hostPath: subPath ? `${base}/${subPath}` : base }),
       containerPath: mount.mountPath.startsWith("/") ? mount.mountPath : `/${mount.mountPath}`,
       // Volumes with content from the API are always read-only.
-      readOnly: (mount.readOnly ?? false) || mounted.readOnly || fromApi,
+      readOnly: (mount.readOnly ?? false) || storage.readOnly || fromApi,
       ...(isRecursivelyReadOnly(mount, supportsRecursiveReadOnly) ? { recursiveReadOnly: true } : {}),
       ...(propagation === undefined ? {} : { propagation }),
     };
@@ -380,9 +399,9 @@ export function volumeDevices(
   volumeStorage: ReadonlyMap<string, MountedStorage>,
 ): { readonly hostPath: string; readonly containerPath: string }[] {
   return (container.volumeDevices ?? []).map(({ name, devicePath }) => {
-    const mounted = volumeStorage.get(name);
-    if (mounted === undefined)
+    const storage = volumeStorage.get(name);
+    if (storage === undefined)
       throw new ConfigError(`cannot find volume "${name}" to map into container "${container.name}"`);
-    return { hostPath: mounted.path, containerPath: devicePath };
+    return { hostPath: storage.path, containerPath: devicePath };
   });
 }

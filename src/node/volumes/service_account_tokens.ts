@@ -7,10 +7,10 @@ import type { PodContext } from "../pod/worker_context.ts";
 import type { AnyVolume } from "./pod_volumes.ts";
 
 /** A token is renewed after this fraction of its lifetime, as in the Kubernetes kubelet. */
-const renewAfter = 0.8;
+const renewalFraction = 0.8;
 const maxRenewalMs = 24 * 3_600_000;
 const retryMs = 30_000;
-const defaultSeconds = 3600;
+const defaultExpirationSeconds = 3600;
 
 export function tokenProjections(volumes: readonly AnyVolume[]): TokenProjection[] {
   return volumes.flatMap(
@@ -18,13 +18,13 @@ export function tokenProjections(volumes: readonly AnyVolume[]): TokenProjection
   );
 }
 
-const keyOf = ({ audience = "", expirationSeconds = defaultSeconds }: TokenProjection) =>
+const keyOf = ({ audience = "", expirationSeconds = defaultExpirationSeconds }: TokenProjection) =>
   `${expirationSeconds} ${audience}`;
 
 export class PodTokens {
   readonly #podContext: PodContext;
   /** The last tokens, or undefined if none were fetched since the kubelet started. */
-  #last: EnvironmentSources["token"] | undefined;
+  #lastTokens: EnvironmentSources["token"] | undefined;
   /** When the tokens must be renewed, on the monotonic clock. */
   #dueMs = 0;
 
@@ -36,14 +36,16 @@ export class PodTokens {
   async fetch(pod: Observed<Pod>): Promise<EnvironmentSources["token"]> {
     const { client, clock } = this.#podContext.context;
     const { namespace, name, uid } = this.#podContext.identity;
-    const wanted = new Map(tokenProjections(pod.spec.volumes ?? []).map((each) => [keyOf(each), each]));
-    const seconds = [...wanted.values()].map(({ expirationSeconds = defaultSeconds }) => expirationSeconds);
+    const projectionsByKey = new Map(tokenProjections(pod.spec.volumes ?? []).map((each) => [keyOf(each), each]));
+    const seconds = [...projectionsByKey.values()].map(
+      ({ expirationSeconds = defaultExpirationSeconds }) => expirationSeconds,
+    );
     const dueMs =
-      clock.monotonicMs() + Math.min(maxRenewalMs, ...seconds.map((each) => Number(each) * 1000 * renewAfter));
+      clock.monotonicMs() + Math.min(maxRenewalMs, ...seconds.map((each) => Number(each) * 1000 * renewalFraction));
     const account = { namespace, name: pod.spec.serviceAccountName || "default" };
     const tokens = new Map<string, string>();
     await Promise.all(
-      [...wanted].map(async ([key, { audience, expirationSeconds = defaultSeconds }]) => {
+      [...projectionsByKey].map(async ([key, { audience, expirationSeconds = defaultExpirationSeconds }]) => {
         const { token } = await client.requestToken(account, {
           audiences: audience ? [audience] : [],
           expirationSeconds,
@@ -53,23 +55,23 @@ export class PodTokens {
       }),
     );
     this.#dueMs = dueMs;
-    this.#last = (projection) => tokens.get(keyOf(projection)) ?? "";
-    return this.#last;
+    this.#lastTokens = (projection) => tokens.get(keyOf(projection)) ?? "";
+    return this.#lastTokens;
   }
 
   /** Returns the last tokens, and renews them if they are due. If the renewal fails, the last tokens are still used. */
   async current(pod: Observed<Pod>): Promise<EnvironmentSources["token"]> {
     const now = this.#podContext.context.clock.monotonicMs();
-    if (this.#last !== undefined && this.#dueMs > now) return this.#last;
+    if (this.#lastTokens !== undefined && this.#dueMs > now) return this.#lastTokens;
     try {
       return await this.fetch(pod);
     } catch (error) {
-      if (this.#last === undefined) throw error;
+      if (this.#lastTokens === undefined) throw error;
       this.#dueMs = now + retryMs;
       this.#podContext.log.warn("cannot renew the pod's service account tokens; retrying", {
         error: describeError(error),
       });
-      return this.#last;
+      return this.#lastTokens;
     }
   }
 }

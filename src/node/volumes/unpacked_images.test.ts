@@ -6,11 +6,11 @@ const { signal } = new AbortController();
 
 test("pods share one copy of an image, which is removed when the last pod releases it", async () => {
   const files = new SimPodFiles();
-  let unpacked = 0;
-  const images = new UnpackedImages(files, { unpackImage: async () => void unpacked++ }, "/images");
+  let unpackCount = 0;
+  const images = new UnpackedImages(files, { unpackImage: async () => void unpackCount++ }, "/images");
   const [path] = await Promise.all(["a", "b"].map((uid) => images.setUp(uid, "v", "sha256:1", signal)));
   await images.release("a");
-  expect([unpacked, await images.find("a", "v"), await images.find("b", "v")]).toEqual([1, undefined, path]);
+  expect([unpackCount, await images.find("a", "v"), await images.find("b", "v")]).toEqual([1, undefined, path]);
   await images.sweep((uid) => uid === "b");
   expect(await files.list("/images")).toEqual([]);
 });

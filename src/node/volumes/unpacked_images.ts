@@ -9,7 +9,7 @@ import { KeyedMutex } from "../csi/keyed_mutex.ts";
 import type { PodFiles } from "../host.ts";
 import { VolumeError } from "./volume_error.ts";
 
-const userOf = (podUid: string, volume: string) => `${podUid}_${volume}`;
+const userEntryName = (podUid: string, volume: string) => `${podUid}_${volume}`;
 
 export class UnpackedImages {
   readonly #files: PodFiles;
@@ -27,7 +27,7 @@ export class UnpackedImages {
   async find(podUid: string, volume: string): Promise<string | undefined> {
     for (const name of await this.#files.list(this.#directory)) {
       const base = `${this.#directory}/${name}`;
-      const isUser = (await this.#files.kindOf(`${base}/users/${userOf(podUid, volume)}`)) !== undefined;
+      const isUser = (await this.#files.kindOf(`${base}/users/${userEntryName(podUid, volume)}`)) !== undefined;
       if (isUser && (await this.#files.kindOf(`${base}/root`)) !== undefined) return `${base}/root`;
     }
     return undefined;
@@ -48,7 +48,7 @@ export class UnpackedImages {
           await this.#runtime.unpackImage(imageId, `${base}/partial`, signal);
           await files.moveDirectory(`${base}/partial`, `${base}/root`);
         }
-        await files.writeFile(`${base}/users/${userOf(podUid, volume)}`, new Uint8Array(), 0o600);
+        await files.writeFile(`${base}/users/${userEntryName(podUid, volume)}`, new Uint8Array(), 0o600);
         return `${base}/root`;
       } catch (error) {
         await this.#removeIfUnused(base).catch(() => undefined);
@@ -67,12 +67,12 @@ export class UnpackedImages {
     return this.#release(isGone, true);
   }
 
-  async #release(matches: (podUid: string) => boolean, checksAll: boolean): Promise<void> {
+  async #release(matches: (podUid: string) => boolean, checkAllImages: boolean): Promise<void> {
     const files = this.#files;
     for (const name of await files.list(this.#directory)) {
       const base = `${this.#directory}/${name}`;
       const users = (await files.list(`${base}/users`)).filter((user) => matches(user.split("_")[0] ?? ""));
-      if (users.length === 0 && !checksAll) continue;
+      if (users.length === 0 && !checkAllImages) continue;
       await this.#mutex.run(name, async () => {
         for (const user of users) await files.removeTree(`${base}/users/${user}`);
         await this.#removeIfUnused(base);

@@ -1,6 +1,6 @@
 /** Applies NetworkPolicies to this host's kernel by running nft. */
 import { run, runOrThrow } from "../../env/real/host/run_tool.ts";
-import { fullTableScript, policyTable, removeTable, tableDiffScript } from "../kernel_table.ts";
+import { fullTableScript, policyTable, removeTableScript, tableDiffScript } from "../kernel_table.ts";
 import type { PolicyLink, PolicyView } from "../policy_view.ts";
 
 export class KernelPolicies implements PolicyLink {
@@ -13,7 +13,7 @@ export class KernelPolicies implements PolicyLink {
   async apply(view: PolicyView | undefined): Promise<void> {
     const current = this.#current;
     if (view === undefined) {
-      if (current !== "nothing") await runOrThrow("nft", ["-f", "-"], removeTable);
+      if (current !== "nothing") await runOrThrow("nft", ["-f", "-"], removeTableScript);
     } else if (current === undefined || current === "nothing")
       await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
     else {
@@ -37,5 +37,5 @@ export class KernelPolicies implements PolicyLink {
 }
 
 export async function removePolicies(): Promise<void> {
-  await run("nft", ["-f", "-"], removeTable);
+  await run("nft", ["-f", "-"], removeTableScript);
 }

@@ -5,9 +5,9 @@ import { realClock } from "../../env/real/clock.ts";
 import { until } from "../../env/real/real.test_support.ts";
 import { silentLog } from "../../store/log.test_support.ts";
 import { errorCode, frameType, preface, setting } from "../http2/frames.ts";
-import { frame, prefixed, settingsPayload, uint32 } from "../http2/http2.test_support.ts";
+import { frame, settingsPayload, uint32, withGrpcPrefix } from "../http2/http2.test_support.ts";
 import { openChannel } from "./channel.ts";
-import { bytes, failure, startServer, type TestServer, testPki, text } from "./grpc.test_support.ts";
+import { bytes, errorOfCall, startServer, type TestServer, testPki, text } from "./grpc.test_support.ts";
 import { type GrpcChannel, type GrpcError, grpcCodes, type OpenChannelOptions } from "./grpc.ts";
 import { okTrailers, responseHeaders } from "./status.ts";
 
@@ -61,7 +61,7 @@ const { goaway, rstStream, headers, data } = frameType;
 const responseFrames = (id: number, message: string) =>
   Buffer.concat([
     frame(headers, 4, id, responseHeaders),
-    frame(data, 0, id, prefixed(bytes(message))),
+    frame(data, 0, id, withGrpcPrefix(bytes(message))),
     frame(headers, 5, id, okTrailers),
   ]);
 /** Whether the client has sent a HEADERS frame for stream `id`. */
@@ -70,21 +70,21 @@ const hasRequested = ({ received }: RawConnection, id: number) =>
 
 test("endpoints are tried in order, and again after the connection is lost", async () => {
   const [first, second] = [await serve(), await serve()];
-  const dead = (await rawServer(({ socket }) => socket.destroy())).url;
-  const channel = open({ endpoints: [dead, first.url, second.url] });
+  const deadUrl = (await rawServer(({ socket }) => socket.destroy())).url;
+  const channel = open({ endpoints: [deadUrl, first.url, second.url] });
   expect(text(await channel.unary("/t.T/Echo", bytes("a")))).toBe("a");
-  const held = failure(channel.unary("/t.T/Hold", bytes("")));
+  const heldCall = errorOfCall(channel.unary("/t.T/Hold", bytes("")));
   await until(() => first.held.length === 1, "the call");
   await first.server.close(0);
-  expect(await held).toMatchObject({ code: grpcCodes.unavailable, sent: true });
+  expect(await heldCall).toMatchObject({ code: grpcCodes.unavailable, sent: true });
   expect(text(await channel.unary("/t.T/Echo", bytes("b")))).toBe("b");
-  const again = failure(channel.unary("/t.T/Hold", bytes("")));
+  const secondHeldCall = errorOfCall(channel.unary("/t.T/Hold", bytes("")));
   await until(() => second.held.length === 1, "the call at the other");
   await second.server.close(0);
-  await again;
-  const error = await failure(channel.unary("/t.T/Echo", bytes("c")));
+  await secondHeldCall;
+  const error = await errorOfCall(channel.unary("/t.T/Echo", bytes("c")));
   expect(error).toMatchObject({ code: grpcCodes.unavailable, sent: false });
-  for (const url of [dead, first.url, second.url]) expect(error.message).toContain(url);
+  for (const url of [deadUrl, first.url, second.url]) expect(error.message).toContain(url);
 });
 
 test("an IPv6 endpoint works, and invalid endpoints are rejected", async () => {
@@ -109,13 +109,13 @@ test("an IPv6 endpoint works, and invalid endpoints are rejected", async () => {
 test("connecting to a silent server times out, and the calls are reported as not sent", async () => {
   const silent = await rawServer(() => undefined);
   const channel = open({ endpoints: [silent.url], connectTimeoutMs: 50 });
-  expect(await failure(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
+  expect(await errorOfCall(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
     code: grpcCodes.unavailable,
     sent: false,
   });
   // A call's own timeout also runs while it waits for a connection.
-  const slow = open({ endpoints: [silent.url], connectTimeoutMs: 5000 });
-  expect(await failure(slow.unary("/t.T/Echo", bytes(""), { timeoutMs: 30 }))).toMatchObject({
+  const slowChannel = open({ endpoints: [silent.url], connectTimeoutMs: 5000 });
+  expect(await errorOfCall(slowChannel.unary("/t.T/Echo", bytes(""), { timeoutMs: 30 }))).toMatchObject({
     code: grpcCodes.deadlineExceeded,
     sent: false,
   });
@@ -125,7 +125,7 @@ test("connecting to a silent server times out, and the calls are reported as not
 test("a server that goes silent is pinged, then disconnected", async () => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const channel = open({ endpoints: [url], keepAliveMs: 40, keepAliveTimeoutMs: 60 });
-  const error = await failure(channel.unary("/t.T/Echo", bytes("")));
+  const error = await errorOfCall(channel.unary("/t.T/Echo", bytes("")));
   expect(error).toMatchObject({ code: grpcCodes.unavailable, sent: true });
   expect(error.message).toContain("silent for 100 ms");
   expect(connections[0]?.received.includes(frame(frameType.ping, 0, 0, Buffer.from("wherry\0\0")))).toBe(true);
@@ -147,7 +147,7 @@ test("after GOAWAY, unprocessed calls are reported as not sent and new calls rec
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const channel = open({ endpoints: [url] });
   const calls = [1, 2].map((at) => channel.unary("/t.T/Echo", bytes(`${at}`)));
-  const second = failure(calls[1] ?? Promise.resolve());
+  const second = errorOfCall(calls[1] ?? Promise.resolve());
   await until(() => connections[0] !== undefined && hasRequested(connections[0], 3), "both requests");
   connections[0]?.socket.write(frame(goaway, 0, 0, Buffer.concat([uint32(1, 0), Buffer.from("maintenance")])));
   expect(await second).toMatchObject({ code: grpcCodes.unavailable, sent: false });
@@ -167,7 +167,7 @@ test.each<[string, number, number, boolean]>([
   ["INTERNAL_ERROR", errorCode.internalError, grpcCodes.internal, true],
 ])("maps RST_STREAM with %s to a gRPC status", async (_, reset, code, sent) => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
-  const call = failure(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")));
+  const call = errorOfCall(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")));
   await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
   connections[0]?.socket.write(frame(rstStream, 0, 1, uint32(reset)));
   expect(await call).toMatchObject({ code, sent });
@@ -179,9 +179,9 @@ test("calls beyond the server's stream limit wait, and can time out while waitin
   );
   const channel = open({ endpoints: [url] });
   const calls = [1, 3, 5].map((id) => channel.unary("/t.T/Echo", bytes(`${id}`)));
-  const late = failure(channel.unary("/t.T/Echo", bytes("late"), { timeoutMs: 20 }));
+  const timedOutCall = errorOfCall(channel.unary("/t.T/Echo", bytes("late"), { timeoutMs: 20 }));
   await until(() => connections[0] !== undefined && hasRequested(connections[0], 3), "two requests");
-  expect(await late).toMatchObject({ code: grpcCodes.deadlineExceeded, sent: false });
+  expect(await timedOutCall).toMatchObject({ code: grpcCodes.deadlineExceeded, sent: false });
   const [connection] = connections;
   if (connection === undefined) throw new Error("no connection");
   expect(hasRequested(connection, 5)).toBe(false);
@@ -200,7 +200,7 @@ test("calls beyond the server's stream limit wait, and can time out while waitin
 test.each<[string, Uint8Array, number, string]>([
   [
     "no status",
-    Buffer.concat([frame(headers, 4, 1, responseHeaders), frame(data, 1, 1, prefixed(bytes("x")))]),
+    Buffer.concat([frame(headers, 4, 1, responseHeaders), frame(data, 1, 1, withGrpcPrefix(bytes("x")))]),
     grpcCodes.internal,
     "ends without a status",
   ],
@@ -209,7 +209,7 @@ test.each<[string, Uint8Array, number, string]>([
     "two messages",
     Buffer.concat([
       frame(headers, 4, 1, responseHeaders),
-      frame(data, 0, 1, Buffer.concat([prefixed(bytes("x")), prefixed(bytes("y"))])),
+      frame(data, 0, 1, Buffer.concat([withGrpcPrefix(bytes("x")), withGrpcPrefix(bytes("y"))])),
     ]),
     grpcCodes.internal,
     "more than one message",
@@ -218,13 +218,13 @@ test.each<[string, Uint8Array, number, string]>([
     "half a message",
     Buffer.concat([
       frame(headers, 4, 1, responseHeaders),
-      frame(data, 0, 1, prefixed(bytes("xyz")).subarray(0, 7)),
+      frame(data, 0, 1, withGrpcPrefix(bytes("xyz")).subarray(0, 7)),
       frame(headers, 5, 1, okTrailers),
     ]),
     grpcCodes.internal,
     "ends in the middle of a message",
   ],
-  ["DATA before its headers", frame(data, 0, 1, prefixed(bytes("x"))), grpcCodes.internal, "has no headers"],
+  ["DATA before its headers", frame(data, 0, 1, withGrpcPrefix(bytes("x"))), grpcCodes.internal, "has no headers"],
   [
     "a non-gRPC content type",
     frame(headers, 4, 1, Uint8Array.of(0x88)),
@@ -237,11 +237,11 @@ test.each<[string, Uint8Array, number, string]>([
     grpcCodes.unimplemented,
     "compressed",
   ],
-])("a response with %s is an error", async (_, sent, code, message) => {
+])("a response with %s is an error", async (_, responseBytes, code, message) => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
-  const call = failure(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")));
+  const call = errorOfCall(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")));
   await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
-  connections[0]?.socket.write(sent);
+  connections[0]?.socket.write(responseBytes);
   const error = await call;
   expect(error).toMatchObject({ code, sent: true });
   expect(error.message).toContain(message);
@@ -252,7 +252,7 @@ test("queued calls use the next connection if the current connection is lost", a
     socket.write(frame(frameType.settings, 0, 0, settingsPayload([setting.maxConcurrentStreams, 1]))),
   );
   const channel = open({ endpoints: [url] });
-  const first = failure(channel.unary("/t.T/Echo", bytes("1")));
+  const first = errorOfCall(channel.unary("/t.T/Echo", bytes("1")));
   const second = channel.unary("/t.T/Echo", bytes("2"));
   await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
   connections[0]?.socket.destroy();
@@ -263,9 +263,9 @@ test("queued calls use the next connection if the current connection is lost", a
 });
 
 test("reconnecting backs off exponentially, and a success resets the backoff", async () => {
-  let isGood = false;
+  let isServerUp = false;
   const { url, connections } = await rawServer(({ socket }) => {
-    if (!isGood) socket.destroy();
+    if (!isServerUp) socket.destroy();
     else {
       socket.write(settingsFrame);
       socket.on("data", (chunk: Buffer) => {
@@ -283,20 +283,20 @@ test("reconnecting backs off exponentially, and a success resets the backoff", a
   };
   const channel = open({ endpoints: [url], clock });
   const backoffDelays = () => delays.filter((delay) => [50, 100, 200, 400].includes(delay));
-  await failure(channel.unary("/t.T/Echo", bytes("")));
+  await errorOfCall(channel.unary("/t.T/Echo", bytes("")));
   expect(backoffDelays()).toEqual([]);
-  await failure(channel.unary("/t.T/Echo", bytes("")));
+  await errorOfCall(channel.unary("/t.T/Echo", bytes("")));
   expect(backoffDelays()).toEqual([50]);
-  isGood = true;
+  isServerUp = true;
   await channel.unary("/t.T/Echo", bytes(""));
   expect(backoffDelays()).toEqual([50, 100]);
-  const before = connections.length;
+  const connectionsBefore = connections.length;
   // Disconnect during a call, so that the next call has to reconnect.
-  const interrupted = failure(channel.unary("/t.T/Other", bytes("")));
+  const interrupted = errorOfCall(channel.unary("/t.T/Other", bytes("")));
   connections.at(-1)?.socket.destroy();
   await interrupted;
   await channel.unary("/t.T/Echo", bytes(""));
-  expect(connections).toHaveLength(before + 1);
+  expect(connections).toHaveLength(connectionsBefore + 1);
   expect(backoffDelays()).toEqual([50, 100]);
 });
 
@@ -325,7 +325,7 @@ test("a call fails with UNAVAILABLE if the TLS server does not support HTTP/2", 
   const address = server.address();
   if (typeof address !== "object" || address === null) throw new Error("no port");
   const channel = open({ endpoints: [`https://127.0.0.1:${address.port}`], tls: client });
-  const error = await failure(channel.unary("/t.T/Echo", bytes("")));
+  const error = await errorOfCall(channel.unary("/t.T/Echo", bytes("")));
   expect(error).toMatchObject({ code: grpcCodes.unavailable, sent: false });
   expect(error.message).toContain("does not support HTTP/2");
 });
@@ -359,24 +359,24 @@ test("a stream can be used before it is connected, and `ended` is called once", 
 test("closing a channel fails its calls and rejects new ones", async () => {
   const { url, held } = await serve();
   const channel = open({ endpoints: [url] });
-  const running = failure(channel.unary("/t.T/Hold", bytes("")));
+  const running = errorOfCall(channel.unary("/t.T/Hold", bytes("")));
   await until(() => held.length === 1, "the call");
   channel.close();
   expect(await running).toMatchObject({ code: grpcCodes.unavailable, sent: true });
-  expect(await failure(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
+  expect(await errorOfCall(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
     code: grpcCodes.unavailable,
     sent: false,
   });
-  const unused = open({ endpoints: [(await rawServer(() => undefined)).url] });
-  const waiting = failure(unused.unary("/t.T/Echo", bytes("")));
-  unused.close();
+  const unconnectedChannel = open({ endpoints: [(await rawServer(() => undefined)).url] });
+  const waiting = errorOfCall(unconnectedChannel.unary("/t.T/Echo", bytes("")));
+  unconnectedChannel.close();
   expect(await waiting).toMatchObject({ code: grpcCodes.unavailable, sent: false });
 });
 
 test("the client starts with the HTTP/2 preface, and sends the gRPC request headers", async () => {
   const { url, port, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const channel = open({ endpoints: [url] });
-  const call = failure(channel.unary("/t.T/Echo", bytes("x"), { timeoutMs: 60_000 }));
+  const call = errorOfCall(channel.unary("/t.T/Echo", bytes("x"), { timeoutMs: 60_000 }));
   await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
   const received = connections[0]?.received.toString("latin1") ?? "";
   expect(received).toStartWith(preface.toString("latin1"));

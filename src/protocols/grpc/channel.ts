@@ -28,7 +28,7 @@ import { ByteBudget, isOneMessage, MessageReader, prefixBytes } from "./message_
 import { connectSocket, type Endpoint, parseEndpoint } from "./sockets.ts";
 import { codeOfHttpStatus, codeOfReset, contentType, grpcCode } from "./status.ts";
 import { decodeMessage } from "./status_message.ts";
-import { Deadlines, type Expiring, formatTimeout } from "./timeouts.ts";
+import { type CallWithDeadline, Deadlines, formatTimeout } from "./timeouts.ts";
 
 const defaultConnectTimeoutMs = 5000;
 const defaultKeepAliveMs = 10_000;
@@ -36,7 +36,7 @@ const defaultMaxResponseBytes = 256 << 20;
 /** The memory budget that all calls share for partially received responses. `maxResponseBytes` is added to it. */
 const partialResponseBytes = 256 << 20;
 /** If a response declares at most this size, its whole buffer is allocated up front. */
-const trustedResponseBytes = 16 << 20;
+const maxPreallocatedBytes = 16 << 20;
 const streamWindowBytes = 4 << 20;
 const connectionWindowBytes = 16 << 20;
 /** The initial and maximum delay before trying again after all endpoints have failed. */
@@ -55,7 +55,7 @@ export function openChannel(options: OpenChannelOptions): GrpcChannel {
 /** A call waiting to be sent. The channel either starts it on a connection or fails it. */
 interface Call {
   readonly isOver: boolean;
-  begin(link: ClientConnection): void;
+  begin(connection: ClientConnection): void;
   fail(error: GrpcCallError): void;
 }
 
@@ -66,12 +66,12 @@ class Channel implements GrpcChannel {
   readonly maxResponseBytes: number;
   readonly #endpoints: readonly Endpoint[];
   /** The connection for new calls. */
-  #link: ClientConnection | undefined;
+  #connection: ClientConnection | undefined;
   /** All open connections, including those that are draining. */
-  readonly #links = new Set<ClientConnection>();
-  #waiting: Call[] = [];
+  readonly #connections = new Set<ClientConnection>();
+  #waitingCalls: Call[] = [];
   /** The index of the next endpoint to try. */
-  #next = 0;
+  #endpointIndex = 0;
   #stopAttempt: (() => void) | undefined;
   #timer: Timer | undefined;
   #backoffMs = 0;
@@ -98,12 +98,12 @@ class Channel implements GrpcChannel {
     return call;
   }
 
-  leave(): void {
-    if (this.#endpoints.length < 2 || this.#link === undefined) return;
-    this.#link.http2.leave("switching to another server");
-    this.#link = undefined;
-    this.#next++;
-    if (this.#waiting.length > 0) this.#connect();
+  switchEndpoint(): void {
+    if (this.#endpoints.length < 2 || this.#connection === undefined) return;
+    this.#connection.http2.leave("switching to another server");
+    this.#connection = undefined;
+    this.#endpointIndex++;
+    if (this.#waitingCalls.length > 0) this.#connect();
   }
 
   close(): void {
@@ -112,56 +112,56 @@ class Channel implements GrpcChannel {
     this.#timer?.cancel();
     this.#stopAttempt?.();
     this.#failWaiting(unavailable("The channel was closed", undefined));
-    for (const link of [...this.#links]) link.end("the client closed the connection");
+    for (const connection of [...this.#connections]) connection.end("the client closed the connection");
     this.deadlines.close();
   }
 
   start(call: Call): void {
-    const link = this.#usableLink();
+    const connection = this.#usableConnection();
     if (this.#isClosed) call.fail(unavailable("The channel is closed", undefined));
-    else if (link?.http2.hasStreamCapacity && this.#waiting.length === 0) call.begin(link);
-    else if (this.#waiting.length >= maxWaitingCalls)
+    else if (connection?.http2.hasStreamCapacity && this.#waitingCalls.length === 0) call.begin(connection);
+    else if (this.#waitingCalls.length >= maxWaitingCalls)
       call.fail(new GrpcCallError(grpcCodes.resourceExhausted, "Too many calls are waiting", { sent: false }));
     else {
-      this.#waiting.push(call);
-      if (link === undefined) this.#connect();
+      this.#waitingCalls.push(call);
+      if (connection === undefined) this.#connect();
     }
   }
 
   /** Returns the connection for new calls. Returns undefined if there is none, or if it no longer accepts streams. */
-  #usableLink(): ClientConnection | undefined {
-    if (this.#link?.http2.acceptsStreams === false) {
+  #usableConnection(): ClientConnection | undefined {
+    if (this.#connection?.http2.acceptsStreams === false) {
       // The server sent GOAWAY, or the stream IDs are exhausted.
-      this.#link.http2.leave("no more streams");
-      this.#link = undefined;
+      this.#connection.http2.leave("no more streams");
+      this.#connection = undefined;
     }
-    return this.#link;
+    return this.#connection;
   }
 
   // Events from connections
 
   /** Called when a connection may have free streams, or has stopped accepting streams. */
-  changed(link: ClientConnection): void {
-    if (this.#link === link && this.#waiting.length === 0 && link.http2.acceptsStreams) return;
-    const current = this.#usableLink();
-    if (this.#waiting.length === 0) return;
+  changed(connection: ClientConnection): void {
+    if (this.#connection === connection && this.#waitingCalls.length === 0 && connection.http2.acceptsStreams) return;
+    const current = this.#usableConnection();
+    if (this.#waitingCalls.length === 0) return;
     if (current === undefined) {
       this.#connect();
       return;
     }
-    let begun = 0;
-    for (const call of this.#waiting) {
-      if (!current.http2.hasStreamCapacity || this.#usableLink() !== current) break;
-      begun++;
+    let dequeuedCount = 0;
+    for (const call of this.#waitingCalls) {
+      if (!current.http2.hasStreamCapacity || this.#usableConnection() !== current) break;
+      dequeuedCount++;
       if (!call.isOver) call.begin(current);
     }
-    this.#waiting.splice(0, begun);
+    this.#waitingCalls.splice(0, dequeuedCount);
   }
 
-  ended(link: ClientConnection): void {
-    this.#links.delete(link);
-    if (this.#link === link) this.#link = undefined;
-    if (this.#waiting.length > 0) this.#connect();
+  ended(connection: ClientConnection): void {
+    this.#connections.delete(connection);
+    if (this.#connection === connection) this.#connection = undefined;
+    if (this.#waitingCalls.length > 0) this.#connect();
   }
 
   // Connecting
@@ -181,22 +181,22 @@ class Channel implements GrpcChannel {
    * the errors of the earlier attempts.
    */
   #attempt(attemptsLeft: number, reasons: readonly string[]): void {
-    const endpoint = this.#endpoints[this.#next % this.#endpoints.length];
+    const endpoint = this.#endpoints[this.#endpointIndex % this.#endpoints.length];
     if (endpoint === undefined || this.#isClosed) return;
-    this.#waiting = this.#waiting.filter((call) => !call.isOver);
+    this.#waitingCalls = this.#waitingCalls.filter((call) => !call.isOver);
     const { clock, tls, connectTimeoutMs = defaultConnectTimeoutMs } = this.options;
-    const failed = (reason: string) => {
+    const onFailure = (reason: string) => {
       this.#stopAttempt = undefined;
       settingsTimer?.cancel();
-      this.#next++;
-      const all = [...reasons, `${endpoint.url}: ${reason}`];
+      this.#endpointIndex++;
+      const allReasons = [...reasons, `${endpoint.url}: ${reason}`];
       if (attemptsLeft > 1) {
-        this.#attempt(attemptsLeft - 1, all);
+        this.#attempt(attemptsLeft - 1, allReasons);
         return;
       }
       this.#backoffMs = nextBackoffMs(this.#backoffMs, maxBackoffMs, initialBackoffMs);
-      this.options.log.debug("cannot reach a gRPC server", { reasons: all });
-      this.#failWaiting(unavailable("Cannot connect", all.join("; ")));
+      this.options.log.debug("cannot reach a gRPC server", { reasons: allReasons });
+      this.#failWaiting(unavailable("Cannot connect", allReasons.join("; ")));
     };
     let settingsTimer: Timer | undefined;
     this.#stopAttempt = connectSocket(
@@ -204,31 +204,33 @@ class Channel implements GrpcChannel {
       tls,
       connectTimeoutMs,
       clock,
-      (bytes) => {
-        const link = new ClientConnection(this, bytes, endpoint, {
+      (transport) => {
+        const connection = new ClientConnection(this, transport, endpoint, {
           greeted: () => {
             settingsTimer?.cancel();
             this.#stopAttempt = undefined;
             this.#backoffMs = 0;
-            this.#links.add(link);
-            this.#link = link;
+            this.#connections.add(connection);
+            this.#connection = connection;
           },
-          refused: failed,
+          refused: onFailure,
         });
         this.#stopAttempt = () => {
           settingsTimer?.cancel();
-          link.end("the client closed the connection");
+          connection.end("the client closed the connection");
         };
-        settingsTimer = clock.schedule(connectTimeoutMs, () => link.end(`no SETTINGS within ${connectTimeoutMs} ms`));
-        bytes.feed(link.http2);
+        settingsTimer = clock.schedule(connectTimeoutMs, () =>
+          connection.end(`no SETTINGS within ${connectTimeoutMs} ms`),
+        );
+        transport.feed(connection.http2);
       },
-      failed,
+      onFailure,
     );
   }
 
   #failWaiting(error: GrpcCallError): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
+    const waiting = this.#waitingCalls;
+    this.#waitingCalls = [];
     for (const call of waiting) if (!call.isOver) call.fail(error);
   }
 }
@@ -262,7 +264,7 @@ class ClientConnection implements Http2ConnectionOwner {
 
   constructor(
     channel: Channel,
-    bytes: ConstructorParameters<typeof Http2Connection>[0],
+    transport: ConstructorParameters<typeof Http2Connection>[0],
     endpoint: Endpoint,
     callbacks: { greeted(): void; refused(reason: string): void },
   ) {
@@ -271,7 +273,7 @@ class ClientConnection implements Http2ConnectionOwner {
     this.#callbacks = callbacks;
     const { clock } = channel.options;
     this.http2 = new Http2Connection(
-      bytes,
+      transport,
       {
         role: "client",
         defer: afterTick,
@@ -312,7 +314,11 @@ class ClientConnection implements Http2ConnectionOwner {
   }
 
   /** Returns a request's encoded header block, from a cache if possible. */
-  block(path: string, timeoutMs: number | undefined, extraHeaders?: Readonly<Record<string, string>>): Uint8Array {
+  headerBlock(
+    path: string,
+    timeoutMs: number | undefined,
+    extraHeaders?: Readonly<Record<string, string>>,
+  ): Uint8Array {
     const key = `${path} ${extraHeaders === undefined ? (timeoutMs ?? "") : "more"}`;
     const cached = this.#headerBlocks.get(key);
     if (cached !== undefined) return cached;
@@ -349,17 +355,17 @@ class ClientConnection implements Http2ConnectionOwner {
   #tick(): void {
     const { clock, keepAliveMs = defaultKeepAliveMs, keepAliveTimeoutMs = defaultKeepAliveMs } = this.channel.options;
     const tickMs = Math.min(keepAliveMs, keepAliveTimeoutMs);
-    const pingAfter = Math.ceil(keepAliveMs / tickMs);
-    const endAfter = pingAfter + Math.ceil(keepAliveTimeoutMs / tickMs);
+    const pingAfterTicks = Math.ceil(keepAliveMs / tickMs);
+    const closeAfterTicks = pingAfterTicks + Math.ceil(keepAliveTimeoutMs / tickMs);
     this.#keepAlive = clock.schedule(tickMs, () => {
       this.#keepAlive = undefined;
       if (this.http2.isOver || this.http2.size === 0) return;
       this.#quietTicks = this.http2.takeActivityFlag() ? 0 : this.#quietTicks + 1;
-      if (this.#quietTicks >= endAfter) {
+      if (this.#quietTicks >= closeAfterTicks) {
         this.end(`silent for ${keepAliveMs + keepAliveTimeoutMs} ms`);
         return;
       }
-      if (this.#quietTicks === pingAfter) this.http2.ping();
+      if (this.#quietTicks === pingAfterTicks) this.http2.ping();
       this.#tick();
     });
   }
@@ -380,7 +386,7 @@ abstract class ResponseReader implements Call, StreamOwner {
     this.path = path;
   }
 
-  abstract begin(link: ClientConnection): void;
+  abstract begin(connection: ClientConnection): void;
   protected abstract message(message: Uint8Array): void;
   /** Called once when the call ends, after `settle`. */
   protected abstract onEnd(error: GrpcError | undefined): void;
@@ -410,7 +416,7 @@ abstract class ResponseReader implements Call, StreamOwner {
       )
         this.message(bytes.subarray(from + prefixBytes, to));
       else if (to > from) {
-        this.#reader ??= new MessageReader(maxResponseBytes, budget, trustedResponseBytes);
+        this.#reader ??= new MessageReader(maxResponseBytes, budget, maxPreallocatedBytes);
         this.#reader.read(bytes, from, to, (message) => {
           this.message(message);
           return !this.isOver;
@@ -482,9 +488,9 @@ abstract class ResponseReader implements Call, StreamOwner {
   }
 
   #firstHeaders(headers: HeaderList): void {
-    const status = find(headers, ":status");
+    const status = headerValue(headers, ":status");
     if (status?.startsWith("1")) return;
-    const type = find(headers, "content-type");
+    const type = headerValue(headers, "content-type");
     if (status !== "200" || !type?.startsWith(contentType)) {
       this.abandon(notGrpcError(this.path, status, type));
       return;
@@ -494,9 +500,9 @@ abstract class ResponseReader implements Call, StreamOwner {
   }
 
   #trailers(headers: HeaderList): void {
-    const status = find(headers, "grpc-status");
+    const status = headerValue(headers, "grpc-status");
     if (status === undefined) {
-      this.#finish(notGrpcError(this.path, find(headers, ":status"), find(headers, "content-type")));
+      this.#finish(notGrpcError(this.path, headerValue(headers, ":status"), headerValue(headers, "content-type")));
       return;
     }
     if (status === "0") {
@@ -505,12 +511,12 @@ abstract class ResponseReader implements Call, StreamOwner {
       return;
     }
     const code: GrpcCode = grpcCode(status);
-    const message = Buffer.from(decodeMessage(find(headers, "grpc-message") ?? "")).toString();
+    const message = Buffer.from(decodeMessage(headerValue(headers, "grpc-message") ?? "")).toString();
     this.#finish(new GrpcCallError(code, message, { sent: true }));
   }
 }
 
-function find(headers: HeaderList, name: string): string | undefined {
+function headerValue(headers: HeaderList, name: string): string | undefined {
   for (let at = 0; at < headers.length; at += 2) if (headers[at] === name) return headers[at + 1];
   return undefined;
 }
@@ -523,7 +529,7 @@ function notGrpcError(path: string, status = "none", type = "none"): GrpcError {
   );
 }
 
-class UnaryCall extends ResponseReader implements Expiring {
+class UnaryCall extends ResponseReader implements CallWithDeadline {
   readonly deadlineMs: number;
   readonly #request: Uint8Array;
   readonly #timeoutMs: number | undefined;
@@ -548,10 +554,10 @@ class UnaryCall extends ResponseReader implements Expiring {
     if (timeoutMs !== undefined) channel.deadlines.watch(this);
   }
 
-  override begin(link: ClientConnection): void {
-    this.link = link;
-    this.stream = link.http2.request(this, link.block(this.path, this.#timeoutMs), this.#request);
-    link.keepAlive();
+  override begin(connection: ClientConnection): void {
+    this.link = connection;
+    this.stream = connection.http2.request(this, connection.headerBlock(this.path, this.#timeoutMs), this.#request);
+    connection.keepAlive();
   }
 
   expired(): void {
@@ -586,13 +592,16 @@ class StreamCall extends ResponseReader implements ClientStream {
     this.#receiver = receiver;
   }
 
-  override begin(link: ClientConnection): void {
-    this.link = link;
-    this.stream = link.http2.open(this, link.block(this.path, undefined, this.channel.options.streamHeaders));
-    link.keepAlive();
-    for (const message of this.#queuedMessages) link.http2.sendMessage(this.stream, message);
+  override begin(connection: ClientConnection): void {
+    this.link = connection;
+    this.stream = connection.http2.open(
+      this,
+      connection.headerBlock(this.path, undefined, this.channel.options.streamHeaders),
+    );
+    connection.keepAlive();
+    for (const message of this.#queuedMessages) connection.http2.sendMessage(this.stream, message);
     this.#queuedMessages = [];
-    if (this.#isHalfClosed) link.http2.finish(this.stream, "end");
+    if (this.#isHalfClosed) connection.http2.finish(this.stream, "end");
   }
 
   send(message: Uint8Array): void {

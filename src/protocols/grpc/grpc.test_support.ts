@@ -29,7 +29,7 @@ export interface TestPki {
   readonly server: { readonly certificate: string; readonly key: string; readonly clientCa: string };
   readonly client: Credentials;
   /** Client credentials signed by a CA that the server does not trust. The client still trusts the server. */
-  readonly stranger: Credentials;
+  readonly untrustedClient: Credentials;
 }
 
 let cached: Promise<TestPki> | undefined;
@@ -46,12 +46,12 @@ export function testPki(): Promise<TestPki> {
       validDays: 1,
     });
     const request = { commonName: "client", usages: ["client" as const], validDays: 1 };
-    const [client, stranger] = [await pki.issue(trustedCa, request), await pki.issue(untrustedCa, request)];
+    const [client, untrustedClient] = [await pki.issue(trustedCa, request), await pki.issue(untrustedCa, request)];
     const authority = trustedCa.certificatePem;
     return {
       server: { certificate: server.certificatePem, key: server.privateKeyPem, clientCa: authority },
       client: { authority, certificate: client.certificatePem, key: client.privateKeyPem },
-      stranger: { authority, certificate: stranger.certificatePem, key: stranger.privateKeyPem },
+      untrustedClient: { authority, certificate: untrustedClient.certificatePem, key: untrustedClient.privateKeyPem },
     };
   })();
   return cached;
@@ -228,7 +228,7 @@ export async function startServer(
 }
 
 /** Returns the error of a call that is expected to fail. Throws if the call succeeds. */
-export async function failure(call: Promise<unknown>): Promise<GrpcCallError> {
+export async function errorOfCall(call: Promise<unknown>): Promise<GrpcCallError> {
   const outcome = await call.then(
     (response) => response,
     (error: unknown) => error,

@@ -205,7 +205,7 @@ export interface GrpcChannel {
   /** Opens a stream. The receiver's `ended` is called exactly once, even if the server is unreachable. */
   stream(path: string, receiver: ClientReceiver): ClientStream;
   /** Sends new calls to another endpoint, if there is one. Calls in flight stay on their connection. */
-  leave(): void;
+  switchEndpoint(): void;
   /** Ends all calls with `unavailable`. */
   close(): void;
 }

@@ -10,7 +10,7 @@ import { realClock } from "../../env/real/clock.ts";
 import { freePort, until } from "../../env/real/real.test_support.ts";
 import { silentLog } from "../../store/log.test_support.ts";
 import { openChannel } from "./channel.ts";
-import { bytes, failure, startServer, type TestServer, testPki, text } from "./grpc.test_support.ts";
+import { bytes, errorOfCall, startServer, type TestServer, testPki, text } from "./grpc.test_support.ts";
 import { type GrpcChannel, type GrpcError, type GrpcMethods, grpcCodes, type UnaryMethod } from "./grpc.ts";
 
 setDefaultTimeout(20_000);
@@ -32,7 +32,7 @@ function channelTo(url: string, options: Partial<Parameters<typeof openChannel>[
   return channel;
 }
 
-function prefixed(message: Uint8Array): Buffer {
+function withLengthPrefix(message: Uint8Array): Buffer {
   const prefix = Buffer.alloc(5);
   prefix.writeUInt32BE(message.length, 1);
   return Buffer.concat([prefix, message]);
@@ -88,18 +88,20 @@ describe("our server", () => {
     const session = http2.connect(url, isSecure ? { ca, cert, key } : {});
     cleanups.push(() => session.destroy());
     session.on("error", () => undefined);
-    const large = prefixed(new Uint8Array(1_000_000).fill(9));
+    const large = withLengthPrefix(new Uint8Array(1_000_000).fill(9));
     const parts = [large.subarray(0, 3), large.subarray(3, 70_000), large.subarray(70_000)];
     const responses = await Promise.all([
-      call(session, "/t.T/Echo", [prefixed(bytes("one"))]),
-      call(session, "/t.T/Stream", [prefixed(bytes("two")), prefixed(bytes("three"))]),
+      call(session, "/t.T/Echo", [withLengthPrefix(bytes("one"))]),
+      call(session, "/t.T/Stream", [withLengthPrefix(bytes("two")), withLengthPrefix(bytes("three"))]),
       call(session, "/t.T/Echo", parts),
-      call(session, "/t.T/Fail", [prefixed(bytes("größe"))]),
+      call(session, "/t.T/Fail", [withLengthPrefix(bytes("größe"))]),
     ]);
     for (const { headers } of responses)
       expect(headers).toMatchObject({ ":status": 200, "content-type": "application/grpc" });
-    expect(responses[0].body.equals(prefixed(bytes("one")))).toBe(true);
-    expect(responses[1].body.equals(Buffer.concat([prefixed(bytes("two")), prefixed(bytes("three"))]))).toBe(true);
+    expect(responses[0].body.equals(withLengthPrefix(bytes("one")))).toBe(true);
+    expect(
+      responses[1].body.equals(Buffer.concat([withLengthPrefix(bytes("two")), withLengthPrefix(bytes("three"))])),
+    ).toBe(true);
     expect(responses[2].body.equals(large)).toBe(true);
     expect(responses.map(({ headers, trailers }) => trailers["grpc-status"] ?? headers["grpc-status"])).toEqual([
       "0",
@@ -107,13 +109,17 @@ describe("our server", () => {
       "0",
       "5",
     ]);
-    const refused = await call(session, "/t.T/Echo", [Buffer.concat([Uint8Array.of(1, 0, 0, 0, 1), bytes("x")])]);
-    expect({ ...refused.headers, ...refused.trailers }["grpc-status"]).toBe(String(grpcCodes.unimplemented));
-    const plain = session.request({ ":method": "GET", ":path": "/t.T/Echo" });
-    const status = new Promise((resolve) => plain.on("response", (headers) => resolve(headers[":status"])));
-    plain.on("error", () => undefined);
-    plain.resume();
-    plain.end();
+    const compressedCall = await call(session, "/t.T/Echo", [
+      Buffer.concat([Uint8Array.of(1, 0, 0, 0, 1), bytes("x")]),
+    ]);
+    expect({ ...compressedCall.headers, ...compressedCall.trailers }["grpc-status"]).toBe(
+      String(grpcCodes.unimplemented),
+    );
+    const getRequest = session.request({ ":method": "GET", ":path": "/t.T/Echo" });
+    const status = new Promise((resolve) => getRequest.on("response", (headers) => resolve(headers[":status"])));
+    getRequest.on("error", () => undefined);
+    getRequest.resume();
+    getRequest.end();
     expect(await status).toBe(405);
   });
 
@@ -165,7 +171,7 @@ describe("our server", () => {
 
   test.skipIf(Bun.which("h2load") === null)("serves nghttp2's load generator (needs h2load)", async () => {
     const { url } = await serve();
-    writeFileSync(join(directory, "message"), prefixed(new Uint8Array(512)));
+    writeFileSync(join(directory, "message"), withLengthPrefix(new Uint8Array(512)));
     const args = [
       "-n",
       "20000",
@@ -208,7 +214,7 @@ describe("our channel", () => {
         }
         if (path === "/x/Silent") {
           stream.respond({ ":status": 200, "content-type": "application/grpc" });
-          stream.end(prefixed(bytes("x")));
+          stream.end(withLengthPrefix(bytes("x")));
           return;
         }
         stream.respond({ ":status": 200, "content-type": "application/grpc+proto" }, { waitForTrailers: true });
@@ -224,11 +230,11 @@ describe("our channel", () => {
     const large = new Uint8Array(3_000_000).fill(5);
     expect(text(await channel.unary("/x/Echo", bytes("hello")))).toBe("hello");
     expect(await channel.unary("/x/Echo", large, { timeoutMs: 15_000 })).toEqual(large);
-    expect(await failure(channel.unary("/x/Status", bytes("")))).toMatchObject({
+    expect(await errorOfCall(channel.unary("/x/Status", bytes("")))).toMatchObject({
       code: grpcCodes.unavailable,
       sent: true,
     });
-    expect(await failure(channel.unary("/x/Silent", bytes("")))).toMatchObject({ code: grpcCodes.internal });
+    expect(await errorOfCall(channel.unary("/x/Silent", bytes("")))).toMatchObject({ code: grpcCodes.internal });
     expect(text(await channel.unary("/x/Echo", bytes("still")))).toBe("still");
   });
 
@@ -293,11 +299,11 @@ describe("our channel", () => {
     expect(isUp).toBe(true);
     // Start a watch at revision 1 (WatchCreateRequest fields: key, start_revision), then make many puts.
     const events: Buffer[] = [];
-    let ended: GrpcError | undefined;
+    let endError: GrpcError | undefined;
     const watch = channel.stream("/etcdserverpb.Watch/Watch", {
       message: (message) => void events.push(Buffer.from(message)),
       ended: (error) => {
-        ended = error;
+        endError = error;
       },
     });
     const create = Buffer.concat([Uint8Array.of(0x0a, 1), bytes("k"), Uint8Array.of(0x18, 1)]);
@@ -311,8 +317,10 @@ describe("our channel", () => {
     const range = await channel.unary("/etcdserverpb.KV/Range", fields("k"));
     expect(text(range)).toMatch(/value-\d+-/);
     watch.cancel();
-    expect(ended).toMatchObject({ code: grpcCodes.cancelled });
-    const compaction = await failure(channel.unary("/etcdserverpb.KV/Compact", Uint8Array.of(0x08, 0xff, 0xff, 0x7f)));
+    expect(endError).toMatchObject({ code: grpcCodes.cancelled });
+    const compaction = await errorOfCall(
+      channel.unary("/etcdserverpb.KV/Compact", Uint8Array.of(0x08, 0xff, 0xff, 0x7f)),
+    );
     expect(compaction).toMatchObject({
       code: grpcCodes.outOfRange,
       message: "etcdserver: mvcc: required revision is a future revision",

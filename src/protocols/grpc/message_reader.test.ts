@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { GrpcError, grpcCodes } from "./grpc.ts";
 import { ByteBudget, isOneMessage, MessageReader } from "./message_reader.ts";
 
-function prefixed(message: Uint8Array, flag = 0): Uint8Array {
+function withPrefix(message: Uint8Array, flag = 0): Uint8Array {
   const bytes = Buffer.alloc(5 + message.length);
   bytes[0] = flag;
   bytes.writeUInt32BE(message.length, 1);
@@ -28,7 +28,7 @@ test("messages are reassembled from any chunking, and their memory is released",
     fc.property(fc.array(message, { maxLength: 8 }), sizes, (messages, sizes) => {
       const budget = new ByteBudget(20_000);
       const reader = new MessageReader(10_000, budget);
-      const bytes = Buffer.concat(messages.map((message) => prefixed(message)));
+      const bytes = Buffer.concat(messages.map((message) => withPrefix(message)));
       expect(readAll(reader, bytes, sizes)).toEqual(messages);
       expect(reader.hasPartialMessage).toBe(false);
       expect(budget.reserve(20_000)).toBe(true);
@@ -39,7 +39,7 @@ test("messages are reassembled from any chunking, and their memory is released",
 test("a message's buffer grows with the bytes received, not with the declared length", () => {
   const budget = new ByteBudget(100_000);
   const reader = new MessageReader(1 << 30, budget);
-  const bytes = prefixed(new Uint8Array(60_000));
+  const bytes = withPrefix(new Uint8Array(60_000));
   bytes.set([0x20, 0, 0, 0], 1);
   reader.read(bytes, 0, 105, () => true);
   expect(budget.reserve(100_000 - 4096)).toBe(true);
@@ -62,14 +62,14 @@ test("rejects compressed and oversized messages as soon as the prefix is read", 
     }
     return undefined;
   };
-  expect(codeOf(prefixed(new Uint8Array(10), 1))).toBe(grpcCodes.unimplemented);
-  expect(codeOf(prefixed(new Uint8Array(101)))).toBe(grpcCodes.resourceExhausted);
-  expect(codeOf(prefixed(new Uint8Array(100)))).toBeUndefined();
+  expect(codeOf(withPrefix(new Uint8Array(10), 1))).toBe(grpcCodes.unimplemented);
+  expect(codeOf(withPrefix(new Uint8Array(101)))).toBe(grpcCodes.resourceExhausted);
+  expect(codeOf(withPrefix(new Uint8Array(100)))).toBeUndefined();
 });
 
 test("reading stops when the callback returns false", () => {
   const reader = new MessageReader(100, new ByteBudget(1000));
-  const bytes = Buffer.concat([prefixed(Uint8Array.of(1)), prefixed(Uint8Array.of(2))]);
+  const bytes = Buffer.concat([withPrefix(Uint8Array.of(1)), withPrefix(Uint8Array.of(2))]);
   const messages: number[] = [];
   reader.read(bytes, 0, bytes.length, (message) => {
     messages.push(message[0] ?? 0);
@@ -79,11 +79,11 @@ test("reading stops when the callback returns false", () => {
 });
 
 test("isOneMessage rejects partial, multiple and compressed messages", () => {
-  const message = prefixed(Uint8Array.of(1, 2, 3));
+  const message = withPrefix(Uint8Array.of(1, 2, 3));
   expect(isOneMessage(message, 0, message.length)).toBe(true);
-  expect(isOneMessage(prefixed(new Uint8Array()), 0, 5)).toBe(true);
+  expect(isOneMessage(withPrefix(new Uint8Array()), 0, 5)).toBe(true);
   expect(isOneMessage(message, 0, message.length - 1)).toBe(false);
   expect(isOneMessage(Buffer.concat([message, message]), 0, message.length * 2)).toBe(false);
-  expect(isOneMessage(prefixed(Uint8Array.of(1), 1), 0, 6)).toBe(false);
+  expect(isOneMessage(withPrefix(Uint8Array.of(1), 1), 0, 6)).toBe(false);
   expect(isOneMessage(message, 0, 0)).toBe(false);
 });

@@ -37,18 +37,18 @@ export function isOneMessage(bytes: Uint8Array, from: number, to: number): boole
 export class MessageReader {
   readonly #maxMessageBytes: number;
   readonly #budget: ByteBudget;
-  readonly #trustedBytes: number;
+  readonly #maxPreallocatedBytes: number;
   readonly #prefix = new Uint8Array(prefixBytes);
   #prefixFilled = 0;
   #length = 0;
   #buffer: Uint8Array | undefined;
-  #filled = 0;
+  #filledBytes = 0;
 
   /** `maxPreallocatedBytes` is how much of the declared length may be allocated up front. */
-  constructor(maxMessageBytes: number, budget: ByteBudget, trustedBytes = firstBufferBytes) {
+  constructor(maxMessageBytes: number, budget: ByteBudget, maxPreallocatedBytes = firstBufferBytes) {
     this.#maxMessageBytes = maxMessageBytes;
     this.#budget = budget;
-    this.#trustedBytes = trustedBytes;
+    this.#maxPreallocatedBytes = maxPreallocatedBytes;
   }
 
   /** Whether a message is partially received. */
@@ -65,7 +65,7 @@ export class MessageReader {
         if (this.#prefixFilled === prefixBytes) this.#parsePrefix();
         continue;
       }
-      const byteCount = Math.min(this.#length - this.#filled, to - at);
+      const byteCount = Math.min(this.#length - this.#filledBytes, to - at);
       if (byteCount === this.#length) {
         // The complete message is in this chunk, so no copy is needed.
         this.#prefixFilled = 0;
@@ -75,7 +75,7 @@ export class MessageReader {
       }
       this.#append(bytes, at, byteCount);
       at += byteCount;
-      if (this.#filled < this.#length) continue;
+      if (this.#filledBytes < this.#length) continue;
       const message = this.#buffer?.subarray(0, this.#length) ?? bytes.subarray(at, at);
       this.drop();
       if (!onMessage(message)) return;
@@ -86,7 +86,7 @@ export class MessageReader {
   drop(): void {
     if (this.#buffer !== undefined) this.#budget.release(this.#buffer.length);
     this.#buffer = undefined;
-    this.#filled = 0;
+    this.#filledBytes = 0;
     this.#prefixFilled = 0;
   }
 
@@ -107,21 +107,24 @@ export class MessageReader {
   }
 
   #append(bytes: Uint8Array, from: number, byteCount: number): void {
-    const needed = this.#filled + byteCount;
-    const old = this.#buffer;
-    if (old === undefined || needed > old.length) {
-      const size = Math.min(this.#length, Math.max(needed, this.#trustedBytes, (old?.length ?? 0) * growthFactor));
-      if (!this.#budget.reserve(size - (old?.length ?? 0)))
+    const needed = this.#filledBytes + byteCount;
+    const oldBuffer = this.#buffer;
+    if (oldBuffer === undefined || needed > oldBuffer.length) {
+      const size = Math.min(
+        this.#length,
+        Math.max(needed, this.#maxPreallocatedBytes, (oldBuffer?.length ?? 0) * growthFactor),
+      );
+      if (!this.#budget.reserve(size - (oldBuffer?.length ?? 0)))
         throw new GrpcError(
           grpcCodes.resourceExhausted,
           "Too many large messages are being received at once: try again",
         );
       // Uninitialized memory is safe, because only bytes that have been written are exposed.
-      const grown = Buffer.allocUnsafeSlow(size);
-      if (old !== undefined) grown.set(old.subarray(0, this.#filled));
-      this.#buffer = grown;
+      const newBuffer = Buffer.allocUnsafeSlow(size);
+      if (oldBuffer !== undefined) newBuffer.set(oldBuffer.subarray(0, this.#filledBytes));
+      this.#buffer = newBuffer;
     }
-    this.#buffer?.set(bytes.subarray(from, from + byteCount), this.#filled);
-    this.#filled = needed;
+    this.#buffer?.set(bytes.subarray(from, from + byteCount), this.#filledBytes);
+    this.#filledBytes = needed;
   }
 }

@@ -8,8 +8,16 @@ import { silentLog } from "../../store/log.test_support.ts";
 import type { ByteDuplex } from "../http2/connection.ts";
 import { frameType, preface } from "../http2/frames.ts";
 import { encodeHeaders } from "../http2/hpack.ts";
-import { frame, prefixed, uint32 } from "../http2/http2.test_support.ts";
-import { bytes, type Credentials, failure, startServer, type TestServer, testPki, text } from "./grpc.test_support.ts";
+import { frame, uint32, withGrpcPrefix } from "../http2/http2.test_support.ts";
+import {
+  bytes,
+  type Credentials,
+  errorOfCall,
+  startServer,
+  type TestServer,
+  testPki,
+  text,
+} from "./grpc.test_support.ts";
 import { type GrpcError, grpcCodes } from "./grpc.ts";
 import { Listener } from "./sockets.ts";
 
@@ -44,30 +52,30 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
     const channel = (await serve({ isSecure })).open();
     expect(text(await channel.unary("/t.T/Echo", bytes("hello")))).toBe("hello");
     expect(text(await channel.unary("/t.T/Echo", bytes("")))).toBe("");
-    const many = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: 500 }, (_, at) =>
         channel.unary(at % 2 === 0 ? "/t.T/Echo" : "/t.T/EchoLater", bytes(`${at}`), { timeoutMs: 5000 }),
       ),
     );
-    expect(many.map(text)).toEqual(Array.from({ length: 500 }, (_, at) => `${at}`));
+    expect(responses.map(text)).toEqual(Array.from({ length: 500 }, (_, at) => `${at}`));
   });
 
   test("the client receives an error's code and message, including special characters", async () => {
     const { open, log } = await serve({ isSecure });
     const channel = open();
     const message = 'key "größe" is 100 % gone\n\u{1F6F6}';
-    expect(await failure(channel.unary("/t.T/Fail", bytes(message)))).toMatchObject({
+    expect(await errorOfCall(channel.unary("/t.T/Fail", bytes(message)))).toMatchObject({
       code: grpcCodes.notFound,
       message,
       sent: true,
     });
-    expect(await failure(channel.unary("/t.T/Bug", bytes("")))).toMatchObject({ code: grpcCodes.unknown });
+    expect(await errorOfCall(channel.unary("/t.T/Bug", bytes("")))).toMatchObject({ code: grpcCodes.unknown });
     expect(log.filter((line) => line.includes("ERROR") || line.includes("error"))).toHaveLength(1);
-    expect(await failure(channel.unary("/t.T/Nothing", bytes("")))).toMatchObject({
+    expect(await errorOfCall(channel.unary("/t.T/Nothing", bytes("")))).toMatchObject({
       code: grpcCodes.unimplemented,
       message: "unknown method Nothing for service t.T",
     });
-    expect((await failure(channel.unary("/t.X/Echo", bytes("")))).message).toBe("unknown service t.X");
+    expect((await errorOfCall(channel.unary("/t.X/Echo", bytes("")))).message).toBe("unknown service t.X");
     expect(text(await channel.unary("/t.T/Echo", bytes("still there")))).toBe("still there");
   });
 
@@ -76,11 +84,11 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
     const large = new Uint8Array(2_999_999).fill(7);
     expect(await channel.unary("/t.T/Echo", large)).toEqual(large);
     expect(text(await channel.unary("/t.T/Size", new Uint8Array(3_000_000)))).toBe("3000000");
-    expect(await failure(channel.unary("/t.T/Size", new Uint8Array(3_000_001)))).toMatchObject({
+    expect(await errorOfCall(channel.unary("/t.T/Size", new Uint8Array(3_000_001)))).toMatchObject({
       code: grpcCodes.resourceExhausted,
       message: "A message has 3000001 bytes, but only 3000000 are allowed",
     });
-    expect(await failure(channel.unary("/t.T/Echo", new Uint8Array(3_000_000)))).toMatchObject({
+    expect(await errorOfCall(channel.unary("/t.T/Echo", new Uint8Array(3_000_000)))).toMatchObject({
       code: grpcCodes.resourceExhausted,
     });
   });
@@ -125,7 +133,7 @@ test("a call is cancelled on the server when the client abandons it", async () =
   const { open, lines, held, streams } = await serve();
   const channel = open();
   await channel.unary("/t.T/Echo", bytes(""));
-  expect(await failure(channel.unary("/t.T/Hold", bytes(""), { timeoutMs: 100 }))).toMatchObject({
+  expect(await errorOfCall(channel.unary("/t.T/Hold", bytes(""), { timeoutMs: 100 }))).toMatchObject({
     code: grpcCodes.deadlineExceeded,
     sent: true,
   });
@@ -151,11 +159,11 @@ test("a cancelled call counts against the limit until its handler finishes", asy
   const { open, held, lines } = await serve({ maxConcurrentCalls: 2 });
   const channel = open();
   await channel.unary("/t.T/Echo", bytes(""));
-  const calls = [1, 2].map(() => failure(channel.unary("/t.T/Hold", bytes(""), { timeoutMs: 100 })));
+  const calls = [1, 2].map(() => errorOfCall(channel.unary("/t.T/Hold", bytes(""), { timeoutMs: 100 })));
   await Promise.all(calls);
   await until(() => lines.length === 2, "the cancels");
   expect(held).toHaveLength(2);
-  expect(await failure(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
+  expect(await errorOfCall(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
     code: grpcCodes.unavailable,
     sent: false,
   });
@@ -214,10 +222,10 @@ describe("a silent client", () => {
 
   test("has ten seconds to complete the handshake", async () => {
     const { server } = await serve({ clock: fastClock(100) });
-    const [silent, halfway] = [rawExchange(server.port), rawExchange(server.port, preface.subarray(0, 10))];
+    const [silent, partialPreface] = [rawExchange(server.port), rawExchange(server.port, preface.subarray(0, 10))];
     expect((await silent).length).toBe(0);
     // The client that sent a partial preface received the server's SETTINGS and then GOAWAY.
-    expect((await halfway).includes("no SETTINGS")).toBe(true);
+    expect((await partialPreface).includes("no SETTINGS")).toBe(true);
   });
 
   test("is pinged after 30 s and disconnected after 50 s, unless it responds", async () => {
@@ -260,7 +268,7 @@ describe("a silent client", () => {
       },
     });
     const port = await listener.listen();
-    let lost = 0;
+    let closedEstablishedCount = 0;
     for (let at = 0; at < 10; at++) {
       // Established connections do not count against the limit.
       const { authority: ca, certificate: cert, key } = client;
@@ -268,14 +276,14 @@ describe("a silent client", () => {
         ? connectTls({ host: "127.0.0.1", port, ca, cert, key, ALPNProtocols: ["h2"] })
         : connect(port, "127.0.0.1");
       socket.on("error", () => undefined);
-      socket.on("close", () => lost++);
+      socket.on("close", () => closedEstablishedCount++);
       socket.write(preface);
       await until(() => accepted.length === at + 1, "a connection");
     }
     const closed: number[] = [];
     for (let at = 0; at < 8; at++) void rawExchange(port).then(() => closed.push(at));
     await until(() => closed.length === 5, "the end of the oldest");
-    expect(lost).toBe(0);
+    expect(closedEstablishedCount).toBe(0);
     listener.stop();
     await until(() => closed.length === 8, "the end of the others");
     listener.destroyAll();
@@ -286,8 +294,8 @@ describe("a silent client", () => {
 describe("TLS", () => {
   test("a client without a certificate from the CA is not served", async () => {
     const { server, lines } = await serve({ isSecure: true });
-    const { stranger, client } = await testPki();
-    for (const credentials of [stranger, { ...client, certificate: undefined, key: undefined }]) {
+    const { untrustedClient, client } = await testPki();
+    for (const credentials of [untrustedClient, { ...client, certificate: undefined, key: undefined }]) {
       const ended = new Promise<string>((resolve) => {
         let received = "";
         const { authority: ca, certificate: cert, key } = credentials;
@@ -314,17 +322,17 @@ describe("TLS", () => {
   test("a client rejects a server certificate from another CA or for another name", async () => {
     const { open, url, server } = await serve({ isSecure: true });
     const { client } = await testPki();
-    const foreign = (await pki.createCa("unknown", 1)).certificatePem;
+    const foreignCa = (await pki.createCa("unknown", 1)).certificatePem;
     for (const tls of [
-      { ...client, authority: foreign },
+      { ...client, authority: foreignCa },
       { ...client, serverName: "other.example" },
     ])
-      expect(await failure(open({ tls }).unary("/t.T/Echo", bytes("")))).toMatchObject({
+      expect(await errorOfCall(open({ tls }).unary("/t.T/Echo", bytes("")))).toMatchObject({
         code: grpcCodes.unavailable,
         sent: false,
       });
-    const named = open({ endpoints: [url], tls: { ...client, serverName: "etcd.example" } });
-    expect(text(await named.unary("/t.T/Echo", bytes("x")))).toBe("x");
+    const namedChannel = open({ endpoints: [url], tls: { ...client, serverName: "etcd.example" } });
+    expect(text(await namedChannel.unary("/t.T/Echo", bytes("x")))).toBe("x");
     const local = open({ endpoints: [`https://localhost:${server.port}`] });
     expect(text(await local.unary("/t.T/Echo", bytes("x")))).toBe("x");
   });
@@ -332,8 +340,8 @@ describe("TLS", () => {
   test("a renewed certificate applies to new connections, and existing ones continue", async () => {
     const { server, open } = await serve({ isSecure: true });
     const { client } = await testPki();
-    const old = open();
-    await old.unary("/t.T/Echo", bytes(""));
+    const oldChannel = open();
+    await oldChannel.unary("/t.T/Echo", bytes(""));
     const authority = await pki.createCa("next", 1);
     const next = await pki.issue(authority, {
       commonName: "next",
@@ -346,20 +354,20 @@ describe("TLS", () => {
       key: next.privateKeyPem,
       clientCa: authority.certificatePem,
     });
-    expect(text(await old.unary("/t.T/Echo", bytes("old")))).toBe("old");
-    await failure(open().unary("/t.T/Echo", bytes("")));
-    await failure(open({ tls: { ...client, authority: authority.certificatePem } }).unary("/t.T/Echo", bytes("")));
-    const fresh = open({
+    expect(text(await oldChannel.unary("/t.T/Echo", bytes("old")))).toBe("old");
+    await errorOfCall(open().unary("/t.T/Echo", bytes("")));
+    await errorOfCall(open({ tls: { ...client, authority: authority.certificatePem } }).unary("/t.T/Echo", bytes("")));
+    const newChannel = open({
       tls: { authority: authority.certificatePem, certificate: next.certificatePem, key: next.privateKeyPem },
     });
-    expect(text(await fresh.unary("/t.T/Echo", bytes("new")))).toBe("new");
+    expect(text(await newChannel.unary("/t.T/Echo", bytes("new")))).toBe("new");
   });
 });
 
 describe("TLS and HTTP/1.1", () => {
   test("a client without a certificate from the CA is not served, even after a certificate renewal", async () => {
     const { server } = await serve({ isSecure: true, http1: (_request, response) => response.end("served") });
-    const { server: tls, client, stranger } = await testPki();
+    const { server: tls, client, untrustedClient } = await testPki();
     const responseTo = ({ certificate, key }: Partial<Credentials>, protocols: string[] | undefined) =>
       new Promise<string>((resolve) => {
         let received = "";
@@ -383,7 +391,7 @@ describe("TLS and HTTP/1.1", () => {
       if (renewed) server.setTls(tls);
       for (const protocols of [["http/1.1"], undefined]) {
         expect(await responseTo({}, protocols)).toBe("");
-        expect(await responseTo(stranger, protocols)).toBe("");
+        expect(await responseTo(untrustedClient, protocols)).toBe("");
         expect(await responseTo(client, protocols)).toContain("served");
       }
     }
@@ -504,7 +512,7 @@ test("random frames affect only their own connection", async () => {
     fc
       .tuple(fc.uint8Array({ maxLength: 20 }), id, fc.integer({ min: 0, max: 2 }))
       .map(([payload, id, flags]) =>
-        frame(frameType.data, flags, id * 2 + 1, flags === 2 ? payload : prefixed(payload)),
+        frame(frameType.data, flags, id * 2 + 1, flags === 2 ? payload : withGrpcPrefix(payload)),
       ),
     fc.tuple(id, fc.nat(13)).map(([id, code]) => frame(frameType.rstStream, 0, id * 2 + 1, uint32(code))),
     fc
@@ -539,7 +547,7 @@ describe("close", () => {
     await until(() => received.ends > 0, "the stream's end");
     expect(received.error).toMatchObject({ code: grpcCodes.unavailable, message: "The server is shutting down" });
     expect(lines).toEqual(["stream cancelled"]);
-    expect(await failure(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")))).toMatchObject({
+    expect(await errorOfCall(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")))).toMatchObject({
       code: grpcCodes.unavailable,
       sent: false,
     });
@@ -550,7 +558,7 @@ describe("close", () => {
 
   test("aborts calls that are still running after the grace period", async () => {
     const { server, open, held, lines } = await serve();
-    const running = failure(open().unary("/t.T/Hold", bytes("")));
+    const running = errorOfCall(open().unary("/t.T/Hold", bytes("")));
     await until(() => held.length === 1, "the call");
     await server.close(100);
     expect(await running).toMatchObject({ code: grpcCodes.unavailable, sent: true });

@@ -39,14 +39,14 @@ import {
   responseHeaders,
   trailersOnlyResponse,
 } from "./status.ts";
-import { Deadlines, type Expiring, parseTimeout } from "./timeouts.ts";
+import { type CallWithDeadline, Deadlines, parseTimeout } from "./timeouts.ts";
 
 /**
  * The default limit on the size of a request. For comparison, etcd's server allows 1.5 MiB and its client allows 2 MiB.
  */
 const defaultMaxRequestBytes = 2 << 20;
 /** The memory budget that all clients share for partially received requests. */
-const partialRequestBytes = 128 << 20;
+const partialRequestBudgetBytes = 128 << 20;
 /** The interval between keepalive checks. A silent connection is pinged after three ticks and closed after five. */
 const tickMs = 10_000;
 const pingAfterTicks = 3;
@@ -85,7 +85,7 @@ class Server implements GrpcServer {
       methods,
       services: new Set([...methods.keys()].map((path) => path.split("/")[1] ?? "")),
       maxRequestBytes: options.maxRequestBytes ?? defaultMaxRequestBytes,
-      budget: new ByteBudget(partialRequestBytes),
+      budget: new ByteBudget(partialRequestBudgetBytes),
       deadlines: new Deadlines(clock),
     };
     this.#listener = new Listener({ listen, tls, http1, log, clock, accept: (bytes) => this.#accept(bytes) });
@@ -153,7 +153,7 @@ interface RequestHead {
   readonly isForHttp1?: boolean;
 }
 
-const malformed: RequestHead = {
+const malformedHead: RequestHead = {
   path: "",
   method: undefined,
   timeoutMs: undefined,
@@ -165,14 +165,14 @@ class ServerConnection implements Http2ConnectionOwner {
   readonly http2: Http2Connection;
   readonly shared: ServerState;
   readonly calls = new Set<StreamCall>();
-  readonly #ended: () => void;
+  readonly #onEnded: () => void;
   #lastHeaders: HeaderList | undefined;
-  #lastHead: RequestHead = malformed;
-  #quietTicks = 0;
+  #lastHead: RequestHead = malformedHead;
+  #silentTicks = 0;
 
-  constructor(bytes: ByteDuplex, shared: ServerState, ended: () => void) {
+  constructor(bytes: ByteDuplex, shared: ServerState, onEnded: () => void) {
     this.shared = shared;
-    this.#ended = ended;
+    this.#onEnded = onEnded;
     const { clock, maxConcurrentCalls } = shared.options;
     this.http2 = new Http2Connection(
       bytes,
@@ -211,7 +211,7 @@ class ServerConnection implements Http2ConnectionOwner {
   changed(): void {}
 
   ended(reason: string, isFault: boolean): void {
-    this.#ended();
+    this.#onEnded();
     if (isFault) this.shared.options.log.warn("closed a gRPC client's connection after an error", { reason });
   }
 
@@ -227,23 +227,23 @@ class ServerConnection implements Http2ConnectionOwner {
    */
   tick(): void {
     if (this.http2.takeActivityFlag()) {
-      this.#quietTicks = 0;
+      this.#silentTicks = 0;
       return;
     }
-    this.#quietTicks++;
-    if (this.#quietTicks >= deadAfterTicks) this.http2.end(errorCode.noError, "silent for too long");
+    this.#silentTicks++;
+    if (this.#silentTicks >= deadAfterTicks) this.http2.end(errorCode.noError, "silent for too long");
     else if (!this.http2.hasPeerSettings) this.http2.end(errorCode.settingsTimeout, "no SETTINGS");
-    else if (this.#quietTicks >= pingAfterTicks) this.http2.ping();
+    else if (this.#silentTicks >= pingAfterTicks) this.http2.ping();
   }
 
   #parse(headers: HeaderList): RequestHead {
     if (headers === oversizedHeaders)
       return {
-        ...malformed,
+        ...malformedHead,
         errorResponse: trailersOnlyResponse(new GrpcError(grpcCodes.resourceExhausted, "The headers are too large")),
       };
     const head = readRequestHead(headers);
-    if (head === undefined) return malformed;
+    if (head === undefined) return malformedHead;
     const { method: httpMethod, path } = head;
     let type = "";
     let timeoutMs: number | undefined;
@@ -254,7 +254,7 @@ class ServerConnection implements Http2ConnectionOwner {
         timeoutMs = parseTimeout(value);
         if (timeoutMs === undefined)
           return {
-            ...malformed,
+            ...malformedHead,
             errorResponse: trailersOnlyResponse(
               new GrpcError(grpcCodes.internal, `"${value}" is not a valid grpc-timeout`),
             ),
@@ -262,9 +262,9 @@ class ServerConnection implements Http2ConnectionOwner {
       }
     }
     const isGrpc = type === contentType || /^application\/grpc[+;]/.test(type);
-    if (!isGrpc && this.shared.options.http1 !== undefined) return { ...malformed, path, isForHttp1: true };
-    if (httpMethod !== "POST") return { ...malformed, path, errorResponse: httpErrorResponse(405) };
-    if (!isGrpc) return { ...malformed, path, errorResponse: httpErrorResponse(415) };
+    if (!isGrpc && this.shared.options.http1 !== undefined) return { ...malformedHead, path, isForHttp1: true };
+    if (httpMethod !== "POST") return { ...malformedHead, path, errorResponse: httpErrorResponse(405) };
+    if (!isGrpc) return { ...malformedHead, path, errorResponse: httpErrorResponse(415) };
     const method = this.shared.methods.get(path);
     return {
       path,
@@ -287,7 +287,7 @@ class ServerConnection implements Http2ConnectionOwner {
 const noBytes = new Uint8Array();
 
 /** A call in progress on the server. */
-abstract class ServerCall implements StreamOwner, Expiring {
+abstract class ServerCall implements StreamOwner, CallWithDeadline {
   deadlineMs = 0;
   protected readonly connection: ServerConnection;
   protected readonly stream: Http2Stream;
@@ -408,7 +408,7 @@ class UnaryServerCall extends ServerCall implements UnaryCall {
   readonly #method: UnaryMethod;
   #request: Uint8Array | undefined;
   #isRunning = false;
-  #listener: (() => void) | undefined;
+  #cancelListener: (() => void) | undefined;
 
   constructor(connection: ServerConnection, stream: Http2Stream, head: RequestHead, method: UnaryMethod) {
     super(connection, stream, head);
@@ -416,7 +416,7 @@ class UnaryServerCall extends ServerCall implements UnaryCall {
   }
 
   onCancel(listener: () => void): void {
-    this.#listener = listener;
+    this.#cancelListener = listener;
   }
 
   protected override message(message: Uint8Array): void {
@@ -455,7 +455,7 @@ class UnaryServerCall extends ServerCall implements UnaryCall {
 
   protected override cancelled(): void {
     if (this.#isRunning) this.connection.http2.lingeringStreams++;
-    this.#listener?.();
+    this.#cancelListener?.();
   }
 
   /** Records that the handler has finished. Returns whether the call is still open and needs a response. */
@@ -469,8 +469,8 @@ class UnaryServerCall extends ServerCall implements UnaryCall {
 class StreamCall extends ServerCall implements ServerStream {
   readonly #method: StreamMethod;
   #receiver: StreamReceiver | undefined;
-  #hasHeaders = false;
-  #waiters: (() => void)[] = [];
+  #hasSentHeaders = false;
+  #drainWaiters: (() => void)[] = [];
 
   constructor(connection: ServerConnection, stream: Http2Stream, head: RequestHead, method: StreamMethod) {
     super(connection, stream, head);
@@ -496,19 +496,19 @@ class StreamCall extends ServerCall implements ServerStream {
   }
 
   get queuedBytes(): number {
-    return this.isOver ? 0 : this.stream.waitingBytes;
+    return this.isOver ? 0 : this.stream.queuedBytes;
   }
 
   send(message: Uint8Array): boolean {
     if (this.isOver) return true;
     this.#sendHeaders();
     this.connection.http2.sendMessage(this.stream, message);
-    return this.stream.waitingBytes <= highWaterBytes;
+    return this.stream.queuedBytes <= highWaterBytes;
   }
 
   drained(): Promise<void> {
     if (this.isOver || !this.stream.isBackpressured) return Promise.resolve();
-    return new Promise((resolve) => this.#waiters.push(resolve));
+    return new Promise((resolve) => this.#drainWaiters.push(resolve));
   }
 
   end(error?: GrpcError): void {
@@ -518,13 +518,13 @@ class StreamCall extends ServerCall implements ServerStream {
     if (error === undefined) this.#sendHeaders();
     http2.finish(
       this.stream,
-      error === undefined ? okTrailers : this.#hasHeaders ? errorTrailers(error) : trailersOnlyResponse(error),
+      error === undefined ? okTrailers : this.#hasSentHeaders ? errorTrailers(error) : trailersOnlyResponse(error),
     );
   }
 
   override writable(): void {
-    const waiters = this.#waiters;
-    this.#waiters = [];
+    const waiters = this.#drainWaiters;
+    this.#drainWaiters = [];
     for (const resolve of waiters) resolve();
   }
 
@@ -551,8 +551,8 @@ class StreamCall extends ServerCall implements ServerStream {
   }
 
   #sendHeaders(): void {
-    if (this.#hasHeaders) return;
-    this.#hasHeaders = true;
+    if (this.#hasSentHeaders) return;
+    this.#hasSentHeaders = true;
     this.connection.http2.sendHeaders(this.stream, responseHeaders);
   }
 }

@@ -40,17 +40,17 @@ export class Listener {
   readonly #handshakes = new Map<string | Socket, { readonly socket: Socket; readonly limit: Timer }>();
   readonly #http1 = createHttpServer();
   /** The HTTP/1.1 connections, with the number of requests in flight on each. */
-  readonly #requests = new Map<Socket, number>();
+  readonly #requestCounts = new Map<Socket, number>();
   /** The common names of the clients' certificates. */
   readonly #clientNames = new WeakMap<Socket, string>();
-  #admits: GrpcServerTls["admits"];
+  #isClientAllowed: GrpcServerTls["admits"];
   #onAllClosed: (() => void) | undefined;
   #isClosing = false;
 
   constructor(options: ListenerOptions) {
     this.#options = options;
     const { tls, http1 } = options;
-    this.#admits = tls?.admits;
+    this.#isClientAllowed = tls?.admits;
     if (tls === undefined) {
       this.#server = createTcpServer((socket) => {
         this.#beginHandshake(socket);
@@ -104,7 +104,7 @@ export class Listener {
   setTls(tls: GrpcServerTls): void {
     if (this.#setContext === undefined) throw new Error("Cannot set a certificate: this listener does not use TLS");
     this.#setContext(tls);
-    this.#admits = tls.admits;
+    this.#isClientAllowed = tls.admits;
     for (const socket of this.#sockets) if (!this.#isAdmitted(socket)) socket.destroy();
   }
 
@@ -113,7 +113,7 @@ export class Listener {
     this.#isClosing = true;
     this.#server.close();
     for (const { socket } of this.#handshakes.values()) socket.destroy();
-    for (const [socket, running] of this.#requests) if (running === 0) socket.destroy();
+    for (const [socket, requestCount] of this.#requestCounts) if (requestCount === 0) socket.destroy();
   }
 
   /** Resolves when no connection is left. */
@@ -144,13 +144,13 @@ export class Listener {
   }
 
   #beginHandshake(socket: Socket): void {
-    const from = handshakeKey(socket);
+    const key = handshakeKey(socket);
     const timeoutTimer = this.#options.clock.schedule(handshakeTimeoutMs, () => socket.destroy());
-    this.#handshakes.set(from, { socket, limit: timeoutTimer });
+    this.#handshakes.set(key, { socket, limit: timeoutTimer });
     socket.on("error", () => socket.destroy());
     socket.once("close", () => {
       timeoutTimer.cancel();
-      if (this.#handshakes.get(from)?.socket === socket) this.#handshakes.delete(from);
+      if (this.#handshakes.get(key)?.socket === socket) this.#handshakes.delete(key);
     });
     const [oldest] = this.#handshakes;
     if (this.#handshakes.size <= (this.#options.maxHandshakes ?? maxHandshakes) || oldest === undefined) return;
@@ -159,9 +159,9 @@ export class Listener {
   }
 
   #endHandshake(socket: Socket): void {
-    const from = handshakeKey(socket);
-    this.#handshakes.get(from)?.limit.cancel();
-    this.#handshakes.delete(from);
+    const key = handshakeKey(socket);
+    this.#handshakes.get(key)?.limit.cancel();
+    this.#handshakes.delete(key);
   }
 
   #onSecureConnection(socket: TLSSocket): void {
@@ -180,7 +180,7 @@ export class Listener {
   }
 
   #isAdmitted(socket: Socket): boolean {
-    return this.#admits?.(this.#clientNames.get(socket) ?? "") ?? true;
+    return this.#isClientAllowed?.(this.#clientNames.get(socket) ?? "") ?? true;
   }
 
   /**
@@ -189,52 +189,52 @@ export class Listener {
    */
   #sniff(socket: Socket): void {
     if (socket.destroyed) return;
-    let first: Buffer = Buffer.alloc(0);
+    let firstBytes: Buffer = Buffer.alloc(0);
     const read = (chunk: Buffer) => {
-      first = first.length === 0 ? chunk : Buffer.concat([first, chunk]);
-      if (first.length < 3) return;
+      firstBytes = firstBytes.length === 0 ? chunk : Buffer.concat([firstBytes, chunk]);
+      if (firstBytes.length < 3) return;
       socket.off("data", read);
-      if (first.toString("latin1", 0, 3) === "PRI") this.#useHttp2(socket, first);
-      else this.#useHttp1(socket, first);
+      if (firstBytes.toString("latin1", 0, 3) === "PRI") this.#useHttp2(socket, firstBytes);
+      else this.#useHttp1(socket, firstBytes);
     };
     socket.on("data", read);
   }
 
-  #useHttp2(socket: Socket, first: Uint8Array | undefined): void {
+  #useHttp2(socket: Socket, firstBytes: Uint8Array | undefined): void {
     this.#endHandshake(socket);
     socket.setNoDelay(true);
     socket.setKeepAlive(true, kernelKeepAliveMs);
     const bytes = new SocketDuplex(socket, this.#options.clock);
-    bytes.feed(this.#options.accept(bytes), first);
+    bytes.feed(this.#options.accept(bytes), firstBytes);
   }
 
-  #useHttp1(socket: Socket, first: Uint8Array | undefined): void {
+  #useHttp1(socket: Socket, firstBytes: Uint8Array | undefined): void {
     this.#endHandshake(socket);
     if (this.#options.http1 === undefined) {
       socket.destroy();
       return;
     }
     socket.setKeepAlive(true, kernelKeepAliveMs);
-    this.#requests.set(socket, 0);
-    socket.once("close", () => this.#requests.delete(socket));
-    if (first !== undefined) {
+    this.#requestCounts.set(socket, 0);
+    socket.once("close", () => this.#requestCounts.delete(socket));
+    if (firstBytes !== undefined) {
       socket.pause();
-      socket.unshift(first);
+      socket.unshift(firstBytes);
     }
     this.#http1.emit("connection", socket);
-    if (first !== undefined) socket.resume();
+    if (firstBytes !== undefined) socket.resume();
   }
 
   #handleRequest(request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request;
-    const count = (change: number) => {
-      const running = (this.#requests.get(socket) ?? 0) + change;
-      if (this.#requests.has(socket)) this.#requests.set(socket, running);
-      return running;
+    const addToRequestCount = (change: number) => {
+      const requestCount = (this.#requestCounts.get(socket) ?? 0) + change;
+      if (this.#requestCounts.has(socket)) this.#requestCounts.set(socket, requestCount);
+      return requestCount;
     };
-    count(1);
+    addToRequestCount(1);
     response.once("close", () => {
-      if (count(-1) === 0 && this.#isClosing) socket.destroy();
+      if (addToRequestCount(-1) === 0 && this.#isClosing) socket.destroy();
     });
     try {
       this.#options.http1?.(request, response);
@@ -306,40 +306,40 @@ export function connectSocket(
   tls: OpenChannelOptions["tls"],
   timeoutMs: number,
   clock: Clock,
-  connected: (bytes: SocketDuplex) => void,
-  failed: (reason: string) => void,
+  onConnected: (bytes: SocketDuplex) => void,
+  onFailed: (reason: string) => void,
 ): () => void {
   const socket = connect(endpoint, tls);
-  const settle = () => {
+  const stopWatching = () => {
     timeoutTimer.cancel();
-    socket.off("secureConnect", ready).off("connect", ready).off("error", onError).off("close", closed);
+    socket.off("secureConnect", onReady).off("connect", onReady).off("error", onError).off("close", onClose);
   };
-  const giveUp = () => {
-    settle();
+  const abort = () => {
+    stopWatching();
     // Without an error listener, a late error would crash the process.
     socket.on("error", () => undefined);
     socket.destroy();
   };
   const fail = (reason: string) => {
-    giveUp();
-    failed(reason);
+    abort();
+    onFailed(reason);
   };
   const onError = (error: Error) => fail(error.message);
-  const closed = () => fail("connection closed during the handshake");
+  const onClose = () => fail("connection closed during the handshake");
   const timeoutTimer = clock.schedule(timeoutMs, () => fail(`no response within ${timeoutMs} ms`));
-  const ready = () => {
+  const onReady = () => {
     if (socket instanceof TLSSocket && socket.alpnProtocol !== "h2") {
       fail("the server does not support HTTP/2");
       return;
     }
-    settle();
+    stopWatching();
     if ("port" in endpoint.to) {
       socket.setNoDelay(true);
       socket.setKeepAlive(true, kernelKeepAliveMs);
     }
-    connected(new SocketDuplex(socket, clock));
+    onConnected(new SocketDuplex(socket, clock));
   };
-  socket.on(endpoint.isSecure ? "secureConnect" : "connect", ready);
-  socket.on("error", onError).on("close", closed);
-  return giveUp;
+  socket.on(endpoint.isSecure ? "secureConnect" : "connect", onReady);
+  socket.on("error", onError).on("close", onClose);
+  return abort;
 }

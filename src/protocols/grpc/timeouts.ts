@@ -19,7 +19,7 @@ export function formatTimeout(timeoutMs: number): string {
 }
 
 /** A call with a deadline. */
-export interface Expiring {
+export interface CallWithDeadline {
   /** The deadline, as a time on the monotonic clock. */
   readonly deadlineMs: number;
   /** Called when the deadline has passed. The call is then no longer tracked. */
@@ -35,7 +35,7 @@ const granularityMs = 5;
  */
 export class Deadlines {
   readonly #clock: Clock;
-  readonly #watched = new Set<Expiring>();
+  readonly #watched = new Set<CallWithDeadline>();
   #timer: Timer | undefined;
   #firesAt = Number.POSITIVE_INFINITY;
 
@@ -43,12 +43,12 @@ export class Deadlines {
     this.#clock = clock;
   }
 
-  watch(call: Expiring): void {
+  watch(call: CallWithDeadline): void {
     this.#watched.add(call);
     if (call.deadlineMs < this.#firesAt - granularityMs || this.#timer === undefined) this.#arm(call.deadlineMs);
   }
 
-  forget(call: Expiring): void {
+  forget(call: CallWithDeadline): void {
     this.#watched.delete(call);
   }
 
@@ -70,14 +70,14 @@ export class Deadlines {
     this.#timer = undefined;
     this.#firesAt = Number.POSITIVE_INFINITY;
     const now = this.#clock.monotonicMs();
-    const late: Expiring[] = [];
-    let next = Number.POSITIVE_INFINITY;
+    const expiredCalls: CallWithDeadline[] = [];
+    let nextDeadlineMs = Number.POSITIVE_INFINITY;
     for (const call of this.#watched) {
-      if (call.deadlineMs <= now) late.push(call);
-      else if (call.deadlineMs < next) next = call.deadlineMs;
+      if (call.deadlineMs <= now) expiredCalls.push(call);
+      else if (call.deadlineMs < nextDeadlineMs) nextDeadlineMs = call.deadlineMs;
     }
-    for (const call of late) this.#watched.delete(call);
-    if (this.#watched.size > 0) this.#arm(next);
-    for (const call of late) call.expired();
+    for (const call of expiredCalls) this.#watched.delete(call);
+    if (this.#watched.size > 0) this.#arm(nextDeadlineMs);
+    for (const call of expiredCalls) call.expired();
   }
 }

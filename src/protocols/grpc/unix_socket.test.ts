@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { realClock } from "../../env/real/clock.ts";
 import { silentLog } from "../../store/log.test_support.ts";
 import { openChannel } from "./channel.ts";
-import { bytes, failure, text } from "./grpc.test_support.ts";
+import { bytes, errorOfCall, text } from "./grpc.test_support.ts";
 import { grpcCodes, type UnaryMethod } from "./grpc.ts";
 import { serveGrpc } from "./server.ts";
 
@@ -21,16 +21,16 @@ function tempDirectory(): string {
 }
 
 const echo: UnaryMethod = { kind: "unary", handle: (request) => request };
-const common = { log: silentLog, clock: realClock };
+const commonOptions = { log: silentLog, clock: realClock };
 
 async function serve(path: string): Promise<void> {
   const methods = new Map([["/t.T/Echo", echo]]);
-  const server = await serveGrpc({ listen: { path }, tls: undefined, methods, ...common });
+  const server = await serveGrpc({ listen: { path }, tls: undefined, methods, ...commonOptions });
   cleanups.push(() => server.close(0));
 }
 
 function open(path: string) {
-  const channel = openChannel({ endpoints: [`unix://${path}`], ...common });
+  const channel = openChannel({ endpoints: [`unix://${path}`], ...commonOptions });
   cleanups.push(() => channel.close());
   return channel;
 }
@@ -44,17 +44,17 @@ test("several clients can call over a Unix socket concurrently", async () => {
 
 test("a socket path may exceed the kernel's length limit", async () => {
   const top = tempDirectory();
-  const deep = join(top, "d".repeat(100), "e".repeat(100));
-  mkdirSync(deep, { recursive: true });
+  const longDirectory = join(top, "d".repeat(100), "e".repeat(100));
+  mkdirSync(longDirectory, { recursive: true });
   // The server binds a short path, as it would in a container that mounts the directory.
-  const here = process.cwd();
-  process.chdir(deep);
-  await serve("a.sock").finally(() => process.chdir(here));
-  expect(text(await open(join(deep, "a.sock")).unary("/t.T/Echo", bytes("far")))).toBe("far");
-  expect(await failure(open(join(deep, "none.sock")).unary("/t.T/Echo", bytes("")))).toMatchObject({
+  const originalDirectory = process.cwd();
+  process.chdir(longDirectory);
+  await serve("a.sock").finally(() => process.chdir(originalDirectory));
+  expect(text(await open(join(longDirectory, "a.sock")).unary("/t.T/Echo", bytes("far")))).toBe("far");
+  expect(await errorOfCall(open(join(longDirectory, "none.sock")).unary("/t.T/Echo", bytes("")))).toMatchObject({
     code: grpcCodes.unavailable,
   });
-  expect(await failure(open(join(top, "f".repeat(120), "a.sock")).unary("/t.T/Echo", bytes("")))).toMatchObject({
+  expect(await errorOfCall(open(join(top, "f".repeat(120), "a.sock")).unary("/t.T/Echo", bytes("")))).toMatchObject({
     code: grpcCodes.unavailable,
   });
 });
@@ -62,7 +62,7 @@ test("a socket path may exceed the kernel's length limit", async () => {
 test("a socket is unavailable until a server listens on it", async () => {
   const path = join(tempDirectory(), "a.sock");
   const channel = open(path);
-  expect(await failure(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
+  expect(await errorOfCall(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
     code: grpcCodes.unavailable,
     sent: false,
   });

@@ -12,14 +12,14 @@ export class ClosedStreams {
   #highestSkipped = 0;
 
   /** Records that the server sent RST_STREAM for this stream. */
-  reset(id: number): void {
+  recordReset(id: number): void {
     this.#resetIds.push(id);
     if (this.#resetIds.length > maxRemembered)
       this.#forgottenUpTo = Math.max(this.#forgottenUpTo, this.#resetIds.shift() ?? 0);
   }
 
   /** Records that the client skipped this ID by opening a stream with a higher ID. */
-  skipped(id: number): void {
+  recordSkipped(id: number): void {
     this.#highestSkipped = id;
   }
 

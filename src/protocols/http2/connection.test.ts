@@ -14,19 +14,19 @@ import {
   EchoOwner,
   frame,
   headersOf,
-  prefixed,
   rawServer,
   requestHeaders,
   settingsPayload,
   TickQueue,
   uint32,
   Wire,
+  withGrpcPrefix,
 } from "./http2.test_support.ts";
 
 const { data, headers, priority, rstStream, settings, pushPromise, ping, goaway, windowUpdate, continuation } =
   frameType;
 const { endStream, endHeaders, padded } = flag;
-const open = (id: number, flags = 0) => frame(headers, flags | endHeaders, id, requestHeaders);
+const openingFrame = (id: number, flags = 0) => frame(headers, flags | endHeaders, id, requestHeaders);
 
 test("a server sends its SETTINGS, and acknowledges the client's SETTINGS and PING", () => {
   const { wire, receive } = rawServer({ maxStreams: 7 });
@@ -51,7 +51,7 @@ test("the output of one tick is sent in one write", () => {
   receive(
     Buffer.concat(
       Array.from({ length: 50 }, (_, at) =>
-        Buffer.concat([open(at * 2 + 1), frame(data, endStream, at * 2 + 1, Buffer.from("x"))]),
+        Buffer.concat([openingFrame(at * 2 + 1), frame(data, endStream, at * 2 + 1, Buffer.from("x"))]),
       ),
     ),
   );
@@ -65,7 +65,7 @@ test("the output of one tick is sent in one write", () => {
 
 test("a server responds to a complete request with data and trailers", () => {
   const { wire, receive, owner, connection } = connectedServer();
-  receive(open(1), frame(data, 0, 1, Buffer.from("ab")), frame(data, endStream, 1));
+  receive(openingFrame(1), frame(data, 0, 1, Buffer.from("ab")), frame(data, endStream, 1));
   expect(owner.lines).toEqual(["1 opened 6", "1 data 2", "1 data 0 end"]);
   expect(wire.framesOfType(data)[0]?.payload.toString()).toBe("ab");
   expect(wire.framesOfType(headers).map(headersOf)).toEqual([["grpc-status: 0"]]);
@@ -76,7 +76,7 @@ test("a server responds to a complete request with data and trailers", () => {
 
 test("a server resets the stream with NO_ERROR if the response ends before the request", () => {
   const { wire, receive, owner, connection } = connectedServer();
-  receive(open(1));
+  receive(openingFrame(1));
   const [stream] = owner.streams;
   if (stream) connection.respondUnary(stream, requestHeaders, Buffer.from("x"), encodeHeaders([["grpc-status", "0"]]));
   receive(
@@ -110,18 +110,19 @@ test("padding and priorities are ignored", () => {
 
 test("identical header blocks are decoded with the current dynamic table", () => {
   const { receive, owner } = connectedServer();
-  const insert = (letter: string) => Buffer.concat([Uint8Array.of(0x40, 1), Buffer.from(letter), Uint8Array.of(0)]);
-  const newest = Uint8Array.of(0xbe);
+  const insertEntry = (letter: string) =>
+    Buffer.concat([Uint8Array.of(0x40, 1), Buffer.from(letter), Uint8Array.of(0)]);
+  const newestEntryReference = Uint8Array.of(0xbe);
   const blocks = [
-    insert("a"),
-    newest,
-    newest,
-    insert("b"),
-    newest,
-    insert("b"),
+    insertEntry("a"),
+    newestEntryReference,
+    newestEntryReference,
+    insertEntry("b"),
+    newestEntryReference,
+    insertEntry("b"),
     Uint8Array.of(0xc0),
-    insert("c"),
-    newest,
+    insertEntry("c"),
+    newestEntryReference,
   ];
   receive(...blocks.map((block, at) => frame(headers, endHeaders, at * 2 + 1, block)));
   expect(owner.headers.map(([name]) => name)).toEqual(["a", "a", "a", "b", "b", "b", "a", "c", "c"]);
@@ -145,10 +146,10 @@ describe("a connection error causes GOAWAY", () => {
     ["DATA on an idle stream", protocolError, [frame(data, 0, 5, Buffer.from("x"))]],
     ["DATA on stream 0", protocolError, [frame(data, 0, 0, Buffer.from("x"))]],
     ["DATA on a server-initiated stream", protocolError, [frame(data, 0, 2, Buffer.from("x"))]],
-    ["more padding than payload", protocolError, [open(1), frame(data, padded, 1, Uint8Array.of(3, 0, 0))]],
-    ["a padded frame without a pad length", protocolError, [open(1), frame(data, padded, 1)]],
-    ["HEADERS on stream 0", protocolError, [open(0)]],
-    ["HEADERS on an even stream", protocolError, [open(2)]],
+    ["more padding than payload", protocolError, [openingFrame(1), frame(data, padded, 1, Uint8Array.of(3, 0, 0))]],
+    ["a padded frame without a pad length", protocolError, [openingFrame(1), frame(data, padded, 1)]],
+    ["HEADERS on stream 0", protocolError, [openingFrame(0)]],
+    ["HEADERS on an even stream", protocolError, [openingFrame(2)]],
     [
       "HEADERS with truncated priority fields",
       frameSizeError,
@@ -167,7 +168,7 @@ describe("a connection error causes GOAWAY", () => {
     ],
     ["CONTINUATION without HEADERS", protocolError, [frame(continuation, endHeaders, 1, requestHeaders)]],
     ["RST_STREAM on an idle stream", protocolError, [frame(rstStream, 0, 1, uint32(8))]],
-    ["RST_STREAM with the wrong length", frameSizeError, [open(1), frame(rstStream, 0, 1, Buffer.alloc(5))]],
+    ["RST_STREAM with the wrong length", frameSizeError, [openingFrame(1), frame(rstStream, 0, 1, Buffer.alloc(5))]],
     ["SETTINGS on a stream", protocolError, [frame(settings, 0, 1)]],
     ["SETTINGS with the wrong length", frameSizeError, [frame(settings, 0, 0, Buffer.alloc(5))]],
     ["a SETTINGS ACK with a payload", frameSizeError, [frame(settings, flag.ack, 0, settingsPayload([3, 1]))]],
@@ -191,7 +192,7 @@ describe("a connection error causes GOAWAY", () => {
     ["PING with the wrong length", frameSizeError, [frame(ping, 0, 0, Buffer.alloc(7))]],
     ["GOAWAY on a stream", protocolError, [frame(goaway, 0, 1, Buffer.alloc(8))]],
     ["GOAWAY too short", frameSizeError, [frame(goaway, 0, 0, Buffer.alloc(7))]],
-    ["PUSH_PROMISE", protocolError, [open(1), frame(pushPromise, endHeaders, 1, Buffer.alloc(4))]],
+    ["PUSH_PROMISE", protocolError, [openingFrame(1), frame(pushPromise, endHeaders, 1, Buffer.alloc(4))]],
     ["WINDOW_UPDATE with the wrong length", frameSizeError, [frame(windowUpdate, 0, 0, Buffer.alloc(3))]],
     ["WINDOW_UPDATE by 0", protocolError, [frame(windowUpdate, 0, 0, uint32(0))]],
     ["WINDOW_UPDATE on an idle stream", protocolError, [frame(windowUpdate, 0, 1, uint32(1))]],
@@ -208,7 +209,7 @@ describe("a connection error causes GOAWAY", () => {
     for (const { id } of owner.streams) expect(owner.lines.at(-1)).toBe(`${id} closed ${code} true`);
     // Later frames are ignored, and nothing more is sent.
     const written = wire.bytesWritten;
-    receive(open(99));
+    receive(openingFrame(99));
     expect(wire.bytesWritten).toBe(written);
   });
 
@@ -217,7 +218,7 @@ describe("a connection error causes GOAWAY", () => {
     http1.receive(Buffer.from("GET / HTTP/1.1\r\n\r\n"));
     expect(http1.wire.goaway).toBe(protocolError);
     const withoutSettings = rawServer();
-    withoutSettings.receive(preface, open(1));
+    withoutSettings.receive(preface, openingFrame(1));
     expect(withoutSettings.wire.goaway).toBe(protocolError);
   });
 });
@@ -225,17 +226,17 @@ describe("a connection error causes GOAWAY", () => {
 describe("a stream error resets only that stream", () => {
   test.each<[string, number, Uint8Array[]]>([
     ["DATA after END_STREAM", errorCode.streamClosed, [frame(data, endStream, 1), frame(data, 0, 1, Buffer.from("x"))]],
-    ["HEADERS after END_STREAM", errorCode.streamClosed, [frame(data, endStream, 1), open(1)]],
+    ["HEADERS after END_STREAM", errorCode.streamClosed, [frame(data, endStream, 1), openingFrame(1)]],
     ["WINDOW_UPDATE by 0", errorCode.protocolError, [frame(windowUpdate, 0, 1, uint32(0))]],
     ["a window above 2^31 - 1", errorCode.flowControlError, [frame(windowUpdate, 0, 1, uint32(2 ** 31 - 1))]],
   ])("%s", (_, code, frames) => {
     const server = connectedServer();
     server.owner.isEcho = false;
-    server.receive(open(1), ...frames);
+    server.receive(openingFrame(1), ...frames);
     expect(server.wire.resets()).toEqual(new Map([[1, code]]));
     expect(server.owner.lines.at(-1)).toBe(`1 closed ${code} true`);
     server.owner.isEcho = true;
-    server.receive(open(3), frame(data, endStream, 3, Buffer.from("x")));
+    server.receive(openingFrame(3), frame(data, endStream, 3, Buffer.from("x")));
     expect(server.wire.framesOfType(data)).toHaveLength(1);
     expect(server.wire.goaway).toBeUndefined();
   });
@@ -243,7 +244,7 @@ describe("a stream error resets only that stream", () => {
 
 describe("abusive peers are limited", () => {
   const empty = new Uint8Array();
-  const block = (id: number) => open(id, endStream);
+  const completeRequest = (id: number) => openingFrame(id, endStream);
   test.each<[string, (at: number) => Uint8Array[]]>([
     ["PING", () => [frame(ping, 0, 0, Buffer.alloc(8))]],
     ["SETTINGS", () => [frame(settings, 0, 0)]],
@@ -256,11 +257,11 @@ describe("abusive peers are limited", () => {
       "DATA on a closed stream",
       (at) => (at === 0 ? [frame(rstStream, 0, 1, uint32(8))] : [frame(data, 0, 1, Buffer.from("x"))]),
     ],
-    ["cancelled requests", (at) => [block(at * 2 + 3), frame(rstStream, 0, at * 2 + 3, uint32(8))]],
+    ["cancelled requests", (at) => [completeRequest(at * 2 + 3), frame(rstStream, 0, at * 2 + 3, uint32(8))]],
   ])("a flood of %s", (_, frames) => {
     const { wire, receive, owner, time } = connectedServer();
     owner.isEcho = false;
-    receive(open(1));
+    receive(openingFrame(1));
     let sent = 0;
     for (; sent < 10_000 && wire.goaway === undefined; sent++) receive(...frames(sent));
     expect(wire.goaway).toBe(errorCode.enhanceYourCalm);
@@ -274,24 +275,24 @@ describe("abusive peers are limited", () => {
     for (let sent = 0; sent < 10_000; sent++) {
       time.now += 5;
       receive(frame(ping, 0, 0, Buffer.alloc(8)));
-      receive(block(sent * 2 + 1), frame(rstStream, 0, sent * 2 + 1, uint32(8)));
+      receive(completeRequest(sent * 2 + 1), frame(rstStream, 0, sent * 2 + 1, uint32(8)));
     }
     expect(wire.goaway).toBeUndefined();
   });
 
   test("a header block with too many bytes or frames closes the connection", () => {
-    const parts = connectedServer();
-    parts.receive(
+    const manyFramesServer = connectedServer();
+    manyFramesServer.receive(
       frame(headers, 0, 1, requestHeaders),
       ...Array.from({ length: 40 }, () => frame(continuation, 0, 1, empty)),
     );
-    expect(parts.wire.goaway).toBe(errorCode.enhanceYourCalm);
-    const large = connectedServer();
-    large.receive(
+    expect(manyFramesServer.wire.goaway).toBe(errorCode.enhanceYourCalm);
+    const manyBytesServer = connectedServer();
+    manyBytesServer.receive(
       frame(headers, 0, 1, requestHeaders),
       frame(continuation, 0, 1, Buffer.alloc(defaultHeaderListBytes)),
     );
-    expect(large.wire.goaway).toBe(errorCode.enhanceYourCalm);
+    expect(manyBytesServer.wire.goaway).toBe(errorCode.enhanceYourCalm);
   });
 
   test("headers are discarded if their decoded size exceeds the limit", () => {
@@ -306,21 +307,21 @@ describe("abusive peers are limited", () => {
     ]);
     receive(frame(headers, endHeaders | endStream, 1, bomb));
     expect(owner.lines[0]).toBe("1 opened 0 end");
-    receive(open(3));
+    receive(openingFrame(3));
     expect(owner.lines.at(-1)).toBe("3 opened 6");
     expect(wire.goaway).toBeUndefined();
   });
 
   test("refuses streams above the limit, and counts a reset stream while its handler is running", () => {
     const { receive, owner, wire, connection } = connectedServer({ maxStreams: 2 });
-    receive(open(1), open(3), open(5));
+    receive(openingFrame(1), openingFrame(3), openingFrame(5));
     expect(wire.resets()).toEqual(new Map([[5, errorCode.refusedStream]]));
     receive(frame(rstStream, 0, 1, uint32(8)));
     connection.lingeringStreams++;
-    receive(open(7));
+    receive(openingFrame(7));
     expect(wire.resets().get(7)).toBe(errorCode.refusedStream);
     connection.lingeringStreams--;
-    receive(open(9));
+    receive(openingFrame(9));
     expect(owner.streams.map(({ id }) => id)).toEqual([1, 3, 9]);
   });
 
@@ -329,7 +330,8 @@ describe("abusive peers are limited", () => {
     receive(frame(windowUpdate, 0, 0, uint32(2 ** 30)));
     wire.isStuck = true;
     const part = Buffer.alloc(16_384);
-    for (let id = 1; id < 200; id += 2) receive(open(id), frame(data, 0, id, part), frame(data, endStream, id, part));
+    for (let id = 1; id < 200; id += 2)
+      receive(openingFrame(id), frame(data, 0, id, part), frame(data, endStream, id, part));
     // 3 MB of data is echoed. Once 512 KB is buffered, further data is queued in its stream. Other frames are still
     // written until 1 MB is buffered.
     expect(wire.bufferedAmount).toBeGreaterThan(500_000);
@@ -351,7 +353,7 @@ describe("flow control", () => {
   test("never sends more than the stream and connection windows allow", () => {
     const { receive, wire, owner } = connectedServer({}, [setting.initialWindowSize, 10]);
     owner.isEcho = false;
-    receive(open(1));
+    receive(openingFrame(1));
     const [stream] = owner.streams;
     const connection = owner.connection;
     if (!stream || !connection) throw new Error("no stream");
@@ -374,14 +376,14 @@ describe("flow control", () => {
     receive(frame(windowUpdate, 0, 1, uint32(100)));
     expect(sizes()).toEqual([10, 3, 2, 5]);
     const body = Buffer.concat(wire.framesOfType(data).map(({ payload }) => payload));
-    expect(body.equals(prefixed(Buffer.from("abcdefghijklmno")))).toBe(true);
+    expect(body.equals(withGrpcPrefix(Buffer.from("abcdefghijklmno")))).toBe(true);
     expect(wire.framesOfType(headers)).toHaveLength(1);
   });
 
   test("the connection's window is used to the last byte", () => {
     const { receive, wire, owner, connection } = connectedServer({}, [setting.initialWindowSize, 1 << 20]);
     owner.isEcho = false;
-    receive(open(1), open(3));
+    receive(openingFrame(1), openingFrame(3));
     const [first, second] = owner.streams;
     if (!first || !second) throw new Error("no streams");
     for (const size of [16_384, 16_384, 16_384, 16_373]) connection.sendMessage(first, Buffer.alloc(size - 5));
@@ -401,7 +403,7 @@ describe("flow control", () => {
   test("data waiting for the transport is sent before newer data", () => {
     const { receive, wire, owner, connection } = connectedServer();
     owner.isEcho = false;
-    receive(open(1), open(3));
+    receive(openingFrame(1), openingFrame(3));
     const [first, second] = owner.streams;
     if (!first || !second) throw new Error("no streams");
     wire.bufferedAmount = 600_000;
@@ -415,35 +417,35 @@ describe("flow control", () => {
   test("blocked streams share the connection window round-robin", () => {
     const { receive, wire, owner, connection } = connectedServer({}, [setting.initialWindowSize, 1 << 20]);
     owner.isEcho = false;
-    receive(open(1), open(3));
+    receive(openingFrame(1), openingFrame(3));
     for (const stream of owner.streams) connection.sendMessage(stream, Buffer.alloc(100_000));
     receive();
-    const sent = () => wire.framesOfType(data).map(({ streamId }) => streamId);
-    expect(sent()).toEqual([1, 1, 1, 1]);
+    const dataStreamIds = () => wire.framesOfType(data).map(({ streamId }) => streamId);
+    expect(dataStreamIds()).toEqual([1, 1, 1, 1]);
     receive(frame(windowUpdate, 0, 0, uint32(1 << 20)));
-    expect(new Set(sent().slice(4, 6))).toEqual(new Set([1, 3]));
+    expect(new Set(dataStreamIds().slice(4, 6))).toEqual(new Set([1, 3]));
     expect(wire.framesOfType(data).reduce((sum, { payload }) => sum + payload.length, 0)).toBe(200_010);
   });
 
   test("a stream is reset if the peer exceeds its window", () => {
-    const small = connectedServer({ streamWindowBytes: 1000 });
-    small.owner.isEcho = false;
-    small.receive(open(1), frame(data, 0, 1, Buffer.alloc(400)), frame(data, 0, 1, Buffer.alloc(600)));
+    const server = connectedServer({ streamWindowBytes: 1000 });
+    server.owner.isEcho = false;
+    server.receive(openingFrame(1), frame(data, 0, 1, Buffer.alloc(400)), frame(data, 0, 1, Buffer.alloc(600)));
     expect(
-      small.wire
+      server.wire
         .framesOfType(windowUpdate)
         .slice(1)
         .map(({ streamId, payload }) => [streamId, readUint32(payload, 0)]),
     ).toEqual([[1, 1000]]);
-    small.receive(frame(data, 0, 1, Buffer.alloc(1001)));
-    expect(small.wire.resets()).toEqual(new Map([[1, errorCode.flowControlError]]));
+    server.receive(frame(data, 0, 1, Buffer.alloc(1001)));
+    expect(server.wire.resets()).toEqual(new Map([[1, errorCode.flowControlError]]));
   });
 
   test("unread data keeps the windows closed until it is read or its stream ends", () => {
     const limits = { isPaced: true, streamWindowBytes: 100_000, connectionWindowBytes: 100_000 };
     const { receive, wire, owner, connection, ticks } = connectedServer(limits);
     owner.isEcho = false;
-    receive(open(1), open(3));
+    receive(openingFrame(1), openingFrame(3));
     const windowIncrements = (id: number) =>
       wire
         .framesOfType(windowUpdate)
@@ -469,7 +471,7 @@ describe("flow control", () => {
   test("window updates are sent in large batches", () => {
     const { receive, wire, owner } = connectedServer({ connectionWindowBytes: 100_000 });
     owner.isEcho = false;
-    receive(open(1));
+    receive(openingFrame(1));
     for (let sent = 0; sent < 100; sent++) receive(frame(data, 0, 1, Buffer.alloc(10_000)));
     const updates = wire.framesOfType(windowUpdate).filter(({ streamId }) => streamId === 0);
     expect(wire.goaway).toBeUndefined();
@@ -480,7 +482,7 @@ describe("flow control", () => {
 
 test("a smaller header table size is acknowledged once, before the next headers", () => {
   const { receive, wire } = connectedServer({}, [setting.headerTableSize, 0]);
-  receive(open(1), frame(data, endStream, 1), open(3), frame(data, endStream, 3));
+  receive(openingFrame(1), frame(data, endStream, 1), openingFrame(3), frame(data, endStream, 3));
   expect(wire.framesOfType(headers).map(({ payload }) => payload[0] === 0x20)).toEqual([true, false]);
   expect(wire.framesOfType(headers).map(headersOf)).toEqual([["grpc-status: 0"], ["grpc-status: 0"]]);
 });
@@ -488,7 +490,7 @@ test("a smaller header table size is acknowledged once, before the next headers"
 test("headers larger than a frame are split into CONTINUATION frames", () => {
   const { receive, wire, owner, connection } = connectedServer({}, [setting.headerTableSize, 0]);
   owner.isEcho = false;
-  receive(open(1));
+  receive(openingFrame(1));
   const [stream] = owner.streams;
   if (stream) connection.finish(stream, encodeHeaders([["grpc-message", "x".repeat(40_000)]]));
   receive();
@@ -505,9 +507,9 @@ test("headers larger than a frame are split into CONTINUATION frames", () => {
 describe("shutdown", () => {
   test("after GOAWAY, a server finishes its open streams and ignores new ones", () => {
     const { receive, wire, owner, connection } = connectedServer();
-    receive(open(1));
+    receive(openingFrame(1));
     connection.leave("over");
-    receive(open(3), frame(data, endStream, 3, Buffer.from("x")));
+    receive(openingFrame(3), frame(data, endStream, 3, Buffer.from("x")));
     expect(wire.framesOfType(goaway).map(({ payload }) => readUint32(payload, 0))).toEqual([1]);
     expect(owner.lines).toEqual(["1 opened 6"]);
     expect(wire.isEnded).toBe(false);
@@ -519,7 +521,7 @@ describe("shutdown", () => {
 
   test("when the transport closes, the streams are notified before the connection's owner", () => {
     const { receive, owner, connection } = connectedServer();
-    receive(open(1), open(3));
+    receive(openingFrame(1), openingFrame(3));
     connection.lost("reset");
     connection.lost("again");
     expect(owner.lines.slice(2)).toEqual(["1 closed 0 true", "3 closed 0 true"]);
@@ -532,25 +534,30 @@ test("an output buffer is not reused until the transport has released it", () =>
   const { receive, wire, owner, connection } = connectedServer({}, [setting.initialWindowSize, 1 << 20]);
   wire.write = (bytes: Uint8Array, taken?: () => void) => void written.push({ bytes, taken });
   owner.isEcho = false;
-  receive(frame(windowUpdate, 0, 0, uint32(1 << 20)), open(1));
+  receive(frame(windowUpdate, 0, 0, uint32(1 << 20)), openingFrame(1));
   const [stream] = owner.streams;
   if (!stream) throw new Error("no stream");
-  const long = (letter: string) => Buffer.alloc(60_000, letter);
-  const sent = (letter: string) => {
-    connection.send(stream, long(letter));
+  const payloadOf = (letter: string) => Buffer.alloc(60_000, letter);
+  const sendAndGetWrite = (letter: string) => {
+    connection.send(stream, payloadOf(letter));
     receive();
     const last = written.at(-1);
     if (!last) throw new Error("nothing was written");
     return last;
   };
-  const first = sent("a");
-  const second = sent("b");
-  const has = ({ bytes }: typeof first, letter: string) => Buffer.from(bytes).includes(long(letter).subarray(0, 9000));
-  expect([has(first, "a"), has(second, "b")]).toEqual([true, true]);
+  const first = sendAndGetWrite("a");
+  const second = sendAndGetWrite("b");
+  const containsPayload = ({ bytes }: typeof first, letter: string) =>
+    Buffer.from(bytes).includes(payloadOf(letter).subarray(0, 9000));
+  expect([containsPayload(first, "a"), containsPayload(second, "b")]).toEqual([true, true]);
   first.taken?.();
   // The released buffer is reused.
-  expect(sent("c").bytes.buffer).toBe(first.bytes.buffer);
-  expect([has(first, "a"), has(first, "c"), has(second, "b")]).toEqual([false, true, true]);
+  expect(sendAndGetWrite("c").bytes.buffer).toBe(first.bytes.buffer);
+  expect([containsPayload(first, "a"), containsPayload(first, "c"), containsPayload(second, "b")]).toEqual([
+    false,
+    true,
+    true,
+  ]);
 });
 
 /** Creates a connected client and server. `choose` decides how their bytes are split and interleaved. */
@@ -715,7 +722,7 @@ describe("a client", () => {
     expect(wire.frames.map(({ type }) => type)).toEqual([settings, windowUpdate, headers, data, settings]);
     start("b");
     expect(connection.hasStreamCapacity).toBe(false);
-    receive(open(1), frame(data, 0, 1, prefixed(Buffer.from("x"))), open(1, endStream));
+    receive(openingFrame(1), frame(data, 0, 1, withGrpcPrefix(Buffer.from("x"))), openingFrame(1, endStream));
     expect(events).toEqual(["changed true true", "a headers", "a data 6", "a headers end", "changed true true"]);
   });
 
@@ -729,7 +736,7 @@ describe("a client", () => {
       `b closed ${errorCode.refusedStream} false`,
     ]);
     expect(events.at(-1)).toBe("changed false true");
-    receive(open(1, endStream));
+    receive(openingFrame(1, endStream));
     expect(events.slice(-3)).toEqual(["a headers end", "changed false true", "ended no stream is left"]);
     expect(wire.isEnded).toBe(true);
   });
@@ -759,10 +766,10 @@ describe("arbitrary bytes", () => {
     )
     .map(([type, flags, id, payload]) => frame(type, flags, id, payload));
   const validFrame = fc.constantFrom(
-    open(1),
-    open(3),
-    open(5, endStream),
-    frame(data, 0, 1, prefixed(Buffer.from("abc"))),
+    openingFrame(1),
+    openingFrame(3),
+    openingFrame(5, endStream),
+    frame(data, 0, 1, withGrpcPrefix(Buffer.from("abc"))),
     frame(data, endStream, 3),
     frame(rstStream, 0, 1, uint32(8)),
     frame(windowUpdate, 0, 0, uint32(1000)),
@@ -795,7 +802,7 @@ describe("arbitrary bytes", () => {
       fc.property(fc.array(fc.oneof(validFrame, anyFrame), { maxLength: 40 }), (frames) => {
         const wire = new Wire(preface.length);
         const ticks = new TickQueue();
-        const endings: string[] = [];
+        const closeReasons: string[] = [];
         const connection = new Http2Connection(
           wire,
           { role: "client", defer: ticks.defer, monotonicMs: () => 0 },
@@ -804,7 +811,7 @@ describe("arbitrary bytes", () => {
               throw new Error("a server opens no streams");
             },
             changed: () => undefined,
-            ended: (reason) => void endings.push(reason),
+            ended: (reason) => void closeReasons.push(reason),
           },
         );
         const noopOwner = {
@@ -817,9 +824,9 @@ describe("arbitrary bytes", () => {
         connection.receive(frame(settings, 0, 0));
         for (const bytes of frames) connection.receive(bytes);
         ticks.run();
-        for (const ending of endings) expect(ending).not.toContain("internal error:");
+        for (const ending of closeReasons) expect(ending).not.toContain("internal error:");
         connection.lost("the end");
-        expect(endings).toHaveLength(1);
+        expect(closeReasons).toHaveLength(1);
       }),
       { numRuns: 300 },
     );

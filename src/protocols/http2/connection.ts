@@ -17,7 +17,7 @@ import {
   frameHeaderBytes,
   frameType,
   Http2Error,
-  lastStreamId,
+  maxStreamId,
   maxWindowBytes,
   preface,
   putFrameHeader,
@@ -102,7 +102,7 @@ export interface Http2ConnectionOwner {
 /** Receives a stream's events, in order. */
 export interface StreamOwner {
   headers(headers: HeaderList, isEnd: boolean): void;
-  /** Delivers received data: the range `from` to `to` of `bytes`. It may be only part of a message. */
+  /** Delivers received data: the range `from` to `to` of `transport`. It may be only part of a message. */
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void;
   /** The stream was aborted. If `wasSeen` is false, the peer certainly did not process it. No further events follow. */
   closed(code: number, reason: string, wasSeen: boolean): void;
@@ -174,9 +174,9 @@ export class Http2Stream {
   remoteEnded = false;
   isOver = false;
   /** The queued output, and the offset of the first unsent byte in its first buffer. */
-  waiting: Uint8Array[] | undefined;
-  waitingFrom = 0;
-  waitingBytes = 0;
+  queue: Uint8Array[] | undefined;
+  queueOffset = 0;
+  queuedBytes = 0;
   /** What to send after the queued output: a trailers block, or "end" for a plain END_STREAM. */
   last: Uint8Array | "end" | undefined;
   /** True while the owner should stop sending and wait for `writable`. */
@@ -225,7 +225,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   readonly #maxHeaderListBytes: number;
   readonly #controlFrames: TokenBucket;
   readonly #resets: TokenBucket;
-  readonly #closed = new ClosedStreams();
+  readonly #closedStreams = new ClosedStreams();
   #hasTooManyResets = false;
 
   /** The number of preface bytes received. */
@@ -234,17 +234,17 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** The receive window of a new stream. It is at least the default until the peer has acknowledged the SETTINGS. */
   #initialReceiveWindow: number;
   /** The last stream ID that the client opened. Tracked in both roles. */
-  #lastOpened: number;
+  #lastClientStreamId: number;
   #peerFrameBytes = defaultFrameBytes;
   #peerStreamWindow = defaultWindowBytes;
   #peerMaxStreams = Number.POSITIVE_INFINITY;
   #sendWindow = defaultWindowBytes;
   #receiveWindow: number;
   #unreadBytes = 0;
-  #waitingBytes = 0;
+  #queuedBytes = 0;
   #needsTableSizeUpdate = false;
   /** Streams with queued data that are waiting only for the connection's window or the transport. */
-  readonly #ready = new Set<Http2Stream>();
+  readonly #readyStreams = new Set<Http2Stream>();
 
   /** True once either side has sent GOAWAY. No new streams are accepted after that. */
   #isGoingAway = false;
@@ -272,13 +272,13 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #lastOutBytes = 0;
   #isFlushDue = false;
 
-  constructor(bytes: ByteDuplex, options: Http2Options, owner: Http2ConnectionOwner) {
-    this.#transport = bytes;
+  constructor(transport: ByteDuplex, options: Http2Options, owner: Http2ConnectionOwner) {
+    this.#transport = transport;
     this.#options = options;
     this.#owner = owner;
     this.#isServer = options.role === "server";
     this.#prefaceBytes = this.#isServer ? 0 : preface.length;
-    this.#lastOpened = this.#isServer ? 0 : -1;
+    this.#lastClientStreamId = this.#isServer ? 0 : -1;
     this.#maxStreams = options.maxStreams ?? defaultMaxStreams;
     this.#streamWindow = options.streamWindowBytes ?? streamWindowBytes;
     this.#initialReceiveWindow = Math.max(defaultWindowBytes, this.#streamWindow);
@@ -321,7 +321,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   /** The total bytes buffered for this connection: output queued in streams and in the transport, plus unread input. */
   get bufferedBytes(): number {
-    return this.#waitingBytes + this.#outBytes + this.#transport.bufferedAmount + this.#unreadBytes;
+    return this.#queuedBytes + this.#outBytes + this.#transport.bufferedAmount + this.#unreadBytes;
   }
 
   get isOver(): boolean {
@@ -330,7 +330,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   /** Whether new streams can be opened. Once false, it stays false. */
   get acceptsStreams(): boolean {
-    return !this.#isGoingAway && !this.#isOver && this.#lastOpened + 2 < lastStreamId;
+    return !this.#isGoingAway && !this.#isOver && this.#lastClientStreamId + 2 < maxStreamId;
   }
 
   /** Client: whether the server's concurrency limit allows another stream. */
@@ -395,37 +395,37 @@ export class Http2Connection implements FrameSink, HeaderSink {
    * `leave` once the client has had time to receive it.
    */
   announceShutdown(reason: string): void {
-    if (!this.#isGoingAway && !this.#isOver) this.#goaway(errorCode.noError, reason, lastStreamId);
+    if (!this.#isGoingAway && !this.#isOver) this.#writeGoaway(errorCode.noError, reason, maxStreamId);
   }
 
   /** Sends GOAWAY. Open streams continue, and the connection closes after the last one. */
   leave(reason: string): void {
     if (this.#isGoingAway || this.#isOver) return;
     this.#isGoingAway = true;
-    this.#goaway(errorCode.noError, reason);
+    this.#writeGoaway(errorCode.noError, reason);
     this.#endIfEmpty();
   }
 
   /** Closes the connection and all its streams immediately. */
   end(code: number, reason: string): void {
     if (this.#isOver) return;
-    this.#goaway(code, reason);
+    this.#writeGoaway(code, reason);
     this.#finish(code, reason, false);
   }
 
   /** Client: opens a stream with an encoded header block. Check `acceptsStreams` and `hasStreamCapacity` first. */
   open(owner: StreamOwner, headers: Uint8Array): Http2Stream {
     const stream = this.#createLocalStream(owner);
-    this.#headersFrame(stream.id, headers, 0);
+    this.#writeHeadersFrame(stream.id, headers, 0);
     return stream;
   }
 
   /** Client: opens a stream, sends its only message, and ends this side of it. */
   request(owner: StreamOwner, headers: Uint8Array, message: Uint8Array): Http2Stream {
     const stream = this.#createLocalStream(owner);
-    this.#headersFrame(stream.id, headers, 0);
+    this.#writeHeadersFrame(stream.id, headers, 0);
     if (this.#canSendNow(stream, messagePrefixBytes + message.length)) {
-      this.#dataFrame(stream, messagePrefixBytes, message, flag.endStream);
+      this.#writeDataFrame(stream, messagePrefixBytes, message, flag.endStream);
       stream.localEnded = true;
     } else {
       this.sendMessage(stream, message);
@@ -435,13 +435,13 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   sendHeaders(stream: Http2Stream, headers: Uint8Array): void {
-    if (!stream.isOver && !stream.localEnded) this.#headersFrame(stream.id, headers, 0);
+    if (!stream.isOver && !stream.localEnded) this.#writeHeadersFrame(stream.id, headers, 0);
   }
 
   /** Sends data. The connection takes ownership of the bytes. */
   send(stream: Http2Stream, bytes: Uint8Array): void {
     if (stream.isOver || stream.localEnded || stream.last !== undefined || bytes.length === 0) return;
-    if (this.#canSendNow(stream, bytes.length)) this.#dataFrame(stream, 0, bytes, 0);
+    if (this.#canSendNow(stream, bytes.length)) this.#writeDataFrame(stream, 0, bytes, 0);
     else this.#enqueue(stream, bytes);
   }
 
@@ -449,7 +449,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   sendMessage(stream: Http2Stream, message: Uint8Array): void {
     if (stream.isOver || stream.localEnded || stream.last !== undefined) return;
     if (this.#canSendNow(stream, messagePrefixBytes + message.length)) {
-      this.#dataFrame(stream, messagePrefixBytes, message, 0);
+      this.#writeDataFrame(stream, messagePrefixBytes, message, 0);
       return;
     }
     const prefix = new Uint8Array(messagePrefixBytes);
@@ -458,18 +458,18 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   get #isCongested(): boolean {
-    return this.#waitingBytes > connectionHighWaterBytes;
+    return this.#queuedBytes > connectionHighWaterBytes;
   }
 
   #enqueue(stream: Http2Stream, ...parts: readonly Uint8Array[]): void {
-    stream.waiting ??= [];
+    stream.queue ??= [];
     for (const part of parts) {
-      if (part.length > 0) stream.waiting.push(part);
-      stream.waitingBytes += part.length;
-      this.#waitingBytes += part.length;
+      if (part.length > 0) stream.queue.push(part);
+      stream.queuedBytes += part.length;
+      this.#queuedBytes += part.length;
     }
-    if (stream.waitingBytes > highWaterBytes || this.#isCongested) stream.isBackpressured = true;
-    this.#ready.add(stream);
+    if (stream.queuedBytes > highWaterBytes || this.#isCongested) stream.isBackpressured = true;
+    this.#readyStreams.add(stream);
     this.#pump();
   }
 
@@ -477,13 +477,13 @@ export class Http2Connection implements FrameSink, HeaderSink {
   finish(stream: Http2Stream, last: Uint8Array | "end"): void {
     if (stream.isOver || stream.localEnded || stream.last !== undefined) return;
     stream.last = last;
-    if (stream.waitingBytes === 0) this.#sendLast(stream);
+    if (stream.queuedBytes === 0) this.#sendLast(stream);
   }
 
   /** Server: sends a unary gRPC response, which is headers, one message and trailers. */
   respondUnary(stream: Http2Stream, headers: Uint8Array, message: Uint8Array, trailers: Uint8Array): void {
     if (stream.isOver || stream.localEnded) return;
-    this.#headersFrame(stream.id, headers, 0);
+    this.#writeHeadersFrame(stream.id, headers, 0);
     this.sendMessage(stream, message);
     this.finish(stream, trailers);
   }
@@ -492,10 +492,10 @@ export class Http2Connection implements FrameSink, HeaderSink {
   respond(stream: Http2Stream, headers: Uint8Array, body: Uint8Array): void {
     if (stream.isOver || stream.localEnded) return;
     const isEmpty = body.length === 0;
-    this.#headersFrame(stream.id, headers, isEmpty ? flag.endStream : 0);
+    this.#writeHeadersFrame(stream.id, headers, isEmpty ? flag.endStream : 0);
     if (isEmpty) this.#onLocalEnd(stream);
     else if (this.#canSendNow(stream, body.length)) {
-      this.#dataFrame(stream, 0, body, flag.endStream);
+      this.#writeDataFrame(stream, 0, body, flag.endStream);
       this.#onLocalEnd(stream);
     } else {
       stream.last = "end";
@@ -517,7 +517,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   reset(stream: Http2Stream, code: number): void {
     if (stream.isOver) return;
     if (code === errorCode.protocolError) this.#countReset();
-    this.#resetFrame(stream.id, code);
+    this.#writeResetFrame(stream.id, code);
     this.#removeStream(stream);
   }
 
@@ -563,28 +563,28 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#writeOutput();
   };
 
-  #headersFrame(streamId: number, block: Uint8Array, flags: number): void {
-    let extra = 0;
+  #writeHeadersFrame(streamId: number, block: Uint8Array, flags: number): void {
+    let sizeUpdateBytes = 0;
     if (this.#needsTableSizeUpdate) {
       this.#needsTableSizeUpdate = false;
-      extra = 1;
+      sizeUpdateBytes = 1;
     }
-    const length = block.length + extra;
+    const length = block.length + sizeUpdateBytes;
     if (length > this.#peerFrameBytes) {
-      this.#splitHeadersFrame(streamId, block, flags, extra);
+      this.#writeSplitHeaders(streamId, block, flags, sizeUpdateBytes);
       return;
     }
     const at = this.#reserve(frameHeaderBytes + length);
     putFrameHeader(this.#out, at, length, frameType.headers, flags | flag.endHeaders, streamId);
-    if (extra > 0) this.#out[at + frameHeaderBytes] = zeroTableSizeUpdate;
-    this.#out.set(block, at + frameHeaderBytes + extra);
+    if (sizeUpdateBytes > 0) this.#out[at + frameHeaderBytes] = zeroTableSizeUpdate;
+    this.#out.set(block, at + frameHeaderBytes + sizeUpdateBytes);
   }
 
-  #splitHeadersFrame(streamId: number, block: Uint8Array, flags: number, extra: number): void {
-    let from = -extra;
+  #writeSplitHeaders(streamId: number, block: Uint8Array, flags: number, sizeUpdateBytes: number): void {
+    let from = -sizeUpdateBytes;
     while (from < block.length) {
       const to = Math.min(block.length, from + this.#peerFrameBytes);
-      const isFirst = from === -extra;
+      const isFirst = from === -sizeUpdateBytes;
       const type = isFirst ? frameType.headers : frameType.continuation;
       const frameFlags = (isFirst ? flags : 0) | (to === block.length ? flag.endHeaders : 0);
       const at = this.#reserve(frameHeaderBytes + to - from);
@@ -599,17 +599,22 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** Whether this many bytes can be sent immediately in one frame. */
   #canSendNow(stream: Http2Stream, length: number): boolean {
     return (
-      stream.waitingBytes === 0 &&
+      stream.queuedBytes === 0 &&
       length <= stream.sendWindow &&
       length <= this.#sendWindow &&
       length <= this.#peerFrameBytes &&
-      this.#ready.size === 0 &&
+      this.#readyStreams.size === 0 &&
       this.#transport.bufferedAmount < this.#transportBytes
     );
   }
 
   /** Writes a DATA frame. `prefixBytes` is the size of the gRPC message prefix to prepend, or 0 for no prefix. */
-  #dataFrame(stream: Http2Stream, prefixBytes: 0 | typeof messagePrefixBytes, bytes: Uint8Array, flags: number): void {
+  #writeDataFrame(
+    stream: Http2Stream,
+    prefixBytes: 0 | typeof messagePrefixBytes,
+    bytes: Uint8Array,
+    flags: number,
+  ): void {
     const length = prefixBytes + bytes.length;
     const at = this.#reserve(frameHeaderBytes + length);
     const out = this.#out;
@@ -665,16 +670,16 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   #notifySent(stream: Http2Stream): void {
-    const { onSent: whenSent } = stream;
+    const { onSent } = stream;
     stream.onSent = undefined;
-    whenSent?.();
+    onSent?.();
   }
 
   #sendLast(stream: Http2Stream): void {
     const { last } = stream;
     if (last === undefined) return;
     stream.last = undefined;
-    if (last !== "end") this.#headersFrame(stream.id, last, flag.endStream);
+    if (last !== "end") this.#writeHeadersFrame(stream.id, last, flag.endStream);
     else {
       const at = this.#reserve(frameHeaderBytes);
       putFrameHeader(this.#out, at, 0, frameType.data, flag.endStream, stream.id);
@@ -682,8 +687,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#onLocalEnd(stream);
   }
 
-  #resetFrame(streamId: number, code: number): void {
-    if (this.#isServer) this.#closed.reset(streamId);
+  #writeResetFrame(streamId: number, code: number): void {
+    if (this.#isServer) this.#closedStreams.recordReset(streamId);
     const at = this.#reserve(frameHeaderBytes + 4);
     putFrameHeader(this.#out, at, 4, frameType.rstStream, 0, streamId);
     putUint32(this.#out, at + frameHeaderBytes, code);
@@ -695,11 +700,11 @@ export class Http2Connection implements FrameSink, HeaderSink {
     putUint32(this.#out, at + frameHeaderBytes, bytes);
   }
 
-  #goaway(code: number, reason: string, last = this.#isServer ? this.#lastOpened : 0): void {
+  #writeGoaway(code: number, reason: string, lastId = this.#isServer ? this.#lastClientStreamId : 0): void {
     const text = Buffer.from(reason.slice(0, 200));
     const at = this.#reserve(frameHeaderBytes + 8 + text.length);
     putFrameHeader(this.#out, at, 8 + text.length, frameType.goaway, 0, 0);
-    putUint32(this.#out, at + frameHeaderBytes, last);
+    putUint32(this.#out, at + frameHeaderBytes, lastId);
     putUint32(this.#out, at + frameHeaderBytes + 4, code);
     this.#out.set(text, at + frameHeaderBytes + 8);
   }
@@ -707,49 +712,49 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** Sends queued data round-robin, one frame per stream, as far as the windows and the transport allow. */
   #pump(): void {
     // A stream that is re-added to the set is visited again by this loop.
-    for (const stream of this.#ready) {
+    for (const stream of this.#readyStreams) {
       if (this.#sendWindow <= 0 || this.#isOver || this.#transport.bufferedAmount >= this.#transportBytes) return;
-      this.#ready.delete(stream);
-      this.#sendWaiting(stream);
+      this.#readyStreams.delete(stream);
+      this.#sendQueuedFrame(stream);
     }
   }
 
-  #sendWaiting(stream: Http2Stream): void {
-    const { waiting } = stream;
-    let length = Math.min(this.#peerFrameBytes, stream.sendWindow, this.#sendWindow, stream.waitingBytes);
+  #sendQueuedFrame(stream: Http2Stream): void {
+    const { queue } = stream;
+    let length = Math.min(this.#peerFrameBytes, stream.sendWindow, this.#sendWindow, stream.queuedBytes);
     // The stream's window is exhausted. A WINDOW_UPDATE makes it ready again.
-    if (length <= 0 || waiting === undefined) return;
-    const isLast = length === stream.waitingBytes;
-    const ends = isLast && stream.last === "end";
+    if (length <= 0 || queue === undefined) return;
+    const isLast = length === stream.queuedBytes;
+    const endsStream = isLast && stream.last === "end";
     let at = this.#reserve(frameHeaderBytes + length);
-    putFrameHeader(this.#out, at, length, frameType.data, ends ? flag.endStream : 0, stream.id);
+    putFrameHeader(this.#out, at, length, frameType.data, endsStream ? flag.endStream : 0, stream.id);
     at += frameHeaderBytes;
-    stream.waitingBytes -= length;
-    this.#waitingBytes -= length;
+    stream.queuedBytes -= length;
+    this.#queuedBytes -= length;
     this.#recordSent(stream, length);
     let consumed = 0;
     while (length > 0) {
-      const next = waiting[consumed];
+      const next = queue[consumed];
       if (next === undefined) break;
-      const to = Math.min(next.length, stream.waitingFrom + length);
-      this.#out.set(next.subarray(stream.waitingFrom, to), at);
-      at += to - stream.waitingFrom;
-      length -= to - stream.waitingFrom;
+      const to = Math.min(next.length, stream.queueOffset + length);
+      this.#out.set(next.subarray(stream.queueOffset, to), at);
+      at += to - stream.queueOffset;
+      length -= to - stream.queueOffset;
       if (to === next.length) {
         consumed++;
-        stream.waitingFrom = 0;
-      } else stream.waitingFrom = to;
+        stream.queueOffset = 0;
+      } else stream.queueOffset = to;
     }
-    if (consumed > 0) waiting.splice(0, consumed);
-    if (ends) {
+    if (consumed > 0) queue.splice(0, consumed);
+    if (endsStream) {
       stream.last = undefined;
       this.#onLocalEnd(stream);
     } else if (isLast) this.#sendLast(stream);
-    else this.#ready.add(stream);
+    else this.#readyStreams.add(stream);
     if (
       stream.isBackpressured &&
       !stream.isOver &&
-      (isLast || (stream.waitingBytes < lowWaterBytes && !this.#isCongested))
+      (isLast || (stream.queuedBytes < lowWaterBytes && !this.#isCongested))
     ) {
       stream.isBackpressured = false;
       stream.owner.writable();
@@ -759,8 +764,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
   // Streams
 
   #createLocalStream(owner: StreamOwner): Http2Stream {
-    this.#lastOpened += 2;
-    const stream = new Http2Stream(this.#lastOpened, owner, this.#peerStreamWindow, this.#initialReceiveWindow);
+    this.#lastClientStreamId += 2;
+    const stream = new Http2Stream(this.#lastClientStreamId, owner, this.#peerStreamWindow, this.#initialReceiveWindow);
     this.#streams.add(stream.id, stream);
     return stream;
   }
@@ -773,12 +778,12 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   #releaseStream(stream: Http2Stream, placeholder?: Http2Stream): void {
     stream.isOver = true;
-    stream.waiting = undefined;
-    this.#waitingBytes -= stream.waitingBytes;
-    stream.waitingBytes = 0;
+    stream.queue = undefined;
+    this.#queuedBytes -= stream.queuedBytes;
+    stream.queuedBytes = 0;
     this.#streams.delete(stream.id);
     if (placeholder !== undefined) this.#streams.add(placeholder.id, placeholder);
-    if (this.#ready.size > 0) this.#ready.delete(stream);
+    if (this.#readyStreams.size > 0) this.#readyStreams.delete(stream);
     if (stream.unreadBytes > 0) {
       this.#unreadBytes -= stream.unreadBytes;
       this.#refillConnectionWindow();
@@ -804,7 +809,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** Resets a stream after a stream error by the peer. */
   #failStream(stream: Http2Stream, code: number, reason: string): void {
     this.#countReset();
-    this.#resetFrame(stream.id, code);
+    this.#writeResetFrame(stream.id, code);
     this.#abort(stream, code, reason, true);
   }
 
@@ -818,7 +823,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   #fail(code: number, reason: string): void {
     if (this.#isOver) return;
-    this.#goaway(code, reason);
+    this.#writeGoaway(code, reason);
     this.#finish(code, `${errorName(code)}: ${reason}`, true);
   }
 
@@ -828,15 +833,15 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#isGoingAway = true;
     this.#writeOutput();
     this.#transport.end();
-    this.#ready.clear();
-    this.#waitingBytes = 0;
+    this.#readyStreams.clear();
+    this.#queuedBytes = 0;
     this.#unreadBytes = 0;
     const streams = this.#streams.list();
     this.#streams.clear();
     for (const stream of streams) {
       stream.isOver = true;
-      stream.waiting = undefined;
-      stream.waitingBytes = 0;
+      stream.queue = undefined;
+      stream.queuedBytes = 0;
     }
     for (const stream of streams) {
       this.#notifySent(stream);
@@ -860,17 +865,17 @@ export class Http2Connection implements FrameSink, HeaderSink {
       throw new Http2Error(errorCode.protocolError, "a frame within a header block");
     if (!this.#hasPeerSettings && type !== frameType.settings)
       throw new Http2Error(errorCode.protocolError, "no SETTINGS at the beginning");
-    if (type === frameType.data) this.#data(flags, streamId, bytes, from, to);
-    else if (type === frameType.headers) this.#headersBegin(flags, streamId, bytes, from, to);
-    else if (type === frameType.windowUpdate) this.#windowUpdate(streamId, bytes, from, to);
-    else if (type === frameType.continuation) this.#continuation(flags, streamId, bytes, from, to);
-    else if (type === frameType.rstStream) this.#rstStream(streamId, bytes, from, to);
-    else if (type === frameType.ping) this.#ping(flags, streamId, bytes, from, to);
-    else if (type === frameType.settings) this.#settings(flags, streamId, bytes, from, to);
-    else if (type === frameType.goaway) this.#goawayReceived(streamId, bytes, from, to);
+    if (type === frameType.data) this.#onData(flags, streamId, bytes, from, to);
+    else if (type === frameType.headers) this.#onHeaders(flags, streamId, bytes, from, to);
+    else if (type === frameType.windowUpdate) this.#onWindowUpdate(streamId, bytes, from, to);
+    else if (type === frameType.continuation) this.#onContinuation(flags, streamId, bytes, from, to);
+    else if (type === frameType.rstStream) this.#onRstStream(streamId, bytes, from, to);
+    else if (type === frameType.ping) this.#onPing(flags, streamId, bytes, from, to);
+    else if (type === frameType.settings) this.#onSettings(flags, streamId, bytes, from, to);
+    else if (type === frameType.goaway) this.#onGoaway(streamId, bytes, from, to);
     else if (type === frameType.pushPromise)
       throw new Http2Error(errorCode.protocolError, "PUSH_PROMISE, but push is disabled");
-    else if (type === frameType.priority) this.#priority(streamId, bytes, from, to);
+    else if (type === frameType.priority) this.#onPriority(streamId, bytes, from, to);
     // Unknown frame types are ignored (RFC 9113, 4.1).
     else this.#countControlFrame();
     return !this.#isOver;
@@ -889,7 +894,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     return end;
   }
 
-  #data(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
+  #onData(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
     const length = to - from;
     this.#receiveWindow -= length;
     if (this.#receiveWindow < 0) throw new Http2Error(errorCode.flowControlError, "more DATA than the window allows");
@@ -905,7 +910,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#refillConnectionWindow();
     if (stream === undefined) {
       this.#checkNotIdle(streamId, "DATA");
-      if (this.#wasClosedByClient(streamId)) this.#resetFrame(streamId, errorCode.streamClosed);
+      if (this.#wasClosedByClient(streamId)) this.#writeResetFrame(streamId, errorCode.streamClosed);
       return;
     }
     if (stream.remoteEnded) {
@@ -942,11 +947,11 @@ export class Http2Connection implements FrameSink, HeaderSink {
    * not a frame that was still in flight.
    */
   #wasClosedByClient(streamId: number): boolean {
-    return this.#isServer && streamId <= this.#lastOpened && !this.#closed.mayHaveBeenReset(streamId);
+    return this.#isServer && streamId <= this.#lastClientStreamId && !this.#closedStreams.mayHaveBeenReset(streamId);
   }
 
   /** Handles a PRIORITY frame, which is validated and then ignored (RFC 9113, 5.3.2). */
-  #priority(streamId: number, bytes: Uint8Array, from: number, to: number): void {
+  #onPriority(streamId: number, bytes: Uint8Array, from: number, to: number): void {
     if (streamId === 0) throw new Http2Error(errorCode.protocolError, "PRIORITY on stream 0");
     if (to - from !== priorityBytes) throw new Http2Error(errorCode.frameSizeError, `PRIORITY of ${to - from} bytes`);
     checkDependency(streamId, bytes, from);
@@ -974,12 +979,12 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #checkNotIdle(streamId: number, frameName: string): void {
     // After GOAWAY, new streams are ignored rather than created, so frames for them are not an error.
     const isIgnored = this.#isServer && this.#isGoingAway;
-    if (streamId === 0 || streamId % 2 === 0 || (streamId > this.#lastOpened && !isIgnored))
+    if (streamId === 0 || streamId % 2 === 0 || (streamId > this.#lastClientStreamId && !isIgnored))
       throw new Http2Error(errorCode.protocolError, `${frameName} on stream ${streamId}, which is idle`);
     this.#countControlFrame();
   }
 
-  #headersBegin(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
+  #onHeaders(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
     const end = this.#payloadEnd(flags, bytes, from, to);
     const start = from + ((flags & flag.padded) === 0 ? 0 : 1) + ((flags & flag.priority) === 0 ? 0 : priorityBytes);
     if (start > end) throw new Http2Error(errorCode.frameSizeError, "HEADERS too short for their flags");
@@ -988,7 +993,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if ((flags & flag.priority) !== 0) checkDependency(streamId, bytes, start - priorityBytes);
     const isEnd = (flags & flag.endStream) !== 0;
     if ((flags & flag.endHeaders) !== 0) {
-      this.#headersComplete(streamId, isEnd, bytes, start, end);
+      this.#onHeaderBlock(streamId, isEnd, bytes, start, end);
       return;
     }
     this.#blockStream = streamId;
@@ -997,7 +1002,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#blockBytes = end - start;
   }
 
-  #continuation(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
+  #onContinuation(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
     if (this.#blockStream === 0 || streamId !== this.#blockStream)
       throw new Http2Error(errorCode.protocolError, `CONTINUATION on stream ${streamId} without its HEADERS`);
     this.#blockBytes += to - from;
@@ -1009,10 +1014,10 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const block = Buffer.concat(this.#block);
     this.#blockStream = 0;
     this.#block = [];
-    this.#headersComplete(streamId, this.#blockIsEnd, block, 0, block.length);
+    this.#onHeaderBlock(streamId, this.#blockIsEnd, block, 0, block.length);
   }
 
-  #headersComplete(streamId: number, isEnd: boolean, bytes: Uint8Array, from: number, to: number): void {
+  #onHeaderBlock(streamId: number, isEnd: boolean, bytes: Uint8Array, from: number, to: number): void {
     const headers = this.#decode(bytes, from, to);
     const stream = this.#streams.get(streamId);
     if (stream !== undefined) {
@@ -1026,10 +1031,10 @@ export class Http2Connection implements FrameSink, HeaderSink {
       }
       return;
     }
-    if (!this.#isServer || streamId <= this.#lastOpened) {
+    if (!this.#isServer || streamId <= this.#lastClientStreamId) {
       this.#checkNotIdle(streamId, "HEADERS");
       if (!this.#wasClosedByClient(streamId)) return;
-      const code = this.#closed.mayHaveBeenSkipped(streamId) ? errorCode.protocolError : errorCode.streamClosed;
+      const code = this.#closedStreams.mayHaveBeenSkipped(streamId) ? errorCode.protocolError : errorCode.streamClosed;
       throw new Http2Error(code, `HEADERS on stream ${streamId}, which is closed`);
     }
     // This stream ID is above the last ID in our GOAWAY, so the client knows that the request is ignored.
@@ -1038,19 +1043,19 @@ export class Http2Connection implements FrameSink, HeaderSink {
       return;
     }
     if (this.#hasTooManyResets) throw new Http2Error(errorCode.enhanceYourCalm, "too many malformed streams");
-    if (streamId > this.#lastOpened + 2) this.#closed.skipped(streamId - 2);
-    this.#lastOpened = streamId;
+    if (streamId > this.#lastClientStreamId + 2) this.#closedStreams.recordSkipped(streamId - 2);
+    this.#lastClientStreamId = streamId;
     if (this.#streams.size + this.lingeringStreams >= this.#maxStreams) {
       this.#countControlFrame();
-      this.#resetFrame(streamId, errorCode.refusedStream);
+      this.#writeResetFrame(streamId, errorCode.refusedStream);
       return;
     }
-    const opened = new Http2Stream(streamId, discardingOwner, this.#peerStreamWindow, this.#initialReceiveWindow);
-    opened.remoteEnded = isEnd;
-    if (!isEnd) opened.expectedBytes = declaredLength(headers);
-    this.#streams.add(streamId, opened);
+    const newStream = new Http2Stream(streamId, discardingOwner, this.#peerStreamWindow, this.#initialReceiveWindow);
+    newStream.remoteEnded = isEnd;
+    if (!isEnd) newStream.expectedBytes = declaredLength(headers);
+    this.#streams.add(streamId, newStream);
     this.#controlFrames.earn(2);
-    opened.owner = this.#owner.opened(opened, headers, isEnd);
+    newStream.owner = this.#owner.opened(newStream, headers, isEnd);
   }
 
   #decode(bytes: Uint8Array, from: number, to: number): HeaderList {
@@ -1080,7 +1085,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (this.#headersBytes <= this.#maxHeaderListBytes) this.#headers.push(name, value);
   }
 
-  #windowUpdate(streamId: number, bytes: Uint8Array, from: number, to: number): void {
+  #onWindowUpdate(streamId: number, bytes: Uint8Array, from: number, to: number): void {
     if (to - from !== 4) throw new Http2Error(errorCode.frameSizeError, "WINDOW_UPDATE with a length other than 4");
     const increment = readUint32(bytes, from) & maxWindowBytes;
     this.#countControlFrame();
@@ -1101,13 +1106,13 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (increment === 0) this.#failStream(stream, errorCode.protocolError, "WINDOW_UPDATE by 0");
     else if (stream.sendWindow > maxWindowBytes)
       this.#failStream(stream, errorCode.flowControlError, "a window above 2^31 - 1");
-    else if (stream.waitingBytes > 0) {
-      this.#ready.add(stream);
+    else if (stream.queuedBytes > 0) {
+      this.#readyStreams.add(stream);
       this.#pump();
     }
   }
 
-  #rstStream(streamId: number, bytes: Uint8Array, from: number, to: number): void {
+  #onRstStream(streamId: number, bytes: Uint8Array, from: number, to: number): void {
     if (to - from !== 4) throw new Http2Error(errorCode.frameSizeError, "RST_STREAM with a length other than 4");
     const stream = this.#streams.get(streamId);
     if (stream === undefined) {
@@ -1120,7 +1125,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#abort(stream, code, `${errorName(code)} from the peer`, code !== errorCode.refusedStream);
   }
 
-  #ping(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
+  #onPing(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
     if (to - from !== 8) throw new Http2Error(errorCode.frameSizeError, "PING with a length other than 8");
     if (streamId !== 0) throw new Http2Error(errorCode.protocolError, "PING on a stream");
     this.#countControlFrame();
@@ -1130,7 +1135,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#out.set(bytes.subarray(from, to), at + frameHeaderBytes);
   }
 
-  #settings(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
+  #onSettings(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
     if (streamId !== 0) throw new Http2Error(errorCode.protocolError, "SETTINGS on a stream");
     const isAck = (flags & flag.ack) !== 0;
     if ((to - from) % 6 !== 0 || (isAck && to !== from))
@@ -1162,7 +1167,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
         stream.sendWindow += windowDelta;
         if (stream.sendWindow > maxWindowBytes)
           throw new Http2Error(errorCode.flowControlError, "a window above 2^31 - 1");
-        if (stream.waitingBytes > 0 && stream.sendWindow > 0) this.#ready.add(stream);
+        if (stream.queuedBytes > 0 && stream.sendWindow > 0) this.#readyStreams.add(stream);
       }
     } else if (name === setting.maxFrameSize) {
       if (value < defaultFrameBytes || value >= 2 ** 24)
@@ -1174,16 +1179,16 @@ export class Http2Connection implements FrameSink, HeaderSink {
       throw new Http2Error(errorCode.protocolError, `SETTINGS_ENABLE_PUSH of ${value}`);
   }
 
-  #goawayReceived(streamId: number, bytes: Uint8Array, from: number, to: number): void {
+  #onGoaway(streamId: number, bytes: Uint8Array, from: number, to: number): void {
     if (streamId !== 0) throw new Http2Error(errorCode.protocolError, "GOAWAY on a stream");
     if (to - from < 8) throw new Http2Error(errorCode.frameSizeError, "GOAWAY too short");
     this.#countControlFrame();
-    const last = readUint32(bytes, from) & lastStreamId;
+    const lastProcessedId = readUint32(bytes, from) & maxStreamId;
     const code = readUint32(bytes, from + 4);
     const text = Buffer.prototype.latin1Slice.call(bytes, from + 8, Math.min(to, from + 208));
     this.#isGoingAway = true;
     if (!this.#isServer) {
-      const unprocessed = this.#streams.list().filter(({ id }) => id > last);
+      const unprocessed = this.#streams.list().filter(({ id }) => id > lastProcessedId);
       const reason = `the server sent GOAWAY (${errorName(code)}${text === "" ? "" : `: ${text}`})`;
       for (const stream of unprocessed) this.#abort(stream, errorCode.refusedStream, reason, false);
     }
@@ -1200,7 +1205,7 @@ interface CachedBlock {
 
 /** Throws if a stream's priority depends on the stream itself (RFC 7540, 5.3.1). */
 function checkDependency(streamId: number, bytes: Uint8Array, at: number): void {
-  if ((readUint32(bytes, at) & lastStreamId) === streamId)
+  if ((readUint32(bytes, at) & maxStreamId) === streamId)
     throw new Http2Error(errorCode.protocolError, `stream ${streamId} depends on itself`);
 }
 

@@ -53,7 +53,7 @@ export const setting = {
 export const defaultFrameBytes = 16_384;
 export const defaultWindowBytes = 65_535;
 export const maxWindowBytes = 2 ** 31 - 1;
-export const lastStreamId = 2 ** 31 - 1;
+export const maxStreamId = 2 ** 31 - 1;
 
 /** A connection error. Its code and message are sent to the peer in GOAWAY. */
 export class Http2Error extends Error {
@@ -185,7 +185,7 @@ function emitFrame(bytes: Uint8Array, at: number, length: number, sink: FrameSin
   return sink.frame(
     bytes[at + 3] ?? 0,
     bytes[at + 4] ?? 0,
-    readUint32(bytes, at + 5) & lastStreamId,
+    readUint32(bytes, at + 5) & maxStreamId,
     bytes,
     from,
     from + length,

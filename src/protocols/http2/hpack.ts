@@ -19,7 +19,7 @@ const staticTable: readonly (readonly [string, string])[] = [
 ];
 const staticNames = ["", ...staticTable.map(([name]) => name)];
 const staticValues = ["", ...staticTable.map(([, value]) => value)];
-const firstDynamic = staticNames.length;
+const firstDynamicIndex = staticNames.length;
 
 /**
  * The default size of the dynamic table, which is the initial value of SETTINGS_HEADER_TABLE_SIZE (RFC 9113, 6.5.2).
@@ -84,27 +84,27 @@ export class HpackDecoder {
     while (this.#at < to) {
       const byte = bytes[this.#at] ?? 0;
       if (byte >= 0x80) {
-        const index = this.#integer(0x7f);
+        const index = this.#readInteger(0x7f);
         sink.header(this.#nameAt(index), this.#valueAt(index));
       } else if (byte >= 0x40) {
-        const name = this.#name(0x3f);
-        const value = this.#string();
+        const name = this.#readName(0x3f);
+        const value = this.#readString();
         this.#insert(name, value);
         sink.header(name, value);
       } else if (byte >= 0x20) {
         if (!mayResize) throw new HpackError("A table size update is not at the start of a header block");
-        this.#resize(this.#integer(0x1f));
+        this.#resize(this.#readInteger(0x1f));
         continue;
       } else {
-        const name = this.#name(0x0f);
-        sink.header(name, this.#string());
+        const name = this.#readName(0x0f);
+        sink.header(name, this.#readString());
       }
       mayResize = false;
     }
   }
 
   /** Reads an integer (RFC 7541, 5.1). `prefix` masks its bits in the first byte. */
-  #integer(prefix: number): number {
+  #readInteger(prefix: number): number {
     let value = (this.#bytes[this.#at++] ?? 0) & prefix;
     if (value < prefix) return value;
     for (let factor = 1; factor <= 0x20_0000; factor *= 0x80) {
@@ -116,16 +116,16 @@ export class HpackDecoder {
     throw new HpackError("A number in a header block is too large");
   }
 
-  #name(prefix: number): string {
-    const index = this.#integer(prefix);
-    return index === 0 ? this.#string() : this.#nameAt(index);
+  #readName(prefix: number): string {
+    const index = this.#readInteger(prefix);
+    return index === 0 ? this.#readString() : this.#nameAt(index);
   }
 
   /** Reads a string literal (RFC 7541, 5.2). */
-  #string(): string {
+  #readString(): string {
     if (this.#at >= this.#end) throw new HpackError("A header block ends where a string should be");
     const isHuffman = (this.#bytes[this.#at] ?? 0) >= 0x80;
-    const length = this.#integer(0x7f);
+    const length = this.#readInteger(0x7f);
     const from = this.#at;
     const to = from + length;
     if (to > this.#end) throw new HpackError(`A string of ${length} bytes is longer than its header block`);
@@ -137,20 +137,20 @@ export class HpackDecoder {
   }
 
   #nameAt(index: number): string {
-    if (index < firstDynamic && index > 0) return staticNames[index] ?? "";
+    if (index < firstDynamicIndex && index > 0) return staticNames[index] ?? "";
     return this.#names[this.#slot(index)] ?? "";
   }
 
   #valueAt(index: number): string {
-    if (index < firstDynamic) return staticValues[index] ?? "";
+    if (index < firstDynamicIndex) return staticValues[index] ?? "";
     return this.#values[this.#slot(index)] ?? "";
   }
 
   #slot(index: number): number {
-    const age = index - firstDynamic;
+    const age = index - firstDynamicIndex;
     if (age < 0 || age >= this.#count)
       throw new HpackError(
-        `A header block refers to entry ${index}, but the table has ${firstDynamic - 1 + this.#count} entries`,
+        `A header block refers to entry ${index}, but the table has ${firstDynamicIndex - 1 + this.#count} entries`,
       );
     return (this.#newest + this.#capacity - age) % this.#capacity;
   }

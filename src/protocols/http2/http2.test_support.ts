@@ -38,7 +38,7 @@ export function settingsPayload(...settings: [name: number, value: number][]): B
 }
 
 /** Adds gRPC's message prefix. */
-export function prefixed(message: Uint8Array): Buffer {
+export function withGrpcPrefix(message: Uint8Array): Buffer {
   return Buffer.concat([Uint8Array.of(0), uint32(message.length), message]);
 }
 
@@ -69,19 +69,19 @@ export class Wire implements ByteDuplex {
   isEnded = false;
   isPaused = false;
   readonly #reader = new FrameReader(1 << 20);
-  #skip: number;
+  #bytesToSkip: number;
 
   /** `skip` is the number of leading bytes that are not frames, such as the client's preface. */
   constructor(skip = 0) {
-    this.#skip = skip;
+    this.#bytesToSkip = skip;
   }
 
   write(bytes: Uint8Array): void {
     this.writes++;
     this.bytesWritten += bytes.length;
     if (this.isStuck) this.bufferedAmount += bytes.length;
-    const skipped = Math.min(this.#skip, bytes.length);
-    this.#skip -= skipped;
+    const skipped = Math.min(this.#bytesToSkip, bytes.length);
+    this.#bytesToSkip -= skipped;
     this.#reader.read(bytes.subarray(skipped), {
       frame: (type, flags, streamId, chunk, from, to) => {
         this.frames.push({ type, flags, streamId, payload: Buffer.from(chunk.subarray(from, to)) });

@@ -47,7 +47,7 @@ const isInvalid = 1 << 18;
 const transitions: Int32Array = (() => {
   /** Each node has two children, which are either a node number or -1 - symbol. The root is node 0. */
   const children: number[] = [0, 0];
-  const padding = new Set([0]);
+  const paddingNodes = new Set([0]);
   for (const [symbol, { code, bits }] of huffmanCodes.entries()) {
     let node = 0;
     for (let bit = bits - 1; bit > 0; bit--) {
@@ -64,7 +64,7 @@ const transitions: Int32Array = (() => {
   }
   for (let node = 0, ones = 0; ones < 7; ones++) {
     node = children[node * 2 + 1] ?? 0;
-    padding.add(node);
+    paddingNodes.add(node);
   }
   const table = new Int32Array((children.length / 2) * 16);
   for (let from = 0; from < children.length / 2; from++) {
@@ -81,19 +81,19 @@ const transitions: Int32Array = (() => {
         }
       }
       table[from * 16 + nibble] =
-        step === isInvalid ? isInvalid : step | (node << 8) | (padding.has(node) ? mayEnd : 0);
+        step === isInvalid ? isInvalid : step | (node << 8) | (paddingNodes.has(node) ? mayEnd : 0);
     }
   }
   return table;
 })();
 
-let decoded = Buffer.allocUnsafe(4096);
+let decodeBuffer = Buffer.allocUnsafe(4096);
 
 /** Decodes to a Latin-1 string, or returns undefined if the encoding is invalid (RFC 7541, 5.2). */
 export function decodeHuffman(bytes: Uint8Array, from: number, to: number): string | undefined {
   const maxLength = Math.floor(((to - from) * 8) / 5);
-  if (decoded.length < maxLength) decoded = Buffer.allocUnsafe(maxLength);
-  const out = decoded;
+  if (decodeBuffer.length < maxLength) decodeBuffer = Buffer.allocUnsafe(maxLength);
+  const out = decodeBuffer;
   let length = 0;
   let step = mayEnd;
   for (let at = from; at < to; at++) {

@@ -93,26 +93,29 @@ describe("HPACK", () => {
 
 describe("a server receiving random frames", () => {
   const id = fc.constantFrom(1, 3, 5, 7, 9);
-  const end = fc.constantFrom(0, 0, flag.endStream);
+  const endStreamFlag = fc.constantFrom(0, 0, flag.endStream);
   const payload = fc.oneof(fc.nat(20), fc.nat(16_000)).map((length) => Buffer.alloc(length, length));
-  const withLength = (length: number) =>
+  const headersWithContentLength = (length: number) =>
     Buffer.concat([requestHeaders, encodeHeaderList(["content-length", String(length)])]);
   const block = fc.oneof(
     fc.constant(requestHeaders),
-    fc.nat(20).map(withLength),
+    fc.nat(20).map(headersWithContentLength),
     fc.constant(encodeHeaderList(["a", "b"])),
   );
   const plausibleFrame = fc.oneof(
-    fc.tuple(id, end, block).map(([id, end, block]) => frame(headers, end | flag.endHeaders, id, block)),
+    fc.tuple(id, endStreamFlag, block).map(([id, end, block]) => frame(headers, end | flag.endHeaders, id, block)),
     fc
-      .tuple(id, end, block, fc.nat(30))
+      .tuple(id, endStreamFlag, block, fc.nat(30))
       .map(([id, end, block, cut]) =>
         Buffer.concat([
           frame(headers, end, id, block.subarray(0, cut)),
           frame(continuation, flag.endHeaders, id, block.subarray(cut)),
         ]),
       ),
-    { weight: 8, arbitrary: fc.tuple(id, end, payload).map(([id, end, bytes]) => frame(data, end, id, bytes)) },
+    {
+      weight: 8,
+      arbitrary: fc.tuple(id, endStreamFlag, payload).map(([id, end, bytes]) => frame(data, end, id, bytes)),
+    },
     fc
       .tuple(id, payload, fc.nat(255))
       .map(([id, bytes, pad]) =>
@@ -133,7 +136,7 @@ describe("a server receiving random frames", () => {
   /** Random client input. It opens the streams first, so that most inputs do not fail on the first few frames. */
   const input = fc
     .tuple(
-      fc.array(fc.tuple(end, block), { minLength: 5, maxLength: 5 }),
+      fc.array(fc.tuple(endStreamFlag, block), { minLength: 5, maxLength: 5 }),
       fc.array(fc.oneof({ weight: 30, arbitrary: plausibleFrame }, randomFrame), { maxLength: 60, size: "max" }),
     )
     .map(([opened, rest]) =>
@@ -155,11 +158,11 @@ describe("a server receiving random frames", () => {
     const limits = { maxStreams: 4, streamWindowBytes: windowBytes, connectionWindowBytes: 2 * windowBytes };
     const server = connectedServer({ ...limits, isPaced: true, clock: new VirtualClock() });
     const { connection, owner, wire, ticks } = server;
-    const opened = owner.opened.bind(owner);
+    const originalOpened = owner.opened.bind(owner);
     const unread = new Map<{ isOver: boolean }, number>();
     const bodies = new Bun.CryptoHasher("sha1");
     owner.opened = (stream, list, isEnd) => {
-      const echo = opened(stream, list, isEnd);
+      const echo = originalOpened(stream, list, isEnd);
       if (stream.id === 3) connection.respond(stream, encodeHeaderList([":status", "413"]), new Uint8Array(9));
       return {
         ...echo,
@@ -169,8 +172,11 @@ describe("a server receiving random frames", () => {
           owner.isEcho = stream.id === 1;
           if (owner.isEcho) connection.markRead(stream, to - from);
           else unread.set(stream, (unread.get(stream) ?? 0) + to - from);
-          const held = [...unread].reduce((sum, [heldStream, count]) => sum + (heldStream.isOver ? 0 : count), 0);
-          expect(held).toBeLessThanOrEqual(2 * windowBytes);
+          const unreadBytes = [...unread].reduce(
+            (sum, [heldStream, count]) => sum + (heldStream.isOver ? 0 : count),
+            0,
+          );
+          expect(unreadBytes).toBeLessThanOrEqual(2 * windowBytes);
           echo.data(chunk, from, to, isLast);
         },
       };
@@ -243,11 +249,11 @@ describe("with node:http2 as the client", () => {
   });
 
   const name = fc.oneof(fc.constantFrom("x-a", "x-b"), fc.stringMatching(/^x-[a-z0-9_.-]{1,20}$/));
-  const visible = fc.stringMatching(/^[!-~]{1,40}$/);
+  const printableText = fc.stringMatching(/^[!-~]{1,40}$/);
   const value = fc.oneof(
     fc.constant("same"),
-    visible,
-    visible.map((text) => text.repeat(150)),
+    printableText,
+    printableText.map((text) => text.repeat(150)),
   );
   const fields = fc.dictionary(name, value, { minKeys: 1, maxKeys: 8, noNullPrototype: true });
   const request = fc.record({ sent: fields, trailers: fields, length: fc.oneof(fc.nat(100), fc.nat(200_000)) });

@@ -36,10 +36,10 @@ export function readRequestHead(headers: HeaderList): RequestHead | undefined {
     else if (name === ":scheme" && scheme === undefined) scheme = value;
     else return undefined;
   }
-  for (let rest = at; rest < headers.length; rest += 2) {
-    const name = headers[rest] ?? "";
+  for (let regularIndex = at; regularIndex < headers.length; regularIndex += 2) {
+    const name = headers[regularIndex] ?? "";
     if (name.startsWith(":") || connectionHeaders.has(name) || /[A-Z]/.test(name)) return undefined;
-    if (name === "te" && headers[rest + 1]?.toLowerCase() !== "trailers") return undefined;
+    if (name === "te" && headers[regularIndex + 1]?.toLowerCase() !== "trailers") return undefined;
   }
   return method && path && scheme ? { method, path, authority, firstRegularIndex: at } : undefined;
 }

@@ -137,14 +137,14 @@ describe("when the response ends before the upload", () => {
   test("the rest of the upload is discarded without resetting the stream", async () => {
     const { wire, receive, owner, connection, clock, ticks, latest } = earlyResponse();
     expect(latest().isOver).toBe(true);
-    const lines = owner.lines.length;
+    const lineCount = owner.lines.length;
     for (let count = 0; count < 100; count++) receive(body(1, 16_000));
     expect(connection.bufferedBytes).toBe(0);
     receive(body(1, 0, endStream));
     expect(connection.size).toBe(0);
     await clock.advance(discardMs);
     ticks.run();
-    expect([wire.resets().size, wire.goaway, owner.lines.length]).toEqual([0, undefined, lines]);
+    expect([wire.resets().size, wire.goaway, owner.lines.length]).toEqual([0, undefined, lineCount]);
   });
 
   test("the flow-control windows are opened fully for the rest of the upload", () => {

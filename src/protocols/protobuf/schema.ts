@@ -100,15 +100,15 @@ export function nested<T, Input>(
   number: number,
   message: Message<T, Input> | (() => Message<T, Input>),
 ): Field<T | undefined, Input | undefined> {
-  const of = typeof message === "function" ? message : () => message;
-  return { number, of: { type: "message", message: of }, ...singular };
+  const getMessage = typeof message === "function" ? message : () => message;
+  return { number, of: { type: "message", message: getMessage }, ...singular };
 }
 export function repeated<T, Input>(
   number: number,
   message: Message<T, Input> | (() => Message<T, Input>),
 ): Field<readonly T[], readonly Input[]> {
-  const of = typeof message === "function" ? message : () => message;
-  return { number, of: { type: "message", message: of }, repeated: true, inOneof: false };
+  const getMessage = typeof message === "function" ? message : () => message;
+  return { number, of: { type: "message", message: getMessage }, repeated: true, inOneof: false };
 }
 /** Turns a scalar field into a repeated field. */
 export function list<T>(field: Field<T, T>): Field<readonly T[], readonly T[]> {
@@ -142,14 +142,14 @@ export function message<F extends FieldsOf<F>>(
 ): Message<{ readonly [K in keyof F]: ValueOf<F[K]> }, { readonly [K in keyof F]?: InputOf<F[K]> | undefined }>;
 export function message(name: string, fields: Readonly<Record<string, Field>>, customWriter?: CustomWriter): Message {
   const codec = tableCodec(name, fields, customWriter);
-  const finish = (frame: boolean, value: unknown): Uint8Array => {
+  const encode = (isFramed: boolean, value: unknown): Uint8Array => {
     try {
       codec.write(sharedWriter, value);
     } catch (error) {
       sharedWriter.reset();
       throw error;
     }
-    if (frame) {
+    if (isFramed) {
       sharedWriter.u32BigEndian(sharedWriter.length);
       sharedWriter.u8(0);
     }
@@ -160,8 +160,8 @@ export function message(name: string, fields: Readonly<Record<string, Field>>, c
     fields,
     codec,
     decode: (bytes) => codec.read(new WireReader(bytes)),
-    encode: (value) => finish(false, value),
-    encodeFrame: (value) => finish(true, value),
+    encode: (value) => encode(false, value),
+    encodeFrame: (value) => encode(true, value),
   };
 }
 
@@ -172,7 +172,7 @@ export function message(name: string, fields: Readonly<Record<string, Field>>, c
 export const fieldWriters = {
   bytes(writer: WireWriter, number: number, value: unknown): void {
     if (value === undefined) return;
-    if (!(value instanceof Uint8Array)) throw mismatch("bytes", value);
+    if (!(value instanceof Uint8Array)) throw typeMismatchError("bytes", value);
     if (value.length === 0) return;
     writer.raw(value);
     writer.varint(value.length);
@@ -180,13 +180,13 @@ export const fieldWriters = {
   },
   int64(writer: WireWriter, number: number, value: unknown): void {
     if (value === undefined || value === 0) return;
-    if (typeof value !== "number") throw mismatch("int64", value);
+    if (typeof value !== "number") throw typeMismatchError("int64", value);
     writer.varint(value);
     writer.u8(number * 8 + wireType.varint);
   },
   bigInt64(writer: WireWriter, number: number, value: unknown): void {
     if (value === undefined || value === 0n) return;
-    if (typeof value !== "bigint") throw mismatch("int64", value);
+    if (typeof value !== "bigint") throw typeMismatchError("int64", value);
     writer.bigVarint(value);
     writer.u8(number * 8 + wireType.varint);
   },
@@ -206,7 +206,7 @@ function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null;
 }
 
-function mismatch(expectedType: string, value: unknown): TypeError {
+function typeMismatchError(expectedType: string, value: unknown): TypeError {
   return new TypeError(`Cannot encode ${typeof value} ${String(value)} as ${expectedType}`);
 }
 
@@ -219,7 +219,7 @@ function codecOf(of: FieldType): ValueCodec {
         read: (reader) => reader.lengthDelimited(),
         isDefault: (value) => value instanceof Uint8Array && value.length === 0,
         write(writer, value) {
-          if (!(value instanceof Uint8Array)) throw mismatch("bytes", value);
+          if (!(value instanceof Uint8Array)) throw typeMismatchError("bytes", value);
           writer.raw(value);
           writer.varint(value.length);
         },
@@ -231,10 +231,10 @@ function codecOf(of: FieldType): ValueCodec {
         read: (reader) => reader.text(),
         isDefault: (value) => value === "",
         write(writer, value) {
-          if (typeof value !== "string") throw mismatch("string", value);
-          const before = writer.length;
+          if (typeof value !== "string") throw typeMismatchError("string", value);
+          const startLength = writer.length;
           writer.text(value);
-          writer.varint(writer.length - before);
+          writer.varint(writer.length - startLength);
         },
       };
     case "bool":
@@ -244,7 +244,7 @@ function codecOf(of: FieldType): ValueCodec {
         read: (reader) => reader.uint64() !== 0,
         isDefault: (value) => value === false,
         write(writer, value) {
-          if (typeof value !== "boolean") throw mismatch("bool", value);
+          if (typeof value !== "boolean") throw typeMismatchError("bool", value);
           writer.u8(value ? 1 : 0);
         },
       };
@@ -270,7 +270,7 @@ function numberCodec(type: string, read: (reader: WireReader) => number): ValueC
     read,
     isDefault: (value) => value === 0,
     write(writer, value) {
-      if (typeof value !== "number") throw mismatch(type, value);
+      if (typeof value !== "number") throw typeMismatchError(type, value);
       writer.varint(value);
     },
   };
@@ -279,7 +279,7 @@ function numberCodec(type: string, read: (reader: WireReader) => number): ValueC
 function bigCodec(type: string, read: (reader: WireReader) => bigint): ValueCodec {
   // Cache the last encoded value. Every etcd response header repeats the cluster and member IDs, and bigint arithmetic
   // would dominate the cost of encoding it.
-  let last = 0n;
+  let lastValue = 0n;
   let lastBytes: Uint8Array = noBytes;
   return {
     wire: wireType.varint,
@@ -287,15 +287,15 @@ function bigCodec(type: string, read: (reader: WireReader) => bigint): ValueCode
     read,
     isDefault: (value) => value === 0n,
     write(writer, value) {
-      if (typeof value !== "bigint") throw mismatch(type, value);
-      if (value === last && lastBytes.length > 0) {
+      if (typeof value !== "bigint") throw typeMismatchError(type, value);
+      if (value === lastValue && lastBytes.length > 0) {
         writer.raw(lastBytes);
         return;
       }
-      const before = writer.length;
+      const startLength = writer.length;
       writer.bigVarint(value);
-      last = value;
-      lastBytes = writer.bytes.slice(writer.at, writer.at + writer.length - before);
+      lastValue = value;
+      lastBytes = writer.bytes.slice(writer.at, writer.at + writer.length - startLength);
     },
   };
 }
@@ -313,7 +313,7 @@ function enumCodec(name: string, names: readonly string[]): ValueCodec {
     isDefault: (value) => value === names[0],
     write(writer, value) {
       const number = typeof value === "string" ? names.indexOf(value) : -1;
-      if (number < 0) throw mismatch(name, value);
+      if (number < 0) throw typeMismatchError(name, value);
       writer.varint(number);
     },
   };
@@ -334,9 +334,9 @@ function messageCodec(message: () => Message): ValueCodec {
     },
     isDefault: () => false,
     write(writer, value) {
-      const before = writer.length;
+      const startLength = writer.length;
       message().codec.write(writer, value);
-      writer.varint(writer.length - before);
+      writer.varint(writer.length - startLength);
     },
   };
 }
@@ -371,24 +371,24 @@ function tableCodec(name: string, fields: Readonly<Record<string, Field>>, custo
           if (number === 0) throw new MalformedMessage(`${name} has a field 0 at byte ${reader.at}`);
           reader.skip(wire);
         } else if (!entry.field.repeated) {
-          if (wire !== entry.value.wire) throw wrongWire(name, entry.member, wire);
+          if (wire !== entry.value.wire) throw wrongWireTypeError(name, entry.member, wire);
           object[entry.member] = entry.value.read(reader);
         } else {
-          const before = object[entry.member];
-          const items: unknown[] = Array.isArray(before) && before !== noItems ? before : [];
+          const existingItems = object[entry.member];
+          const items: unknown[] = Array.isArray(existingItems) && existingItems !== noItems ? existingItems : [];
           object[entry.member] = items;
           if (wire === entry.value.wire) items.push(entry.value.read(reader));
           else if (wire === wireType.lengthDelimited) {
             // A packed repeated field.
             const end = reader.lengthDelimitedEnd();
             while (reader.at < end) items.push(entry.value.read(reader));
-          } else throw wrongWire(name, entry.member, wire);
+          } else throw wrongWireTypeError(name, entry.member, wire);
         }
       }
       return object;
     },
     write(writer, value) {
-      if (!isObject(value)) throw mismatch(name, value);
+      if (!isObject(value)) throw typeMismatchError(name, value);
       if (customWriter !== undefined) return customWriter(writer, value);
       for (let at = 0; at < writers.length; at++) {
         const { member, write } = writers[at] ?? noopWriter;
@@ -413,7 +413,7 @@ function fieldWriter(
   if (repeated) return (writer, fieldValue) => writeItems(writer, fieldValue, codec, tag, number);
   if (tag < 0x80 && of.type === "bytes")
     return (writer, fieldValue) => {
-      if (!(fieldValue instanceof Uint8Array)) throw mismatch("bytes", fieldValue);
+      if (!(fieldValue instanceof Uint8Array)) throw typeMismatchError("bytes", fieldValue);
       if (fieldValue.length === 0 && !inOneof) return;
       writer.raw(fieldValue);
       writer.varint(fieldValue.length);
@@ -421,7 +421,7 @@ function fieldWriter(
     };
   if (tag < 0x80 && (of.type === "int64" || of.type === "uint64") && !of.big)
     return (writer, fieldValue) => {
-      if (typeof fieldValue !== "number") throw mismatch(of.type, fieldValue);
+      if (typeof fieldValue !== "number") throw typeMismatchError(of.type, fieldValue);
       if (fieldValue === 0 && !inOneof) return;
       writer.varint(fieldValue);
       writer.u8(tag);
@@ -434,20 +434,20 @@ function fieldWriter(
 }
 
 function writeItems(writer: WireWriter, fieldValue: unknown, codec: ValueCodec, tag: number, number: number): void {
-  if (!Array.isArray(fieldValue)) throw mismatch("repeated field", fieldValue);
+  if (!Array.isArray(fieldValue)) throw typeMismatchError("repeated field", fieldValue);
   if (fieldValue.length === 0) return;
   const packed = codec.wire === wireType.varint;
-  const before = writer.length;
+  const startLength = writer.length;
   for (let at = fieldValue.length - 1; at >= 0; at--) {
     codec.write(writer, fieldValue[at]);
     if (!packed) writer.varint(tag);
   }
   if (!packed) return;
-  writer.varint(writer.length - before);
+  writer.varint(writer.length - startLength);
   writer.varint(number * 8 + wireType.lengthDelimited);
 }
 
-function wrongWire(name: string, member: string, wire: number): MalformedMessage {
+function wrongWireTypeError(name: string, member: string, wire: number): MalformedMessage {
   return new MalformedMessage(`${name}.${member} has the wrong wire type ${wire}`);
 }
 

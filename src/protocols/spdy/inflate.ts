@@ -48,32 +48,32 @@ const fixedDistances = huffman(new Array<number>(30).fill(5));
 
 class BitReader {
   readonly #bytes: Uint8Array;
-  #at = 0;
-  #bit = 0;
+  #byteOffset = 0;
+  #bitOffset = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
   }
   get done(): boolean {
-    return this.#at >= this.#bytes.length;
+    return this.#byteOffset >= this.#bytes.length;
   }
   take(count: number): number {
     let value = 0;
     for (let index = 0; index < count; index++) {
-      const byte = this.#bytes[this.#at];
+      const byte = this.#bytes[this.#byteOffset];
       if (byte === undefined) throw new InflateError("the header block is truncated");
-      value |= ((byte >> this.#bit) & 1) << index;
-      if (++this.#bit === 8) {
-        this.#bit = 0;
-        this.#at++;
+      value |= ((byte >> this.#bitOffset) & 1) << index;
+      if (++this.#bitOffset === 8) {
+        this.#bitOffset = 0;
+        this.#byteOffset++;
       }
     }
     return value;
   }
   align(): void {
-    if (this.#bit === 0) return;
-    this.#bit = 0;
-    this.#at++;
+    if (this.#bitOffset === 0) return;
+    this.#bitOffset = 0;
+    this.#byteOffset++;
   }
   symbol({ counts, symbols }: Huffman): number {
     let code = 0;

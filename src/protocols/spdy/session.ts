@@ -11,7 +11,7 @@ export class SpdyError extends Error {
 }
 
 const frameType = { synStream: 1, synReply: 2, rstStream: 3, ping: 6, goAway: 7 } as const;
-const fin = 1;
+const finFlag = 1;
 const headBytes = 8;
 /** The maximum frame size. The length field allows up to 16 MiB, but real clients send at most 32 KiB. */
 const maxFrameBytes = 1 << 20;
@@ -79,8 +79,8 @@ export class SpdySession {
       at += headBytes + length;
       const head = view.getUint32(0);
       const flags = view.getUint8(4);
-      if (head < 0x80000000) await this.#data(head, flags, payload);
-      else await this.#control(head, flags, payload);
+      if (head < 0x80000000) await this.#handleDataFrame(head, flags, payload);
+      else await this.#handleControlFrame(head, flags, payload);
     }
     this.#partialFrame = new Uint8Array(neededBytes);
     this.#partialFrame.set(input.subarray(at));
@@ -93,12 +93,12 @@ export class SpdySession {
     this.#streams.clear();
   }
 
-  async #control(head: number, flags: number, payload: Uint8Array): Promise<void> {
+  async #handleControlFrame(head: number, flags: number, payload: Uint8Array): Promise<void> {
     if (((head >>> 16) & 0x7fff) !== 3) throw new SpdyError("only SPDY/3.1 is supported");
     const id = payload.length >= 4 ? new DataView(payload.buffer, payload.byteOffset).getUint32(0) & 0x7fffffff : 0;
     switch (head & 0xffff) {
       case frameType.synStream:
-        await this.#open(id, flags, payload.subarray(10));
+        await this.#openStream(id, flags, payload.subarray(10));
         break;
       case frameType.rstStream: {
         const stream = this.#streams.get(id);
@@ -115,21 +115,21 @@ export class SpdySession {
     }
   }
 
-  async #open(id: number, flags: number, block: Uint8Array): Promise<void> {
+  async #openStream(id: number, flags: number, block: Uint8Array): Promise<void> {
     if (this.#streams.size >= maxStreams) throw new SpdyError(`more than ${maxStreams} streams`);
     const headers = this.#reader.read(block);
     const { send } = this.#options;
     const stream: OpenStream = {
       headers,
       localEnded: false,
-      remoteEnded: (flags & fin) !== 0,
+      remoteEnded: (flags & finFlag) !== 0,
       onData: () => undefined,
       onEnd: () => undefined,
       write: (bytes: Uint8Array) => (this.#streams.has(id) ? send(dataFrame(id, 0, bytes)) : Promise.resolve()),
       end: async () => {
         if (stream.localEnded || !this.#streams.has(id)) return;
         stream.localEnded = true;
-        await send(dataFrame(id, fin, new Uint8Array(0)));
+        await send(dataFrame(id, finFlag, new Uint8Array(0)));
         if (stream.remoteEnded) this.#streams.delete(id);
       },
     };
@@ -140,11 +140,11 @@ export class SpdySession {
     if (stream.remoteEnded) stream.onEnd(false);
   }
 
-  async #data(id: number, flags: number, payload: Uint8Array): Promise<void> {
+  async #handleDataFrame(id: number, flags: number, payload: Uint8Array): Promise<void> {
     const stream = this.#streams.get(id);
     if (!stream) return;
     if (payload.length > 0) await stream.onData(payload);
-    if ((flags & fin) === 0) return;
+    if ((flags & finFlag) === 0) return;
     stream.remoteEnded = true;
     stream.onEnd(false);
     if (stream.localEnded) this.#streams.delete(id);

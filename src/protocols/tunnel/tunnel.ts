@@ -22,7 +22,7 @@ export interface TunnelOptions {
   serve(header: unknown, stream: TunnelStream): Promise<void>;
 }
 
-const headBytes = 10;
+const frameHeaderBytes = 10;
 const maxStreams = 2048;
 const pingIntervalMs = 2500;
 /**
@@ -43,7 +43,7 @@ export class Tunnel {
   #hasEnded = false;
   #nextId: number;
   #silentPings = 0;
-  #pinger: Timer | undefined;
+  #pingTimer: Timer | undefined;
   #batch: { readonly frames: Uint8Array[]; readonly written: Promise<void> } | undefined;
   #lastWrite: Promise<void> = Promise.resolve();
 
@@ -78,7 +78,7 @@ export class Tunnel {
   close(reason: string): void {
     if (this.#closeReason !== undefined) return;
     this.#closeReason = reason;
-    this.#pinger?.cancel();
+    this.#pingTimer?.cancel();
     this.#options.connection.close();
     // Resolve this first, so that a caller that retries a failed stream sees that the tunnel is closed.
     this.#closing.resolve(reason);
@@ -123,7 +123,7 @@ export class Tunnel {
       this.#batch = { frames, written };
       this.#lastWrite = written;
     }
-    const head = Buffer.alloc(headBytes);
+    const head = Buffer.alloc(frameHeaderBytes);
     head.writeUInt8(type, 0);
     head.writeUInt8(channel, 1);
     head.writeUInt32BE(id, 2);
@@ -134,7 +134,7 @@ export class Tunnel {
 
   #schedulePing(): void {
     const { clock } = this.#options;
-    this.#pinger = clock.schedule(untilNextTickMs(clock, pingIntervalMs), () => {
+    this.#pingTimer = clock.schedule(untilNextTickMs(clock, pingIntervalMs), () => {
       if (++this.#silentPings > maxSilentPings)
         return this.close(`no response for ${(maxSilentPings * pingIntervalMs) / 1000} s`);
       void this.#send(frameType.ping, 0, 0, new Uint8Array());
@@ -148,14 +148,14 @@ export class Tunnel {
       this.#silentPings = 0;
       this.lastReceivedMs = this.#options.clock.monotonicMs();
       pending = Buffer.concat([pending, chunk]);
-      while (pending.length >= headBytes) {
+      while (pending.length >= frameHeaderBytes) {
         if (this.#closeReason !== undefined) return;
         const length = pending.readUInt32BE(6);
         if (length > maxPayloadBytes) throw new Error(`the peer sent a frame of ${length} bytes`);
-        if (pending.length < headBytes + length) break;
-        const payload = pending.subarray(headBytes, headBytes + length);
+        if (pending.length < frameHeaderBytes + length) break;
+        const payload = pending.subarray(frameHeaderBytes, frameHeaderBytes + length);
         this.#receive(pending.readUInt8(0), pending.readUInt8(1), pending.readUInt32BE(2), payload);
-        pending = pending.subarray(headBytes + length);
+        pending = pending.subarray(frameHeaderBytes + length);
       }
     }
   }

@@ -23,15 +23,15 @@ export class TunnelStream {
   readonly #reset = new AbortController();
   readonly #reply = Promise.withResolvers<unknown>();
   readonly #received: Chunk[] = [];
-  #changed = Promise.withResolvers<void>();
+  #stateChange = Promise.withResolvers<void>();
   #sendWindow = windowBytes;
   #receiveWindow = windowBytes;
   #hasEnded = false;
   #hasPeerEnded = false;
 
-  constructor(send: Send, finished: () => void) {
+  constructor(send: Send, onFinished: () => void) {
     this.#send = send;
-    this.#onFinished = finished;
+    this.#onFinished = onFinished;
     this.#reply.promise.catch(() => undefined);
   }
 
@@ -64,7 +64,7 @@ export class TunnelStream {
       if (chunk === undefined) {
         if (this.#hasPeerEnded) return;
         this.signal.throwIfAborted();
-        await this.#changed.promise;
+        await this.#stateChange.promise;
         continue;
       }
       yield chunk;
@@ -85,7 +85,7 @@ export class TunnelStream {
   async write(bytes: Uint8Array, channel = 0): Promise<void> {
     for (let at = 0; at < bytes.length; at += chunkBytes) {
       const piece = bytes.subarray(at, at + chunkBytes);
-      while (this.#sendWindow < piece.length && !this.signal.aborted) await this.#changed.promise;
+      while (this.#sendWindow < piece.length && !this.signal.aborted) await this.#stateChange.promise;
       this.signal.throwIfAborted();
       this.#sendWindow -= piece.length;
       await this.#send(frameType.data, channel, piece);
@@ -151,7 +151,7 @@ export class TunnelStream {
   }
 
   #notify(): void {
-    this.#changed.resolve();
-    this.#changed = Promise.withResolvers();
+    this.#stateChange.resolve();
+    this.#stateChange = Promise.withResolvers();
   }
 }

@@ -32,13 +32,13 @@ export async function* serverFrames(input: AsyncIterable<Uint8Array>): AsyncGene
     joined.set(chunk, buffered.length);
     buffered = joined;
     for (
-      let size = payloadRange(buffered);
-      size !== undefined && size.end <= buffered.length;
-      size = payloadRange(buffered)
+      let range = payloadRange(buffered);
+      range !== undefined && range.end <= buffered.length;
+      range = payloadRange(buffered)
     ) {
       const [first = 0] = buffered;
-      yield { opcode: first & 0xf, isLast: (first & 0x80) !== 0, payload: buffered.slice(size.start, size.end) };
-      buffered = buffered.subarray(size.end);
+      yield { opcode: first & 0xf, isLast: (first & 0x80) !== 0, payload: buffered.slice(range.start, range.end) };
+      buffered = buffered.subarray(range.end);
     }
   }
 }

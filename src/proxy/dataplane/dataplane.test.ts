@@ -27,30 +27,30 @@ const address = "127.0.0.1";
 /** A fake host network that records each applied set of nftables rules, and can be made to fail. */
 class RecordingNetwork implements HostNetwork {
   readonly views: KernelView[] = [];
-  prepared = 0;
-  restored = 0;
-  removed = 0;
+  prepareCalls = 0;
+  restoreCalls = 0;
+  removeCalls = 0;
   failure: Error | undefined;
 
-  forwards = true;
+  supportsForwarding = true;
 
   async canForward(): Promise<boolean> {
-    return this.forwards;
+    return this.supportsForwarding;
   }
   async prepare(): Promise<void> {
-    this.prepared++;
+    this.prepareCalls++;
   }
   async apply(view: KernelView): Promise<void> {
     if (this.failure) throw this.failure;
     this.views.push(view);
   }
   async restore(): Promise<readonly string[]> {
-    this.restored++;
+    this.restoreCalls++;
     if (this.failure) throw this.failure;
     return ["route"];
   }
   async remove(): Promise<void> {
-    this.removed++;
+    this.removeCalls++;
   }
   /** Returns the port of the userspace proxy's socket for a frontend such as "10.43.0.1 . tcp . 80". */
   port(frontend: string): number | undefined {
@@ -68,7 +68,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     for (const cleanUp of cleanUps.splice(0)) await cleanUp();
   });
 
-  async function backend(name: string): Promise<EndpointAddress> {
+  async function startEchoBackend(name: string): Promise<EndpointAddress> {
     const open = new Set<net.Socket>();
     const server = net.createServer((socket) => {
       open.add(socket);
@@ -102,12 +102,12 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     });
   }
 
-  function dataplane(
+  function createDataplane(
     options: { ports?: PrivatePorts; clock?: VirtualClock; warnings?: string[]; entry?: string } = {},
   ) {
     const network = new RecordingNetwork();
-    const note = (message: string) => void options.warnings?.push(message);
-    const log: Log = { debug() {}, info() {}, warn: note, error: note, with: () => log };
+    const recordWarning = (message: string) => void options.warnings?.push(message);
+    const log: Log = { debug() {}, info() {}, warn: recordWarning, error: recordWarning, with: () => log };
     const forwarder = new Forwarder({
       exchange: upstreamExchange(bunUdp, bunTcp),
       clock: realClock,
@@ -115,7 +115,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     });
     let thread: ThreadRelays | undefined;
     const startThread: DataplaneOptions["startThread"] = async (budget) => {
-      const failed = (error: Error) => note(error.message);
+      const failed = (error: Error) => recordWarning(error.message);
       thread = await ThreadRelays.start({ entry: options.entry ?? entry, clock: realClock, budget, failed });
       return thread;
     };
@@ -127,7 +127,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       resolver: new Resolver({ clock: realClock, forwarder, servers: () => [] }),
       ports: options.ports ?? new PrivatePorts(),
       loadHttp: async (budget) => {
-        note("HTTP loaded");
+        recordWarning("HTTP loaded");
         const accessLogPath = "/nowhere";
         const clock = options.clock ?? realClock;
         return new IngressProxy({
@@ -164,15 +164,15 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   });
 
   test("forwards a Service through a private socket of the userspace proxy", async () => {
-    const { subject: proxy, network } = dataplane();
-    await proxy.apply(stateOf(service(1, [await backend("a")])));
+    const { subject: proxy, network } = createDataplane();
+    await proxy.apply(stateOf(service(1, [await startEchoBackend("a")])));
     expect(await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x")).toBe("a x");
     expect(proxy.status).toMatchObject({ listeners: 1, connections: 1 });
   });
 
   test("a removed endpoint gets no new connections even if updating nftables fails", async () => {
-    const { subject: proxy, network } = dataplane();
-    const [a, b] = [await backend("a"), await backend("b")];
+    const { subject: proxy, network } = createDataplane();
+    const [a, b] = [await startEchoBackend("a"), await startEchoBackend("b")];
     await proxy.apply(stateOf(service(1, [a, b])));
     network.failure = new Error("nft: no space");
     await expect(proxy.apply(stateOf(service(1, [b]), service(2, [a])))).rejects.toThrow(
@@ -187,7 +187,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
   test("loads the ingress proxy when the first HTTP port is added", async () => {
     const warnings: string[] = [];
-    const { subject: proxy } = dataplane({ warnings });
+    const { subject: proxy } = createDataplane({ warnings });
     await proxy.apply({ ...stateOf(), http: { listeners: [], certificates: [] } });
     expect([warnings, proxy.status.http]).toEqual([[], undefined]);
     const port = await freePort();
@@ -205,11 +205,11 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
   test("an HTTP port has a DNAT rule only while the proxy listens on it", async () => {
     const clock = new VirtualClock();
-    const { subject: proxy, network } = dataplane({ clock });
+    const { subject: proxy, network } = createDataplane({ clock });
     const portOccupant = net.createServer();
     await new Promise<void>((resolve) => portOccupant.listen(0, resolve));
-    const taken = portOccupant.address();
-    const port = typeof taken === "object" && taken !== null ? taken.port : 0;
+    const occupantAddress = portOccupant.address();
+    const port = typeof occupantAddress === "object" && occupantAddress !== null ? occupantAddress.port : 0;
     const http = (overrides: object) => ({
       listeners: [{ port, tls: false, hosts: [], ...overrides }],
       certificates: [],
@@ -229,8 +229,8 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   });
 
   test("a removed Service refuses new connections, but existing connections stay open", async () => {
-    const { subject: proxy, network } = dataplane();
-    await proxy.apply(stateOf(service(1, [await backend("a")])));
+    const { subject: proxy, network } = createDataplane();
+    await proxy.apply(stateOf(service(1, [await startEchoBackend("a")])));
     const port = network.port("10.43.0.1 . tcp . 80");
     const existing = await connect(port);
     expect(await roundTrip(existing, "1")).toBe("a 1");
@@ -244,7 +244,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   });
 
   test("no request fails during a rolling replacement of endpoints", async () => {
-    const { subject: proxy, network } = dataplane();
+    const { subject: proxy, network } = createDataplane();
     const startBackend = async (name: string) => {
       const open = new Set<net.Socket>();
       const server = net.createServer((socket) => {
@@ -295,8 +295,8 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
   test("does not acknowledge an endpoint's removal until 100 ms after the endpoint was last picked", async () => {
     const clock = new VirtualClock();
-    const { subject: proxy, network } = dataplane({ clock });
-    const [a, b] = [await backend("a"), await backend("b")];
+    const { subject: proxy, network } = createDataplane({ clock });
+    const [a, b] = [await startEchoBackend("a"), await startEchoBackend("b")];
     await proxy.apply(stateOf(service(1, [a])));
     await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x");
     await clock.advance(30);
@@ -314,37 +314,39 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
   test("a frontend reuses its previous private port, even after a restart", async () => {
     const ports = new PrivatePorts();
-    const first = dataplane({ ports });
-    await first.subject.apply(stateOf(service(1, [await backend("a")], "UDP")));
+    const first = createDataplane({ ports });
+    await first.subject.apply(stateOf(service(1, [await startEchoBackend("a")], "UDP")));
     const port = first.network.port("10.43.0.1 . udp . 80");
     await first.subject.apply(stateOf());
-    await first.subject.apply(stateOf(service(1, [await backend("b")], "UDP")));
+    await first.subject.apply(stateOf(service(1, [await startEchoBackend("b")], "UDP")));
     expect(first.network.port("10.43.0.1 . udp . 80")).toBe(port);
     await first.subject.stop({ removeRules: false });
-    const second = dataplane({ ports: new PrivatePorts(ports.entries()) });
-    await second.subject.apply(stateOf(service(1, [await backend("a")], "UDP")));
+    const second = createDataplane({ ports: new PrivatePorts(ports.entries()) });
+    await second.subject.apply(stateOf(service(1, [await startEchoBackend("a")], "UDP")));
     expect(second.network.port("10.43.0.1 . udp . 80")).toBe(port);
   });
 
   test("uses a free private port if the previous one is taken", async () => {
-    const taken = await backend("stranger");
-    const { subject: proxy, network } = dataplane({ ports: new PrivatePorts([["10.43.0.1:80/TCP", taken.port]]) });
-    await proxy.apply(stateOf(service(1, [await backend("a")])));
+    const portOccupant = await startEchoBackend("stranger");
+    const { subject: proxy, network } = createDataplane({
+      ports: new PrivatePorts([["10.43.0.1:80/TCP", portOccupant.port]]),
+    });
+    await proxy.apply(stateOf(service(1, [await startEchoBackend("a")])));
     const port = network.port("10.43.0.1 . tcp . 80");
-    expect(port).not.toBe(taken.port);
+    expect(port).not.toBe(portOccupant.port);
     expect(await roundTrip(await connect(port), "x")).toBe("a x");
   });
 
   describe("a Service that uses the userspace proxy", () => {
-    const relayed = (endpoints: EndpointAddress[], relay: Listener["relay"]): Listener => ({
+    const userspaceService = (endpoints: EndpointAddress[], relay: Listener["relay"]): Listener => ({
       ...service(1, endpoints),
       ...(relay && { relay }),
     });
 
     test("least-connections picks the endpoint with the fewest connections", async () => {
-      const { subject: proxy, network } = dataplane();
-      const [a, b] = [await backend("a"), await backend("b")];
-      await proxy.apply(stateOf(relayed([a, b], { balance: "leastConnections" })));
+      const { subject: proxy, network } = createDataplane();
+      const [a, b] = [await startEchoBackend("a"), await startEchoBackend("b")];
+      await proxy.apply(stateOf(userspaceService([a, b], { balance: "leastConnections" })));
       const port = network.port("10.43.0.1 . tcp . 80");
       const existing = [];
       for (let n = 0; n < 4; n++) {
@@ -358,12 +360,12 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     });
 
     test("enabling the PROXY protocol takes effect on an existing socket", async () => {
-      const { subject: proxy, network } = dataplane();
-      const a = await backend("a");
-      await proxy.apply(stateOf(relayed([a], {})));
+      const { subject: proxy, network } = createDataplane();
+      const a = await startEchoBackend("a");
+      await proxy.apply(stateOf(userspaceService([a], {})));
       const port = network.port("10.43.0.1 . tcp . 80");
       expect(await roundTrip(await connect(port), "x")).toBe("a x");
-      await proxy.apply(stateOf(relayed([a], { proxyProtocol: 1 })));
+      await proxy.apply(stateOf(userspaceService([a], { proxyProtocol: 1 })));
       const direct = await connect(port);
       const received = await roundTrip(direct, "x");
       expect(received).toStartWith(`a PROXY TCP4 127.0.0.1 10.43.0.1 ${direct.localPort} 80\r\n`);
@@ -371,11 +373,11 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
     test("after a switch to in-kernel forwarding, the socket stays open briefly", async () => {
       const clock = new VirtualClock();
-      const { subject: proxy, network } = dataplane({ clock });
+      const { subject: proxy, network } = createDataplane({ clock });
       const podEndpoint = { address: "10.42.0.5", port: 8080 };
-      await proxy.apply(stateOf(relayed([podEndpoint], {})));
+      await proxy.apply(stateOf(userspaceService([podEndpoint], {})));
       const port = network.port("10.43.0.1 . tcp . 80");
-      await proxy.apply(stateOf(relayed([podEndpoint], undefined)));
+      await proxy.apply(stateOf(userspaceService([podEndpoint], undefined)));
       expect(network.port("10.43.0.1 . tcp . 80")).toBeUndefined();
       (await connect(port)).destroy();
       await clock.advance(101);
@@ -385,33 +387,33 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     });
 
     test("existing connections survive when a NodePort switches to the userspace proxy", async () => {
-      const { subject: proxy, network } = dataplane();
+      const { subject: proxy, network } = createDataplane();
       const frontend = { type: "nodePort", port: 30080 } as const;
-      const endpoints = [await backend("a")];
+      const endpoints = [await startEchoBackend("a")];
       const port = () => network.port("tcp . 30080");
-      await proxy.apply(stateOf({ ...relayed(endpoints, undefined), frontend }));
+      await proxy.apply(stateOf({ ...userspaceService(endpoints, undefined), frontend }));
       const [before, existing] = [port(), await connect(port())];
       expect(await roundTrip(existing, "1")).toBe("a 1");
-      await proxy.apply(stateOf({ ...relayed(endpoints, {}), frontend }));
+      await proxy.apply(stateOf({ ...userspaceService(endpoints, {}), frontend }));
       expect(port()).not.toBe(before);
       expect([await roundTrip(await connect(port()), "2"), await roundTrip(existing, "3")]).toEqual(["a 2", "a 3"]);
       expect(proxy.status.connections).toBe(2);
     });
 
     test("acknowledges the removal of a recently picked endpoint after 100 ms", async () => {
-      const { subject: proxy, network } = dataplane();
-      const [a, b] = [await backend("a"), await backend("b")];
-      await proxy.apply(stateOf(relayed([a], {})));
+      const { subject: proxy, network } = createDataplane();
+      const [a, b] = [await startEchoBackend("a"), await startEchoBackend("b")];
+      await proxy.apply(stateOf(userspaceService([a], {})));
       const beforeMs = realClock.monotonicMs();
       await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x");
-      await proxy.apply(stateOf(relayed([b], {})));
+      await proxy.apply(stateOf(userspaceService([b], {})));
       expect(realClock.monotonicMs() - beforeMs).toBeGreaterThan(95);
       expect(await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x")).toBe("b x");
     });
 
     test("abort resets all connections, including those of a removed Service", async () => {
-      const { subject: proxy, network } = dataplane();
-      await proxy.apply(stateOf(relayed([await backend("a")], {})));
+      const { subject: proxy, network } = createDataplane();
+      await proxy.apply(stateOf(userspaceService([await startEchoBackend("a")], {})));
       const existing = await connect(network.port("10.43.0.1 . tcp . 80"));
       await roundTrip(existing, "x");
       await proxy.apply(stateOf());
@@ -424,16 +426,16 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     if (mode !== "without a worker thread")
       test("forwards on the main thread if the worker thread cannot start", async () => {
         const warnings: string[] = [];
-        const { subject: proxy, network } = dataplane({ warnings, entry: "/no/such/file.ts" });
-        const a = await backend("a");
-        await proxy.apply(stateOf(relayed([a], {}), { ...service(2, [a]), relay: {} }));
+        const { subject: proxy, network } = createDataplane({ warnings, entry: "/no/such/file.ts" });
+        const a = await startEchoBackend("a");
+        await proxy.apply(stateOf(userspaceService([a], {}), { ...service(2, [a]), relay: {} }));
         expect(await roundTrip(await connect(network.port("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
         expect(warnings).toEqual([expect.stringContaining("cannot start the userspace proxy's thread")]);
       });
 
     test("resets connections beyond maxConnections", async () => {
-      const { subject: proxy, network } = dataplane();
-      await proxy.apply(stateOf(relayed([await backend("a")], { maxConnections: 1 })));
+      const { subject: proxy, network } = createDataplane();
+      await proxy.apply(stateOf(userspaceService([await startEchoBackend("a")], { maxConnections: 1 })));
       const port = network.port("10.43.0.1 . tcp . 80");
       const first = await connect(port);
       expect(await roundTrip(first, "x")).toBe("a x");
@@ -447,8 +449,8 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
   test("falls back to the userspace proxy if in-kernel forwarding is not supported", async () => {
     const warnings: string[] = [];
-    const { subject: proxy, network } = dataplane({ warnings });
-    network.forwards = false;
+    const { subject: proxy, network } = createDataplane({ warnings });
+    network.supportsForwarding = false;
     await proxy.apply(stateOf(service(1, [{ address: "10.42.0.5", port: 8080 }])));
     expect(network.port("10.43.0.1 . tcp . 80")).toBeGreaterThan(0);
     expect(warnings).toHaveLength(1);
@@ -456,7 +458,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   });
 
   test("the health check port reports the number of local endpoints", async () => {
-    const { subject: proxy, network } = dataplane();
+    const { subject: proxy, network } = createDataplane();
     const check = (localEndpoints: number) => ({ port: 32000, namespace: "shop", name: "web", localEndpoints });
     const portOf = () => {
       const found = [...(network.views.at(-1)?.parts.values() ?? [])].flat().find(({ key }) => key === "tcp . 32000");
@@ -483,35 +485,35 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   });
 
   test("applies states one at a time, in order", async () => {
-    const { subject: proxy, network } = dataplane();
-    const endpoint = await backend("a");
+    const { subject: proxy, network } = createDataplane();
+    const endpoint = await startEchoBackend("a");
     await Promise.all([1, 2, 3, 4].map((n) => proxy.apply(stateOf(service(n, [endpoint])))));
     const relays = network.views.map(({ parts }) => [...parts.values()].flat().map(({ key }) => key));
     expect(relays).toEqual([1, 2, 3, 4].map((n) => [`10.43.0.${n} . tcp . 80`]));
-    expect(network.prepared).toBe(1);
+    expect(network.prepareCalls).toBe(1);
     expect(proxy.status.listeners).toBe(1);
   });
 
   test("checks the nftables rules every 5 s, even after a failed check", async () => {
     const clock = new VirtualClock();
     const warnings: string[] = [];
-    const { subject: proxy, network } = dataplane({ clock, warnings });
+    const { subject: proxy, network } = createDataplane({ clock, warnings });
     await proxy.apply(stateOf());
     await clock.advance(4900);
-    expect(network.restored).toBe(0);
+    expect(network.restoreCalls).toBe(0);
     network.failure = new Error("nft went away");
     await clock.advance(200);
-    expect(network.restored).toBe(1);
+    expect(network.restoreCalls).toBe(1);
     expect(warnings).toEqual(["cannot check the nftables rules: nft went away"]);
     await clock.advance(5000);
     expect(warnings).toHaveLength(1);
     network.failure = undefined;
     await clock.advance(5000);
-    expect(network.restored).toBe(3);
+    expect(network.restoreCalls).toBe(3);
     expect(warnings[1]).toBe("restored network configuration that another process had removed: route");
     proxy.disown();
     await clock.advance(15_000);
-    expect(network.restored).toBe(3);
-    expect(network.removed).toBe(0);
+    expect(network.restoreCalls).toBe(3);
+    expect(network.removeCalls).toBe(0);
   });
 });

@@ -99,9 +99,9 @@ export interface DataplaneStatus {
  * removal may still be in the endpoint's accept queue. The endpoint may stop listening as soon as the removal is
  * acknowledged, which would reset that connection.
  */
-const settleMs = 100;
+const acceptGraceMs = 100;
 const dnsPort = 53;
-const noHttp: HttpState = { listeners: [], certificates: [] };
+const emptyHttpState: HttpState = { listeners: [], certificates: [] };
 
 /**
  * Applies each desired proxy state to this process's sockets and load balancers, and to the nftables table. States are
@@ -114,7 +114,7 @@ export class Dataplane {
   readonly #relays: TcpRelays;
   #thread: Promise<TcpRelays> | undefined;
   readonly #flows: FlowBudget;
-  readonly #live = new Map<string, LiveListener>();
+  readonly #listeners = new Map<string, LiveListener>();
   /** Sockets that will close shortly, because the kernel or the worker thread now forwards their Service. */
   readonly #closing = new Set<PrivateSocket>();
   #dns: DnsServer | undefined;
@@ -147,7 +147,7 @@ export class Dataplane {
   get status(): DataplaneStatus {
     return {
       generation: this.#generation,
-      listeners: this.#live.size,
+      listeners: this.#listeners.size,
       connections: this.#budget.sums.open,
       refusedConnections: this.#budget.sums.refused,
       flows: this.#flows.open,
@@ -166,7 +166,7 @@ export class Dataplane {
   async apply(state: ProxyState): Promise<void> {
     const { clock } = this.#options;
     const lastPickMs = await this.#enqueue(() => this.#apply(state));
-    const waitMs = lastPickMs + settleMs - clock.monotonicMs();
+    const waitMs = lastPickMs + acceptGraceMs - clock.monotonicMs();
     if (waitMs > 0) await sleep(clock, waitMs);
   }
 
@@ -176,9 +176,12 @@ export class Dataplane {
       this.#ownsRules = false;
       this.#restoreTimer?.cancel();
       if (options.removeRules) await this.#options.network.remove();
-      const sockets = [...this.#closing, ...[...this.#live.values()].flatMap(({ relays }) => [...relays.values()])];
+      const sockets = [
+        ...this.#closing,
+        ...[...this.#listeners.values()].flatMap(({ relays }) => [...relays.values()]),
+      ];
       this.#closing.clear();
-      this.#live.clear();
+      this.#listeners.clear();
       await Promise.all(sockets.map(({ relay }) => relay.stop()));
       this.#dns?.close();
       this.#dns = undefined;
@@ -210,7 +213,7 @@ export class Dataplane {
   async #apply(state: ProxyState): Promise<number> {
     if (!this.#ownsRules) throw new Error("Cannot apply a state: this proxy is being stopped or replaced");
     this.#kernelForwards ??= await this.#probeKernel();
-    const wanted = new Map(state.listeners.map((listener) => [listener.key, listener]));
+    const wantedListeners = new Map(state.listeners.map((listener) => [listener.key, listener]));
     const problems: string[] = [];
     const attempt = (step: string, work: () => Promise<void>) =>
       work().catch((error: unknown) => {
@@ -218,14 +221,14 @@ export class Dataplane {
       });
 
     // Update endpoints first, so that a removed endpoint gets no new connections even if a later step fails.
-    const { removedKernelEndpoint, idle, takenOver, ...replaced } = await this.#replaceEndpoints(wanted);
+    const { removedKernelEndpoint, idle, takenOver, ...replaced } = await this.#replaceEndpoints(wantedListeners);
     let { lastPickMs } = replaced;
     await attempt("HTTP", async () => {
       // Without Ingresses and Gateways, `http` is usually present but empty.
       if ((state.http?.listeners ?? []).length === 0 && this.#http === undefined) return;
       this.#http ??= await this.#options.loadHttp(this.#budget);
-      const { lastPickMs: httpMs, opened } = this.#http.apply(state.http ?? noHttp);
-      lastPickMs = Math.max(lastPickMs, httpMs);
+      const { lastPickMs: httpLastPickMs, opened } = this.#http.apply(state.http ?? emptyHttpState);
+      lastPickMs = Math.max(lastPickMs, httpLastPickMs);
       await opened;
     });
     if (this.#preparedCidr !== state.serviceCidr)
@@ -233,13 +236,13 @@ export class Dataplane {
         await this.#options.network.prepare(state.serviceCidr, this.#address);
         this.#preparedCidr = state.serviceCidr;
       });
-    for (const [key, listener] of wanted)
-      if (this.#live.get(key)?.listener !== listener) await attempt(`listener ${key}`, () => this.#open(listener));
+    for (const [key, listener] of wantedListeners)
+      if (this.#listeners.get(key)?.listener !== listener) await attempt(`listener ${key}`, () => this.#open(listener));
     await attempt("DNS", () => this.#serveDns(state));
     await attempt("health checks", () => this.#health.serve(state.healthChecks ?? []));
     // The kernel uses the removed endpoints until it is programmed successfully.
     this.#isKernelStale ||= removedKernelEndpoint;
-    const isSettled = !this.#isKernelStale;
+    const wasKernelCurrent = !this.#isKernelStale;
     await attempt("kernel rules", async () => {
       await this.#programKernel(state);
       this.#isKernelStale = false;
@@ -247,16 +250,16 @@ export class Dataplane {
     await Promise.all(idle.map(({ relay }) => relay.stop()));
     for (const socket of takenOver) {
       this.#closing.add(socket);
-      this.#options.clock.schedule(settleMs, () => {
+      this.#options.clock.schedule(acceptGraceMs, () => {
         if (this.#closing.delete(socket)) void socket.relay.stop();
       });
     }
     this.#options.ports.prune(() =>
-      state.listeners.flatMap((listener) => ["", "/outsiders"].map((role) => frontendKey(listener) + role)),
+      state.listeners.flatMap((listener) => ["", "/outsiders"].map((audience) => frontendKey(listener) + audience)),
     );
     this.#generation = state.generation;
     if (problems.length > 0) throw new Error(`Cannot apply part of the state: ${problems.join("; ")}`);
-    return isSettled ? lastPickMs : this.#options.clock.monotonicMs();
+    return wasKernelCurrent ? lastPickMs : this.#options.clock.monotonicMs();
   }
 
   async #probeKernel(): Promise<boolean> {
@@ -273,32 +276,36 @@ export class Dataplane {
    * `idle` sockets once the kernel stops redirecting to them. The `takenOver` sockets stay open a little longer, to
    * accept connections that were just redirected.
    */
-  async #replaceEndpoints(wanted: ReadonlyMap<string, Listener>) {
+  async #replaceEndpoints(wantedListeners: ReadonlyMap<string, Listener>) {
     const lastPicks: Promise<number>[] = [];
     let removedKernelEndpoint = false;
     const idle: PrivateSocket[] = [];
     const takenOver: PrivateSocket[] = [];
     for (const { key, relay } of this.#closing) {
-      const listener = wanted.get(key);
+      const listener = wantedListeners.get(key);
       lastPicks.push(relay.setTargets(targetsOf(listener, listener?.endpoints ?? [])));
     }
-    for (const [key, live] of this.#live) {
-      const listener = wanted.get(key);
+    for (const [key, live] of this.#listeners) {
+      const listener = wantedListeners.get(key);
       if (listener === live.listener) continue;
       const relays = listener === undefined ? [] : relaysOf(listener, this.#kernelForwards === true);
-      for (const [role, socket] of live.relays) {
-        const now = relays.find((relay) => relay.audience === role);
+      for (const [audience, socket] of live.relays) {
+        const wantedRelay = relays.find((relay) => relay.audience === audience);
         const fallbackEndpoints = listener?.inside ?? listener?.endpoints ?? [];
-        lastPicks.push(socket.relay.setTargets(targetsOf(listener, now?.endpoints ?? fallbackEndpoints)));
-        if (now !== undefined && listener !== undefined && (socket.takesAllTraffic || !this.#takesAllTraffic(listener)))
+        lastPicks.push(socket.relay.setTargets(targetsOf(listener, wantedRelay?.endpoints ?? fallbackEndpoints)));
+        if (
+          wantedRelay !== undefined &&
+          listener !== undefined &&
+          (socket.takesAllTraffic || !this.#takesAllTraffic(listener))
+        )
           continue;
-        live.relays.delete(role);
+        live.relays.delete(audience);
         (listener === undefined ? idle : takenOver).push(socket);
       }
       removedKernelEndpoint ||=
         live.elements.some(({ setName }) => setName.endsWith("endpoints") || setName === "other_ports") &&
         hasRemovedEndpoint(live.listener, listener);
-      if (listener === undefined) this.#live.delete(key);
+      if (listener === undefined) this.#listeners.delete(key);
     }
     const lastPickMs = (await Promise.all(lastPicks)).reduce((a, b) => Math.max(a, b), Number.NEGATIVE_INFINITY);
     return { lastPickMs, removedKernelEndpoint, idle, takenOver };
@@ -323,7 +330,7 @@ export class Dataplane {
     const { serviceCidr, otherClusterIps = [], clusterCidr, keptPorts = [], ownEndpoints = [], names, http } = state;
     const elementGroups = new Map<string, readonly Element[]>();
     const servedFrontends = new Set<string>();
-    for (const { frontend, listener, elements } of this.#live.values()) {
+    for (const { frontend, listener, elements } of this.#listeners.values()) {
       // If two listeners claim one frontend, the first one in key order that has endpoints wins.
       if (servedFrontends.has(frontend)) continue;
       const isServed = listener.endpoints.length > 0 || (listener.inside?.length ?? 0) > 0;
@@ -345,9 +352,9 @@ export class Dataplane {
       elementGroups.set(`node:${nodePort}/TCP`, [
         { setName: "node_relays", key: `tcp . ${nodePort}`, value: String(privatePort) },
       ]);
-    const published = [...this.#httpElements(http)].filter(([frontend]) => !elementGroups.has(frontend));
-    for (const [frontend, element] of published) elementGroups.set(frontend, [element]);
-    const ipv6Ports = published.map(([, { value }]) => Number(value));
+    const httpPortElements = [...this.#httpElements(http)].filter(([frontend]) => !elementGroups.has(frontend));
+    for (const [frontend, element] of httpPortElements) elementGroups.set(frontend, [element]);
+    const ipv6Ports = httpPortElements.map(([, { value }]) => Number(value));
     const keptPortKeys = keptPorts.map(
       ({ protocol, address, port }) => `${address} . ${protocol.toLowerCase()} . ${port}`,
     );
@@ -396,19 +403,19 @@ export class Dataplane {
   /** Opens the listener's missing private sockets. */
   async #open(listener: Listener): Promise<void> {
     const forwards = this.#kernelForwards === true;
-    const live: LiveListener = this.#live.get(listener.key) ?? {
+    const live: LiveListener = this.#listeners.get(listener.key) ?? {
       frontend: frontendKey(listener),
       listener,
       relays: new Map(),
       elements: [],
     };
-    this.#live.set(listener.key, live);
+    this.#listeners.set(listener.key, live);
     try {
       for (const relay of relaysOf(listener, forwards))
         if (!live.relays.has(relay.audience)) live.relays.set(relay.audience, await this.#bind(listener, relay));
       live.listener = listener;
     } finally {
-      live.elements = elementsOf(listener, forwards, (role) => live.relays.get(role)?.relay.port);
+      live.elements = elementsOf(listener, forwards, (audience) => live.relays.get(audience)?.relay.port);
     }
   }
 
@@ -444,13 +451,13 @@ export class Dataplane {
   #scheduleRestore(): void {
     const { clock, restoreIntervalMs = 5000 } = this.#options;
     this.#restoreTimer = clock.schedule(restoreIntervalMs, () => {
-      this.#enqueue(() => this.#restore()).finally(() => {
+      this.#enqueue(() => this.#restoreRules()).finally(() => {
         if (this.#ownsRules) this.#scheduleRestore();
       });
     });
   }
 
-  async #restore(): Promise<void> {
+  async #restoreRules(): Promise<void> {
     const { network, log } = this.#options;
     if (!this.#ownsRules) return;
     let warning = "";
@@ -474,11 +481,12 @@ export class Dataplane {
 
 function frontendKey({ protocol, frontend, otherPorts }: Listener): string {
   if (otherPorts && frontend.type === "clusterIP") return `${frontend.address}:*`;
-  const setName = frontend.type === "clusterIP" ? `${frontend.address}:${frontend.port}` : `node:${frontend.port}`;
-  return `${setName}/${protocol}`;
+  const addressAndPort =
+    frontend.type === "clusterIP" ? `${frontend.address}:${frontend.port}` : `node:${frontend.port}`;
+  return `${addressAndPort}/${protocol}`;
 }
 
-/** Whether `old` has an endpoint that `now` lacks. */
+/** Whether `old` has an endpoint that `wantedRelay` lacks. */
 function hasRemovedEndpoint(old: Listener, now: Listener | undefined): boolean {
   const present = new Set([...(now?.endpoints ?? []), ...(now?.inside ?? [])].map(endpointKey));
   return [...old.endpoints, ...(old.inside ?? [])].some((endpoint) => !present.has(endpointKey(endpoint)));

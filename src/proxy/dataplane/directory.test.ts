@@ -8,7 +8,7 @@ import type { Listener, ProxyState } from "../state.ts";
 import { changeBetween } from "./control/state_change.ts";
 import { ProxyDirectory } from "./directory.ts";
 
-const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
+const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 
 test("reads back the last state and its changes, ignoring partial lines and stale change logs", () => {
   const path = mkdtempSync(join(tmpdir(), "wherry-directory-"));
@@ -19,7 +19,7 @@ test("reads back the last state and its changes, ignoring partial lines and stal
     endpoints: [],
   });
   const state = (generation: number, ...ports: number[]) => proxyState({ generation, listeners: ports.map(listener) });
-  const read = () => new ProxyDirectory(path).readState(silent);
+  const read = () => new ProxyDirectory(path).readState(silentLog);
   let directory = new ProxyDirectory(path);
   const change = (from: ProxyState, to: ProxyState) => {
     const difference = changeBetween(from, to);
@@ -39,7 +39,7 @@ test("reads back the last state and its changes, ignoring partial lines and stal
     // A restarted control plane numbers its states from 1 again. The old change log also starts at state 1, but must
     // not be applied to the new state.
     directory = new ProxyDirectory(path);
-    directory.readState(silent);
+    directory.readState(silentLog);
     directory.writeState(state(1, 7));
     expect(read()).toEqual(state(1, 7));
     expect(readdirSync(path)).toEqual(["state.json"]);

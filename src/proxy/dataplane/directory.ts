@@ -14,7 +14,7 @@ import { join } from "node:path";
 import { describeError, type Log } from "../../env/log.ts";
 import type { ProxyState } from "../state.ts";
 import { checkChange, checkState } from "./control/protocol.ts";
-import { changedState, type StateChange } from "./control/state_change.ts";
+import { applyStateChange, type StateChange } from "./control/state_change.ts";
 import { object } from "./control/validation.ts";
 import { TlsKeyStore } from "./tls_key_store.ts";
 
@@ -24,8 +24,8 @@ const maxChangeLogBytes = 1024 * 1024;
 /** The proxy's directory: the control socket, the last state and its change log, ports, the PID file and the log. */
 export class ProxyDirectory {
   readonly path: string;
-  #changesBytes = 0;
-  #changesNumber = 0;
+  #changeLogBytes = 0;
+  #changeLogNumber = 0;
 
   constructor(path: string) {
     this.path = path;
@@ -57,9 +57,9 @@ export class ProxyDirectory {
     try {
       const saved: unknown = JSON.parse(readFileSync(path, "utf8"));
       const { changesIn } = object(saved, "state");
-      if (typeof changesIn === "number") this.#changesNumber = changesIn;
-      const state = this.#readChanges().reduce(changedState, checkState(saved));
-      return state.http === undefined ? state : { ...state, http: this.#keys().restore(state.http) };
+      if (typeof changesIn === "number") this.#changeLogNumber = changesIn;
+      const state = this.#readChanges().reduce(applyStateChange, checkState(saved));
+      return state.http === undefined ? state : { ...state, http: this.#keyStore().restore(state.http) };
     } catch (error) {
       log.warn("cannot use the saved state; waiting for the control plane", { path, error: describeError(error) });
       return undefined;
@@ -68,7 +68,7 @@ export class ProxyDirectory {
 
   /** Reads the changes since state.json. A last line without a newline was never acknowledged, and is ignored. */
   #readChanges(): StateChange[] {
-    const path = this.#changesPath;
+    const path = this.#changeLogPath;
     const lines = existsSync(path) ? readFileSync(path, "utf8").split("\n").slice(0, -1) : [];
     return lines.map((line) => checkChange(JSON.parse(line)));
   }
@@ -77,16 +77,16 @@ export class ProxyDirectory {
    * The path of the current change log. Each state.json names its own change log, so writing a new state.json
    * atomically invalidates the previous log.
    */
-  get #changesPath(): string {
-    return join(this.path, `changes-${this.#changesNumber}.jsonl`);
+  get #changeLogPath(): string {
+    return join(this.path, `changes-${this.#changeLogNumber}.jsonl`);
   }
 
   /** Persists a change. `state` is the result of applying it to the last written state. */
   writeChange(change: StateChange, state: ProxyState): void {
     const line = `${JSON.stringify(change)}\n`;
-    this.#changesBytes += line.length;
-    if (this.#changesBytes > maxChangeLogBytes) this.writeState(state);
-    else appendFileSync(this.#changesPath, line, { mode: 0o600 });
+    this.#changeLogBytes += line.length;
+    if (this.#changeLogBytes > maxChangeLogBytes) this.writeState(state);
+    else appendFileSync(this.#changeLogPath, line, { mode: 0o600 });
   }
 
   /**
@@ -94,20 +94,20 @@ export class ProxyDirectory {
    * the disk.
    */
   writeState(state: ProxyState): void {
-    const previousLogPath = this.#changesPath;
-    this.#changesNumber++;
-    rmSync(this.#changesPath, { force: true });
-    this.#changesBytes = 0;
-    const changesIn = this.#changesNumber;
+    const previousLogPath = this.#changeLogPath;
+    this.#changeLogNumber++;
+    rmSync(this.#changeLogPath, { force: true });
+    this.#changeLogBytes = 0;
+    const changesIn = this.#changeLogNumber;
     const { http } = state;
     this.#replace(
       "state.json",
-      JSON.stringify({ ...state, ...(http === undefined ? {} : { http: this.#keys().save(http) }), changesIn }),
+      JSON.stringify({ ...state, ...(http === undefined ? {} : { http: this.#keyStore().save(http) }), changesIn }),
     );
     rmSync(previousLogPath, { force: true });
   }
 
-  #keys(): TlsKeyStore {
+  #keyStore(): TlsKeyStore {
     return new TlsKeyStore(directoryIdOf(this.path));
   }
 
@@ -203,7 +203,7 @@ export class ProxyDirectory {
   }
 
   removeKeys(): void {
-    this.#keys().remove();
+    this.#keyStore().remove();
   }
 
   /**

@@ -1,9 +1,9 @@
 import type { HealthCheck } from "../state.ts";
-import type { Listening, Stream, TcpSockets } from "./relay/stream.ts";
+import type { Stream, TcpListener, TcpSockets } from "./relay/stream.ts";
 
 interface HealthCheckServer {
   check: HealthCheck;
-  readonly listening: Listening;
+  readonly listening: TcpListener;
 }
 
 /** The maximum size of a request's headers. Real health check requests are much smaller. */

@@ -12,15 +12,15 @@ import { connectControl } from "./control/client.ts";
 import { connectProxy, type ProxyConnection, stopProxy } from "./control/spawn.ts";
 import { until as untilWithin } from "./relay/tcp_contract.ts";
 
-const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
+const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 const missingRequirement =
   process.getuid?.() !== 0
     ? "root"
     : ["ip", "nft"].find(
         (tool) => spawnSync("which", [tool], { env: { PATH: "/usr/sbin:/usr/bin:/sbin:/bin" } }).status,
       );
-const iptables = spawnSync("iptables", ["--version"]).status === 0;
-const conntrack = spawnSync("conntrack", ["--version"]).status === 0;
+const hasIptables = spawnSync("iptables", ["--version"]).status === 0;
+const hasConntrack = spawnSync("conntrack", ["--version"]).status === 0;
 
 const tag = process.pid.toString(36);
 const [host, pod, outside] = [`wpxh${tag}`, `wpxp${tag}`, `wpxo${tag}`];
@@ -114,7 +114,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       args: proxyCommand.slice(1),
       version,
       clock: realClock,
-      log: silent,
+      log: silentLog,
     });
 
   const web = { address: "10.42.0.5", port: 8080 };
@@ -132,7 +132,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       ip("netns", "add", namespace);
       ip("-n", namespace, "link", "set", "lo", "up");
     }
-    const wire = (peer: string, hostAddress: string, peerAddress: string) => {
+    const connectNamespace = (peer: string, hostAddress: string, peerAddress: string) => {
       ip("-n", host, "link", "add", `to-${peer}`, "type", "veth", "peer", "name", "eth0", "netns", peer);
       ip("-n", host, "address", "add", hostAddress, "dev", `to-${peer}`);
       ip("-n", host, "link", "set", `to-${peer}`, "up");
@@ -140,8 +140,8 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       ip("-n", peer, "link", "set", "eth0", "up");
       ip("-n", peer, "route", "add", "default", "via", hostAddress.split("/")[0] ?? "");
     };
-    wire(pod, "10.42.0.1/24", "10.42.0.5/24");
-    wire(outside, "198.51.100.1/24", "198.51.100.2/24");
+    connectNamespace(pod, "10.42.0.1/24", "10.42.0.5/24");
+    connectNamespace(outside, "198.51.100.1/24", "198.51.100.2/24");
     // The host's default route, which must never get a packet for the Service CIDR.
     ip("-n", host, "route", "add", "default", "via", "198.51.100.2");
     // Disable the ICMP rate limit, because these tests trigger many ICMP errors.
@@ -158,9 +158,9 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
 
   afterAll(async () => {
     link?.close();
-    const holder = readPid(directory);
+    const proxyPid = readPid(directory);
     for (const child of children) child.kill("SIGKILL");
-    for (const pid of [...pids, holder]) if (pid !== undefined && alive(pid)) process.kill(pid, "SIGKILL");
+    for (const pid of [...pids, proxyPid]) if (pid !== undefined && isAlive(pid)) process.kill(pid, "SIGKILL");
     for (const namespace of [host, pod, outside]) spawnSync("ip", ["netns", "del", namespace]);
     rmSync(directory, { recursive: true, force: true });
   });
@@ -202,16 +202,16 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   }, 120_000);
 
   test("a host port with a hostIP is forwarded only on that address, including loopback", async () => {
-    const bound = (address: string): Listener => ({
+    const hostPortListener = (address: string): Listener => ({
       key: `default/pod:${address}.8099/TCP/host`,
       protocol: "TCP",
       frontend: { type: "clusterIP", address, port: 8099 },
       endpoints: [web],
     });
-    await apply(...defaultListeners, bound("127.0.0.1"));
+    await apply(...defaultListeners, hostPortListener("127.0.0.1"));
     expect(request(host, "tcp", "127.0.0.1", 8099)).toBe("web hello");
     expect(request(outside, "tcp", "198.51.100.1", 8099)).toBe("ECONNREFUSED");
-    await apply(...defaultListeners, bound("198.51.100.1"));
+    await apply(...defaultListeners, hostPortListener("198.51.100.1"));
     expect(request(host, "tcp", "127.0.0.1", 8099)).toBe("ECONNREFUSED");
     for (const from of [host, pod, outside]) expect(request(from, "tcp", "198.51.100.1", 8099)).toBe("web hello");
     await apply(...defaultListeners);
@@ -270,14 +270,14 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     await until(() => link.pid !== 0 && link.pid !== before);
     await until(() => lookup(pod, "10.43.0.53", "web.default.svc.cluster.local") === "1 10.43.0.9");
 
-    const taken = vip(53, 53, "UDP", [echo]);
-    await link.apply({ ...state, generation: ++generation, listeners: [...defaultListeners, taken] });
+    const serviceOnDnsAddress = vip(53, 53, "UDP", [echo]);
+    await link.apply({ ...state, generation: ++generation, listeners: [...defaultListeners, serviceOnDnsAddress] });
     expect(request(pod, "udp", "10.43.0.53", 53)).toBe("echo hello");
     expect(lookup(pod, "10.42.0.1", "web.default.svc.cluster.local")).toBe("1 10.43.0.9");
     await link.apply({
       ...state,
       generation: ++generation,
-      listeners: [...defaultListeners, { ...taken, endpoints: [] }],
+      listeners: [...defaultListeners, { ...serviceOnDnsAddress, endpoints: [] }],
     });
     expect(lookup(pod, "10.43.0.53", "web.default.svc.cluster.local")).toBe("1 10.43.0.9");
     await apply(...defaultListeners);
@@ -295,38 +295,38 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   test("an endpoint change updates only its nftables element and keeps open connections", async () => {
     await start(pod, "listen", "tcp", "10.42.0.5", "8081", "other");
     await apply(...defaultListeners);
-    const persistent = await start(pod, "keep", "10.43.0.9", "80");
+    const persistentClient = await start(pod, "keep", "10.43.0.9", "80");
     const table = nft(host, "list table ip wherry-proxy-10.43.0.0-16");
     await apply(vip(9, 80, "TCP", [{ ...web, port: 8081 }]), ...defaultListeners.slice(1));
     expect(request(host, "tcp", "10.43.0.9", 80)).toBe("other hello");
-    expect(await persistent.send("still")).toBe("web still");
-    const changed = nft(host, "list table ip wherry-proxy-10.43.0.0-16");
+    expect(await persistentClient.send("still")).toBe("web still");
+    const changedTable = nft(host, "list table ip wherry-proxy-10.43.0.0-16");
     const [before, after] = [
       "10.43.0.9 . tcp . 80 . 0 : 10.42.0.5 . 8080",
       "10.43.0.9 . tcp . 80 . 0 : 10.42.0.5 . 8081",
     ];
-    expect(changed).toBe(usesKernel ? table.replace(before, after) : table);
+    expect(changedTable).toBe(usesKernel ? table.replace(before, after) : table);
     // Adding endpoints does not re-create the table either, which would take a second with thousands of Services.
     const handle = () => /# handle \d+/.exec(nft(host, "-a", "list", "table", "ip", "wherry-proxy-10.43.0.0-16"))?.[0];
     const originalHandle = handle();
     await apply(vip(9, 80, "TCP", [web, { ...web, port: 8081 }, { ...web, port: 8082 }]), ...defaultListeners.slice(1));
     expect(handle()).toBe(originalHandle);
     await apply(...defaultListeners);
-    persistent.child.kill();
+    persistentClient.child.kill();
   }, 120_000);
 
   test("a Service switches between kernel and userspace forwarding without breaking connections", async () => {
-    const persistent: RunningProcess[] = [];
+    const persistentClients: RunningProcess[] = [];
     for (const isRelayed of [!usesKernel, usesKernel, !usesKernel]) {
       const listeners = defaultListeners.map((listener) => (isRelayed ? { ...listener, relay: {} } : listener));
       await link.apply({ ...stateOf([]), listeners });
       const before = (await link.status()).connections;
-      persistent.push(await start(outside, "keep", "198.51.100.1", "30080"));
-      for (const client of persistent) expect(await client.send("still")).toBe("web still");
+      persistentClients.push(await start(outside, "keep", "198.51.100.1", "30080"));
+      for (const client of persistentClients) expect(await client.send("still")).toBe("web still");
       if (isRelayed) expect((await link.status()).connections).toBeGreaterThan(0);
       else expect((await link.status()).connections).toBeLessThanOrEqual(before);
     }
-    for (const client of persistent) client.child.kill();
+    for (const client of persistentClients) client.child.kill();
     await apply(...defaultListeners);
   }, 120_000);
 
@@ -377,18 +377,18 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     );
     children.push(control.child);
     const pid = await control.line();
-    const persistent = await start(pod, "keep", "10.43.0.20", "80");
-    expect(await persistent.send("before")).toBe("web before");
+    const persistentClient = await start(pod, "keep", "10.43.0.20", "80");
+    expect(await persistentClient.send("before")).toBe("web before");
     control.child.kill("SIGKILL");
     await until(() => control.child.signalCode === "SIGKILL");
-    expect(await persistent.send("between")).toBe("web between");
+    expect(await persistentClient.send("between")).toBe("web between");
     expect(request(host, "tcp", "10.43.0.20", 80)).toBe("web hello");
     link = await connect();
     expect(String(link.pid)).toBe(pid);
     await apply(...defaultListeners);
-    expect(await persistent.send("after")).toBe("web after");
+    expect(await persistentClient.send("after")).toBe("web after");
     expect(request(host, "tcp", "10.43.0.20", 80)).toBe("ECONNREFUSED");
-    persistent.child.kill();
+    persistentClient.child.kill();
   }, 120_000);
 
   test("a killed proxy is restarted with the same state", async () => {
@@ -408,7 +408,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     const before = link.pid;
     link.close();
     process.kill(before, "SIGKILL");
-    await until(() => !alive(before));
+    await until(() => !isAlive(before));
     const standaloneProxy = spawn("ip", [...proxyCommand.slice(1), "--directory", directory], { stdio: "ignore" });
     children.push(standaloneProxy);
     await until(() => readPid(directory) === standaloneProxy.pid && existsSync(join(directory, "control.sock")));
@@ -422,36 +422,36 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
 
   test("a copied data directory gets a new proxy that replaces the original proxy", async () => {
     const leftovers: string[] = [];
-    for (const isGone of [false, true]) {
+    for (const isOriginalRemoved of [false, true]) {
       leftovers.push(directory, `${directory}.gone`);
       await apply(...defaultListeners);
-      const old = link.pid;
-      pids.push(old);
+      const oldPid = link.pid;
+      pids.push(oldPid);
       link.close();
       const copy = mkdtempSync(join(tmpdir(), "wherry-proxy-copy-"));
       execFileSync("cp", ["-a", `${directory}/.`, copy]);
       // Simulate a PID file from an earlier release, which has no directory ID.
       const pidFile = join(copy, "proxy.pid");
-      if (!isGone) writeFileSync(pidFile, readFileSync(pidFile, "utf8").split(" ").slice(0, 2).join(" "));
+      if (!isOriginalRemoved) writeFileSync(pidFile, readFileSync(pidFile, "utf8").split(" ").slice(0, 2).join(" "));
       // The original disk may already have been removed from the host.
-      if (isGone) renameSync(directory, `${directory}.gone`);
+      if (isOriginalRemoved) renameSync(directory, `${directory}.gone`);
       directory = copy;
       link = await connect();
-      expect(link.pid).not.toBe(old);
+      expect(link.pid).not.toBe(oldPid);
       expect(readPid(directory)).toBe(link.pid);
       await apply(...defaultListeners);
       expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
-      if (isGone) expect(alive(old)).toBe(false);
+      if (isOriginalRemoved) expect(isAlive(oldPid)).toBe(false);
     }
     for (const path of leftovers) rmSync(path, { recursive: true, force: true });
   }, 120_000);
 
   test("an upgrade keeps the old proxy's connections open until they close", async () => {
     await apply(...defaultListeners);
-    const old = link.pid;
+    const oldPid = link.pid;
     const client = await start(pod, "keep-udp", "10.43.0.10", "53");
     expect(await client.send("old")).toBe("echo old");
-    const persistent = await start(pod, "keep", "10.43.0.9", "80");
+    const persistentClient = await start(pod, "keep", "10.43.0.9", "80");
     link.close();
     link = await connectProxy({
       directory,
@@ -459,29 +459,29 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       args: ["netns", "exec", host, "env", "PROXY_TEST_VERSION=0.0.1-test", process.execPath, proxyMain, "data-plane"],
       version: "0.0.1-test",
       clock: realClock,
-      log: silent,
+      log: silentLog,
     });
-    expect(link.pid).not.toBe(old);
-    pids.push(old);
+    expect(link.pid).not.toBe(oldPid);
+    pids.push(oldPid);
     await apply(...defaultListeners);
     expect(request(host, "tcp", "10.43.0.9", 80)).toBe("web hello");
-    expect(await persistent.send("old")).toBe("web old");
+    expect(await persistentClient.send("old")).toBe("web old");
     expect(await client.send("new")).toBe("echo new");
     expect((await link.status()).connections).toBe(0);
     // With in-kernel forwarding, the old proxy holds no connections and may already have exited.
-    if (!usesKernel) expect(alive(old)).toBe(true);
-    persistent.child.kill();
-    await until(() => !alive(old));
+    if (!usesKernel) expect(isAlive(oldPid)).toBe(true);
+    persistentClient.child.kill();
+    await until(() => !isAlive(oldPid));
     expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
-    if (conntrack) expect(await client.send("newer")).toBe("echo newer");
+    if (hasConntrack) expect(await client.send("newer")).toBe("echo newer");
     client.child.kill();
   }, 120_000);
 
   test.skipIf(usesKernel)(
     "a retired proxy keeps serving while its successor is slow to start (needs the userspace proxy)",
     async () => {
-      const old = link.pid;
-      pids.push(old);
+      const oldPid = link.pid;
+      pids.push(oldPid);
       link.close();
       const control = await connectControl(join(directory, "control.sock"), realClock);
       await control.request({ type: "retire" });
@@ -490,7 +490,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
       link = await connect();
       await apply(...defaultListeners);
-      await until(() => !alive(old));
+      await until(() => !isAlive(oldPid));
     },
     120_000,
   );
@@ -503,8 +503,8 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
     const session = stat.slice(stat.lastIndexOf(")") + 2).split(" ")[3];
     expect(session).toBe(String(pid));
-    const open = execFileSync("ls", ["-l", `/proc/${pid}/fd`], { encoding: "utf8" });
-    expect(open).not.toContain("pipe:");
+    const openFiles = execFileSync("ls", ["-l", `/proc/${pid}/fd`], { encoding: "utf8" });
+    expect(openFiles).not.toContain("pipe:");
     expect(readFileSync(`/proc/${pid}/environ`, "utf8")).not.toContain("TOKEN");
   });
 
@@ -518,19 +518,19 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
 
   test("a deleted table and route are restored automatically", async () => {
     const log = () => readFileSync(join(directory, "proxy.log"), "utf8");
-    const earlier = log().length;
+    const logOffset = log().length;
     nft(host, "delete table ip wherry-proxy-10.43.0.0-16");
     ip("-n", host, "route", "del", "10.43.0.0/16");
     ip("-n", host, "address", "del", "169.254.43.1/32", "dev", "lo");
     // A periodic check may run between these deletions, so they may be logged on separate lines.
     await until(() =>
-      [/restored .*nft table /, /restored .*route /].every((pattern) => pattern.test(log().slice(earlier))),
+      [/restored .*nft table /, /restored .*route /].every((pattern) => pattern.test(log().slice(logOffset))),
     );
     await until(() => ip("-n", host, "route", "show", "10.43.0.0/16").includes("src 169.254.43.1"));
     for (const from of [host, pod]) expect(request(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
   }, 120_000);
 
-  test.skipIf(!conntrack)(
+  test.skipIf(!hasConntrack)(
     "a UDP client that was refused is served once the node port is created (needs conntrack)",
     async () => {
       await apply(vip(10, 53, "UDP", [echo]));
@@ -566,15 +566,15 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     expect(ruleCount()).toBe(2);
   }
 
-  test.skipIf(!iptables)(
+  test.skipIf(!hasIptables)(
     "Services work behind a firewall that drops INPUT traffic (needs iptables)",
     async () => {
-      const input = (...args: string[]) => ip("netns", "exec", host, "iptables", ...args);
-      input("-A", "INPUT", "-i", "lo", "-j", "ACCEPT");
-      input("-A", "INPUT", "-m", "conntrack", "--ctstate", "ESTABLISHED,RELATED", "-j", "ACCEPT");
-      input("-P", "INPUT", "DROP");
+      const runIptables = (...args: string[]) => ip("netns", "exec", host, "iptables", ...args);
+      runIptables("-A", "INPUT", "-i", "lo", "-j", "ACCEPT");
+      runIptables("-A", "INPUT", "-m", "conntrack", "--ctstate", "ESTABLISHED,RELATED", "-j", "ACCEPT");
+      runIptables("-P", "INPUT", "DROP");
       expect(request(pod, "tcp", "10.42.0.1", 80, 300)).toBe("TIMEOUT");
-      await untilAcceptRulesExist(() => input("-S", "INPUT"));
+      await untilAcceptRulesExist(() => runIptables("-S", "INPUT"));
       expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
       expect(request(outside, "tcp", "198.51.100.1", 30080)).toBe("web hello");
       expect(request(pod, "udp", "10.43.0.10", 53)).toBe("echo hello");
@@ -587,19 +587,19 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     "Services work behind an iptables-legacy firewall that drops INPUT traffic (needs iptables-legacy)",
     async () => {
       // The legacy tables have one host-wide lock, which the proxy takes as soon as the first rule exists.
-      const input = (...args: string[]) => ip("netns", "exec", host, "iptables-legacy", "--wait", ...args);
-      input("-A", "INPUT", "-i", "lo", "-j", "ACCEPT");
-      input("-A", "INPUT", "-m", "conntrack", "--ctstate", "ESTABLISHED,RELATED", "-j", "ACCEPT");
-      input("-P", "INPUT", "DROP");
+      const runIptables = (...args: string[]) => ip("netns", "exec", host, "iptables-legacy", "--wait", ...args);
+      runIptables("-A", "INPUT", "-i", "lo", "-j", "ACCEPT");
+      runIptables("-A", "INPUT", "-m", "conntrack", "--ctstate", "ESTABLISHED,RELATED", "-j", "ACCEPT");
+      runIptables("-P", "INPUT", "DROP");
       expect(request(pod, "tcp", "10.42.0.1", 80, 300)).toBe("TIMEOUT");
-      await untilAcceptRulesExist(() => input("-S", "INPUT"));
+      await untilAcceptRulesExist(() => runIptables("-S", "INPUT"));
       expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
       expect(request(pod, "tcp", "10.42.0.1", 80, 300)).toBe("TIMEOUT");
     },
     120_000,
   );
 
-  test.skipIf(!conntrack)(
+  test.skipIf(!hasConntrack)(
     "an active UDP client follows endpoint changes (needs conntrack)",
     async () => {
       await start(pod, "listen", "udp", "10.42.0.5", "5354", "other");
@@ -616,18 +616,28 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     120_000,
   );
 
-  test.skipIf(!usesKernel || !conntrack)(
+  test.skipIf(!usesKernel || !hasConntrack)(
     "a pending connection is rerouted when its unresponsive endpoint is removed (needs in-kernel forwarding and conntrack)",
     async () => {
       // Packets to this address are silently dropped.
-      const lost = { address: "10.42.0.66", port: 8080 };
-      ip("-n", host, "neighbour", "replace", lost.address, "lladdr", "02:00:00:00:00:66", "dev", `to-${pod}`);
-      await apply(vip(9, 80, "TCP", [lost]));
+      const blackholedEndpoint = { address: "10.42.0.66", port: 8080 };
+      ip(
+        "-n",
+        host,
+        "neighbour",
+        "replace",
+        blackholedEndpoint.address,
+        "lladdr",
+        "02:00:00:00:00:66",
+        "dev",
+        `to-${pod}`,
+      );
+      await apply(vip(9, 80, "TCP", [blackholedEndpoint]));
       const args = [...namespaceArgs(host), tool, "request", "tcp", "10.43.0.9", "80", "hello", "30000"];
       const client = new RunningProcess(spawn("ip", args, { stdio: "pipe" }));
       children.push(client.child);
       const flows = () => spawnSync("ip", ["netns", "exec", host, "conntrack", "-L"], { encoding: "utf8" }).stdout;
-      await until(() => flows().includes(`src=${lost.address}`));
+      await until(() => flows().includes(`src=${blackholedEndpoint.address}`));
       await apply(...defaultListeners);
       expect(await client.line()).toBe(request(host, "tcp", "10.43.0.9", 80));
     },
@@ -638,9 +648,9 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     const { pid } = link;
     link.close();
     const warnings: string[] = [];
-    const log = { ...silent, warn: (message: string) => void warnings.push(message) };
+    const log = { ...silentLog, warn: (message: string) => void warnings.push(message) };
     await stopProxy(directory, { clock: realClock, log });
-    await until(() => !alive(pid));
+    await until(() => !isAlive(pid));
     expect(warnings).toEqual([]);
     const ruleset = nft(host, "list ruleset");
     expect(ruleset).not.toContain("wherry");
@@ -661,21 +671,21 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
         args,
         version: "0.0.0-test",
         clock: realClock,
-        log: silent,
+        log: silentLog,
       };
-      const onDeno = await connectProxy(options);
-      pids.push(onDeno.pid);
-      await onDeno.apply(stateOf(defaultListeners));
+      const denoLink = await connectProxy(options);
+      pids.push(denoLink.pid);
+      await denoLink.apply(stateOf(defaultListeners));
       for (const from of [host, pod]) {
         expect(request(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
         expect(request(from, "udp", "10.43.0.10", 53)).toBe("echo hello");
         expect(request(from, "tcp", "10.43.0.9", 81)).toBe("ECONNREFUSED");
       }
-      const { pid } = onDeno;
+      const { pid } = denoLink;
       expect(readFileSync(`/proc/${pid}/cmdline`, "utf8")).toContain("deno");
-      onDeno.close();
-      await stopProxy(denoDirectory, { clock: realClock, log: silent });
-      await until(() => !alive(pid));
+      denoLink.close();
+      await stopProxy(denoDirectory, { clock: realClock, log: silentLog });
+      await until(() => !isAlive(pid));
     },
     120_000,
   );
@@ -716,13 +726,13 @@ class RunningProcess {
 function readPid(directory: string): number | undefined {
   try {
     const pid = Number(readFileSync(join(directory, "proxy.pid"), "utf8").split(" ")[0]);
-    return alive(pid) ? pid : undefined;
+    return isAlive(pid) ? pid : undefined;
   } catch {
     return undefined;
   }
 }
 
-function alive(pid: number): boolean {
+function isAlive(pid: number): boolean {
   try {
     // A zombie is not alive.
     return !/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, "utf8"));

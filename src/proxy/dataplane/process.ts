@@ -9,7 +9,7 @@ import { cachedInterfaces } from "../../env/real/net/interfaces.ts";
 import type { ProxyState } from "../state.ts";
 import { type Hello, protocolVersion, type Request } from "./control/protocol.ts";
 import { serveControl } from "./control/server.ts";
-import { changedState } from "./control/state_change.ts";
+import { applyStateChange } from "./control/state_change.ts";
 import { Dataplane } from "./dataplane.ts";
 import { ProxyDirectory } from "./directory.ts";
 import { upstreamExchange } from "./dns/upstream.ts";
@@ -127,8 +127,8 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     });
 
   let isStopping = false;
-  let retired = false;
-  const finish = async (drainMs: number) => {
+  let hasHandedOver = false;
+  const drainAndExit = async (drainMs: number) => {
     const deadlineMs = clock.monotonicMs() + drainMs;
     while (dataplane.status.connections > 0 && clock.monotonicMs() < deadlineMs) await sleep(clock, 50, options.signal);
     await dataplane.abort();
@@ -147,15 +147,15 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   };
 
   /** The last requested state, even if parts of it could not be applied. */
-  let current: ProxyState | undefined;
-  const applyAndSave = async (state: ProxyState, write: () => void) => {
-    current = state;
+  let requestedState: ProxyState | undefined;
+  const applyAndSave = async (state: ProxyState, saveState: () => void) => {
+    requestedState = state;
     let failure: unknown;
     await dataplane.apply(state).catch((error: unknown) => {
       failure = error;
     });
     // Save the state even after a failure, so that removed endpoints do not return after a restart.
-    write();
+    saveState();
     const changedPorts = ports.changedEntries();
     if (changedPorts !== undefined) directory.writePorts(changedPorts);
     if (failure !== undefined) throw failure;
@@ -173,9 +173,9 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
         return applyAndSave(request.state, () => directory.writeState(request.state));
       case "change": {
         const { change } = request;
-        if (current === undefined)
+        if (requestedState === undefined)
           throw new Error("Cannot apply a change: the proxy has no state yet; send the full state");
-        const state = changedState(current, change);
+        const state = applyStateChange(requestedState, change);
         return applyAndSave(state, () => directory.writeChange(change, state));
       }
       case "shutdown":
@@ -184,7 +184,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
         log.info("shutting down", { drainMs: request.drainMs, removeRules: request.removeRules });
         await dataplane.stop({ removeRules: request.removeRules });
         // Defer this until the response has been sent.
-        clock.schedule(0, () => finish(request.drainMs));
+        clock.schedule(0, () => drainAndExit(request.drainMs));
         return {};
       case "retire":
         if (isStopping) throw new Error("Cannot retire: a shutdown is in progress");
@@ -193,13 +193,13 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
         dataplane.disown();
         // Defer this until the response has been sent on the control socket.
         clock.schedule(0, () => {
-          retired = true;
+          hasHandedOver = true;
           control.close();
           directory.release(process.pid);
         });
         waitForSuccessor()
           .then(() => dataplane.stop({ removeRules: false }))
-          .then(() => finish(Number.POSITIVE_INFINITY));
+          .then(() => drainAndExit(Number.POSITIVE_INFINITY));
         return {};
     }
   };
@@ -210,7 +210,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   options.signal?.addEventListener("abort", () => done.resolve(), { once: true });
   if (options.signal?.aborted) done.resolve();
   await done.promise;
-  if (!retired) {
+  if (!hasHandedOver) {
     control.close();
     directory.release(process.pid);
   }

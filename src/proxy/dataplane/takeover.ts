@@ -12,24 +12,27 @@ const pollMs = 20;
  * copy and the original's proxy is still running. If the old proxy responds on its control socket, it hands over as in
  * an upgrade and keeps its connections. Otherwise, for example if the original directory is gone, it is killed.
  */
-export async function takeOver(copy: ProxyDirectory, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
-  const predecessor = copy.predecessor();
+export async function takeOver(
+  proxyDirectory: ProxyDirectory,
+  { clock, log }: { readonly clock: Clock; readonly log: Log },
+) {
+  const predecessor = proxyDirectory.predecessor();
   if (predecessor === undefined) return;
   const { pid, directory } = predecessor;
   log.info("replacing the proxy of the data directory that this one was copied from", {
     pid,
     directory: directory.path,
   });
-  const running = await connectControl(directory.socketPath, clock).catch(() => undefined);
-  if (running?.hello.pid === pid) {
-    const retired = running.request({ type: "retire" }).then(
-      () => running.closed.then(() => true),
+  const control = await connectControl(directory.socketPath, clock).catch(() => undefined);
+  if (control?.hello.pid === pid) {
+    const hasRetired = control.request({ type: "retire" }).then(
+      () => control.closed.then(() => true),
       () => false,
     );
-    if (await Promise.race([retired, sleep(clock, handoverTimeoutMs).then(() => false)])) return;
+    if (await Promise.race([hasRetired, sleep(clock, handoverTimeoutMs).then(() => false)])) return;
   }
-  running?.close();
-  const isRunning = () => copy.holder() === pid;
+  control?.close();
+  const isRunning = () => proxyDirectory.holder() === pid;
   if (isRunning()) process.kill(pid, "SIGTERM");
   const deadlineMs = clock.monotonicMs() + handoverTimeoutMs;
   while (isRunning() && clock.monotonicMs() < deadlineMs) await sleep(clock, pollMs);

@@ -7,7 +7,7 @@ import { proxyState } from "../state.test_support.ts";
 import { ProxyDirectory } from "./directory.ts";
 import { TlsKeyStore } from "./tls_key_store.ts";
 
-const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
+const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 
 describe("private keys", () => {
   const proxyPath = mkdtempSync(join(tmpdir(), "wherry-keys-"));
@@ -20,11 +20,11 @@ describe("private keys", () => {
     directory.writeState(state);
     for (const name of readdirSync(proxyPath))
       expect(readFileSync(join(proxyPath, name), "utf8")).not.toContain("secret");
-    expect(directory.readState(silent)).toEqual(state);
+    expect(directory.readState(silentLog)).toEqual(state);
     // A state without certificates leaves no key behind.
     directory.writeState({ ...state, http: { listeners: [], certificates: [] } });
     directory.writeState({ ...state, http: { listeners: [], certificates: [] } });
-    expect(directory.readState(silent)?.http?.certificates).toEqual([]);
+    expect(directory.readState(silentLog)?.http?.certificates).toEqual([]);
   });
 
   test("are stored in an in-memory file system with owner-only permissions", () => {

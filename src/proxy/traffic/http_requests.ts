@@ -29,25 +29,25 @@ export function requestsByService(
   http: HttpState | undefined,
   metrics: Readonly<Record<string, HttpMetrics>>,
 ): Map<string, ServiceRequests> {
-  const found = new Map<string, ServiceRequests>();
-  const counted = new Set<string>();
+  const totals = new Map<string, ServiceRequests>();
+  const countedRoutes = new Set<string>();
   for (const { key, backends } of (http?.listeners ?? []).flatMap(({ hosts }) =>
     hosts.flatMap(({ routes }) => routes),
   )) {
     const route = metrics[key];
     // A route can appear on several ports, and is counted only once.
-    if (route === undefined || counted.has(key)) continue;
-    counted.add(key);
-    const weights = backends.reduce((sum, { weight }) => sum + weight, 0);
+    if (route === undefined || countedRoutes.has(key)) continue;
+    countedRoutes.add(key);
+    const totalWeight = backends.reduce((sum, { weight }) => sum + weight, 0);
     for (const backend of backends) {
       const service = backend.key.replace(/:[^:]*$/, "");
-      const share = weights === 0 ? 0 : backend.weight / weights;
-      const { requests, bytes } = found.get(service) ?? { requests: 0, bytes: 0 };
-      found.set(service, {
+      const share = totalWeight === 0 ? 0 : backend.weight / totalWeight;
+      const { requests, bytes } = totals.get(service) ?? { requests: 0, bytes: 0 };
+      totals.set(service, {
         requests: requests + route.requests * share,
         bytes: bytes + (route.receivedBytes + route.sentBytes) * share,
       });
     }
   }
-  return found;
+  return totals;
 }

@@ -22,15 +22,15 @@ export interface KernelFlow {
 export type ReadFlows = () => AsyncIterable<readonly KernelFlow[]>;
 
 // Netlink attribute types (CTA_*).
-const [original, reply, originalCounters, replyCounters, idAttribute] = [1, 2, 9, 10, 12];
-const [addresses, protocol] = [1, 2];
-const headBytes = 4;
+const [originalTupleAttribute, replyTupleAttribute, originalCounters, replyCounters, idAttribute] = [1, 2, 9, 10, 12];
+const [addressesAttribute, protocolAttribute] = [1, 2];
+const headerBytes = 4;
 
 /** Parses the payload of one netlink message. Returns undefined unless it is a TCP or UDP flow over IPv4. */
-export function kernelFlowIn(payload: Uint8Array): KernelFlow | undefined {
+export function parseKernelFlow(payload: Uint8Array): KernelFlow | undefined {
   const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
-  const originalTuple = parseTuple(view, original);
-  const replyTuple = parseTuple(view, reply);
+  const originalTuple = parseTuple(view, originalTupleAttribute);
+  const replyTuple = parseTuple(view, replyTupleAttribute);
   const id = attributeOffset(view, [idAttribute]);
   if (originalTuple === undefined || replyTuple === undefined || id === undefined) return undefined;
   const bytes = bytesIn(view, originalCounters) + bytesIn(view, replyCounters);
@@ -45,9 +45,9 @@ export function kernelFlowIn(payload: Uint8Array): KernelFlow | undefined {
 }
 
 function parseTuple(view: DataView, tuple: number) {
-  const from = attributeOffset(view, [tuple, addresses, 1]);
-  const to = attributeOffset(view, [tuple, addresses, 2]);
-  const port = attributeOffset(view, [tuple, protocol, 3]);
+  const from = attributeOffset(view, [tuple, addressesAttribute, 1]);
+  const to = attributeOffset(view, [tuple, addressesAttribute, 2]);
+  const port = attributeOffset(view, [tuple, protocolAttribute, 3]);
   if (from === undefined || to === undefined || port === undefined) return undefined;
   return { from: view.getUint32(from), to: view.getUint32(to), port: view.getUint16(port) };
 }
@@ -60,7 +60,7 @@ function bytesIn(view: DataView, counters: number): number {
 
 /** The offset of a nested attribute's value. */
 function attributeOffset(view: DataView, path: readonly number[]): number | undefined {
-  let [at, end] = [headBytes, view.byteLength];
+  let [at, end] = [headerBytes, view.byteLength];
   for (const wanted of path) {
     for (;;) {
       if (at + 4 > end) return undefined;

@@ -28,7 +28,7 @@ export class NodeTrafficCollector {
   #expiryTimer: Timer | undefined;
   #sampling: Promise<NodeTraffic> | undefined;
   /** When the last sample finished. Infinity while a sample is in progress, so that only one runs at a time. */
-  #sampledMs = Number.NEGATIVE_INFINITY;
+  #lastSampleEndMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: NodeTrafficOptions) {
     this.#options = options;
@@ -41,11 +41,11 @@ export class NodeTrafficCollector {
       this.#sampler = undefined;
     });
     const nowMs = clock.monotonicMs();
-    if (this.#sampling !== undefined && nowMs - this.#sampledMs < minSampleIntervalMs) return this.#sampling;
-    this.#sampledMs = Number.POSITIVE_INFINITY;
+    if (this.#sampling !== undefined && nowMs - this.#lastSampleEndMs < minSampleIntervalMs) return this.#sampling;
+    this.#lastSampleEndMs = Number.POSITIVE_INFINITY;
     this.#sampler ??= new Sampler(this.#options);
     this.#sampling = this.#sampler.sample(nowMs).finally(() => {
-      this.#sampledMs = clock.monotonicMs();
+      this.#lastSampleEndMs = clock.monotonicMs();
     });
     return this.#sampling;
   }
@@ -94,7 +94,7 @@ class Sampler {
 }
 
 /** Returns the increase of a counter. If the counter decreased, it was reset, so its current value is the increase. */
-function counterIncrease<T>(select: (item: T) => number, now: T, before: T | undefined): number {
-  const increase = select(now) - (before === undefined ? 0 : select(before));
-  return increase < 0 ? select(now) : increase;
+function counterIncrease<T>(select: (item: T) => number, current: T, before: T | undefined): number {
+  const increase = select(current) - (before === undefined ? 0 : select(before));
+  return increase < 0 ? select(current) : increase;
 }

@@ -1,8 +1,11 @@
 /** Sums values by key over a sliding time window. */
 export class RecentSums {
   readonly #windowMs: number;
-  readonly #steps: { readonly fromMs: number; readonly toMs: number; readonly added: ReadonlyMap<string, number> }[] =
-    [];
+  readonly #intervals: {
+    readonly fromMs: number;
+    readonly toMs: number;
+    readonly added: ReadonlyMap<string, number>;
+  }[] = [];
 
   constructor(windowMs: number) {
     this.#windowMs = windowMs;
@@ -10,18 +13,19 @@ export class RecentSums {
 
   /** Records the values that were added between `fromMs` and `toMs`. */
   add(fromMs: number, toMs: number, added: ReadonlyMap<string, number>): void {
-    this.#steps.push({ fromMs, toMs, added });
-    while ((this.#steps[0]?.toMs ?? toMs) < toMs - this.#windowMs) this.#steps.shift();
+    this.#intervals.push({ fromMs, toMs, added });
+    while ((this.#intervals[0]?.toMs ?? toMs) < toMs - this.#windowMs) this.#intervals.shift();
   }
 
   /** The time span that the recorded values cover. */
   get seconds(): number {
-    return ((this.#steps.at(-1)?.toMs ?? 0) - (this.#steps[0]?.fromMs ?? 0)) / 1000;
+    return ((this.#intervals.at(-1)?.toMs ?? 0) - (this.#intervals[0]?.fromMs ?? 0)) / 1000;
   }
 
   sums(): Map<string, number> {
     const sums = new Map<string, number>();
-    for (const { added } of this.#steps) for (const [key, value] of added) sums.set(key, (sums.get(key) ?? 0) + value);
+    for (const { added } of this.#intervals)
+      for (const [key, value] of added) sums.set(key, (sums.get(key) ?? 0) + value);
     return sums;
   }
 }

@@ -17,7 +17,7 @@ function flow(id: number, addresses: string, bytes = 0): KernelFlow {
 async function* inBatches(...flows: readonly KernelFlow[]) {
   for (const item of flows) yield [item];
 }
-const reported = (counter: TrafficCounter) =>
+const reportedFlows = (counter: TrafficCounter) =>
   counter.report().calls.map(({ from, to, endpoint, connections, bytes }) => [from, to, endpoint, connections, bytes]);
 
 test("counts only the application connections that this node is responsible for", async () => {
@@ -38,7 +38,7 @@ test("counts only the application connections that this node is responsible for"
     "10.42.1.5 10.43.0.10 169.254.43.1",
   ];
   await counter.sample(inBatches(...flows.map((addresses, id) => flow(id, addresses))), 0);
-  expect(reported(counter)).toEqual([
+  expect(reportedFlows(counter)).toEqual([
     ["10.42.1.5", "10.43.0.9", "10.42.2.7", 2, 0],
     ["10.42.1.5", "10.42.2.8", "10.42.2.8", 1, 0],
     ["outside", "192.0.2.11", "10.42.2.7", 1, 0],
@@ -52,8 +52,8 @@ test("counts the bytes transferred since the first sample, over a two-minute win
   const addresses = "10.42.1.5 10.43.0.9 10.42.2.7";
   await counter.sample(inBatches(flow(1, addresses, 5000)), 0);
   await counter.sample(inBatches(flow(1, addresses, 5100), flow(2, addresses, 30)), 10_000);
-  expect(reported(counter)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 2, 130]]);
+  expect(reportedFlows(counter)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 2, 130]]);
   expect(counter.report().seconds).toBe(10);
   await counter.sample(inBatches(flow(1, addresses, 5101)), 131_000);
-  expect(reported(counter)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 1, 1]]);
+  expect(reportedFlows(counter)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 1, 1]]);
 });

@@ -31,7 +31,7 @@ export class TrafficCounter {
   readonly #callOf: (flow: KernelFlow) => Call | undefined;
   readonly #bytes = new RecentSums(retentionMs);
   /** The byte count of each connection at the last sample. Undefined before the first sample. */
-  #last: { readonly atMs: number; readonly flows: ReadonlyMap<number, number> } | undefined;
+  #lastSample: { readonly atMs: number; readonly flows: ReadonlyMap<number, number> } | undefined;
   #calls: ReadonlyMap<string, CountedCall> = new Map();
 
   constructor(networks: TrafficNetworks) {
@@ -41,7 +41,7 @@ export class TrafficCounter {
   async sample(flows: AsyncIterable<readonly KernelFlow[]>, nowMs: number): Promise<void> {
     const bytesByFlow = new Map<number, number>();
     const calls = new Map<string, CountedCall>();
-    const added = new Map<string, number>();
+    const newBytesByCall = new Map<string, number>();
     for await (const batch of flows)
       for (const flow of batch) {
         const call = this.#callOf(flow);
@@ -52,11 +52,12 @@ export class TrafficCounter {
         else existing.connections++;
         bytesByFlow.set(flow.id, flow.bytes);
         // Bytes from before the first sample were transferred at an unknown time, so they are not counted.
-        const increase = flow.bytes - (this.#last?.flows.get(flow.id) ?? 0);
-        if (this.#last !== undefined && increase > 0) added.set(key, (added.get(key) ?? 0) + increase);
+        const increase = flow.bytes - (this.#lastSample?.flows.get(flow.id) ?? 0);
+        if (this.#lastSample !== undefined && increase > 0)
+          newBytesByCall.set(key, (newBytesByCall.get(key) ?? 0) + increase);
       }
-    if (this.#last !== undefined) this.#bytes.add(this.#last.atMs, nowMs, added);
-    this.#last = { atMs: nowMs, flows: bytesByFlow };
+    if (this.#lastSample !== undefined) this.#bytes.add(this.#lastSample.atMs, nowMs, newBytesByCall);
+    this.#lastSample = { atMs: nowMs, flows: bytesByFlow };
     this.#calls = calls;
   }
 
@@ -76,22 +77,22 @@ export class TrafficCounter {
  * not application traffic or if another node counts it.
  */
 function flowClassifier(networks: TrafficNetworks): (flow: KernelFlow) => Call | undefined {
-  const isOwnPod = isInside(networks.podCidr);
-  const isPod = isInside(networks.clusterCidr);
-  const isService = isInside(networks.serviceCidr);
-  const bridge = Number(parseCidr(networks.podCidr)?.value ?? 0) + 1;
-  const hostRanges = ["127.0.0.0/8", "169.254.0.0/16", networks.nodeIp].map(isInside);
-  const isHost = (address: number) => address === bridge || hostRanges.some((test) => test(address));
-  const text = (value: number) => formatIp({ family: "IPv4", value: BigInt(value) });
+  const isOwnPod = cidrMatcher(networks.podCidr);
+  const isPod = cidrMatcher(networks.clusterCidr);
+  const isService = cidrMatcher(networks.serviceCidr);
+  const bridgeAddress = Number(parseCidr(networks.podCidr)?.value ?? 0) + 1;
+  const hostRanges = ["127.0.0.0/8", "169.254.0.0/16", networks.nodeIp].map(cidrMatcher);
+  const isHost = (address: number) => address === bridgeAddress || hostRanges.some((test) => test(address));
+  const formatAddress = (value: number) => formatIp({ family: "IPv4", value: BigInt(value) });
   return ({ from, to, port, replyFrom }) => {
     const isForwarded = to !== replyFrom;
     const isFromPod = isPod(from) && !isHost(from);
     if (isFromPod ? !isOwnPod(from) : !isForwarded) return undefined;
-    const endpoint = isPod(replyFrom) ? text(replyFrom) : undefined;
+    const endpoint = isPod(replyFrom) ? formatAddress(replyFrom) : undefined;
     if (endpoint === undefined && !isService(to)) return undefined;
     return {
-      from: isFromPod ? text(from) : isHost(from) ? "node" : "outside",
-      to: text(to),
+      from: isFromPod ? formatAddress(from) : isHost(from) ? "node" : "outside",
+      to: formatAddress(to),
       port,
       ...(endpoint === undefined ? {} : { endpoint }),
     };
@@ -99,7 +100,7 @@ function flowClassifier(networks: TrafficNetworks): (flow: KernelFlow) => Call |
 }
 
 /** Returns a function that tests whether an address is in `network`, which is a CIDR or a single address. */
-function isInside(network: string): (address: number) => boolean {
+function cidrMatcher(network: string): (address: number) => boolean {
   const { value, length } = parseCidr(network.includes("/") ? network : `${network}/32`) ?? { value: -1n, length: 32 };
   const size = 2 ** (32 - length);
   const first = Number(value);

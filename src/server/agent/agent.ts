@@ -22,14 +22,14 @@ import { type RunningNode, startNode } from "../node/start_node.ts";
 import type { Server } from "../running_server.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { AgentCertificate, AgentSettings, agentPaths, clonedReason } from "../tunnel/agent_protocol.ts";
-import { fetchThrough } from "../tunnel/http_stream.ts";
+import { fetchViaTunnel } from "../tunnel/http_stream.ts";
 import { operationBody } from "../tunnel/operation_stream.ts";
 import { offlineCacheDirectory } from "./agent_files.ts";
 import { AgentIdentity, wantsIngress } from "./identity.ts";
 import { imagePeers } from "./image_peers.ts";
 import { OfflineCache } from "./offline_cache.ts";
 import { poolTransport, tunnelClient } from "./pool_transport.ts";
-import { serveServer } from "./serve_server.ts";
+import { serveStreamFromServer } from "./serve_server.ts";
 import { ServerPool } from "./server_pool.ts";
 
 /** The interval at which an agent refreshes its list of servers. */
@@ -64,19 +64,20 @@ async function startComponents(flagConfig: Config, env: ServerEnv, lifecycle: Li
         "To regain it, start the agent once with --server and a valid --token",
     );
 
-  const started = Promise.withResolvers<RunningNode>();
+  const nodeStarted = Promise.withResolvers<RunningNode>();
   const { bootId } = await env.readHostInfo();
-  const rejected = Promise.withResolvers<ConfigError>();
+  const rejection = Promise.withResolvers<ConfigError>();
   const handlers = new NodeOperations(config.nodeName, clock, stopSignal);
   const pool = new ServerPool(
     {
       ...env,
       log,
       tls: () => identity.tls,
-      serve: async (header, stream) => serveServer(header, stream, (await started.promise).kubelet, handlers),
+      serve: async (header, stream) =>
+        serveStreamFromServer(header, stream, (await nodeStarted.promise).kubelet, handlers),
       hostId: hostIdOf(config, bootId),
       rejected: (error) =>
-        rejected.resolve(error.reason === clonedReason ? agentCloned(config, error) : agentRemoved(config)),
+        rejection.resolve(error.reason === clonedReason ? agentClonedError(config, error) : agentRemovedError(config)),
     },
     stopSignal,
   );
@@ -90,7 +91,7 @@ async function startComponents(flagConfig: Config, env: ServerEnv, lifecycle: Li
     directory: offlineCacheDirectory(config.dataDir),
     epoch: `${bootId} ${identity.settings.clusterUid}`,
   });
-  const failure = rejected.promise.then((error) => cache.clear().then(() => error));
+  const failure = rejection.promise.then((error) => cache.clear().then(() => error));
   // Wait for a server's response, because a rejected agent must not start pods from its cache. If no server is
   // reachable, startup continues after a few seconds.
   const serverOrError = await Promise.race([failure, pool.preferred().catch(() => undefined)]);
@@ -105,7 +106,7 @@ async function startComponents(flagConfig: Config, env: ServerEnv, lifecycle: Li
   const access = agentAccess(pool, cache, identity.settings, env);
   const node = await startNode(access, { handlers, caller }, config, env, lifecycle);
   if (node === undefined) throw new ConfigError("an agent cannot run with --disable kubelet");
-  started.resolve(node);
+  nodeStarted.resolve(node);
   return {
     url: config.server ?? identity.settings.servers[0] ?? "",
     client: access.client,
@@ -135,13 +136,13 @@ function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSetti
   const requests = new ClientMetrics(env.clock, "tunnel");
   const clientOver = (transport: Transport) => new Client(requests.instrument(transport));
   const client = clientOver(poolTransport(pool, "wherry"));
-  const reducedPods = (path: string) => (path === "/api/v1/pods" ? agentPaths.pods : path);
+  const toAgentPodsPath = (path: string) => (path === "/api/v1/pods" ? agentPaths.pods : path);
   return {
     clusterUid: settings.clusterUid,
     kubeletClient: clientOver(cache),
     proxyClient: client,
     storageClient: client,
-    policyClient: clientOver(poolTransport(pool, "wherry", reducedPods)),
+    policyClient: clientOver(poolTransport(pool, "wherry", toAgentPodsPath)),
     client,
     imagePeers: imagePeers({
       clock: env.clock,
@@ -174,7 +175,7 @@ async function callThroughServer(
   let denial: unknown;
   for (const { tunnel } of [preferred, ...pool.connected().filter(({ url }) => url !== preferred.url)])
     try {
-      return await operationBody(nodeName, fetchThrough(tunnel, "api", agentPaths.volumes, init));
+      return await operationBody(nodeName, fetchViaTunnel(tunnel, "api", agentPaths.volumes, init));
     } catch (error) {
       if (!isForbidden(error)) throw error;
       denial = error;
@@ -192,7 +193,7 @@ async function syncWithCluster(
 ): Promise<void> {
   const post = async (path: string, body: unknown): Promise<unknown> => {
     const { tunnel } = await pool.preferred();
-    const response = await fetchThrough(tunnel, "api", path, { method: "POST", body: JSON.stringify(body), signal });
+    const response = await fetchViaTunnel(tunnel, "api", path, { method: "POST", body: JSON.stringify(body), signal });
     const text = await response.text();
     if (!response.ok) throw readStatus(response.status, text);
     return JSON.parse(text);
@@ -229,7 +230,7 @@ function hostIdOf({ dataDir, nodeIp }: Config, bootId: string): string {
   return createHash("sha256").update(`${bootId} ${nodeIp} ${dataDir}`).digest("hex").slice(0, 32);
 }
 
-function agentCloned({ dataDir }: Config, { message }: StatusError): ConfigError {
+function agentClonedError({ dataDir }: Config, { message }: StatusError): ConfigError {
   return new ConfigError(
     `This host is a clone: ${message}, which has a copy of ${dataDir}. Any pods on this host are still running, but ` +
       `are no longer managed. To add this host as a separate agent, run wherry uninstall --data-dir ${dataDir}, and ` +
@@ -237,7 +238,7 @@ function agentCloned({ dataDir }: Config, { message }: StatusError): ConfigError
   );
 }
 
-function agentRemoved({ dataDir, nodeName }: Config): ConfigError {
+function agentRemovedError({ dataDir, nodeName }: Config): ConfigError {
   return new ConfigError(
     `This agent was removed from its cluster (wherry member remove ${nodeName}). Its pods are still running, but are ` +
       `no longer managed. To stop them and clean up this host, run: wherry uninstall --data-dir ${dataDir}`,

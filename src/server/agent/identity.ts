@@ -13,7 +13,7 @@ import type { Config } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
 import { saveClusterUid } from "../datastore/cluster_uid.ts";
 import { fetchCa, requestJoin } from "../members/join.ts";
-import { checkLaterStart } from "../members/token_flag.ts";
+import { checkTokenAfterJoin } from "../members/token_flag.ts";
 import { AgentGrant, AgentSettings, agentPaths } from "../tunnel/agent_protocol.ts";
 import { agentStatePath, rejectMemberDirectory } from "./agent_files.ts";
 
@@ -53,7 +53,7 @@ export class AgentIdentity {
       return new AgentIdentity(config, env, key, await join(config, env, key, signal));
     }
     const { key, grant } = await load(config, env);
-    const warning = await checkLaterStart(config, env.disk);
+    const warning = await checkTokenAfterJoin(config, env.disk);
     await rejectForeignServer(config, env, grant);
     if (warning !== undefined) env.log.warn(warning);
     const canJoin = warning === undefined && config.server !== undefined && config.token !== undefined;
@@ -66,12 +66,12 @@ export class AgentIdentity {
     }
     if (!canJoin || !wantsIngress(config) || grant.settings.ingress) return new AgentIdentity(config, env, key, grant);
     const timeout = abortAfter(env.clock, regainTimeoutMs);
-    const regained = await join(config, env, key, timeout.signal).catch((error: unknown) => {
+    const newGrant = await join(config, env, key, timeout.signal).catch((error: unknown) => {
       env.log.warn("cannot regain the right to serve Ingresses", { error: describeError(error) });
       return grant;
     });
     timeout.cancel();
-    return new AgentIdentity(config, env, key, regained);
+    return new AgentIdentity(config, env, key, newGrant);
   }
 
   get tls(): ClientTls {
@@ -181,17 +181,17 @@ async function join(config: Config, env: IdentityEnv, key: string, signal: Abort
         'To get a token, run "wherry token create --role agent" on that server',
     );
   const applicant = { nodeName, publicKeyPem: await env.pki.publicKeyOf(key), ingress: wantsIngress(config) };
-  const granted = await requestJoin(
+  const grant = await requestJoin(
     { server, token, role: "agent", path: agentPaths.join, applicant, responseSchema: AgentGrant },
     env,
     signal,
   );
-  await writeText(env, `${dataDir}/pki/ca.crt`, granted.caPem);
-  await writeText(env, `${dataDir}/pki/node.crt`, granted.certificatePem);
-  await saveClusterUid(env.disk, dataDir, granted.settings.clusterUid);
+  await writeText(env, `${dataDir}/pki/ca.crt`, grant.caPem);
+  await writeText(env, `${dataDir}/pki/node.crt`, grant.certificatePem);
+  await saveClusterUid(env.disk, dataDir, grant.settings.clusterUid);
   // Save the state last, because that file marks the join as complete.
-  await saveState(config, env, withEntryPoint(granted.settings, server));
-  return { ...granted, settings: withEntryPoint(granted.settings, server) };
+  await saveState(config, env, withEntryPoint(grant.settings, server));
+  return { ...grant, settings: withEntryPoint(grant.settings, server) };
 }
 
 /**

@@ -21,7 +21,7 @@ const Offer = z.object({
   digest: z.string().optional(),
 });
 
-export function imagePeers({ clock, serverUrls: others, request }: ImagePeersOptions): ImagePeers {
+export function imagePeers({ clock, serverUrls, request }: ImagePeersOptions): ImagePeers {
   const get = async (server: string, query: Record<string, string>, signal: AbortSignal) => {
     const url = `${server}${imagePath}?${new URLSearchParams(query)}`;
     const response = await request(url, signal);
@@ -43,5 +43,7 @@ export function imagePeers({ clock, serverUrls: others, request }: ImagePeersOpt
       timeout.cancel();
     }
   };
-  return { offers: async (image) => (await Promise.all(others().map((server) => fetchOffers(server, image)))).flat() };
+  return {
+    offers: async (image) => (await Promise.all(serverUrls().map((server) => fetchOffers(server, image)))).flat(),
+  };
 }

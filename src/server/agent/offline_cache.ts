@@ -48,7 +48,7 @@ const cachedResources: ReadonlySet<string> = new Set([
   "persistentvolumes",
 ]);
 /** A marker entry that exists only while every pod of the node is cached. */
-const podList: Subject = { plural: "podlist", namespace: "", name: "" };
+const podListMarker: Subject = { plural: "podlist", namespace: "", name: "" };
 
 const hash = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 32);
 const fileOf = (subject: Subject, variant = "") =>
@@ -166,15 +166,15 @@ export class OfflineCache implements Transport {
     const pods = Array.isArray(items) ? items.map(asPod) : [];
     await this.#runExclusive(async () => {
       for (const pod of pods) await this.#putPod(pod);
-      const listed = new Set(pods.map((pod) => fileOf(podSubject(pod))));
-      await this.#dropPods(this.#filesOf("pods").filter((file) => !listed.has(file)));
-      await this.#put(fileOf(podList), podList, true);
+      const listedFiles = new Set(pods.map((pod) => fileOf(podSubject(pod))));
+      await this.#dropPods(this.#filesOf("pods").filter((file) => !listedFiles.has(file)));
+      await this.#put(fileOf(podListMarker), podListMarker, true);
     });
     return list;
   }
 
   async #cachedPods(): Promise<unknown[] | undefined> {
-    if (!this.#index.has(fileOf(podList))) return undefined;
+    if (!this.#index.has(fileOf(podListMarker))) return undefined;
     return Promise.all(this.#filesOf("pods").map((file) => this.#get(file)));
   }
 

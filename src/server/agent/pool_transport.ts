@@ -5,7 +5,7 @@ import type { HttpClient } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { abortedWith } from "../../lib/abort.ts";
-import { fetchThrough } from "../tunnel/http_stream.ts";
+import { fetchViaTunnel } from "../tunnel/http_stream.ts";
 import type { ConnectedServer, ServerPool } from "./server_pool.ts";
 
 /** The statuses with which a server reports that it has no quorum, or that its disk is full. */
@@ -19,7 +19,7 @@ export function tunnelClient({ tunnel }: ConnectedServer, rewrite = (path: strin
   return {
     fetch(url, init = {}) {
       const { pathname, search } = new URL(url);
-      return fetchThrough(tunnel, "api", rewrite(pathname) + search, init);
+      return fetchViaTunnel(tunnel, "api", rewrite(pathname) + search, init);
     },
   };
 }

@@ -6,10 +6,17 @@ import { KubeletStreamHeader, serveKubeletStream } from "../tunnel/kubelet_strea
 import { serveOperation } from "../tunnel/operation_stream.ts";
 
 /** On an agent, serves a tunnel stream that a server has opened. That server has already authorized the request. */
-export function serveServer(header: unknown, stream: TunnelStream, kubelet: KubeletLink, handlers: NodeOperations) {
-  const http = HttpStreamHeader.safeParse(header).data;
-  if (http === undefined) return serveKubeletStream(KubeletStreamHeader.parse(header), stream, kubelet);
-  return serveHttpStream(http, stream, "http://agent", (request) =>
-    http.type === "volumes" ? serveOperation(handlers, request) : kubelet.serve(http.method, http.path, request.signal),
+export function serveStreamFromServer(
+  header: unknown,
+  stream: TunnelStream,
+  kubelet: KubeletLink,
+  handlers: NodeOperations,
+) {
+  const httpHeader = HttpStreamHeader.safeParse(header).data;
+  if (httpHeader === undefined) return serveKubeletStream(KubeletStreamHeader.parse(header), stream, kubelet);
+  return serveHttpStream(httpHeader, stream, "http://agent", (request) =>
+    httpHeader.type === "volumes"
+      ? serveOperation(handlers, request)
+      : kubelet.serve(httpHeader.method, httpHeader.path, request.signal),
   );
 }

@@ -49,7 +49,7 @@ export class ServerPool {
   #preferred: { readonly server: PreferredServer; readonly abort: AbortController } | undefined;
   /** When `#preferred` last changed. */
   #preferredSinceMs: number;
-  readonly #waiting = new Set<() => void>();
+  readonly #connectionWaiters = new Set<() => void>();
 
   /**
    * Once `signal` is aborted, the methods stop waiting for a connection. The tunnels stay open until `close` is called.
@@ -108,11 +108,11 @@ export class ServerPool {
     if (this.#preferred !== undefined || signals.some(({ aborted }) => aborted)) return Promise.resolve();
     return new Promise((resolve) => {
       const done = () => {
-        this.#waiting.delete(done);
+        this.#connectionWaiters.delete(done);
         for (const abortSignal of signals) abortSignal.removeEventListener("abort", done);
         resolve();
       };
-      this.#waiting.add(done);
+      this.#connectionWaiters.add(done);
       for (const watchedSignal of signals) watchedSignal.addEventListener("abort", done);
     });
   }
@@ -140,7 +140,7 @@ export class ServerPool {
     if (this.#preferred === undefined) log.warn("no server is reachable; pods keep running");
     else {
       log.info("sending API requests to a server", { server: url });
-      for (const done of [...this.#waiting]) done();
+      for (const done of [...this.#connectionWaiters]) done();
     }
   }
 

@@ -13,7 +13,7 @@ import type { Config } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { createJoinToken } from "../members/join_tokens.ts";
-import { asStatus, type Datastore } from "../members/membership.ts";
+import { type Datastore, withStatusErrors } from "../members/membership.ts";
 import { NodeRecords } from "../records/node_records.ts";
 import { PodCidrs } from "../records/pod_cidrs.ts";
 import { AgentAuthorizer } from "./authorizer.ts";
@@ -103,7 +103,7 @@ export async function openAgentHub(
           client,
           serverName: nodeName,
           clusterCidrs: [config.clusterCidr, config.serviceCidr],
-          tunnelAddresses: (agent) => tunnels.held(agent).map(({ host }) => host.address),
+          tunnelAddresses: (agent) => tunnels.tunnelsTo(agent).map(({ host }) => host.address),
         }),
       };
     },
@@ -126,7 +126,7 @@ export async function openAgentHub(
         clusterUid,
         config,
       });
-      const hosts = new HostGate({ ...env, registry, tunnels });
+      const hostGate = new HostGate({ ...env, registry, tunnels });
       // Do not look for an agent if the name belongs to a server or a witness, because that lookup needs a quorum.
       const removeAgent = async (name: string) =>
         (records.get(name)?.role ?? "agent") === "agent" && enrollment.remove(name);
@@ -143,7 +143,7 @@ export async function openAgentHub(
         enrollment,
         registry,
         tunnels,
-        hosts,
+        hosts: hostGate,
         volumeCalls,
         volumes,
         client: admin,
@@ -167,7 +167,7 @@ export async function openAgentHub(
             })),
           // An earlier release may have let a member take an agent's name. In that case, remove only the agent.
           async remove(name) {
-            if (!(await asStatus(removeAgent(name)))) await members.remove(name);
+            if (!(await withStatusErrors(removeAgent(name)))) await members.remove(name);
           },
         }),
       };

@@ -56,10 +56,10 @@ export class AgentAuthorizer implements Authorizer {
     const { verb, group, resource, subresource, namespace = "", name = "" } = attributes;
     if (subresource) return false;
     const isRead = verb === "get" || verb === "list" || verb === "watch";
-    const isForRoutes = () => registry.get(agent)?.ingress === true && isRouteReference(namespace, name);
+    const isUsedByRoutes = () => registry.get(agent)?.ingress === true && isRouteReference(namespace, name);
     switch (`${group}/${resource}`) {
       case "/configmaps":
-        return isRead && ((namespace === "kube-system" && systemConfigMaps.includes(name)) || isForRoutes());
+        return isRead && ((namespace === "kube-system" && systemConfigMaps.includes(name)) || isUsedByRoutes());
       case "coordination.k8s.io/leases":
         // Leases record which node holds each load balancer address.
         return isRead && namespace === "kube-system";

@@ -11,7 +11,7 @@ import { nameSuffix } from "../../env/random.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { badRequest, isAlreadyExists, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Config } from "../config/config.ts";
-import { asStatus, type Datastore } from "../members/membership.ts";
+import { type Datastore, withStatusErrors } from "../members/membership.ts";
 import { claimName } from "../records/names.ts";
 import type { PodCidrs } from "../records/pod_cidrs.ts";
 import { type AgentGrant, type AgentJoinRequest, type AgentSettings, removedReason } from "../tunnel/agent_protocol.ts";
@@ -59,7 +59,7 @@ export class Enrollment {
     await this.certificateOf({ name, id: "", publicKeyPem: publicKey }).catch((cause: unknown) => {
       throw badRequest("publicKeyPem is not a usable public key", cause);
     });
-    const record = await asStatus(
+    const record = await withStatusErrors(
       claimName(datastore, { name, role: "agent", publicKey }, () => this.#register(request)),
     );
     const { podCidr } = record;
@@ -131,11 +131,12 @@ export class Enrollment {
   async authenticate({ certificate }: Peer): Promise<AgentRecord> {
     const { registry } = this.#options;
     const name = certificate?.commonName.slice(userPrefix.length) ?? "";
-    const matches = ({ id }: AgentRecord) => certificate?.organizations.includes(idGroupPrefix + id) === true;
+    const matchesCertificate = ({ id }: AgentRecord) =>
+      certificate?.organizations.includes(idGroupPrefix + id) === true;
     const cached = registry.get(name);
-    if (cached !== undefined && matches(cached)) return cached;
+    if (cached !== undefined && matchesCertificate(cached)) return cached;
     const stored = await registry.read(name);
-    if (stored === undefined || !matches(stored.record))
+    if (stored === undefined || !matchesCertificate(stored.record))
       throw new StatusError(401, removedReason, `the agent "${name}" was removed from the cluster`);
     // The agent is in the store, but not yet in the in-memory registry that authorization and revocation use. Make the
     // agent retry until the watch has delivered its record.
@@ -157,12 +158,12 @@ export class Enrollment {
     return isRemoved;
   }
 
-  async #updateRecord(name: string, next: (record: AgentRecord) => AgentRecord | undefined): Promise<boolean> {
+  async #updateRecord(name: string, update: (record: AgentRecord) => AgentRecord | undefined): Promise<boolean> {
     const { registry } = this.#options;
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       const stored = await registry.read(name);
       if (stored === undefined) return false;
-      if (await registry.replace(stored, next(stored.record))) return true;
+      if (await registry.replace(stored, update(stored.record))) return true;
     }
     throw busyError();
   }

@@ -32,7 +32,7 @@ const settleMs = 5000;
  */
 const cloneWaitMs = 300_000;
 
-const retryLater = (message: string) => new StatusError(503, "ServiceUnavailable", message, {});
+const retryLaterError = (message: string) => new StatusError(503, "ServiceUnavailable", message, {});
 
 export class HostGate {
   readonly #options: HostGateOptions;
@@ -56,16 +56,18 @@ export class HostGate {
     const { name } = agent;
     await this.#probe(agent, host);
     if (tunnels.hasOtherHost(name, host.id))
-      throw retryLater(`the agent "${name}" is still connected from another host, or from before its host restarted`);
-    const recorded = registry.get(name)?.host;
+      throw retryLaterError(
+        `the agent "${name}" is still connected from another host, or from before its host restarted`,
+      );
+    const recordedHost = registry.get(name)?.host;
     // Admit the recorded host without a write, so that an agent can reconnect while the store has no quorum.
-    if ((recorded?.id ?? "") === host.id) return;
-    if (recorded !== undefined) this.#requireSettled(agent, recorded, host);
+    if ((recordedHost?.id ?? "") === host.id) return;
+    if (recordedHost !== undefined) this.#requireSettled(agent, recordedHost, host);
     const stored = await registry.read(name);
-    const recordChangedError = retryLater(`the record of the agent "${name}" has just changed`);
+    const recordChangedError = retryLaterError(`the record of the agent "${name}" has just changed`);
     if (stored?.record.id !== agent.id) throw recordChangedError;
     if (stored.record.host?.id === host.id) return;
-    if (stored.record.host?.id !== recorded?.id) throw recordChangedError;
+    if (stored.record.host?.id !== recordedHost?.id) throw recordChangedError;
     const isRecorded = await registry.replace(stored, { ...stored.record, host }).catch((error: unknown) => {
       // A full disk must not keep a rebooted agent from starting its pods.
       if (error instanceof StoreError && error.code === "NoSpace") return true;
@@ -79,7 +81,7 @@ export class HostGate {
     const { tunnels, clock } = this.#options;
     const probeStartMs = clock.monotonicMs();
     while (clock.monotonicMs() - probeStartMs < probeMs) {
-      const others = tunnels.held(agent.name).filter((held) => held.host.id !== host.id);
+      const others = tunnels.tunnelsTo(agent.name).filter((held) => held.host.id !== host.id);
       if (others.length === 0) return;
       const alive = others.find(({ tunnel }) => tunnel.lastReceivedMs > probeStartMs + inTransitMs);
       if (alive !== undefined) return this.#rejectClone(agent, alive.host, host);
@@ -102,16 +104,17 @@ export class HostGate {
   }
 
   /** Throws 503 if it is too early for `host` to replace the recorded host, which may still reconnect. */
-  #requireSettled({ name, clone }: AgentRecord, recorded: AgentHost, host: AgentHost): void {
+  #requireSettled({ name, clone }: AgentRecord, recordedHost: AgentHost, host: AgentHost): void {
     // Refresh first: tunnels are also lost when their server fails, and that causes no change in the store.
     this.#updateHostStates();
     const nowMs = this.#options.clock.monotonicMs();
     const { sinceMs = this.#startedMs, lostMs = nowMs } = this.#hostStates.get(name) ?? {};
-    if (nowMs - sinceMs < settleMs) throw retryLater(`waiting for the last host of the agent "${name}" to connect`);
+    if (nowMs - sinceMs < settleMs)
+      throw retryLaterError(`waiting for the last host of the agent "${name}" to connect`);
     if (clone?.id === host.id && nowMs - lostMs < cloneWaitMs)
-      throw retryLater(
+      throw retryLaterError(
         `this host was rejected as a clone of the agent "${name}". It is admitted once the other host ` +
-          `(${recorded.address}) has been disconnected for ${cloneWaitMs / 60_000} minutes`,
+          `(${recordedHost.address}) has been disconnected for ${cloneWaitMs / 60_000} minutes`,
       );
   }
 

@@ -10,19 +10,19 @@ import { keyBytes } from "../../store/bytes.ts";
 import type { Compare, KeyValue, Store } from "../../store/store.ts";
 
 const prefix = "/wherry/agents/";
-const afterPrefix = "/wherry/agents0";
-const membersPrefix = `${prefix}members/`;
+const prefixRangeEnd = "/wherry/agents0";
+const agentRecordsPrefix = `${prefix}members/`;
 const tunnelsPrefix = `${prefix}tunnels/`;
 /**
  * The key prefix for the pod CIDR claims of agents. A claim is written in the transaction that adds its agent, so that
  * two agents never get the same CIDR.
  */
-const cidrsPrefix = `${prefix}cidrs/`;
+const agentClaimsPrefix = `${prefix}cidrs/`;
 /**
  * The key prefix for the pod CIDR claims of nodes that are not agents. It is a separate prefix, because older versions
  * would never delete these claims.
  */
-const claimsPrefix = `${prefix}claims/`;
+const nonAgentClaimsPrefix = `${prefix}claims/`;
 const retryMs = 1000;
 
 /** The host that an agent runs on. `id` is empty if the agent's release does not send a host ID. */
@@ -68,22 +68,22 @@ export type ConnectedAgents = ReadonlyMap<string, string | undefined>;
 /** The stored list of the agents that are connected to one server. `hosts[i]` is the host ID of `agents[i]`. */
 const Tunnels = z.object({ version: z.literal(1), agents: z.array(z.string()), hosts: z.array(z.string()).optional() });
 
-const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
-const json = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
+const decodeText = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
+const encodeJson = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 
-const nodeNameOf = (kv: KeyValue) => z.string().parse(JSON.parse(text(kv.value)));
+const nodeNameOf = (kv: KeyValue) => z.string().parse(JSON.parse(decodeText(kv.value)));
 
 /** Reads an agent's record with a linearizable read. */
 export async function readAgent(store: Store, name: string): Promise<StoredAgent | undefined> {
-  const [kv] = (await store.range({ key: keyBytes(membersPrefix + name) })).kvs;
-  return kv && { record: AgentRecord.parse(JSON.parse(text(kv.value))), modRevision: kv.modRevision };
+  const [kv] = (await store.range({ key: keyBytes(agentRecordsPrefix + name) })).kvs;
+  return kv && { record: AgentRecord.parse(JSON.parse(decodeText(kv.value))), modRevision: kv.modRevision };
 }
 
 /** Returns transaction conditions that pass if the CIDR is unclaimed, or if its only claim is `stale`. */
-function isUnclaimed(podCidr: string, stale: PodCidrClaim | undefined): Compare[] {
+function unclaimedConditions(podCidr: string, stale: PodCidrClaim | undefined): Compare[] {
   return [
-    { key: keyBytes(cidrsPrefix + podCidr), target: "create", result: "=", operand: 0 },
-    { key: keyBytes(claimsPrefix + podCidr), target: "mod", result: "=", operand: stale?.modRevision ?? 0 },
+    { key: keyBytes(agentClaimsPrefix + podCidr), target: "create", result: "=", operand: 0 },
+    { key: keyBytes(nonAgentClaimsPrefix + podCidr), target: "mod", result: "=", operand: stale?.modRevision ?? 0 },
   ];
 }
 
@@ -98,7 +98,7 @@ export class AgentRegistry {
   /** The connected agents, by server name. */
   readonly #tunnels = new Map<string, ConnectedAgents>();
   /** The names of the nodes other than agents, by pod CIDR. */
-  readonly #claims = new Map<string, string>();
+  readonly #nonAgentClaims = new Map<string, string>();
   readonly #listeners = new Set<() => void>();
   #revision = 0;
 
@@ -127,7 +127,7 @@ export class AgentRegistry {
 
   /** Returns the pod CIDR that a node other than an agent has claimed. */
   claimedPodCidr(name: string): string | undefined {
-    for (const [podCidr, owner] of this.#claims) if (owner === name) return podCidr;
+    for (const [podCidr, owner] of this.#nonAgentClaims) if (owner === name) return podCidr;
     return undefined;
   }
 
@@ -147,20 +147,20 @@ export class AgentRegistry {
     const readClaimsUnder = async (start: string) => {
       const { kvs } = await this.#store.range({ key: keyBytes(start), end: keyBytes(`${start.slice(0, -1)}0`) });
       return kvs.map((kv) => ({
-        podCidr: text(kv.key).slice(start.length),
+        podCidr: decodeText(kv.key).slice(start.length),
         name: nodeNameOf(kv),
-        isAgent: start === cidrsPrefix,
+        isAgent: start === agentClaimsPrefix,
         modRevision: kv.modRevision,
       }));
     };
-    return (await Promise.all([readClaimsUnder(cidrsPrefix), readClaimsUnder(claimsPrefix)])).flat();
+    return (await Promise.all([readClaimsUnder(agentClaimsPrefix), readClaimsUnder(nonAgentClaimsPrefix)])).flat();
   }
 
   /** Claims a pod CIDR for a node that is not an agent. Resolves with false if the CIDR is taken. */
   async claimPodCidr(name: string, podCidr: string, stale: PodCidrClaim | undefined): Promise<boolean> {
     const { succeeded } = await this.#store.txn({
-      compare: isUnclaimed(podCidr, stale),
-      success: [{ type: "put", key: keyBytes(claimsPrefix + podCidr), value: json(name) }],
+      compare: unclaimedConditions(podCidr, stale),
+      success: [{ type: "put", key: keyBytes(nonAgentClaimsPrefix + podCidr), value: encodeJson(name) }],
       failure: [],
     });
     return succeeded;
@@ -169,13 +169,13 @@ export class AgentRegistry {
   /** Adds an agent and claims its pod CIDR. Returns false if the name or the pod CIDR is taken. */
   async add(record: AgentRecord, stale: PodCidrClaim | undefined): Promise<boolean> {
     const { name, podCidr } = record;
-    const key = keyBytes(membersPrefix + name);
+    const key = keyBytes(agentRecordsPrefix + name);
     const { succeeded } = await this.#store.txn({
-      compare: [{ key, target: "create", result: "=", operand: 0 }, ...isUnclaimed(podCidr, stale)],
+      compare: [{ key, target: "create", result: "=", operand: 0 }, ...unclaimedConditions(podCidr, stale)],
       success: [
-        { type: "put", key, value: json(record) },
-        { type: "put", key: keyBytes(cidrsPrefix + podCidr), value: json(name) },
-        { type: "deleteRange", key: keyBytes(claimsPrefix + podCidr) },
+        { type: "put", key, value: encodeJson(record) },
+        { type: "put", key: keyBytes(agentClaimsPrefix + podCidr), value: encodeJson(name) },
+        { type: "deleteRange", key: keyBytes(nonAgentClaimsPrefix + podCidr) },
       ],
       failure: [],
     });
@@ -187,16 +187,16 @@ export class AgentRegistry {
    * since it was read.
    */
   async replace({ record, modRevision }: StoredAgent, next: AgentRecord | undefined): Promise<boolean> {
-    const key = keyBytes(membersPrefix + record.name);
+    const key = keyBytes(agentRecordsPrefix + record.name);
     const { succeeded } = await this.#store.txn({
       compare: [{ key, target: "mod", result: "=", operand: modRevision }],
       success:
         next === undefined
-          ? [key, keyBytes(cidrsPrefix + record.podCidr)].map((deletedKey) => ({
+          ? [key, keyBytes(agentClaimsPrefix + record.podCidr)].map((deletedKey) => ({
               type: "deleteRange",
               key: deletedKey,
             }))
-          : [{ type: "put", key, value: json(next) }],
+          : [{ type: "put", key, value: encodeJson(next) }],
       failure: [],
     });
     return succeeded;
@@ -204,7 +204,7 @@ export class AgentRegistry {
 
   async publishTunnels(server: string, agents: ReadonlyMap<string, string>): Promise<void> {
     const key = keyBytes(tunnelsPrefix + server);
-    const value = json({ version: 1, agents: [...agents.keys()], hosts: [...agents.values()] });
+    const value = encodeJson({ version: 1, agents: [...agents.keys()], hosts: [...agents.values()] });
     await this.#store.txn({
       compare: [],
       success: [agents.size === 0 ? { type: "deleteRange", key } : { type: "put", key, value }],
@@ -214,11 +214,11 @@ export class AgentRegistry {
 
   /** Reads everything from this server's copy of the store. */
   async load(): Promise<void> {
-    const range = { key: keyBytes(prefix), end: keyBytes(afterPrefix), serializable: true };
+    const range = { key: keyBytes(prefix), end: keyBytes(prefixRangeEnd), serializable: true };
     const { kvs, revision } = await this.#store.range(range);
     this.#agents.clear();
     this.#tunnels.clear();
-    this.#claims.clear();
+    this.#nonAgentClaims.clear();
     for (const kv of kvs) this.#apply("put", kv);
     this.#revision = revision;
     this.#notify();
@@ -239,7 +239,7 @@ export class AgentRegistry {
 
   async #watch(signal: AbortSignal): Promise<void> {
     const finished = Promise.withResolvers<void>();
-    const range = { key: keyBytes(prefix), end: keyBytes(afterPrefix), startRevision: this.#revision + 1 };
+    const range = { key: keyBytes(prefix), end: keyBytes(prefixRangeEnd), startRevision: this.#revision + 1 };
     const watch = this.#store.watch(range, {
       events: (_revision, events) => {
         for (const { type, kv } of events) this.#apply(type, kv);
@@ -257,21 +257,21 @@ export class AgentRegistry {
   }
 
   #apply(type: string, kv: KeyValue): void {
-    const key = text(kv.key);
+    const key = decodeText(kv.key);
     const name = key.slice(key.lastIndexOf("/") + 1);
     try {
-      if (key.startsWith(membersPrefix)) {
+      if (key.startsWith(agentRecordsPrefix)) {
         this.#agents.delete(name);
-        if (type === "put") this.#agents.set(name, AgentRecord.parse(JSON.parse(text(kv.value))));
+        if (type === "put") this.#agents.set(name, AgentRecord.parse(JSON.parse(decodeText(kv.value))));
       } else if (key.startsWith(tunnelsPrefix)) {
         this.#tunnels.delete(name);
         if (type !== "put") return;
-        const { agents, hosts } = Tunnels.parse(JSON.parse(text(kv.value)));
+        const { agents, hosts } = Tunnels.parse(JSON.parse(decodeText(kv.value)));
         this.#tunnels.set(name, new Map(agents.map((agent, index) => [agent, hosts?.[index]])));
-      } else if (key.startsWith(claimsPrefix)) {
-        const podCidr = key.slice(claimsPrefix.length);
-        if (type === "put") this.#claims.set(podCidr, nodeNameOf(kv));
-        else this.#claims.delete(podCidr);
+      } else if (key.startsWith(nonAgentClaimsPrefix)) {
+        const podCidr = key.slice(nonAgentClaimsPrefix.length);
+        if (type === "put") this.#nonAgentClaims.set(podCidr, nodeNameOf(kv));
+        else this.#nonAgentClaims.delete(podCidr);
       }
     } catch (error) {
       this.#env.log.warn("cannot read a record of an agent; ignoring it", { key, error: describeError(error) });

@@ -40,7 +40,7 @@ function localVolume(node: string, spec: object = {}, annotations: object = {}) 
   };
 }
 
-const requests = [
+const holderChangeRequests = [
   { requested: { node: "worker", action: "promote" } },
   { requested: { node: "n3", action: "switchover" } },
 ];
@@ -54,7 +54,9 @@ describe("an agent's write to another node's replicated volume", () => {
     expect(await update(replicatedVolume("n1", standby), replicatedVolume("n1", { ...standby, ...conflict }))).toBe(
       "allowed",
     );
-    expect(await update(replicatedVolume("n1", requests[0]), replicatedVolume("n1", conflict))).toBe("allowed");
+    expect(await update(replicatedVolume("n1", holderChangeRequests[0]), replicatedVolume("n1", conflict))).toBe(
+      "allowed",
+    );
     expect(await update(replicatedVolume("n1"), replicatedVolume("n1", conflict))).toContain("on its own disk");
     expect(await update(replicatedVolume("n1"), replicatedVolume("n1", { ...standby, ...conflict }))).toContain(
       "on its own disk",
@@ -62,7 +64,7 @@ describe("an agent's write to another node's replicated volume", () => {
   });
 
   test.each([
-    ...requests,
+    ...holderChangeRequests,
     { holder: "worker" },
     { standby: "n3" },
     { group: ["pv", "other"] },
@@ -78,13 +80,13 @@ describe("an agent's write to another node's replicated volume", () => {
 
 describe("an agent's write to its own replicated volume", () => {
   test("can change the state, and keep or clear a request", async () => {
-    const [request] = requests;
+    const [request] = holderChangeRequests;
     const old = replicatedVolume("worker", request);
     expect(await update(old, replicatedVolume("worker", { ...request, armed: false }))).toBe("allowed");
     expect(await update(old, replicatedVolume("worker", { state: "Behind" }))).toBe("allowed");
   });
 
-  test.each([...requests, { standby: "n3" }, { holder: "n3" }])("cannot set %j", async (change) => {
+  test.each([...holderChangeRequests, { standby: "n3" }, { holder: "n3" }])("cannot set %j", async (change) => {
     expect(await update(replicatedVolume("worker"), replicatedVolume("worker", change))).toContain("cannot");
   });
 });
@@ -93,29 +95,31 @@ describe("an agent's write to the group or promotion field of its own volume", (
   const group = ["foreign", "own", "pv"];
   const promotion = (volume: string) => ({ from: "n1", at: "", kind: "switchover", followers: [{ volume }] });
   const old = { group, promotion: promotion("foreign") };
-  const change = (before: object, after: object) =>
+  const updateOwnVolume = (before: object, after: object) =>
     update(replicatedVolume("worker", before), replicatedVolume("worker", after));
 
   test.each([{ group: ["other", "pv"] }, { epoch: 9 }, { state: "Promoting" }, { promotion: promotion("other") }])(
     "cannot affect another node's volume by setting %j",
-    async (fields) => expect(await change(old, { ...old, ...fields })).toContain("cannot"),
+    async (fields) => expect(await updateOwnVolume(old, { ...old, ...fields })).toContain("cannot"),
   );
 
   test("can finish a promotion even if an earlier release drops the group field", async () => {
     const promoting = { ...old, state: "Promoting" };
-    expect(await change(promoting, { ...promoting, reason: "no copy" })).toBe("allowed");
-    expect(await change(promoting, { ...old, state: "Copying" })).toBe("allowed");
-    expect(await change(promoting, { state: "Copying" })).toBe("allowed");
+    expect(await updateOwnVolume(promoting, { ...promoting, reason: "no copy" })).toBe("allowed");
+    expect(await updateOwnVolume(promoting, { ...old, state: "Copying" })).toBe("allowed");
+    expect(await updateOwnVolume(promoting, { state: "Copying" })).toBe("allowed");
   });
 
   test("cannot hand over group members that another node holds", async () => {
     const handover = { holder: "n2", standby: "worker", state: "Promoting", epoch: 2 };
-    expect(await change({ group }, { ...handover, group, promotion: promotion("own") })).toBe("allowed");
-    expect(await change({ group }, { ...handover, group, promotion: promotion("foreign") })).toContain("hand over");
-    expect(await change({}, { ...handover, promotion: promotion("own") })).toContain("hand over");
+    expect(await updateOwnVolume({ group }, { ...handover, group, promotion: promotion("own") })).toBe("allowed");
+    expect(await updateOwnVolume({ group }, { ...handover, group, promotion: promotion("foreign") })).toContain(
+      "hand over",
+    );
+    expect(await updateOwnVolume({}, { ...handover, promotion: promotion("own") })).toContain("hand over");
   });
 
-  test.each([{ standby: "n2" }, { group }, { promotion: promotion("foreign") }, ...requests])(
+  test.each([{ standby: "n2" }, { group }, { promotion: promotion("foreign") }, ...holderChangeRequests])(
     "cannot create a volume with %j",
     async (fields) => {
       const volume = replicatedVolume("worker", { standby: undefined, ...fields });

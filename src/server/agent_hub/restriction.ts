@@ -141,9 +141,12 @@ export class AgentRestriction implements AdmissionPlugin {
     if (problem !== undefined || old !== undefined) return problem;
     // A server of an earlier release may have taken the CIDR while this agent had no Node.
     const { items } = await this.#options.client().list(nodeKind);
-    const other = items.find(({ metadata, spec }) => metadata.name !== agent && spec.podCIDR === podCidr)?.metadata
-      .name;
-    return other && `has the pod CIDR ${podCidr}, which node "${other}" uses: remove this agent, and join it again`;
+    const conflictingNode = items.find(({ metadata, spec }) => metadata.name !== agent && spec.podCIDR === podCidr)
+      ?.metadata.name;
+    return (
+      conflictingNode &&
+      `has the pod CIDR ${podCidr}, which node "${conflictingNode}" uses: remove this agent, and join it again`
+    );
   }
 
   /**
@@ -151,16 +154,18 @@ export class AgentRestriction implements AdmissionPlugin {
    * because another object has started to use one of the node's addresses.
    */
   async #addressesProblem(agent: string, node: Observed<Node> | undefined, old: Observed<Node> | undefined) {
-    const before = old?.status?.addresses ?? [];
-    const added = (node?.status?.addresses ?? []).filter((item) => !before.some((known) => equalJson(known, item)));
+    const oldAddresses = old?.status?.addresses ?? [];
+    const added = (node?.status?.addresses ?? []).filter(
+      (item) => !oldAddresses.some((known) => equalJson(known, item)),
+    );
     if (added.length === 0) return undefined;
     const { client, registry, tunnelAddresses, serverName, clusterCidrs } = this.#options;
     const [nodes, services] = await Promise.all([client().list(nodeKind), client().list(serviceKind)]);
-    const connected = tunnelAddresses(agent);
-    const users: AddressesInUse = {
+    const tunnelSources = tunnelAddresses(agent);
+    const addressesInUse: AddressesInUse = {
       serverName,
       clusterCidrs,
-      observed: connected.length > 0 ? connected : [registry.get(agent)?.host?.address ?? ""],
+      observed: tunnelSources.length > 0 ? tunnelSources : [registry.get(agent)?.host?.address ?? ""],
       otherNodes: nodes.items
         .filter(({ metadata }) => metadata.name !== agent)
         .map(({ metadata, status }) => ({
@@ -174,7 +179,7 @@ export class AgentRestriction implements AdmissionPlugin {
       serviceAddresses: services.items.flatMap(({ spec }) => spec.externalIPs ?? []),
     };
     for (const nodeAddress of added) {
-      const problem = addressProblem(nodeAddress, users);
+      const problem = addressProblem(nodeAddress, addressesInUse);
       if (problem !== undefined)
         return `cannot use the address ${nodeAddress.address}, because ${problem}: check --node-ip`;
     }
@@ -267,8 +272,8 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
   if (volume === undefined) {
     const isReleased = old.status.phase === "Released" || old.metadata.deletionTimestamp !== undefined;
     // A hostPath volume under /tmp is not tied to a node, so any node may reclaim it once it is released.
-    const isOurs = isStoredOn(agent, old) || (deletableHostPath(old) !== undefined && isReleased);
-    return isOurs && old.status.phase !== "Bound" ? undefined : "can only delete unbound volumes on its own disk";
+    const mayDelete = isStoredOn(agent, old) || (deletableHostPath(old) !== undefined && isReleased);
+    return mayDelete && old.status.phase !== "Bound" ? undefined : "can only delete unbound volumes on its own disk";
   }
   const [before, after] = [replicaRecordOf(old), replicaRecordOf(volume)];
   if (!isStoredOn(agent, old) && !isConflictReport(agent, before, after))
@@ -304,8 +309,8 @@ function isConflictReport(agent: string, before: ReplicaRecord | undefined, afte
   if (before === undefined || after?.state !== "Conflict") return false;
   if (before.standby !== agent && before.requested?.node !== agent) return false;
   const { state, reason, sequence, since } = after;
-  const report = { ...before, state, reason, sequence, since, requested: undefined, copiedAt: undefined };
-  return equalJson(JSON.parse(JSON.stringify(report)), after);
+  const expectedRecord = { ...before, state, reason, sequence, since, requested: undefined, copiedAt: undefined };
+  return equalJson(JSON.parse(JSON.stringify(expectedRecord)), after);
 }
 
 /** Whether the volume's data is on the node, and no other node can mount it. */

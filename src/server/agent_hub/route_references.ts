@@ -13,12 +13,12 @@ export class RouteReferences {
   constructor(options: WatchOptions & { readonly clusterDomain: string }, signal: AbortSignal) {
     const informers = new Informers(options);
     const services = informers.of(serviceKind);
-    const changed = () => {
+    const markStale = () => {
       this.#isStale = true;
       for (const listener of this.#listeners) listener();
     };
-    services.on({ add: changed, update: changed, delete: changed });
-    this.#routes = new ObservedRoutes({ ...options, informers, services }, changed, signal);
+    services.on({ add: markStale, update: markStale, delete: markStale });
+    this.#routes = new ObservedRoutes({ ...options, informers, services }, markStale, signal);
     informers.start(signal);
   }
 

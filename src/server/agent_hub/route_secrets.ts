@@ -44,15 +44,15 @@ export class RouteSecrets {
    * Serves an agent's read of a Secret that a route uses. Returns undefined for other requests, which the API handles.
    */
   async serve(agent: string, method: string, { pathname, searchParams }: URL): Promise<Response | undefined> {
-    const [, namespace, item] = /^\/api\/v1\/namespaces\/([^/]+)\/secrets(?:\/([^/]+))?$/.exec(pathname) ?? [];
+    const [, namespace, nameInPath] = /^\/api\/v1\/namespaces\/([^/]+)\/secrets(?:\/([^/]+))?$/.exec(pathname) ?? [];
     if (method !== "GET" || namespace === undefined) return undefined;
-    const name = item ?? /^metadata\.name=([^,]+)$/.exec(searchParams.get("fieldSelector") ?? "")?.[1] ?? "";
+    const name = nameInPath ?? /^metadata\.name=([^,]+)$/.exec(searchParams.get("fieldSelector") ?? "")?.[1] ?? "";
     const target = { agent, namespace, name };
     if (!this.#isAllowed(target)) return undefined;
-    if (item === undefined && /^(true|1)$/.test(searchParams.get("watch") ?? "")) return this.#watch(target);
-    if (item !== undefined && (await this.#mayBeForKubelet(target))) return undefined;
+    if (nameInPath === undefined && /^(true|1)$/.test(searchParams.get("watch") ?? "")) return this.#watch(target);
+    if (nameInPath !== undefined && (await this.#isUsedByPod(target))) return undefined;
     const secret = await this.#read(target);
-    if (item === undefined) {
+    if (nameInPath === undefined) {
       const metadata = { resourceVersion: secret?.metadata.resourceVersion ?? "0" };
       return jsonResponse(200, { ...typeMeta, kind: "SecretList", metadata, items: secret ? [secret] : [] });
     }
@@ -69,7 +69,7 @@ export class RouteSecrets {
    * Whether a pod on the agent uses the Secret, and so needs all of its data. Falls back to listing the pods, because
    * the index may lag, and a new pod must not start with a reduced Secret.
    */
-  async #mayBeForKubelet({ agent, namespace, name }: Target): Promise<boolean> {
+  async #isUsedByPod({ agent, namespace, name }: Target): Promise<boolean> {
     const { client, isForPod } = this.#options;
     if (isForPod(agent, namespace, name)) return true;
     const { items } = await client.listAll(podKind, { namespace, fieldSelector: `spec.nodeName=${agent}` });
@@ -78,9 +78,9 @@ export class RouteSecrets {
 
   async #read({ agent, namespace, name }: Target) {
     const { references, isForPod } = this.#options;
-    const used = await references()?.usedSecret(namespace, name);
-    if (used === undefined) return undefined;
-    const { secret, data } = used;
+    const usedSecret = await references()?.usedSecret(namespace, name);
+    if (usedSecret === undefined) return undefined;
+    const { secret, data } = usedSecret;
     if (isForPod(agent, namespace, name)) return { ...secret, ...typeMeta };
     // Omit the annotations: they can contain a copy of the data, such as the one that `kubectl apply` writes.
     const { uid, resourceVersion, creationTimestamp } = secret.metadata;
@@ -102,13 +102,16 @@ export class RouteSecrets {
     const ended = new AbortController();
     let changed = Promise.withResolvers<void>();
     const unsubscribe = references()?.onChange(() => changed.resolve());
-    const absent = { ...typeMeta, metadata: { namespace: target.namespace, name: target.name, resourceVersion: "0" } };
+    const deletedSecret = {
+      ...typeMeta,
+      metadata: { namespace: target.namespace, name: target.name, resourceVersion: "0" },
+    };
     let lastSentLine = "";
     const next = async (): Promise<IteratorResult<string>> => {
       while (!ended.signal.aborted && this.#isAllowed(target)) {
         changed = Promise.withResolvers();
         const secret = await this.#read(target);
-        const line = JSON.stringify({ type: secret ? "MODIFIED" : "DELETED", object: secret ?? absent });
+        const line = JSON.stringify({ type: secret ? "MODIFIED" : "DELETED", object: secret ?? deletedSecret });
         if (line !== lastSentLine) {
           lastSentLine = line;
           return { value: line };

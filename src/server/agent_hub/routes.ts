@@ -59,8 +59,8 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     switch (`${request.method} ${url.pathname}`) {
       case `POST ${agentPaths.sync}`: {
         const { ingress } = await readJson(request, AgentSyncRequest);
-        const current = agent.ingress && !ingress ? await enrollment.dropIngress(agent) : agent;
-        return jsonResponse(200, enrollment.settingsOf(current));
+        const updatedAgent = agent.ingress && !ingress ? await enrollment.dropIngress(agent) : agent;
+        return jsonResponse(200, enrollment.settingsOf(updatedAgent));
       }
       case `POST ${agentPaths.certificate}`:
         return jsonResponse(200, { certificatePem: await enrollment.certificateOf(agent) });
@@ -87,8 +87,8 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
   };
 
   /** Calls `revoke` once the agent's record changes to another host. Returns a function that unsubscribes. */
-  const onReplaced = ({ name, host: before }: AgentRecord, hostId: string, revoke: () => void) => {
-    let lastHostId = before?.id;
+  const onReplaced = ({ name, host: initialHost }: AgentRecord, hostId: string, revoke: () => void) => {
+    let lastHostId = initialHost?.id;
     const check = () => {
       const currentHostId = registry.get(name)?.host?.id;
       if (currentHostId !== lastHostId && currentHostId !== hostId) revoke();
@@ -106,10 +106,10 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     const agent = await enrollment.authenticate(peer);
     const response = await serve(request, peer);
     if (response.body === null || response.headers.has("content-length")) return response;
-    return revocable(response, (revoke) => onRevoked(agent, revoke));
+    return revocableResponse(response, (revoke) => onRevoked(agent, revoke));
   };
 
-  const accept = async (request: Request, peer: Peer): Promise<ProtocolSwitch> => {
+  const acceptTunnel = async (request: Request, peer: Peer): Promise<ProtocolSwitch> => {
     const agent = await enrollment.authenticate(peer);
     const { origin, pathname } = new URL(request.url);
     if (pathname !== agentPaths.tunnel || request.headers.get("upgrade") !== tunnelProtocol)
@@ -142,7 +142,7 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
       return isAgent(peer) ? serveDirectly(request, peer).catch(toErrorResponse) : api.fetch(request, peer);
     },
     upgrade: (request, peer) =>
-      isAgent(peer) ? accept(request, peer).catch(toErrorResponse) : api.upgrade(request, peer),
+      isAgent(peer) ? acceptTunnel(request, peer).catch(toErrorResponse) : api.upgrade(request, peer),
   };
 }
 
@@ -153,7 +153,7 @@ function toErrorResponse(error: unknown): Response {
 }
 
 /** Wraps a streaming response, so that its body ends when the `revoke` callback given to `subscribe` is called. */
-function revocable(response: Response, subscribe: (revoke: () => void) => () => void): Response {
+function revocableResponse(response: Response, subscribe: (revoke: () => void) => () => void): Response {
   const reader = (response.body ?? new ReadableStream<Uint8Array>()).getReader();
   const cancel = () => void reader.cancel().catch(() => undefined);
   const unsubscribe = subscribe(cancel);

@@ -45,11 +45,11 @@ export class AgentTunnels {
   async hold(agent: string, host: AgentHost, tunnel: Tunnel): Promise<void> {
     const { log } = this.#options;
     const { address } = host;
-    this.#tunnels.set(agent, [...this.held(agent), { tunnel, host }]);
+    this.#tunnels.set(agent, [...this.tunnelsTo(agent), { tunnel, host }]);
     log.info("an agent connected", { agent, address });
     this.#wake();
     const reason = await tunnel.closed;
-    const remaining = this.held(agent).filter((other) => other.tunnel !== tunnel);
+    const remaining = this.tunnelsTo(agent).filter((other) => other.tunnel !== tunnel);
     if (remaining.length === 0) this.#tunnels.delete(agent);
     else this.#tunnels.set(agent, remaining);
     log.info("an agent disconnected", { agent, address, reason });
@@ -62,17 +62,17 @@ export class AgentTunnels {
   }
 
   /** All of this server's own tunnels to the agent. */
-  held(agent: string): readonly HeldTunnel[] {
+  tunnelsTo(agent: string): readonly HeldTunnel[] {
     return this.#tunnels.get(agent) ?? [];
   }
 
   /** Whether a reachable server has a tunnel to the agent from a host other than `hostId`. */
   hasOtherHost(agent: string, hostId: string): boolean {
     const { registry, nodeName } = this.#options;
-    const elsewhere = this.serversOf(agent).filter((server) => server !== nodeName);
+    const otherServers = this.serversOf(agent).filter((server) => server !== nodeName);
     return [
-      ...this.held(agent).map(({ host }) => host.id),
-      ...elsewhere.flatMap((server) => registry.tunnelsOf(server).get(agent) ?? []),
+      ...this.tunnelsTo(agent).map(({ host }) => host.id),
+      ...otherServers.flatMap((server) => registry.tunnelsOf(server).get(agent) ?? []),
     ].some((id) => id !== hostId);
   }
 

@@ -46,21 +46,21 @@ export class AgentVolumeCalls {
     send: () => Promise<AsyncIterable<Uint8Array>>,
   ): Promise<AsyncIterable<Uint8Array>> {
     if (!delegatedOperations.has(request.operation)) return send();
-    const end = () => {
+    const endDelegation = () => {
       this.#running.delete(request);
-      request.signal.removeEventListener("abort", end);
+      request.signal.removeEventListener("abort", endDelegation);
     };
     this.#running.add(request);
-    request.signal.addEventListener("abort", end);
-    async function* untilEnd(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+    request.signal.addEventListener("abort", endDelegation);
+    async function* endDelegationAfter(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
       try {
         yield* body;
       } finally {
-        end();
+        endDelegation();
       }
     }
-    return send().then(untilEnd, (error: unknown) => {
-      end();
+    return send().then(endDelegationAfter, (error: unknown) => {
+      endDelegation();
       throw error;
     });
   }

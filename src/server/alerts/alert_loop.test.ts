@@ -67,7 +67,7 @@ class AlertHarness {
     return () => term.abort();
   }
 
-  async set(text: string): Promise<void> {
+  async setSettings(text: string): Promise<void> {
     const data = { [settingsKey]: btoa(text) };
     const { client } = this.cluster;
     await client.delete(secretKind, alertsObject).catch(() => undefined);
@@ -92,7 +92,7 @@ const withHarness = (check: (harness: AlertHarness) => Promise<void>) =>
 
 test("sends an alert and its resolution once to every target, even across a leader change", () =>
   withHarness(async (harness) => {
-    await harness.set(settings);
+    await harness.setSettings(settings);
     const endTerm = harness.startLeader();
     await harness.advance(10);
     harness.findings = [nodeNotReady];
@@ -114,7 +114,7 @@ test("sends an alert and its resolution once to every target, even across a lead
 
 test("still writes the legacy severity field in webhook payloads and in the stored state", () =>
   withHarness(async (harness) => {
-    await harness.set(settings);
+    await harness.setSettings(settings);
     harness.startLeader();
     harness.findings = [nodeNotReady];
     await harness.advance(5);
@@ -128,7 +128,7 @@ test("still writes the legacy severity field in webhook payloads and in the stor
 
 test("retries an unreachable target without delaying the other targets", () =>
   withHarness(async (harness) => {
-    await harness.set(settings);
+    await harness.setSettings(settings);
     harness.startLeader();
     harness.unreachable.add("hooks.example.com");
     harness.findings = [nodeNotReady];
@@ -139,20 +139,20 @@ test("retries an unreachable target without delaying the other targets", () =>
     expect(events).toEqual([["AlertNotSent", 1]]);
     // The alert is first sent after three minutes. The heartbeat (the requests to the host "alive") stops after ten
     // more minutes of failures.
-    const before = harness.requestsTo("alive").length;
-    expect(before).toBeGreaterThanOrEqual(2);
-    expect(before).toBeLessThanOrEqual(4);
+    const heartbeatCount = harness.requestsTo("alive").length;
+    expect(heartbeatCount).toBeGreaterThanOrEqual(2);
+    expect(heartbeatCount).toBeLessThanOrEqual(4);
     harness.unreachable.clear();
     await harness.advance(20);
     expect(harness.requestsTo("hooks")).toEqual(["hooks.example.com harbour: the node n2 is not ready"]);
     expect(await harness.problem()).toBeUndefined();
-    expect(harness.requestsTo("alive").length).toBeGreaterThan(before);
+    expect(harness.requestsTo("alive").length).toBeGreaterThan(heartbeatCount);
     expect(harness.mails).toHaveLength(1);
   }));
 
 test("a healthy cluster sends heartbeats on schedule, and writes nothing", () =>
   withHarness(async (harness) => {
-    await harness.set(settings);
+    await harness.setSettings(settings);
     harness.startLeader();
     await harness.advance(1);
     const version = (await harness.cluster.client.get(configMapKind, alertsObject)).metadata.resourceVersion;
@@ -165,14 +165,14 @@ test("invalid settings are reported in an event and in the ConfigMap until they 
   withHarness(async (harness) => {
     harness.startLeader();
     await harness.advance(1);
-    await harness.set("to: [{ntfy: https://ntfy.sh}]");
+    await harness.setSettings("to: [{ntfy: https://ntfy.sh}]");
     await harness.advance(10);
     const problem = "invalid alert settings: to[0].ntfy: must end with the topic, as in https://ntfy.sh/TOPIC";
     expect(await harness.problem()).toBe(problem);
     const events = harness.cluster.api.stored(eventKind).map(({ reason, message, count }) => [reason, message, count]);
     expect(events).toEqual([["AlertsMisconfigured", problem, 1]]);
     expect(harness.requests).toEqual([]);
-    await harness.set(settings);
+    await harness.setSettings(settings);
     await harness.advance(1);
     expect(await harness.problem()).toBeUndefined();
     await harness.cluster.client.delete(secretKind, alertsObject);
@@ -180,20 +180,22 @@ test("invalid settings are reported in an event and in the ConfigMap until they 
     expect(harness.cluster.api.stored(configMapKind)).toEqual([]);
   }));
 
-test.each(["hooks", "alive"])("a request to %s.example.com that never returns does not delay other requests", (stuck) =>
-  withHarness(async (harness) => {
-    harness.responses.set(`${stuck}.example.com`, () => new Promise(() => undefined));
-    await harness.set(settings);
-    harness.startLeader();
-    harness.findings = [nodeNotReady];
-    await harness.advance(10);
-    harness.findings = [];
-    await harness.advance(11);
-    expect(harness.mails).toHaveLength(2);
-    expect([harness.requestsTo("hooks").length, harness.requestsTo("alive").length]).toEqual(
-      stuck === "hooks" ? [1, 5] : [2, 1],
-    );
-  }),
+test.each(["hooks", "alive"])(
+  "a request to %s.example.com that never returns does not delay other requests",
+  (stuckHost) =>
+    withHarness(async (harness) => {
+      harness.responses.set(`${stuckHost}.example.com`, () => new Promise(() => undefined));
+      await harness.setSettings(settings);
+      harness.startLeader();
+      harness.findings = [nodeNotReady];
+      await harness.advance(10);
+      harness.findings = [];
+      await harness.advance(11);
+      expect(harness.mails).toHaveLength(2);
+      expect([harness.requestsTo("hooks").length, harness.requestsTo("alive").length]).toEqual(
+        stuckHost === "hooks" ? [1, 5] : [2, 1],
+      );
+    }),
 );
 
 test("a slow delivery is recorded once, even if the fault has cleared meanwhile", () =>
@@ -201,7 +203,7 @@ test("a slow delivery is recorded once, even if the fault has cleared meanwhile"
     harness.responses.set("hooks.example.com", () =>
       sleep(harness.cluster.clock, 18_000).then(() => new Response("ok")),
     );
-    await harness.set("{name: harbour, wait: 5s, pause: 5s, to: [{webhook: 'https://hooks.example.com/'}]}");
+    await harness.setSettings("{name: harbour, wait: 5s, pause: 5s, to: [{webhook: 'https://hooks.example.com/'}]}");
     harness.startLeader();
     harness.findings = [nodeNotReady];
     while (harness.requests.length === 0) await harness.advance(1 / 60);
@@ -217,7 +219,7 @@ test("a test message is sent once and reported, even if its target is slow", () 
   withHarness(async (harness) => {
     const { client, clock } = harness.cluster;
     harness.responses.set("hooks.example.com", () => sleep(clock, 18_000).then(() => new Response("ok")));
-    await harness.set(settings);
+    await harness.setSettings(settings);
     harness.startLeader();
     await client.patch(secretKind, alertsObject, "application/merge-patch+json", {
       metadata: { annotations: { [testAlertAnnotation]: "1" } },
@@ -235,7 +237,7 @@ test("a target's Retry-After is honoured", () =>
       "hooks.example.com",
       async () => new Response("", { status: 429, headers: { "retry-after": "1200" } }),
     );
-    await harness.set(settings);
+    await harness.setSettings(settings);
     harness.startLeader();
     harness.findings = [nodeNotReady];
     await harness.advance(20);

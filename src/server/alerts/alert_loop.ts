@@ -59,8 +59,8 @@ class AlertLoop {
   #storedJson: string | undefined;
   #report: AlertReport = { state: undefined, problem: undefined, trial: undefined };
   #invalidSecretVersion = "";
-  #evaluatedMs = Number.NEGATIVE_INFINITY;
-  #heartbeatMs = Number.NEGATIVE_INFINITY;
+  #lastEvaluationMs = Number.NEGATIVE_INFINITY;
+  #lastHeartbeatMs = Number.NEGATIVE_INFINITY;
   #isSendingHeartbeat = false;
   /** The ID of the last `wherry alerts test` request that this leader started. */
   #startedTestId: string | undefined;
@@ -80,17 +80,17 @@ class AlertLoop {
     const settings = this.#settingsOf(secret);
     if (settings === undefined) return this.#write();
     await this.#startTest(secret, settings);
-    await this.#record(secret, settings);
-    if (clock.monotonicMs() - this.#evaluatedMs < Math.min(evaluationIntervalMs, settings.for)) return;
+    await this.#recordDeliveries(secret, settings);
+    if (clock.monotonicMs() - this.#lastEvaluationMs < Math.min(evaluationIntervalMs, settings.for)) return;
     const findings = await this.#options.findings();
     // Stop if this server lost leadership while it collected the findings.
     if (signal.aborted) return;
-    this.#evaluatedMs = clock.monotonicMs();
+    this.#lastEvaluationMs = clock.monotonicMs();
     const targets = settings.to.map((target) => this.#notifier.idOf(target));
     const state = mergeFindings(withTargets(this.#report.state ?? noAlerts, targets), findings, settings, clock.now());
     this.#report = { ...this.#report, state };
     await this.#waitBriefly(this.#notifier.start(state, settings));
-    await this.#record(secret, settings);
+    await this.#recordDeliveries(secret, settings);
     if (!this.#notifier.isStuck()) void this.#sendHeartbeat(settings, secret);
   }
 
@@ -103,7 +103,7 @@ class AlertLoop {
   }
 
   /** Stores the results of finished deliveries. */
-  async #record(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
+  async #recordDeliveries(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
     const { state, problem } = this.#notifier.collect(this.#report.state ?? noAlerts, settings);
     if (problem !== undefined && problem !== this.#report.problem) this.#warn(secret, "AlertNotSent", problem);
     this.#report = { ...this.#report, state, problem };
@@ -131,13 +131,13 @@ class AlertLoop {
   /** Sends the test message that `wherry alerts test` requested, if any. */
   async #startTest(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
     const testId = secret.metadata.annotations?.[testAlertAnnotation];
-    // `trial` is the result of the last test message, and `trial.asked` is the ID of the request for it.
+    // `testDelivery` is the result of the last test message, and `testDelivery.asked` is the ID of the request for it.
     if (testId === undefined || testId === this.#report.trial?.asked || testId === this.#startedTestId) return;
     this.#startedTestId = testId;
-    const trial = this.#notifier.sendTest(settings).then((results) => {
+    const testDelivery = this.#notifier.sendTest(settings).then((results) => {
       if (this.#startedTestId === testId) this.#report = { ...this.#report, trial: { asked: testId, results } };
     });
-    await this.#waitBriefly(trial);
+    await this.#waitBriefly(testDelivery);
   }
 
   /** Sends a heartbeat if one is configured and due. Never throws. */
@@ -146,13 +146,13 @@ class AlertLoop {
     if (
       heartbeat === undefined ||
       this.#isSendingHeartbeat ||
-      startedMs - this.#heartbeatMs < heartbeat.every - evaluationIntervalMs / 2
+      startedMs - this.#lastHeartbeatMs < heartbeat.every - evaluationIntervalMs / 2
     )
       return;
     this.#isSendingHeartbeat = true;
     try {
       await sendHeartbeat(heartbeat.url, this.#options);
-      this.#heartbeatMs = startedMs;
+      this.#lastHeartbeatMs = startedMs;
     } catch (error) {
       this.#warn(secret, "AlertNotSent", `the heartbeat failed: ${describeError(error)}`);
     } finally {
@@ -201,7 +201,7 @@ class AlertLoop {
     this.#storedJson = "";
     this.#startedTestId = undefined;
     this.#report = { state: undefined, problem: undefined, trial: undefined };
-    this.#evaluatedMs = Number.NEGATIVE_INFINITY;
+    this.#lastEvaluationMs = Number.NEGATIVE_INFINITY;
   }
 }
 

@@ -26,7 +26,7 @@ const [minBackoffMs, maxBackoffMs] = [30_000, 600_000];
  * How long a target may fail before the heartbeat stops. Stopping the heartbeat makes the external monitor raise an
  * alarm.
  */
-const stuckMs = 600_000;
+const stuckAfterMs = 600_000;
 
 const maxRetryAfterMs = 3_600_000;
 
@@ -51,7 +51,7 @@ export class Notifier {
 
   isStuck(): boolean {
     const nowMs = this.#context.clock.monotonicMs();
-    return [...this.#failures.values()].some(({ sinceMs }) => nowMs - sinceMs >= stuckMs);
+    return [...this.#failures.values()].some(({ sinceMs }) => nowMs - sinceMs >= stuckAfterMs);
   }
 
   /** Starts the deliveries that are due. Resolves when they have finished, and never throws. */
@@ -79,10 +79,10 @@ export class Notifier {
 
   /** Returns `previousState` with the finished deliveries recorded in it. `problem` describes the failing targets. */
   collect(
-    before: AlertState,
+    previousState: AlertState,
     settings: AlertSettings,
   ): { readonly state: AlertState; readonly problem: string | undefined } {
-    let state = before;
+    let state = previousState;
     for (const [id, { message, startedMs, status }] of this.#deliveries) {
       if (status === "delivered") state = recordDelivery(state, id, message, startedMs);
       if (status !== "pending") this.#deliveries.delete(id);
@@ -138,7 +138,7 @@ export class Notifier {
 function payloadOf(message: Message, cluster: string, nowMs: number, timeZone: string): AlertPayload {
   const { firing, reminders, resolved } = message;
   const active = [...firing, ...reminders];
-  const view = (status: "firing" | "resolved") => (alert: Message["resolved"][number]) => {
+  const payloadEntry = (status: "firing" | "resolved") => (alert: Message["resolved"][number]) => {
     const { key, gravity, finding, risk, command, sinceMs } = alert;
     // `gravity` is the legacy name of `severity`. The payload contains both fields.
     return { status, key, severity: gravity, gravity, finding, risk, command, since: rfc3339(sinceMs) };
@@ -148,6 +148,6 @@ function payloadOf(message: Message, cluster: string, nowMs: number, timeZone: s
     cluster,
     status: active.length > 0 ? "firing" : "resolved",
     isHighSeverity: active.some(({ gravity }) => gravity === "high"),
-    alerts: [...active.map(view("firing")), ...resolved.map(view("resolved"))],
+    alerts: [...active.map(payloadEntry("firing")), ...resolved.map(payloadEntry("resolved"))],
   };
 }

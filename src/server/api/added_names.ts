@@ -31,7 +31,7 @@ export async function saveAddedNames(disk: Disk, dataDir: string, names: readonl
 export async function watchAddedNames(
   client: Client,
   { clock, random, log }: Env,
-  changed: (names: readonly string[]) => void,
+  onChange: (names: readonly string[]) => void,
   signal: AbortSignal,
 ): Promise<void> {
   const { namespace, name } = tlsSanConfigMap;
@@ -45,7 +45,7 @@ export async function watchAddedNames(
         configMap: `${namespace}/${name}`,
         ignored: requestedNames.length - names.length,
       });
-    changed(names);
+    onChange(names);
   };
   informer.on({ add: report, update: report, delete: report });
   void informer.synced.then(report, () => undefined);

@@ -9,7 +9,7 @@ import { fleet, membersAt } from "../../sim/fleet.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
 
 const inDefaultNamespace = (name: string) => ({ namespace: "default", name });
-const podOnSecond = (name: string) => ({
+const podOnSecondServer = (name: string) => ({
   metadata: inDefaultNamespace(name),
   spec: { nodeName: "n2", restartPolicy: "Never", containers: [{ name: "c", image: "nginx:1" }] },
 });
@@ -17,7 +17,7 @@ const podOnSecond = (name: string) => ({
 /**
  * Starts three servers and a pod "web" on the second. Then fills that server's disk, so that its store falls behind.
  */
-async function withFullDisk(sim: Simulation) {
+async function startWithFullDisk(sim: Simulation) {
   const { clock } = sim;
   const [first, second, third] = await fleet(sim);
   if (!first || !second || !third) throw new Error("expected three servers");
@@ -32,7 +32,7 @@ async function withFullDisk(sim: Simulation) {
     (await statusOf(name)).conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
   const nodeStatus = async () =>
     (await run(client.get(nodeKind, { name: "n2" }))).status.conditions?.find(({ type }) => type === "Ready")?.status;
-  await run(client.create(podKind, podOnSecond("web")));
+  await run(client.create(podKind, podOnSecondServer("web")));
   await until("the pod is ready", () => isReady("web"));
 
   second.disk.capacityBytes = second.disk.usedBytes() + 100_000;
@@ -55,7 +55,7 @@ async function withFullDisk(sim: Simulation) {
 
 test("a node with a full disk keeps running its pods and reporting their status", async () => {
   await simulate(1, async (sim) => {
-    const { first, second, client, run, until, statusOf, isReady, nodeStatus } = await withFullDisk(sim);
+    const { first, second, client, run, until, statusOf, isReady, nodeStatus } = await startWithFullDisk(sim);
     const servers = await membersAt(first, sim);
     expect(servers).toMatchObject({ tolerates: 0, hasQuorum: true });
     const emptySnapshot = {
@@ -78,7 +78,7 @@ test("a node with a full disk keeps running its pods and reporting their status"
 
     for (const id of second.running()) second.engine.kill(id, 1);
     await until("the dead pod is reported", async () => (await statusOf("web")).phase === "Failed");
-    await run(client.create(podKind, podOnSecond("new")));
+    await run(client.create(podKind, podOnSecondServer("new")));
     await until("a new pod is started", () => isReady("new"));
     await sim.clock.advance(70_000);
     expect(await nodeStatus()).toBe("True");
@@ -99,7 +99,7 @@ test("a node with a full disk keeps running its pods and reporting their status"
 
 test("the pods of a server become unready if it restarts with a full disk", async () => {
   await simulate(2, async (sim) => {
-    const { second, until, isReady, nodeStatus } = await withFullDisk(sim);
+    const { second, until, isReady, nodeStatus } = await startWithFullDisk(sim);
     second.kill();
     const starting = second.start();
     await until("the pod is not ready", async () => !(await isReady("web")), 70_000);

@@ -42,7 +42,7 @@ import { volumeMetricsText } from "../volumes/volume_metrics.ts";
 import { readAddedNames, saveAddedNames, watchAddedNames } from "./added_names.ts";
 import type { ApiServer } from "./api_server.ts";
 import { oidcSettings, readOidcClientSecret } from "./authentication.ts";
-import { actingAsCaller, type CallerRoute, type CallerRoutesEnv, callerRoutes } from "./caller_routes.ts";
+import { type CallerRoute, type CallerRoutesEnv, callerRoutes, withCallerClient } from "./caller_routes.ts";
 import { clusterTraffic } from "./cluster_traffic.ts";
 import { healthChecks } from "./health_checks.ts";
 import { type ClientAs, identityClient } from "./identity_client.ts";
@@ -128,7 +128,7 @@ export async function serveApi(
     upgrades: options.upgrades,
     images: options.images,
     volumes: rpc.route,
-    routes: actingAsCaller([...callerRoutes(env, lifecycle), ...options.routes], clientAs),
+    routes: withCallerClient([...callerRoutes(env, lifecycle), ...options.routes], clientAs),
     checks: healthChecks({
       store: datastore.store,
       problem: datastore.problem,
@@ -245,12 +245,12 @@ export async function renewCertificate(
   let currentPem = certificatePem;
   let addedNames: readonly string[] = await readAddedNames(disk, config.dataDir);
   let pause = abortedWith(signal);
-  const changed = (names: readonly string[]) => {
+  const onNamesChanged = (names: readonly string[]) => {
     if (names.join() === addedNames.join()) return;
     addedNames = names;
     pause.abort();
   };
-  const watching = options.admin && watchAddedNames(options.admin, env, changed, signal);
+  const watching = options.admin && watchAddedNames(options.admin, env, onNamesChanged, signal);
   while (!signal.aborted) {
     await sleep(clock, certificateCheckMs, pause.signal);
     if (signal.aborted) break;

@@ -22,7 +22,7 @@ export async function authenticationOptions(
   return {
     issuer: `https://kubernetes.default.svc.${config.clusterDomain}`,
     knownTokens: () => tokens,
-    verifiers: await oidcUsers(config.oidc, env),
+    verifiers: await oidcVerifiers(config.oidc, env),
   };
 }
 
@@ -64,7 +64,7 @@ export async function readOidcClientSecret(
   return secret;
 }
 
-async function oidcUsers(oidc: Config["oidc"], { disk, httpClient, clock, log }: Env): Promise<TokenVerifier[]> {
+async function oidcVerifiers(oidc: Config["oidc"], { disk, httpClient, clock, log }: Env): Promise<TokenVerifier[]> {
   const settings = await oidcSettings(oidc, disk);
   return settings ? [new OidcUsers({ settings, httpClient, clock, log: log.with({ area: "api" }) })] : [];
 }

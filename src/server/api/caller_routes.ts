@@ -32,31 +32,31 @@ export interface CallerRoutesEnv extends Env {
 
 /** Returns the routes. Each route loads its code on first use. */
 export function callerRoutes(env: CallerRoutesEnv, lifecycle: Lifecycle): CallerRoute[] {
-  let deploy: Promise<CallerRoute["handle"]> | undefined;
+  let deployHandler: Promise<CallerRoute["handle"]> | undefined;
   return [
     {
       path: `${deployPath}/:action`,
       handle: async (request, caller) => {
-        deploy ??= import("./deploy_route.ts").then(({ deployRoute }) =>
+        deployHandler ??= import("./deploy_route.ts").then(({ deployRoute }) =>
           deployRoute({ ...env, read: env.readDeployInput, signal: lifecycle.stopSignal }),
         );
-        return (await deploy)(request, caller);
+        return (await deployHandler)(request, caller);
       },
     },
   ];
 }
 
-const isNotUser = (group: string) => /^system:(unauthenticated|nodes|bootstrappers)(:|$)/.test(group);
+const isNonUserGroup = (group: string) => /^system:(unauthenticated|nodes|bootstrappers)(:|$)/.test(group);
 
 /**
  * Gives each route an API client with its caller's rights. Only users and ServiceAccounts may call these routes; nodes,
  * join tokens and anonymous requests are rejected.
  */
-export function actingAsCaller(routes: readonly CallerRoute[], clientAs: ClientAs): AuthenticatedRoute[] {
+export function withCallerClient(routes: readonly CallerRoute[], clientAs: ClientAs): AuthenticatedRoute[] {
   return routes.map(({ path, handle }) => ({
     path,
     handle: (request, identity, { address, forwardedFor }) => {
-      if (identity.groups.some(isNotUser))
+      if (identity.groups.some(isNonUserGroup))
         throw new StatusError(
           403,
           "Forbidden",

@@ -13,7 +13,7 @@ import { jobKind } from "../../kinds/batch/job.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
-import { namedTraffic } from "./traffic_names.ts";
+import { resolveTrafficFlows } from "./traffic_names.ts";
 
 export interface ClusterTrafficOptions {
   readonly client: Client;
@@ -23,7 +23,7 @@ export interface ClusterTrafficOptions {
 
 const responseTimeoutMs = 3000;
 /** List options that read from this server's cache, which is recent enough and works without a quorum. */
-const fromMemory = { resourceVersion: "0" };
+const cachedRead = { resourceVersion: "0" };
 
 /**
  * Queries every node, and returns the traffic between workloads. `isVisible` returns whether the client may see the
@@ -34,11 +34,11 @@ export async function clusterTraffic(
   isVisible: (namespace: string) => boolean,
 ): Promise<ClusterTraffic> {
   const [nodes, pods, services, replicaSets, jobs] = await Promise.all([
-    client.list(nodeKind, fromMemory),
-    client.list(podKind, fromMemory),
-    client.list(serviceKind, fromMemory),
-    client.list(replicaSetKind, fromMemory),
-    client.list(jobKind, fromMemory),
+    client.list(nodeKind, cachedRead),
+    client.list(podKind, cachedRead),
+    client.list(serviceKind, cachedRead),
+    client.list(replicaSetKind, cachedRead),
+    client.list(jobKind, cachedRead),
   ]);
   const timeout = abortAfter(clock, responseTimeoutMs);
   const fetchReport = async (node: string) => {
@@ -55,7 +55,7 @@ export async function clusterTraffic(
   const objects = { pods: pods.items, services: services.items, controllers: [...replicaSets.items, ...jobs.items] };
   return {
     seconds: Math.max(0, ...reports.map(({ seconds }) => seconds)),
-    calls: namedTraffic(reports, objects, isVisible),
+    calls: resolveTrafficFlows(reports, objects, isVisible),
     // `silent` lists the nodes that sent no report.
     silent: results.filter(({ report }) => report === undefined).map(({ node }) => node),
   };

@@ -14,7 +14,7 @@ import { loadStoredCa } from "../datastore/stored_ca.ts";
 
 /** The store key of the front-proxy CA. */
 export const frontProxyCaKey = "/wherry/front-proxy-authority";
-const frontProxy = {
+const frontProxyCa = {
   key: frontProxyCaKey,
   commonName: "wherry-front-proxy-ca",
   purpose: "extension servers",
@@ -35,7 +35,7 @@ export function frontProxyCertificate(
 ): () => Promise<KeyPair> {
   let cached: { readonly pair: Promise<KeyPair>; readonly until: number } | undefined;
   const load = async () => {
-    const ca = await loadStoredCa(store, pki, frontProxy, cipher);
+    const ca = await loadStoredCa(store, pki, frontProxyCa, cipher);
     const options = { ...credentials, nowMs: clock.now() };
     return loadCertificate(pki, ca, commonName, { commonName, usages: ["client"] }, options);
   };
@@ -58,7 +58,7 @@ export async function publishFrontProxy(
   client: Client,
   clientCaPem: string,
 ) {
-  const { certificatePem } = await loadStoredCa(store, pki, frontProxy, cipher);
+  const { certificatePem } = await loadStoredCa(store, pki, frontProxyCa, cipher);
   const data = {
     "client-ca-file": clientCaPem,
     "requestheader-client-ca-file": certificatePem,

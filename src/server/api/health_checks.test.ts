@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { membersOf } from "../../store/membership/members.test_support.ts";
+import { createCluster } from "../../store/membership/members.test_support.ts";
 import { healthChecks } from "./health_checks.ts";
 
 test("a server without a leader fails its readiness check, but not its liveness check", async () => {
-  const cluster = await membersOf(3);
+  const cluster = await createCluster(3);
   const [first, ...others] = cluster.machines;
   if (first === undefined) throw new Error("expected three servers");
   const { signal } = new AbortController();

@@ -18,7 +18,7 @@ export function healthChecks({
   store,
   problem,
   isLoading,
-  isCreatingDefaultRoles: isNew,
+  isCreatingDefaultRoles: isCreatingRoles,
   stopSignal,
 }: HealthState): HealthCheck[] {
   return [
@@ -45,7 +45,7 @@ export function healthChecks({
     {
       name: "poststarthook/rbac/bootstrap-roles",
       live: false,
-      check: () => (isNew() ? "the default RBAC roles are being created" : undefined),
+      check: () => (isCreatingRoles() ? "the default RBAC roles are being created" : undefined),
     },
     { name: "shutdown", live: false, check: () => (stopSignal.aborted ? "the server is shutting down" : undefined) },
   ];

@@ -28,7 +28,7 @@ const server = "https://localhost";
 export function identityClient(
   handler: Pick<ApiHandler, "fetchAs">,
   identity: Identity,
-  { userAgent = "wherry", address = "127.0.0.1", forwardedFor, signal: lifetime }: IdentityClientOptions = {},
+  { userAgent = "wherry", address = "127.0.0.1", forwardedFor, signal: clientSignal }: IdentityClientOptions = {},
 ): RestClient {
   /**
    * Reads the response body to its end, which releases the request's flow-control seat and completes its audit event.
@@ -36,7 +36,7 @@ export function identityClient(
   const textOf = (response: Response) => response.text().finally(() => notifyWritten(response));
 
   const send = async (request: ApiRequest, signal: AbortSignal | undefined) => {
-    lifetime?.throwIfAborted();
+    clientSignal?.throwIfAborted();
     signal?.throwIfAborted();
     const { method, path, query = [], accept = "application/json", contentType = "application/json", body } = request;
     const search = query.map((pair) => pair.map(encodeURIComponent).join("=")).join("&");
@@ -56,7 +56,7 @@ export function identityClient(
     server,
     json: async (request, signal) => parseJson(await textOf(await send(request, signal))),
     stream: async (request, requestSignal) => {
-      const signal = AbortSignal.any([lifetime, requestSignal].filter((candidate) => candidate !== undefined));
+      const signal = AbortSignal.any([clientSignal, requestSignal].filter((candidate) => candidate !== undefined));
       const response = await send(request, signal);
       return (async function* () {
         try {

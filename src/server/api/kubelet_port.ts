@@ -1,7 +1,7 @@
 /** Serves the kubelet port for monitoring, with the API server's certificate and authentication. */
 
 import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
-import { createAuthenticator, unauthorized } from "../../api/http/authentication.ts";
+import { createAuthenticator, unauthorizedError } from "../../api/http/authentication.ts";
 import { createKubeletHandler } from "../../api/http/kubelet_handler.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -32,7 +32,7 @@ export async function serveKubelet(
     authenticate(request, peer) {
       // Reject agent nodes. They do not need this port, and it cannot tell whether an agent was removed from the
       // cluster. Only the API port checks that.
-      if (isAgent(peer)) throw unauthorized();
+      if (isAgent(peer)) throw unauthorizedError();
       return authenticate(request, peer);
     },
     authorizer: core.authorizer,

@@ -80,13 +80,13 @@ export async function createRequestFilters(
     flowSchemas: () => flowSchemas.list(),
     priorityLevels: () => priorityLevels.list(),
   });
-  const changed = () => flowControl.changed();
-  flowSchemas.on({ add: changed, update: changed, delete: changed });
-  priorityLevels.on({ add: changed, update: changed, delete: changed });
+  const onFlowConfigChange = () => flowControl.invalidateSchemas();
+  flowSchemas.on({ add: onFlowConfigChange, update: onFlowConfigChange, delete: onFlowConfigChange });
+  priorityLevels.on({ add: onFlowConfigChange, update: onFlowConfigChange, delete: onFlowConfigChange });
   /** Tells the kind registry which group versions are served by extension servers instead of the built-in API. */
   const syncAggregatedGroupVersions = () => {
-    const external = apiServices.list().filter(({ spec }) => spec.service);
-    api.kinds.setReplaced(new Set(external.map(({ spec }) => `${spec.group}/${spec.version}`)));
+    const extensionServices = apiServices.list().filter(({ spec }) => spec.service);
+    api.kinds.setExtensionApiVersions(new Set(extensionServices.map(({ spec }) => `${spec.group}/${spec.version}`)));
   };
   const unavailableCount = new Counter(
     "aggregator_unavailable_apiservice_total",

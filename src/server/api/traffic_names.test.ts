@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { NodeTraffic } from "../../additions/wherry_api/metrics/traffic_report.ts";
-import { namedTraffic, type TrafficObjects } from "./traffic_names.ts";
+import { resolveTrafficFlows, type TrafficObjects } from "./traffic_names.ts";
 
 const ownedBy = (uid: string, kind: string, name: string) => [
   { apiVersion: "apps/v1", controller: true, uid, kind, name },
@@ -60,12 +60,14 @@ const reports: NodeTraffic[] = [
   },
 ];
 const flows = (isVisible: (namespace: string) => boolean) =>
-  namedTraffic(reports, objects, isVisible).map(({ from, to, connections, bytesPerSecond, requestsPerSecond }) => {
-    const [caller, called] = [from, to].map((peer) =>
-      "name" in peer ? `${peer.kind} ${peer.namespace}/${peer.name}` : peer.kind,
-    );
-    return [caller, called, connections, bytesPerSecond, requestsPerSecond];
-  });
+  resolveTrafficFlows(reports, objects, isVisible).map(
+    ({ from, to, connections, bytesPerSecond, requestsPerSecond }) => {
+      const [caller, callee] = [from, to].map((peer) =>
+        "name" in peer ? `${peer.kind} ${peer.namespace}/${peer.name}` : peer.kind,
+      );
+      return [caller, callee, connections, bytesPerSecond, requestsPerSecond];
+    },
+  );
 
 test("traffic is reported between workloads, and DNS queries are omitted", () => {
   expect(flows(() => true)).toEqual([

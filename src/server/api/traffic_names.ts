@@ -7,7 +7,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { ObjectMeta } from "../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
-interface Owned {
+interface ControllerObject {
   readonly metadata: DeepReadonly<ObjectMeta>;
 }
 
@@ -15,7 +15,7 @@ export interface TrafficObjects {
   readonly pods: readonly Observed<Pod>[];
   readonly services: readonly Observed<Service>[];
   /** The ReplicaSets and Jobs, which link a pod to its top-level workload, such as a Deployment or CronJob. */
-  readonly controllers: readonly Owned[];
+  readonly controllers: readonly ControllerObject[];
 }
 
 type NamedPeer = Extract<TrafficPeer, { readonly name: string }>;
@@ -25,7 +25,7 @@ type ConnectionStats = NodeTraffic["calls"][number];
  * Returns the flows, busiest first. Peers in namespaces that are not visible become "hidden", and flows without any
  * visible peer are omitted.
  */
-export function namedTraffic(
+export function resolveTrafficFlows(
   reports: readonly NodeTraffic[],
   objects: TrafficObjects,
   isVisible: (namespace: string) => boolean,

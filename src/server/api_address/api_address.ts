@@ -80,13 +80,13 @@ export async function startApiAddress(
   if (link === undefined && !isChanged) return;
   const log = env.log.with({ area: "api-address", address });
   if (link !== undefined && isChanged && servers.others().length === 0) await rejectIfInUse(link, address, env);
-  const recorded = recordAddress(datastore, config, { ...env, log }, isChanged).catch((error: unknown) =>
+  const recordingDone = recordAddress(datastore, config, { ...env, log }, isChanged).catch((error: unknown) =>
     log.warn("cannot compare --api-address with the other servers", { error: describeError(error) }),
   );
-  lifecycle.run("API address record", recorded);
+  lifecycle.run("API address record", recordingDone);
   if (link === undefined) return;
 
-  const get = async (url: string) => {
+  const checkUrlResponds = async (url: string) => {
     const timeout = abortAfter(clock, requestTimeoutMs);
     try {
       const tls = { caPem: api.ca.certificatePem };
@@ -103,7 +103,7 @@ export async function startApiAddress(
       link,
       clock,
       log,
-      own: config.nodeIp,
+      ownAddress: config.nodeIp,
       others: () => servers.others().map((url) => new URL(url).hostname),
       isEligible: () =>
         servers.failoverUrl() === undefined && (cluster === undefined || listMembers(cluster, clock).hasQuorum),
@@ -120,7 +120,7 @@ export async function startApiAddress(
         // be a server that was shutting down.
         if (atMs - current.atMs < (current.failures === 1 ? 2 * requestTimeoutMs : verifyHolderEveryMs)) return;
         current.atMs = atMs;
-        get(`https://${address}:${config.httpsListenPort}/cacerts`).then(
+        checkUrlResponds(`https://${address}:${config.httpsListenPort}/cacerts`).then(
           () => {
             current.atMs = Number.POSITIVE_INFINITY;
             current.failures = 0;

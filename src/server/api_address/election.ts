@@ -8,7 +8,7 @@ export interface ElectionOptions {
   readonly clock: Clock;
   readonly log: Log;
   /** The IP address of this server. */
-  readonly own: string;
+  readonly ownAddress: string;
   /** Returns the IP addresses of the other servers. */
   others(): readonly string[];
   /** False if this server is already known to be unable to serve writes. */
@@ -43,7 +43,7 @@ interface ElectionState {
   readonly isEligible: boolean;
   /** This server's index when all servers are sorted by IP address. A lower rank takes the address sooner. */
   readonly rank: number;
-  readonly servers: number;
+  readonly serverCount: number;
   /** The time since a quorum last confirmed a read. */
   readonly unconfirmedMs: number;
   /** How long no other host has been seen with the address. */
@@ -55,20 +55,20 @@ interface ElectionState {
 }
 
 function shouldHold(state: ElectionState): boolean {
-  const { rank, servers, unconfirmedMs, conflicts } = state;
+  const { rank, serverCount, unconfirmedMs, conflicts } = state;
   if (!state.isEligible || unconfirmedMs > unconfirmedLimitMs) return false;
   if (!state.isHolding) return state.isOnNetwork && state.silentMs >= takeAfterMs + rank * tickMs;
   // If two servers hold the address, each tolerates a different number of conflicts, so only one of them gives it up. A
   // server with a fresh quorum tolerates more than any server without one. Otherwise the lower rank tolerates more.
-  const conflictsAllowedByRank = 2 * (servers - 1 - rank);
+  const conflictsAllowedByRank = 2 * (serverCount - 1 - rank);
   return (
-    conflicts <= (unconfirmedMs < staleQuorumMs ? conflictsAllowedByRank + 2 * servers - 1 : conflictsAllowedByRank)
+    conflicts <= (unconfirmedMs < staleQuorumMs ? conflictsAllowedByRank + 2 * serverCount - 1 : conflictsAllowedByRank)
   );
 }
 
 /** Repeats a check in the background at a limited rate, and records the start time of the last successful check. */
 class RepeatedCheck {
-  passedMs = Number.NEGATIVE_INFINITY;
+  lastSuccessMs = Number.NEGATIVE_INFINITY;
   #startedMs = Number.NEGATIVE_INFINITY;
   readonly #check: () => Promise<unknown>;
 
@@ -79,52 +79,52 @@ class RepeatedCheck {
   runIfDue(nowMs: number): void {
     if (nowMs - this.#startedMs < confirmEveryMs) return;
     this.#startedMs = nowMs;
-    const passed = () => {
-      this.passedMs = Math.max(this.passedMs, nowMs);
+    const recordSuccess = () => {
+      this.lastSuccessMs = Math.max(this.lastSuccessMs, nowMs);
     };
-    this.#check().then(passed, () => undefined);
+    this.#check().then(recordSuccess, () => undefined);
   }
 }
 
 /** Runs until `signal` is aborted, and then releases the address. */
 export async function runElection(options: ElectionOptions, signal: AbortSignal): Promise<void> {
-  const { link, clock, own } = options;
+  const { link, clock, ownAddress } = options;
   const ownQuorum = new RepeatedCheck(options.confirmOwnQuorum);
   const otherQuorum = new RepeatedCheck(options.confirmOtherQuorum);
-  const holding = new AddressHolder(options);
+  const localAddress = new AddressHolder(options);
   let silentTicks = 0;
   let silentSinceMs = clock.monotonicMs();
-  let neighbourMs = Number.NEGATIVE_INFINITY;
+  let neighbourSeenMs = Number.NEGATIVE_INFINITY;
   let conflicts = 0;
   while (!signal.aborted) {
     const nowMs = clock.monotonicMs();
     const others = options.others();
     const isEligible = options.isEligible();
-    const unconfirmedMs = nowMs - ownQuorum.passedMs;
+    const unconfirmedMs = nowMs - ownQuorum.lastSuccessMs;
     ownQuorum.runIfDue(nowMs);
-    if (holding.isHeld && isEligible && unconfirmedMs >= staleQuorumMs) otherQuorum.runIfDue(nowMs);
-    const { holder, anyHost } = link.poll(!holding.isHeld && silentTicks > 0 ? others : []);
-    if (anyHost) neighbourMs = nowMs;
+    if (localAddress.isHeld && isEligible && unconfirmedMs >= staleQuorumMs) otherQuorum.runIfDue(nowMs);
+    const { holder, anyHost } = link.poll(!localAddress.isHeld && silentTicks > 0 ? others : []);
+    if (anyHost) neighbourSeenMs = nowMs;
     // Count polls instead of elapsed time, so that a process that was paused listens for a holder again before it takes
     // the address.
-    silentTicks = holder === undefined && !holding.isHeld ? silentTicks + 1 : 0;
+    silentTicks = holder === undefined && !localAddress.isHeld ? silentTicks + 1 : 0;
     if (silentTicks === 0) silentSinceMs = nowMs;
-    conflicts = holder !== undefined && holding.isHeld ? conflicts + 1 : 0;
+    conflicts = holder !== undefined && localAddress.isHeld ? conflicts + 1 : 0;
     if (holder !== undefined) options.onHolderDetected(holder);
     const wantsAddress = shouldHold({
-      isHolding: holding.isHeld,
-      isEligible: isEligible && otherQuorum.passedMs - ownQuorum.passedMs < staleQuorumMs,
-      rank: others.filter((other) => other < own).length,
-      servers: others.length + 1,
+      isHolding: localAddress.isHeld,
+      isEligible: isEligible && otherQuorum.lastSuccessMs - ownQuorum.lastSuccessMs < staleQuorumMs,
+      rank: others.filter((other) => other < ownAddress).length,
+      serverCount: others.length + 1,
       unconfirmedMs,
       silentMs: silentTicks * tickMs,
-      isOnNetwork: Math.max(neighbourMs, ownQuorum.passedMs) > silentSinceMs,
+      isOnNetwork: Math.max(neighbourSeenMs, ownQuorum.lastSuccessMs) > silentSinceMs,
       conflicts,
     });
-    await holding.set(wantsAddress, conflicts > 0);
+    await localAddress.set(wantsAddress, conflicts > 0);
     await sleep(clock, tickMs, signal);
   }
-  await holding.set(false, false);
+  await localAddress.set(false, false);
 }
 
 /** Adds the address to this host or removes it. After a failure, the next call to `set` tries again. */

@@ -28,7 +28,7 @@ export interface BuildRouteOptions extends CoordinatorOptions {
 const keepAliveMs = 15_000;
 const bodyOptions: JsonBodyOptions = {
   maxBytes: maxRequestBytes,
-  invalid: (issues) => badRequest(`the build request is invalid: ${describeIssues(issues.slice(0, 10))}`),
+  createError: (issues) => badRequest(`the build request is invalid: ${describeIssues(issues.slice(0, 10))}`),
 };
 
 /** Returns the namespace in the request's path. Throws unless the caller may build there. */

@@ -4,7 +4,7 @@ import { z } from "zod";
 import { isCertificateName } from "../../additions/wherry_api/cluster/tls_san.ts";
 import { cidrsOverlap } from "../../lib/ipv4.ts";
 import type { NetworkSettings } from "./network_flags.ts";
-import { isReachable } from "./reachable_address.ts";
+import { isValidEndpointAddress } from "./reachable_address.ts";
 import { ConfigError, ipv4, type Setting, stringList } from "./settings.ts";
 
 export const addressFlags: readonly Setting[] = [
@@ -48,7 +48,8 @@ export function addressSettingsOf(
   if (apiAddress === undefined) return { tlsSans };
   const reject = (why: string) => new ConfigError(`${sourceOf("api-address")} ${apiAddress} ${why}`);
   const advice = "choose an unused address on the servers' subnet";
-  if (!isReachable(apiAddress)) throw reject(`is a loopback, link-local, multicast or zero address: ${advice}`);
+  if (!isValidEndpointAddress(apiAddress))
+    throw reject(`is a loopback, link-local, multicast or zero address: ${advice}`);
   for (const cidr of [clusterCidr, serviceCidr])
     if (cidrsOverlap(cidr, `${apiAddress}/32`)) throw reject(`is in the cluster's internal range ${cidr}: ${advice}`);
   if (loadBalancerPool?.overlaps(`${apiAddress}/32`))

@@ -25,7 +25,7 @@ export function checkAgentSettings(
   disabled: readonly string[],
   sourceOf: (name: string) => string,
 ): void {
-  const reject = (what: string, why: string) =>
+  const settingError = (what: string, why: string) =>
     new ConfigError(`${what} cannot be used with ${sourceOf("agent")}: ${why}`);
   const serverGroupSettings = groups
     .filter(({ title }) => serverGroups.includes(title))
@@ -33,17 +33,18 @@ export function checkAgentSettings(
     // Allow this flag on an agent, because agents also use a watchdog to fence themselves.
     .filter(({ name }) => name !== "watchdog-device");
   for (const name of givenSettingNames) {
-    if (clusterSettings.includes(name)) throw reject(sourceOf(name), "an agent gets this setting from the servers");
+    if (clusterSettings.includes(name))
+      throw settingError(sourceOf(name), "an agent gets this setting from the servers");
     if (
       serverSettings.includes(name) ||
       name.startsWith("restore") ||
       serverGroupSettings.some((setting) => setting.name === name)
     )
-      throw reject(sourceOf(name), "it applies only to servers");
+      throw settingError(sourceOf(name), "it applies only to servers");
   }
   for (const component of disabled) {
-    if (component === "kubelet") throw reject(`${sourceOf("disable")} kubelet`, "an agent exists to run pods");
+    if (component === "kubelet") throw settingError(`${sourceOf("disable")} kubelet`, "an agent exists to run pods");
     if (component === "scheduler" || component === "controllers")
-      throw reject(`${sourceOf("disable")} ${component}`, "it runs only on servers");
+      throw settingError(`${sourceOf("disable")} ${component}`, "it runs only on servers");
   }
 }

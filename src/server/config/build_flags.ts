@@ -19,7 +19,7 @@ export const buildFlags: readonly Setting[] = [
 const mebibyte = 1024 ** 2;
 const dayMs = 24 * 3_600_000;
 
-const bytes = (minimum: number, message: string) =>
+const byteQuantitySchema = (minimum: number, message: string) =>
   z.coerce.string().transform((text, context) => {
     const quantity = tryParseQuantity(text);
     if (quantity !== undefined && integerValue(quantity) >= minimum) return integerValue(quantity);
@@ -28,9 +28,9 @@ const bytes = (minimum: number, message: string) =>
   });
 
 export const buildFlagShapes = {
-  "build-memory": bytes(128 * mebibyte, "must be a quantity of at least 128Mi, such as 2Gi").optional(),
+  "build-memory": byteQuantitySchema(128 * mebibyte, "must be a quantity of at least 128Mi, such as 2Gi").optional(),
   "build-timeout": period.refine((ms) => ms >= 1000 && ms <= dayMs, "must be from 1s to 24h").default(30 * 60_000),
-  "build-cache-size": bytes(0, "must be a quantity such as 5Gi").default(5 * 1024 * mebibyte),
+  "build-cache-size": byteQuantitySchema(0, "must be a quantity such as 5Gi").default(5 * 1024 * mebibyte),
 };
 
 export function buildSettingsOf(values: z.infer<z.ZodObject<typeof buildFlagShapes>>): BuildSettings {

@@ -22,15 +22,15 @@ export const capacityFlags: readonly Setting[] = [
 ];
 
 /** The number of pod IPs on a node: the addresses in a /24, minus the network, gateway and broadcast addresses. */
-const podAddresses = 253;
-const podCountError = `must be a whole number from 1 to ${podAddresses}, because a node's pod CIDR is a /24`;
+const podIpsPerNode = 253;
+const podCountError = `must be a whole number from 1 to ${podIpsPerNode}, because a node's pod CIDR is a /24`;
 
 export const capacityFlagShapes = {
   "max-pods": z.coerce
     .number({ error: podCountError })
     .int(podCountError)
     .min(1, podCountError)
-    .max(podAddresses, podCountError)
+    .max(podIpsPerNode, podCountError)
     .default(defaultNodeSettings.maxPods),
   "system-reserved": stringList.default([]),
   "kube-reserved": stringList.default([]),
@@ -52,13 +52,13 @@ export function capacitySettingsOf(
   for (const flag of ["system-reserved", "kube-reserved"] as const) {
     const seen = new Set<string>();
     for (const text of values[flag]) {
-      const reject = (why: string) => new ConfigError(`${flag} "${text}": ${why}`);
+      const flagError = (why: string) => new ConfigError(`${flag} "${text}": ${why}`);
       const [, name = "", amount = ""] = /^\s*([^=]*)=(.*)$/.exec(text) ?? [];
       const [field, quantity] = [fieldByResourceName.get(name), tryParseQuantity(amount.trim())];
-      if (field === undefined) throw reject("must be cpu=AMOUNT, memory=AMOUNT or ephemeral-storage=AMOUNT");
+      if (field === undefined) throw flagError("must be cpu=AMOUNT, memory=AMOUNT or ephemeral-storage=AMOUNT");
       if (quantity === undefined || milliValue(quantity) < 0)
-        throw reject("the amount must be a quantity that is not negative, such as 100m or 200Mi");
-      if (seen.has(name)) throw reject(`${name} is given twice`);
+        throw flagError("the amount must be a quantity that is not negative, such as 100m or 200Mi");
+      if (seen.has(name)) throw flagError(`${name} is given twice`);
       seen.add(name);
       const value = field === "cpuMillis" ? milliValue(quantity) : integerValue(quantity);
       reserved[field] += value;

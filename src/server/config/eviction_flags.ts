@@ -67,14 +67,14 @@ export const period = z.string().transform((text, context) => {
   return z.NEVER;
 });
 const percent = z.coerce.number({ error: "must be a number" }).int().min(0).max(100, "must be from 0 to 100");
-const signals = z.string();
+const signalList = z.string();
 
 export const evictionFlagShapes = {
-  "eviction-hard": signals.default(defaultThresholdFlags.hard),
-  "eviction-soft": signals.default(""),
-  "eviction-soft-grace-period": signals.default(""),
+  "eviction-hard": signalList.default(defaultThresholdFlags.hard),
+  "eviction-soft": signalList.default(""),
+  "eviction-soft-grace-period": signalList.default(""),
   "eviction-max-pod-grace-period": z.coerce.number({ error: "must be a number" }).int().min(0).default(0),
-  "eviction-minimum-reclaim": signals.default(""),
+  "eviction-minimum-reclaim": signalList.default(""),
   "eviction-pressure-transition-period": period.default(300_000),
   "image-gc-high-threshold": percent.default(85),
   "image-gc-low-threshold": percent.default(80),

@@ -45,25 +45,25 @@ function problemOf(key: string, value: string): string | undefined {
 }
 
 function labelOf(text: string, isAgent: boolean): [key: string, value: string] {
-  const reject = (why: string) => new ConfigError(`node-label "${text}": ${why}`);
+  const configError = (why: string) => new ConfigError(`node-label "${text}": ${why}`);
   const [, key, value = ""] = /^([^=]*)=(.*)$/s.exec(text) ?? [];
-  if (key === undefined) throw reject("must be KEY=VALUE, such as disk=ssd");
+  if (key === undefined) throw configError("must be KEY=VALUE, such as disk=ssd");
   const problem = problemOf(key, value);
-  if (problem !== undefined) throw reject(problem);
-  if (builtInLabel.test(key)) throw reject("Wherry sets this label itself; choose another key");
+  if (problem !== undefined) throw configError(problem);
+  if (builtInLabel.test(key)) throw configError("Wherry sets this label itself; choose another key");
   if (isAgent && isRestrictedLabel(key))
-    throw reject(`an agent cannot set this label on itself; an administrator can: wherry label node NAME ${text}`);
+    throw configError(`an agent cannot set this label on itself; an administrator can: wherry label node NAME ${text}`);
   return [key, value];
 }
 
 function taintOf(text: string): DeclaredTaint {
-  const reject = (why: string) => new ConfigError(`node-taint "${text}": ${why}`);
+  const configError = (why: string) => new ConfigError(`node-taint "${text}": ${why}`);
   const [, key = "", value = "", effectText] = /^([^=:]*)(?:=([^:]*))?:(.*)$/s.exec(text) ?? [];
   const effect = Effect.safeParse(effectText).data;
   if (effect === undefined)
-    throw reject(`must be KEY=VALUE:EFFECT or KEY:EFFECT, where EFFECT is one of ${Effect.options.join(", ")}`);
+    throw configError(`must be KEY=VALUE:EFFECT or KEY:EFFECT, where EFFECT is one of ${Effect.options.join(", ")}`);
   const problem = problemOf(key, value);
-  if (problem !== undefined) throw reject(problem);
-  if (isSystemTaint(key)) throw reject("controllers manage the taints of node.kubernetes.io; choose another key");
+  if (problem !== undefined) throw configError(problem);
+  if (isSystemTaint(key)) throw configError("controllers manage the taints of node.kubernetes.io; choose another key");
   return { key, ...(value === "" ? {} : { value }), effect };
 }

@@ -41,7 +41,7 @@ export const networkFlags: readonly Setting[] = [
 ];
 
 /** Returns a schema for an IPv4 network whose host bits are zero. `bits` is the allowed range of prefix lengths. */
-function network(bits: { readonly from: number; readonly to: number }) {
+function networkSchema(bits: { readonly from: number; readonly to: number }) {
   return z.string().refine(
     (text) => {
       const match = /^(\d+)\.(\d+)\.(\d+)\.(\d+)\/(\d+)$/.exec(text);
@@ -76,8 +76,8 @@ const addressPool = stringList.transform((parts, context) => {
 });
 
 export const networkFlagShapes = {
-  "cluster-cidr": network({ from: 8, to: 22 }).default("10.42.0.0/16"),
-  "service-cidr": network({ from: 12, to: 24 }).default("10.43.0.0/16"),
+  "cluster-cidr": networkSchema({ from: 8, to: 22 }).default("10.42.0.0/16"),
+  "service-cidr": networkSchema({ from: 12, to: 24 }).default("10.43.0.0/16"),
   "service-node-port-range": z
     .string()
     .regex(/^\d+-\d+$/, "must be two ports, as in 30000-32767")
@@ -116,9 +116,9 @@ export interface NetworkSettings {
 export function networkSettingsOf(values: z.infer<typeof Values>, sourceOf: (name: string) => string): NetworkSettings {
   const [clusterCidr, serviceCidr] = [values["cluster-cidr"], values["service-cidr"]];
   if (cidrsOverlap(clusterCidr, serviceCidr)) {
-    const both = `cluster-cidr ${clusterCidr} and service-cidr ${serviceCidr}`;
+    const bothRanges = `cluster-cidr ${clusterCidr} and service-cidr ${serviceCidr}`;
     throw new ConfigError(
-      `${both} overlap: a pod and a Service could have the same address; choose ranges that do not overlap`,
+      `${bothRanges} overlap: a pod and a Service could have the same address; choose ranges that do not overlap`,
     );
   }
   return {

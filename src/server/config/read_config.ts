@@ -9,7 +9,7 @@ import { buildFlagShapes, buildSettingsOf } from "./build_flags.ts";
 import { type Config, componentNames, type DatastoreConfig } from "./config.ts";
 import { networkFlagShapes, networkSettingsOf } from "./network_flags.ts";
 import { nodeFlagShapes, nodeSettingsOf } from "./node_flags.ts";
-import { isReachable } from "./reachable_address.ts";
+import { isValidEndpointAddress } from "./reachable_address.ts";
 import { restoreArgumentsOf, restoreFlagShapes } from "./restore_flags.ts";
 import {
   absolutePath,
@@ -22,7 +22,7 @@ import {
   readSettings,
   type SettingSources,
   stringList,
-  validName,
+  toNodeName,
 } from "./settings.ts";
 import { upCommand } from "./up_command.ts";
 import { upgradeFlagShapes } from "./upgrade_flags.ts";
@@ -165,10 +165,10 @@ function oidcClientSecretOf(
  * host's network is not up.
  */
 export function readConfig(sources: ConfigSources): Config {
-  const { values, sourceOf, given: names } = readSettings(upCommand, Settings, sources);
-  if (values.agent) checkAgentSettings(upCommand, names, values.disable, sourceOf);
+  const { values, sourceOf, given: givenNames } = readSettings(upCommand, Settings, sources);
+  if (values.agent) checkAgentSettings(upCommand, givenNames, values.disable, sourceOf);
   const nodeIpFlag = values["node-ip"];
-  if (nodeIpFlag !== undefined && !isReachable(nodeIpFlag))
+  if (nodeIpFlag !== undefined && !isValidEndpointAddress(nodeIpFlag))
     throw new ConfigError(
       `${sourceOf("node-ip")} ${nodeIpFlag}: pods reach the API server at this address, so it cannot be loopback, link-local, multicast or 0.0.0.0; ` +
         'use the address of one of this host\'s interfaces (see "ip -4 address"), such as --node-ip 192.0.2.7',
@@ -205,7 +205,7 @@ export function readConfig(sources: ConfigSources): Config {
   return {
     datastore,
     dataDir: values["data-dir"],
-    nodeName: values["node-name"] ?? validName(sources.hostName()),
+    nodeName: values["node-name"] ?? toNodeName(sources.hostName()),
     nodeIp,
     isNodeIpGiven: nodeIpFlag !== undefined,
     bindAddress: values["bind-address"],
@@ -267,9 +267,9 @@ function datastoreOf(
   const endpoints = values["datastore-endpoint"];
   const files = ["datastore-cafile", "datastore-certfile", "datastore-keyfile"] as const;
   if (endpoints === undefined) {
-    const stray = files.find((name) => values[name] !== undefined);
-    if (stray === undefined) return undefined;
-    throw new ConfigError(`${sourceOf(stray)} requires --datastore-endpoint`);
+    const unusedSetting = files.find((name) => values[name] !== undefined);
+    if (unusedSetting === undefined) return undefined;
+    throw new ConfigError(`${sourceOf(unusedSetting)} requires --datastore-endpoint`);
   }
   const endpointSource = sourceOf("datastore-endpoint");
   if (new Set(endpoints.map((url) => new URL(url).protocol)).size > 1)

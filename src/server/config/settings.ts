@@ -52,13 +52,13 @@ export const port = z.coerce
   .int("must be a whole number")
   .min(1, "must be at least 1")
   .max(65535, "must be at most 65535");
-const label = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
-export const dnsLabel = z.string().regex(new RegExp(`^(?=.{1,63}$)${label}(\\.${label})*$`), {
+const labelPattern = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
+export const dnsLabel = z.string().regex(new RegExp(`^(?=.{1,63}$)${labelPattern}(\\.${labelPattern})*$`), {
   error: "must be lower-case letters, digits, '-' or '.', at most 63 characters (RFC 1123)",
 });
 
 /** Converts a hostname into a valid Node name, such as "my_server" into "my-server". */
-export function validName(hostName: string): string {
+export function toNodeName(hostName: string): string {
   const labels = hostName
     .toLowerCase()
     .slice(0, 63)
@@ -121,7 +121,7 @@ export interface SettingSources {
   readonly inherited?: { readonly source: string; readonly values: Settings } | undefined;
 }
 
-function unknownSetting(command: ServerCommand, settingName: string, displayName: string): ConfigError {
+function unknownSettingError(command: ServerCommand, settingName: string, displayName: string): ConfigError {
   const names = settingsOf(command).map(({ name }) => name);
   return new ConfigError(
     `unknown setting ${displayName}${didYouMean(settingName, names)} (see wherry ${command.name} --help)`,
@@ -139,7 +139,7 @@ function fromFlags(command: ServerCommand, argv: readonly string[]): Record<stri
       );
     const name = match[1] ?? "";
     const setting = settingsOf(command).find((candidate) => candidate.name === name);
-    if (setting === undefined) throw unknownSetting(command, name, `--${name}`);
+    if (setting === undefined) throw unknownSettingError(command, name, `--${name}`);
     const value = match[2] ?? (setting.value === "" ? "true" : argv[++index]);
     if (value === undefined) throw new ConfigError(`--${name} needs a value; see wherry ${command.name} --help`);
     // Repeatable flags accumulate. For any other flag, the last value wins.
@@ -171,7 +171,7 @@ function fromFile(command: ServerCommand, path: string, readYaml: SettingSources
   if (!record.success) throw new ConfigError(`the configuration file ${path} must be a YAML mapping of keys to values`);
   for (const name of Object.keys(record.data))
     if (!settingsOf(command).some((setting) => setting.name === name))
-      throw unknownSetting(command, name, `"${name}" in ${path}`);
+      throw unknownSettingError(command, name, `"${name}" in ${path}`);
   return record.data;
 }
 
@@ -209,11 +209,11 @@ export function readSettings<T>(
       settingsOf(command).some((candidate) => candidate.name === name),
     ),
   );
-  const ownPath = flags.config ?? variables.config;
-  const path = ownPath ?? inherited.config;
+  const ownConfigPath = flags.config ?? variables.config;
+  const path = ownConfigPath ?? inherited.config;
   const file = typeof path === "string" ? fromFile(command, path, sources.readYaml) : {};
   // Inherited settings override the service's own file, but not a file that this process specifies.
-  const fileAndInherited = ownPath === undefined ? { ...file, ...inherited } : { ...inherited, ...file };
+  const fileAndInherited = ownConfigPath === undefined ? { ...file, ...inherited } : { ...inherited, ...file };
   const merged: Record<string, unknown> = { ...sources.defaults, ...fileAndInherited, ...variables, ...flags };
   const fileOf = (name: string) =>
     name in inherited && fileAndInherited[name] === inherited[name]

@@ -13,7 +13,7 @@ import {
   type ServerCommand,
   type SettingSources,
   serverSetting,
-  validName,
+  toNodeName,
 } from "./settings.ts";
 import { disableUpgradeSetting, upgradeFlagShapes } from "./upgrade_flags.ts";
 
@@ -93,7 +93,7 @@ export function readWitnessConfig(
     server: values.server,
     token: values.token,
     dataDir: values["data-dir"],
-    name: values.name ?? validName(sources.hostName()),
+    name: values.name ?? toNodeName(sources.hostName()),
     bindAddress: values["bind-address"],
     peerPort: values["peer-port"],
     address,

@@ -16,7 +16,7 @@ test(
       await complete(node.start());
       await complete(node.server.ready);
       const token = new TextDecoder().decode(await node.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
-      const pods = async () => {
+      const podsWithUsage = async () => {
         const path = `/api/v1/nodes/${node.name}/proxy${usageTimeSeriesPath}?namespace=team&minutes=10&steps=10`;
         const request = new Request(`https://n1:6443${path}`, { headers: { authorization: `Bearer ${token}` } });
         return (await complete((await complete(node.http.fetch(6443, request))).json())).pods;
@@ -27,11 +27,11 @@ test(
       const spec = { terminationGracePeriodSeconds: 1, containers: [{ name: "main", image: "nginx:1" }] };
       await complete(node.client.create(podKind, { metadata: { namespace: "team", name: "web" }, spec }));
       await sim.clock.advance(130_000);
-      expect(await pods()).toMatchObject([{ name: "web" }]);
+      expect(await podsWithUsage()).toMatchObject([{ name: "web" }]);
       await complete(node.client.delete(namespaceKind, team.metadata));
       await sim.clock.advance(30_000);
       await complete(node.client.create(namespaceKind, team));
-      expect(await pods()).toEqual([]);
+      expect(await podsWithUsage()).toEqual([]);
     }),
   simulationTimeoutMs,
 );

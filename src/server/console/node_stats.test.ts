@@ -7,7 +7,7 @@ import { NodeStatsRecorder } from "./node_stats.ts";
 
 const [minuteMs, giga] = [60_000, 1e9];
 
-function node() {
+function setUpNode() {
   const clock = new VirtualClock();
   const current = { restarts: 7, requests: 1000 as number | undefined, availableBytes: 50 * giga, writtenBytes: 4096 };
   const serve = async (_: string, path: string) => {
@@ -56,7 +56,7 @@ function node() {
 }
 
 test("disk growth is estimated from the last day's samples, once there are enough", async () => {
-  const { stats, now, advance } = node();
+  const { stats, now, advance } = setUpNode();
   const fill = () => {
     now.availableBytes -= 1e6;
   };
@@ -69,7 +69,7 @@ test("disk growth is estimated from the last day's samples, once there are enoug
 });
 
 test("the count of bytes written covers only the last day", async () => {
-  const { stats, now, advance } = node();
+  const { stats, now, advance } = setUpNode();
   await advance(2000, () => {
     now.writtenBytes += 100;
   });
@@ -77,7 +77,7 @@ test("the count of bytes written covers only the last day", async () => {
 });
 
 test("restart and request counts survive a reset of the proxy's counters", async () => {
-  const { now, advance, timeSeries } = node();
+  const { now, advance, timeSeries } = setUpNode();
   await advance(4);
   expect(await timeSeries()).toMatchObject({ restarts: [], requests: [] });
   Object.assign(now, { restarts: 9, requests: 1030 });
@@ -95,7 +95,7 @@ test("restart and request counts survive a reset of the proxy's counters", async
 });
 
 test("the kubelet wrapper serves the statistics and forwards other requests", async () => {
-  const { stats, signal } = node();
+  const { stats, signal } = setUpNode();
   const get = async (path: string) => (await stats.link.serve("GET", path, signal)).json();
   expect(await get("/wherry/v1/outlook")).toMatchObject({ revision: 42 });
   expect(await get("/wherry/v1/course?namespace=shop")).toMatchObject({ restarts: [] });

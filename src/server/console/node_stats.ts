@@ -50,7 +50,7 @@ export class NodeStatsRecorder {
   readonly #growth = new Map<number, DiskGrowth>();
   #disks: readonly (FileSystemStats & { readonly path: string })[] = [];
   #sampling: Promise<void> | undefined;
-  #sampledMs = Number.NEGATIVE_INFINITY;
+  #lastSampleMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: NodeStatsRecorderOptions) {
     this.#options = options;
@@ -114,7 +114,7 @@ export class NodeStatsRecorder {
     );
     // Safe cast: the response comes from this process.
     const { stepMinutes, node, pods } = (await response.json()) as UsageTimeSeries;
-    const seriesArguments = [`${range.namespace}/`, this.#minute(), stepMinutes, node.cpuMillis.length] as const;
+    const seriesArguments = [`${range.namespace}/`, this.#currentMinute(), stepMinutes, node.cpuMillis.length] as const;
     return {
       stepMinutes,
       pods,
@@ -123,7 +123,7 @@ export class NodeStatsRecorder {
     };
   }
 
-  #minute(): number {
+  #currentMinute(): number {
     return Math.floor(this.#options.clock.monotonicMs() / minuteMs);
   }
 
@@ -133,10 +133,10 @@ export class NodeStatsRecorder {
    */
   #sample(): Promise<void> {
     const { clock } = this.#options;
-    if (clock.monotonicMs() - this.#sampledMs >= minSampleIntervalMs)
+    if (clock.monotonicMs() - this.#lastSampleMs >= minSampleIntervalMs)
       this.#sampling ??= this.#takeSample().finally(() => {
         this.#sampling = undefined;
-        this.#sampledMs = clock.monotonicMs();
+        this.#lastSampleMs = clock.monotonicMs();
       });
     return this.#sampling ?? Promise.resolve();
   }
@@ -144,7 +144,7 @@ export class NodeStatsRecorder {
   /** Records the restarts, written bytes, requests and disk usage of the current minute. Never throws. */
   async #takeSample(): Promise<void> {
     const { pods, requests, kernelFiles } = this.#options;
-    const minute = this.#minute();
+    const minute = this.#currentMinute();
     const nodePods = pods();
     if (nodePods !== undefined) this.#restarts.record(minute, new Map(nodePods.map(restartsOf)));
     this.#bytesWritten.record(minute, writtenBytes(kernelFiles));

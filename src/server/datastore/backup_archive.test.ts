@@ -15,15 +15,18 @@ const dataDir = "/var/lib/wherry";
 test("a cluster is restored on a host with another address, and two more servers can join it", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
-    const { first: old } = await firstServer(sim, new SharedNetwork(sim));
-    await clock.complete(old.server.client.create(secretKind, secret), 1000);
-    const token = new TextDecoder().decode(await old.disk.readFile(`${dataDir}/pki/admin.token`)).trim();
+    const { first: originalServer } = await firstServer(sim, new SharedNetwork(sim));
+    await clock.complete(originalServer.server.client.create(secretKind, secret), 1000);
+    const token = new TextDecoder().decode(await originalServer.disk.readFile(`${dataDir}/pki/admin.token`)).trim();
     const requestBackup = (headers: Record<string, string>) =>
-      clock.complete(old.http.fetch(6443, new Request("https://n1:6443/wherry/v1/backup", { headers })), 5000);
+      clock.complete(
+        originalServer.http.fetch(6443, new Request("https://n1:6443/wherry/v1/backup", { headers })),
+        5000,
+      );
     expect((await requestBackup({})).status).toBe(401);
     const response = await requestBackup({ authorization: `Bearer ${token}` });
     const backup = await clock.complete(readArchive("the backup", bodyChunks(response.body)), 5000);
-    old.kill();
+    originalServer.kill();
 
     const sharedNetwork = new SharedNetwork(sim);
     const restored = new SimulatedNode(sim, { name: "m1", address: "192.0.2.11", sharedNetwork });

@@ -43,15 +43,15 @@ async function withSchedule(
       saved.push(name);
       return { name };
     };
-    const unused = () => {
+    const failIfCalled = () => {
       throw new Error("nothing here reads the archive");
     };
     const effects = {
-      incarnation: unused,
-      disk: unused as never,
-      httpClient: { fetch: unused },
-      archive: unused,
-      caller: { call: unused, stream: unused },
+      incarnation: failIfCalled,
+      disk: failIfCalled as never,
+      httpClient: { fetch: failIfCalled },
+      archive: failIfCalled,
+      caller: { call: failIfCalled, stream: failIfCalled },
     };
     const startScheduler = () =>
       void runBackupSchedule({ ...effects, clock, client, log, save, nodeName: "n1" }, sim.signal);
@@ -144,24 +144,24 @@ describe("a hung destination", () => {
         const pruned = { unadopted: 0, ...(to === "/locked" ? { problem: "it is locked" } : {}) };
         return to === "/stuck" ? new Promise(() => {}) : Promise.resolve({ name: "file", pruned });
       };
-      const unused = () => {
+      const failIfCalled = () => {
         throw new Error("not used by the scheduler");
       };
       const effects = {
-        incarnation: unused,
-        disk: unused as never,
-        httpClient: { fetch: unused },
-        archive: unused,
-        caller: { call: unused, stream: unused },
+        incarnation: failIfCalled,
+        disk: failIfCalled as never,
+        httpClient: { fetch: failIfCalled },
+        archive: failIfCalled,
+        caller: { call: failIfCalled, stream: failIfCalled },
       };
-      const term = new AbortController();
-      const signal = AbortSignal.any([term.signal, sim.signal]);
+      const leadership = new AbortController();
+      const signal = AbortSignal.any([leadership.signal, sim.signal]);
       const running = runBackupSchedule({ ...effects, clock, client, log, save, nodeName: "n1" }, signal);
       await clock.advance(minuteMs);
       await check(cluster, attempts, {
         moveTo: (to) => client.update(secretKind, secretFor(to)),
         loseLeadership: () => {
-          term.abort();
+          leadership.abort();
           return clock.complete(running, 1000);
         },
       });

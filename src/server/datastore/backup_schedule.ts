@@ -2,7 +2,7 @@
 import { BackupError } from "../../additions/backup/backup_error.ts";
 import { vanishedPhrase } from "../../additions/backup/backup_problem.ts";
 import { parseBackupName } from "../../additions/backup/names.ts";
-import { type BackupSchedule, BackupState, scheduleObject, stateOfSchedule } from "../../additions/backup/schedule.ts";
+import { type BackupSchedule, BackupState, publicSettingsOf, scheduleObject } from "../../additions/backup/schedule.ts";
 import { lastArchive } from "../../additions/volumes/backup/destination_history.ts";
 import { findSchedule } from "../../additions/volumes/backup/schedule_objects.ts";
 import type { Client } from "../../client/client.ts";
@@ -35,11 +35,11 @@ const vanishedRetryMs = 60_000;
  */
 const maxListedKeptBackups = 500;
 /** An attempt fails if it transfers no data for this long. S3 requests also have separate, shorter timeouts. */
-const stallMs = 20 * 60_000;
+const stallTimeoutMs = 20 * 60_000;
 /**
  * How often a running backup is recorded as active, so that a volume backup that takes hours is not reported as missed.
  */
-const activeMs = 10 * 60_000;
+const recordActiveEveryMs = 10 * 60_000;
 
 /**
  * Returns when the next backup is due, or undefined if it never is. `schedule.set` is the time at which the schedule
@@ -94,15 +94,15 @@ class Scheduler {
     const { client, clock } = this.#options;
     const schedule = await findSchedule(client);
     if (schedule === undefined) return;
-    const { data: before } = BackupState.safeParse((await findState(client))?.data);
-    const due = dueAt(schedule, before, clock.timeZone ?? "UTC");
+    const { data: previousState } = BackupState.safeParse((await findState(client))?.data);
+    const due = dueAt(schedule, previousState, clock.timeZone ?? "UTC");
     if (due === undefined || clock.now() < due) return;
     const startedAt = rfc3339(clock.now());
-    const outcome = await this.#supervise(schedule, before?.set === schedule.set ? before : undefined);
+    const outcome = await this.#supervise(schedule, previousState?.set === schedule.set ? previousState : undefined);
     // Record nothing if the schedule was changed or turned off meanwhile, because the state no longer belongs to it.
     if (outcome === undefined || (await this.#reread(schedule)) === undefined) return;
     if ("result" in outcome) await this.#recordSuccess(schedule, startedAt, outcome.result);
-    else await this.#recordFailure(schedule, startedAt, before, outcome.error);
+    else await this.#recordFailure(schedule, startedAt, previousState, outcome.error);
   }
 
   /**
@@ -119,22 +119,22 @@ class Scheduler {
    * Runs one backup attempt and returns its outcome. If the schedule changes or leadership is lost, returns undefined
    * without waiting for the attempt.
    */
-  async #supervise(schedule: BackupSchedule, before: BackupState | undefined): Promise<Outcome | undefined> {
+  async #supervise(schedule: BackupSchedule, previousState: BackupState | undefined): Promise<Outcome | undefined> {
     const options = this.#options;
     const { clock, save = (attempt: Attempt) => runScheduledBackup(options, attempt) } = options;
     const { to } = schedule;
     if (this.#busyDirectories.has(to))
       return { error: new BackupError(`an earlier backup to ${to} is still blocked: check that it responds`) };
-    const ended = new AbortController();
-    const signal = AbortSignal.any([this.#signal, ended.signal]);
-    let progressMs = clock.monotonicMs();
+    const attemptAbort = new AbortController();
+    const signal = AbortSignal.any([this.#signal, attemptAbort.signal]);
+    let lastProgressMs = clock.monotonicMs();
     const progressed = () => {
-      progressMs = clock.monotonicMs();
+      lastProgressMs = clock.monotonicMs();
     };
     let outcome: Outcome | undefined;
-    let recordedMs = progressMs;
+    let lastRecordedMs = lastProgressMs;
     if (schedule.s3 === undefined) this.#busyDirectories.add(to);
-    void save({ schedule, before, signal, progressed, reread: () => this.#reread(schedule) })
+    void save({ schedule, before: previousState, signal, progressed, reread: () => this.#reread(schedule) })
       .then(
         (result): Outcome => ({ result }),
         (error: unknown): Outcome => ({ error }),
@@ -142,7 +142,7 @@ class Scheduler {
       .then((settled) => {
         outcome = settled;
         this.#busyDirectories.delete(to);
-        ended.abort();
+        attemptAbort.abort();
       });
     try {
       for (;;) {
@@ -152,14 +152,15 @@ class Scheduler {
         // If the schedule cannot be read, assume that it is unchanged, so that a short API outage does not abort the
         // upload.
         if ((await this.#reread(schedule).catch(() => schedule)) === undefined) return undefined;
-        if (clock.monotonicMs() - progressMs >= stallMs)
-          return { error: new BackupError(`${to} did not respond for ${stallMs / 60_000} minutes`) };
-        if (!schedule.volumes || before === undefined || progressMs - recordedMs < activeMs) continue;
-        recordedMs = progressMs;
-        await this.#writeState({ ...before, active: rfc3339(clock.now()) }).catch(() => undefined);
+        if (clock.monotonicMs() - lastProgressMs >= stallTimeoutMs)
+          return { error: new BackupError(`${to} did not respond for ${stallTimeoutMs / 60_000} minutes`) };
+        if (!schedule.volumes || previousState === undefined || lastProgressMs - lastRecordedMs < recordActiveEveryMs)
+          continue;
+        lastRecordedMs = lastProgressMs;
+        await this.#writeState({ ...previousState, active: rfc3339(clock.now()) }).catch(() => undefined);
       }
     } finally {
-      ended.abort();
+      attemptAbort.abort();
     }
   }
 
@@ -171,7 +172,7 @@ class Scheduler {
     const { clock, log } = this.#options;
     const { to } = schedule;
     const state: BackupState = {
-      ...stateOfSchedule(schedule),
+      ...publicSettingsOf(schedule),
       ...volumes,
       due: startedAt,
       last: startedAt,
@@ -203,19 +204,25 @@ class Scheduler {
 
   async #recordFailure(
     schedule: BackupSchedule,
-    tried: string,
-    before: BackupState | undefined,
+    triedAt: string,
+    previousState: BackupState | undefined,
     error: unknown,
   ): Promise<void> {
     const { client, log, nodeName } = this.#options;
     const { set, to } = schedule;
     const problem = `on ${nodeName}: ${describeError(error)}`;
-    const due = before?.set === set ? before.due : set;
+    const due = previousState?.set === set ? previousState.due : set;
     // Changing the schedule resets the state, so fall back to the time in the last archive's name.
-    const last = before?.last ?? parseBackupName((await lastArchive(client, to)) ?? "")?.created;
-    const { file, kept, volumeProblem, checked, checkedPart, checkProblem } = before ?? {};
-    const earlier = { last, file, kept, volumeProblem, checked, checkedPart, checkProblem };
-    const subject = await this.#writeState({ ...stateOfSchedule(schedule), ...earlier, due, problem, tried });
+    const last = previousState?.last ?? parseBackupName((await lastArchive(client, to)) ?? "")?.created;
+    const { file, kept, volumeProblem, checked, checkedPart, checkProblem } = previousState ?? {};
+    const carriedOverFields = { last, file, kept, volumeProblem, checked, checkedPart, checkProblem };
+    const subject = await this.#writeState({
+      ...publicSettingsOf(schedule),
+      ...carriedOverFields,
+      due,
+      problem,
+      tried: triedAt,
+    });
     log.error("the cluster could not be backed up", { to, error: problem });
     this.#events.report(subject, "Warning", "BackupFailed", problem);
   }

@@ -14,9 +14,9 @@ import type { Config } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
 import { faultToleranceNotice, joinAsServer, membershipOf, ownMemberDetails } from "../members/join.ts";
 import { type Datastore, logLeaderChanges, maintainMembership, memberServers } from "../members/membership.ts";
-import { memberCloned, serverRemoved, untilRemoved } from "../members/removal.ts";
+import { cloneError, serverRemovedError, untilRemoved } from "../members/removal.ts";
 import { serveUntilStoreReady } from "../members/startup_listener.ts";
-import { checkLaterStart, rejectFoundingWithJoinToken } from "../members/token_flag.ts";
+import { checkTokenAfterJoin, rejectFoundingWithJoinToken } from "../members/token_flag.ts";
 import { claimName, type NameSources, readNameProblem } from "../records/names.ts";
 import { clusterUidPath } from "./cluster_uid.ts";
 import { saveEncryptionKeys } from "./encryption.ts";
@@ -47,7 +47,7 @@ export async function openEmbeddedDatastore(
   const directory = `${config.dataDir}/store`;
   const { server } = config;
   const hasJoined = await containsStore(disk, directory);
-  const warning = hasJoined ? await checkLaterStart(config, disk) : undefined;
+  const warning = hasJoined ? await checkTokenAfterJoin(config, disk) : undefined;
   if (warning !== undefined) log.warn(warning);
   if (!hasJoined && server === undefined) rejectFoundingWithJoinToken(config);
   const grant =
@@ -59,10 +59,10 @@ export async function openEmbeddedDatastore(
   if (grant !== undefined) await adoptCredentials(credentials, grant);
   if (grant?.encryptionKeys) await saveEncryptionKeys(credentials, grant.encryptionKeys);
   else await rejectMissingStore(disk, config.dataDir, directory);
-  let names: NameSources | undefined;
+  let nameSources: NameSources | undefined;
   const guardRename: RenameGuard = async ({ name, role, publicKey }, write) => {
-    if (names === undefined) throw new StoreError("Unavailable", "This server is starting");
-    return claimName(names, { name, role: role === "witness" ? role : "server", publicKey }, write);
+    if (nameSources === undefined) throw new StoreError("Unavailable", "This server is starting");
+    return claimName(nameSources, { name, role: role === "witness" ? role : "server", publicKey }, write);
   };
   const options: EmbeddedStoreOptions = {
     disk,
@@ -90,12 +90,12 @@ export async function openEmbeddedDatastore(
     { ...config, isRequested: config.recover === "majority" },
     stopSignal,
   );
-  const rejectionError = () => memberCloned(cluster, config.dataDir) ?? serverRemoved(config, cluster.members());
-  const removed = untilRemoved(cluster, env, stopSignal);
-  const settled = Promise.race([cluster.ready, removed]);
-  const portReleased = serveUntilStoreReady(cluster, config, env, credentials, settled, stopSignal);
+  const rejectionError = () => cloneError(cluster, config.dataDir) ?? serverRemovedError(config, cluster.members());
+  const removal = untilRemoved(cluster, env, stopSignal);
+  const readyOrRemoved = Promise.race([cluster.ready, removal]);
+  const portReleased = serveUntilStoreReady(cluster, config, env, credentials, readyOrRemoved, stopSignal);
   // Wait for readiness or removal, because the store of a removed server would never become ready.
-  const isRemoved = await settled
+  const isRemoved = await readyOrRemoved
     .finally(() => portReleased)
     .catch(async (error: unknown) => {
       await cluster.close();
@@ -107,7 +107,7 @@ export async function openEmbeddedDatastore(
     throw rejection;
   }
   const datastore = { store: cluster, cluster, servers: memberServers(cluster, config.nodeIp) };
-  names = datastore;
+  nameSources = datastore;
   await rejectTakenName(datastore, config.nodeName, identity.publicKeySha256).catch(async (error: unknown) => {
     await cluster.close();
     throw error;
@@ -116,7 +116,7 @@ export async function openEmbeddedDatastore(
     ...datastore,
     async maintainMembership(signal) {
       const storeEnv = { clock, log: log.with({ area: "store" }) };
-      const exitIfRemoved = removed.then((wasRemoved) => wasRemoved && env.failed(rejectionError()));
+      const exitIfRemoved = removal.then((wasRemoved) => wasRemoved && env.failed(rejectionError()));
       await Promise.all([
         maintainMembership(cluster, config, env, signal),
         logLeaderChanges(cluster, storeEnv, signal),
@@ -128,11 +128,11 @@ export async function openEmbeddedDatastore(
 
 /** Throws ConfigError if this server was started under a new name that another node already has. */
 async function rejectTakenName(sources: NameSources, name: string, publicKey: string): Promise<void> {
-  const recorded = sources.cluster?.members().find((member) => member.publicKey === publicKey)?.name;
-  if (recorded === name) return;
+  const recordedName = sources.cluster?.members().find((member) => member.publicKey === publicKey)?.name;
+  if (recordedName === name) return;
   const problem = await readNameProblem(sources, { name, role: "server", publicKey });
   if (problem === undefined) return;
-  const message = recorded ? `Cannot rename the server "${recorded}": ${problem}` : problem;
+  const message = recordedName ? `Cannot rename the server "${recordedName}": ${problem}` : problem;
   // A single server can clash with an agent's name after a restore on that agent's host, and needs extra advice.
   const isAlone = sources.cluster?.members().length === 1;
   const advice = ". That command needs a running server, so start this server with another --node-name first";

@@ -6,7 +6,7 @@
 import type { GroupCall } from "../../additions/rpc/call_all.ts";
 import { EncryptionKeys } from "../../api/cluster_service.ts";
 import type { CredentialOptions } from "../../api/credentials.ts";
-import { derivedKey, type ValueCipher } from "../../api/registry/storage/encryption.ts";
+import { deriveClusterKey, type ValueCipher } from "../../api/registry/storage/encryption.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { adoptEncryptionKeys } from "../rpc/server_operations.ts";
@@ -19,7 +19,7 @@ const pathOf = (dataDir: string) => `${dataDir}/pki/encryption.keys`;
 export async function loadEncryptionKeys(options: CredentialOptions, caKeyPem: string): Promise<string[]> {
   const path = pathOf(options.dataDir);
   if (!(await options.disk.exists(path))) {
-    const keys = [Buffer.from(derivedKey(caKeyPem)).toString("base64")];
+    const keys = [Buffer.from(deriveClusterKey(caKeyPem)).toString("base64")];
     await saveEncryptionKeys(options, keys);
     return keys;
   }

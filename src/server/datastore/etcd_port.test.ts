@@ -66,23 +66,23 @@ test("servers that start at the same time share one CA", async () => {
 
 test("certificates are reissued only near expiry or after a CA change", async () => {
   const first = await load("n1");
-  const client = read("n1", "client.crt");
+  const clientCertificate = read("n1", "client.crt");
   expect(await load("n1")).toEqual(first);
-  expect(read("n1", "client.crt")).toBe(client);
+  expect(read("n1", "client.crt")).toBe(clientCertificate);
 
-  const later = { ...realClock, now: () => realClock.now() + 300 * dayMs };
-  const renewed = await load("n1", later);
+  const laterClock = { ...realClock, now: () => realClock.now() + 300 * dayMs };
+  const renewed = await load("n1", laterClock);
   expect(renewed.certificate).not.toBe(first.certificate);
   expect(renewed.clientCa).toBe(first.clientCa);
-  expect(read("n1", "client.crt")).not.toBe(client);
+  expect(read("n1", "client.crt")).not.toBe(clientCertificate);
 
-  const before = read("n1", "client.crt");
+  const oldClientCertificate = read("n1", "client.crt");
   await store.txn({ compare: [], success: [{ type: "deleteRange", key }], failure: [] });
-  const other = await load("n1");
-  expect(other.clientCa).not.toBe(first.clientCa);
-  expect(other.certificate).not.toBe(renewed.certificate);
-  expect(read("n1", "client.crt")).not.toBe(before);
-  expect(read("n1", "ca.crt")).toBe(other.clientCa);
+  const withNewCa = await load("n1");
+  expect(withNewCa.clientCa).not.toBe(first.clientCa);
+  expect(withNewCa.certificate).not.toBe(renewed.certificate);
+  expect(read("n1", "client.crt")).not.toBe(oldClientCertificate);
+  expect(read("n1", "ca.crt")).toBe(withNewCa.clientCa);
 });
 
 test("the error for a corrupt CA explains the fix without revealing the stored value", async () => {
@@ -110,9 +110,9 @@ test("certificate renewal is retried if the store is unavailable", async () => {
   const env = { disk: realDisk, random: realRandom, pki, clock, log: silentLog, startEtcdServer };
   const shutdown = new AbortController();
   const config = { ...configOf("n1"), bindAddress: "127.0.0.1", etcdPort: 0 };
-  const served = await serveEtcd(store, config, env, shutdown.signal);
+  const etcdServer = await serveEtcd(store, config, env, shutdown.signal);
   let outcome: unknown;
-  served.renewing.then(
+  etcdServer.renewing.then(
     () => {
       outcome = "ended";
     },
@@ -135,16 +135,16 @@ test("certificate renewal is retried if the store is unavailable", async () => {
   expect(range).toHaveBeenCalledTimes(2);
   expect(read("n1", "server.crt")).not.toBe(first);
   shutdown.abort();
-  await served.close();
-  await served.renewing;
+  await etcdServer.close();
+  await etcdServer.renewing;
 });
 
 test("the port accepts only clients with a certificate, and a port conflict is reported", async () => {
   const env = { disk: realDisk, random: realRandom, pki, clock: realClock, log: silentLog, startEtcdServer };
   const shutdown = new AbortController();
   const config = { ...configOf("n1"), bindAddress: "127.0.0.1" };
-  const served = await serveEtcd(store, { ...config, etcdPort: 0 }, env, shutdown.signal);
-  const common = { endpoints: [`https://127.0.0.1:${served.port}`], log: silentLog, clock: realClock };
+  const etcdServer = await serveEtcd(store, { ...config, etcdPort: 0 }, env, shutdown.signal);
+  const common = { endpoints: [`https://127.0.0.1:${etcdServer.port}`], log: silentLog, clock: realClock };
   const tls = {
     authority: read("n1", "ca.crt"),
     certificate: read("n1", "client.crt"),
@@ -156,23 +156,23 @@ test("the port accepts only clients with a certificate, and a port conflict is r
   const anonymous = openChannel({ ...common, tls: { authority: tls.authority } });
   expect(methods.memberList.response.decode(await listMembers(authenticated)).members).toHaveLength(1);
   await expect(listMembers(anonymous)).rejects.toThrow();
-  await expect(serveEtcd(store, { ...config, etcdPort: served.port }, env, shutdown.signal)).rejects.toThrow(
-    `Cannot serve the etcd API on 127.0.0.1:${served.port} (--etcd-port)`,
+  await expect(serveEtcd(store, { ...config, etcdPort: etcdServer.port }, env, shutdown.signal)).rejects.toThrow(
+    `Cannot serve the etcd API on 127.0.0.1:${etcdServer.port} (--etcd-port)`,
   );
   authenticated.close();
   anonymous.close();
   shutdown.abort();
-  await served.close();
-  await served.renewing;
+  await etcdServer.close();
+  await etcdServer.renewing;
 });
 
 test("a removed server's client certificate is rejected, and its open connection is closed", async () => {
-  const [own] = store.members();
-  if (own === undefined) throw new Error("the store has no member");
-  const members = spyOn(store, "members").mockReturnValue([own, { ...own, name: "n2" }]);
+  const [localMember] = store.members();
+  if (localMember === undefined) throw new Error("the store has no member");
+  const members = spyOn(store, "members").mockReturnValue([localMember, { ...localMember, name: "n2" }]);
   const env = { disk: realDisk, random: realRandom, pki, clock: realClock, log: silentLog, startEtcdServer };
   const shutdown = new AbortController();
-  const served = await serveEtcd(
+  const etcdServer = await serveEtcd(
     store,
     { ...configOf("n1"), bindAddress: "127.0.0.1", etcdPort: 0 },
     env,
@@ -181,7 +181,7 @@ test("a removed server's client certificate is rejected, and its open connection
   await load("n2");
   const open = (node: string) => {
     const tls = { ca: read(node, "ca.crt"), cert: read(node, "client.crt"), key: read(node, "client.key") };
-    const socket = connect({ host: "127.0.0.1", port: served.port, ...tls, ALPNProtocols: ["http/1.1"] });
+    const socket = connect({ host: "127.0.0.1", port: etcdServer.port, ...tls, ALPNProtocols: ["http/1.1"] });
     const closed = new Promise<"closed">((resolve) =>
       socket.on("error", () => undefined).on("close", () => resolve("closed")),
     );
@@ -190,16 +190,16 @@ test("a removed server's client certificate is rejected, and its open connection
     return { closed, outcome };
   };
   try {
-    const before = open("n2");
-    expect(await before.outcome).toBe("served");
-    members.mockReturnValue([own]);
+    const openConnection = open("n2");
+    expect(await openConnection.outcome).toBe("served");
+    members.mockReturnValue([localMember]);
     expect([await open("n2").outcome, await open("n1").outcome]).toEqual(["closed", "served"]);
     const removedMs = realClock.monotonicMs();
-    await before.closed;
+    await openConnection.closed;
     // Check the time, because the server would also close an idle HTTP/1.1 connection, but only after five seconds.
     expect(realClock.monotonicMs() - removedMs).toBeLessThan(4000);
   } finally {
     shutdown.abort();
-    await served.close();
+    await etcdServer.close();
   }
 });

@@ -48,17 +48,17 @@ export async function serveEtcd(
   const { bindAddress: address, etcdPort: port } = config;
   // Reject the client certificates of removed servers. A common name without `clientPrefix` means that an administrator
   // issued the certificate for some other client, so it stays valid.
-  const admits = (commonName: string) =>
+  const admitsClient = (commonName: string) =>
     !commonName.startsWith(clientPrefix) ||
     [config.nodeName, ...serverNames()].includes(commonName.slice(clientPrefix.length));
   const serverNames = () => store.members().flatMap(({ name, role }) => (role === "witness" ? [] : [name]));
-  let tls = { ...(await loadEtcdCredentials(store, config, env)), admits };
+  let tls = { ...(await loadEtcdCredentials(store, config, env)), admits: admitsClient };
   const server = await env
     .startEtcdServer({ store, listen: { address, port }, tls, clock, log })
     .catch((cause: unknown) => {
       throw new Error(`Cannot serve the etcd API on ${address}:${port} (--etcd-port)`, { cause });
     });
-  const renew = async () => {
+  const runRenewalLoop = async () => {
     while (!signal.aborted) {
       await sleep(clock, certificateCheckMs, signal);
       if (signal.aborted) return;
@@ -73,7 +73,7 @@ export async function serveEtcd(
         continue;
       }
       if (renewed.certificate === tls.certificate) continue;
-      tls = { ...renewed, admits };
+      tls = { ...renewed, admits: admitsClient };
       server.setTls(tls);
       log.info("renewed the etcd API's certificate");
     }
@@ -87,11 +87,11 @@ export async function serveEtcd(
       previousNames = currentNames;
     }
   };
-  const renewing = Promise.all([renew(), closeRemovedClients()]).then(() => undefined);
+  const renewing = Promise.all([runRenewalLoop(), closeRemovedClients()]).then(() => undefined);
   return { port: server.port, renewing, close: () => server.close() };
 }
 
-const etcdClients = { key: "/wherry/etcd-authority", commonName: "wherry-etcd-ca", purpose: "etcd's clients" };
+const etcdCaOptions = { key: "/wherry/etcd-authority", commonName: "wherry-etcd-ca", purpose: "etcd's clients" };
 
 /**
  * Loads the port's TLS credentials. Also writes ca.crt, client.crt and client.key to DATA-DIR/pki/etcd for local use.
@@ -101,14 +101,14 @@ export async function loadEtcdCredentials(
   { dataDir, nodeName, nodeIp, bindAddress }: Omit<EtcdConfig, "etcdPort">,
   { disk, random, pki, clock }: CredentialEnv,
 ): Promise<GrpcServerTls> {
-  const issuer = await loadStoredCa(store, pki, etcdClients);
+  const issuer = await loadStoredCa(store, pki, etcdCaOptions);
   const caPath = `${dataDir}/pki/etcd/ca.crt`;
   const ca = new TextEncoder().encode(issuer.certificatePem);
   // ca.crt is written last. If it is missing or differs, another CA may have signed the certificates beside it.
   const isSameCa = (await disk.exists(caPath)) && Buffer.compare(await disk.readFile(caPath), ca) === 0;
   if (!isSameCa) for (const name of ["server", "client"]) await disk.remove(`${dataDir}/pki/etcd/${name}.crt`);
   const options = { disk, random, dataDir, nowMs: clock.now() };
-  const bound = bindAddress === "0.0.0.0" ? [] : [bindAddress];
+  const bindAddresses = bindAddress === "0.0.0.0" ? [] : [bindAddress];
   const server = await loadCertificate(
     pki,
     issuer,
@@ -116,7 +116,7 @@ export async function loadEtcdCredentials(
     {
       commonName: "wherry-etcd",
       dnsNames: [...new Set(["localhost", nodeName])],
-      ipAddresses: [...new Set(["127.0.0.1", "::1", nodeIp, ...bound])],
+      ipAddresses: [...new Set(["127.0.0.1", "::1", nodeIp, ...bindAddresses])],
       usages: ["server"],
     },
     options,

@@ -200,9 +200,9 @@ test("certificate files are read, and a missing or invalid one is reported", asy
   await openAs(configOf("a", ...https, "--datastore-cafile", ca));
   expect(openedStoreOptions[0]).toMatchObject({ endpoints: ["https://192.0.2.1:2379"], name: "a" });
   expect(openedStoreOptions[0]?.tls).toEqual({ authority: "-----BEGIN CERTIFICATE-----\nca\n" });
-  const none = join(directory, "none.crt");
-  await expect(openAs(configOf("b", ...https, "--datastore-cafile", none))).rejects.toThrow(
-    `Cannot read ${none} (--datastore-cafile)`,
+  const missingFile = join(directory, "none.crt");
+  await expect(openAs(configOf("b", ...https, "--datastore-cafile", missingFile))).rejects.toThrow(
+    `Cannot read ${missingFile} (--datastore-cafile)`,
   );
   const empty = file("empty.crt", "");
   await expect(openAs(configOf("b", ...https, "--datastore-cafile", empty))).rejects.toThrow("is not PEM");

@@ -64,11 +64,11 @@ export async function openExternalEtcd(
     readPem(disk, "datastore-certfile", datastore.certFile),
     readPem(disk, "datastore-keyfile", datastore.keyFile),
   ]);
-  const unencrypted = datastore.endpoints.filter(isUnencrypted);
-  if (unencrypted.length > 0)
+  const unencryptedEndpoints = datastore.endpoints.filter(isUnencrypted);
+  if (unencryptedEndpoints.length > 0)
     log.warn(
       "the connection to etcd does not use TLS, so anyone who can capture traffic on that network can read every Secret and the cluster's keys. Use https URLs in --datastore-endpoint",
-      { etcd: unencrypted.join(", ") },
+      { etcd: unencryptedEndpoints.join(", ") },
     );
   const store = await env.openEtcdStore({
     endpoints: datastore.endpoints,
@@ -124,8 +124,8 @@ async function shareCredentials(
   const key = bytes(credentialsKey);
   // apiserver.crt is issued last. If it is missing, no client trusts the local CA yet, so that CA can be replaced.
   const isFirstStart = !(await disk.exists(`${config.dataDir}/pki/apiserver.crt`));
-  let shared = (await store.range({ key })).kvs[0];
-  if (shared === undefined) {
+  let storedCredentials = (await store.range({ key })).kvs[0];
+  if (storedCredentials === undefined) {
     if (await disk.exists(clusterUidPath(config.dataDir)))
       throw new ConfigError(
         `${config.dataDir} belongs to a cluster, but that etcd contains no cluster: it is a different etcd, or it was emptied. Use the previous --datastore-endpoint, restore etcd from a backup, or choose an empty --data-dir`,
@@ -140,11 +140,11 @@ async function shareCredentials(
     });
     if (succeeded) return;
     const [result] = results;
-    shared = result?.type === "range" ? result.kvs[0] : undefined;
-    if (shared === undefined)
+    storedCredentials = result?.type === "range" ? result.kvs[0] : undefined;
+    if (storedCredentials === undefined)
       throw new StoreError("Unavailable", `The key ${credentialsKey} was modified concurrently: try again`);
   }
-  const { authority, adminToken, settings } = parseCredentials(shared);
+  const { authority, adminToken, settings } = parseCredentials(storedCredentials);
   const difference = settingsMismatch(settingsOf(config), settings);
   if (difference !== undefined) throw new JoinError(`Cannot use the cluster in that etcd: ${difference}`);
   if (config.token !== undefined && config.token !== adminToken)
@@ -234,8 +234,8 @@ export class EtcdServers implements Servers {
     this.#recordResponse();
     for (const name of this.#servers.keys()) this.#servers.set(name, undefined);
     for (const kv of response.kvs) this.#recordServer(kv);
-    const sameName = this.#servers.get(this.#thisServer.name);
-    if (sameName !== undefined && sameName.publicKey !== this.#thisServer.publicKey)
+    const sameNameServer = this.#servers.get(this.#thisServer.name);
+    if (sameNameServer !== undefined && sameNameServer.publicKey !== this.#thisServer.publicKey)
       throw new JoinError(
         `A server named "${this.#thisServer.name}" with a different data directory already uses that etcd: choose another --node-name` +
           `. If that server is permanently gone, its name is released ${ttlSeconds} s after it stopped`,
@@ -328,11 +328,11 @@ export function externalEtcdClusterService(ca: KeyPair): ClusterService {
   const fail = async (advice: string): Promise<never> => {
     throw rejection(advice);
   };
-  const join = "to add a server, start it with the same --datastore-endpoint; no token is needed";
+  const joinAdvice = "to add a server, start it with the same --datastore-endpoint; no token is needed";
   return {
     caPem: ca.certificatePem,
-    admit: () => fail(join),
-    createToken: () => fail(`${join}. For an agent, use --role agent`),
+    admit: () => fail(joinAdvice),
+    createToken: () => fail(`${joinAdvice}. For an agent, use --role agent`),
     members: () => fail("list its members with etcdctl member list"),
     backup: () => {
       throw rejection("back it up with etcdctl snapshot save");

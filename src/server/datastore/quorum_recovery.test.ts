@@ -6,7 +6,7 @@ import { SimulatedNode } from "../../sim/node.ts";
 import { simulate } from "../../sim/simulation.ts";
 
 const configMap = { metadata: { namespace: "default", name: "boat" }, data: { oars: "4" } };
-const withRecoverMajority = (node: SimulatedNode) =>
+const enableRecoverMajority = (node: SimulatedNode) =>
   Object.assign(node, { config: { ...node.config, recover: "majority" as const } });
 
 test("with --recover majority, the last of three servers continues as a single-server cluster", async () => {
@@ -17,7 +17,7 @@ test("with --recover majority, the last of three servers continues as a single-s
     await clock.complete(first.server.client.create(configMapKind, configMap), 1000);
     await clock.advance(1000);
     for (const node of [first, second, third]) node.kill();
-    withRecoverMajority(third);
+    enableRecoverMajority(third);
     await clock.complete(third.start(), 60_000, "the start of the last server");
     expect((await clock.complete(third.client.get(configMapKind, configMap.metadata), 1000)).data).toEqual(
       configMap.data,
@@ -48,7 +48,7 @@ test("--recover majority has no effect if the other servers start a few seconds 
   await simulate(2, async (sim) => {
     const { clock } = sim;
     const nodes = await fleet(sim);
-    for (const node of nodes) withRecoverMajority(node).kill();
+    for (const node of nodes) enableRecoverMajority(node).kill();
     const starting = nodes.map(
       (node, at) =>
         new Promise<void>((resolve, reject) =>

@@ -62,17 +62,20 @@ export async function startWithQuorumRecovery(
 }
 
 /** Logs the result of a recovery. */
-function logRecovery(log: EmbeddedStoreOptions["log"], { aside, left, newest }: ForcedClusterResult): void {
+function logRecovery(
+  log: EmbeddedStoreOptions["log"],
+  { oldStorePath, formerMembers, newest }: ForcedClusterResult,
+): void {
   // Estimate when the newest change was written from the timestamps in its object. An encrypted object shows none.
   const times = new TextDecoder().decode(newest?.value).match(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/g) ?? [];
-  const names = left.map(({ id, name }) => name || id.toString(16)).join(", ");
+  const names = formerMembers.map(({ id, name }) => name || id.toString(16)).join(", ");
   log.warn(
     "continuing as a single-server cluster. Any writes that the other servers accepted after this server's newest change are lost; check the most recent changes",
     {
       newestChange: newest?.key ?? "none",
       revision: newest?.revision ?? 0,
       writtenAt: times.length === 0 ? "unknown" : `${times.sort().at(-1)}Z`,
-      kept: aside,
+      kept: oldStorePath,
     },
   );
   if (names !== "")

@@ -16,7 +16,7 @@ import { runScheduledBackup } from "./scheduled_backup.ts";
 const seal = { recipients: [await identityToRecipient(await generateX25519Identity())] };
 const unused = () => Promise.reject(new Error("these backups have no volume data"));
 const caller = { call: unused, stream: unused };
-const dayMs = (day: number) => Date.parse("2026-11-01T03:00:00Z") + day * 86_400_000;
+const timeOfDayNumber = (day: number) => Date.parse("2026-11-01T03:00:00Z") + day * 86_400_000;
 
 interface BackupOverrides extends Partial<BackupSchedule> {
   /** The seed of the cluster's UID. */
@@ -38,7 +38,7 @@ async function setUp(kind: string) {
     const client = new Client(new FakeApi(new VirtualClock(), new SeededRandom(cluster)));
     await client.create(namespaceKind, { metadata: { name: "kube-system" } });
     const clock: Clock = {
-      now: () => dayMs(day),
+      now: () => timeOfDayNumber(day),
       monotonicMs: () => 0,
       schedule: (delayMs, callback) => {
         if (delayMs === 0) queueMicrotask(callback);
@@ -48,7 +48,7 @@ async function setUp(kind: string) {
     const archive = async function* () {
       yield new Uint8Array(100);
     };
-    const set = rfc3339(dayMs(0));
+    const set = rfc3339(timeOfDayNumber(0));
     const schedule: BackupSchedule = {
       version: 1,
       set,
@@ -92,7 +92,12 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     const first = await nameOf(1, { keep: 2 });
     // A scheduled backup's name identifies the schedule that owns it. Manual backups, and the scheduled backups of
     // earlier releases, have no such owner ID.
-    const unrelatedFiles = [backupName(dayMs(0)), backupName(dayMs(9)), `${first}.copy`, "notes.txt"];
+    const unrelatedFiles = [
+      backupName(timeOfDayNumber(0)),
+      backupName(timeOfDayNumber(9)),
+      `${first}.copy`,
+      "notes.txt",
+    ];
     for (const name of unrelatedFiles) await put(name);
     const kept = [await nameOf(2, { keep: 2 }), await nameOf(3, { keep: 2 })];
     expect(await files()).toEqual([...unrelatedFiles, ...kept].sort());
@@ -102,7 +107,9 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     const { nameOf, files } = await setUp(kind);
     const other = await nameOf(1, { cluster: 2, incarnation: "other" });
     await nameOf(1);
-    const ownBackup = await nameOf(2, { adopted: { incarnation: "first", until: rfc3339(dayMs(2)), files: [] } });
+    const ownBackup = await nameOf(2, {
+      adopted: { incarnation: "first", until: rfc3339(timeOfDayNumber(2)), files: [] },
+    });
     expect(await files()).toEqual([other, ownBackup]);
   });
 
@@ -114,7 +121,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     expect(await files()).toEqual([...original, name]);
     expect(pruned).toEqual({ unadopted: 2 });
 
-    const adopted = { incarnation: "restored", until: rfc3339(dayMs(4)), files: [] };
+    const adopted = { incarnation: "restored", until: rfc3339(timeOfDayNumber(4)), files: [] };
     const drill = await nameOf(5, { incarnation: "drill", adopted });
     expect(await files()).toEqual([...original, name, drill]);
     const latest = await nameOf(6, { incarnation: "restored", adopted });
@@ -123,16 +130,18 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
 
   test("deletes a backup without an owner ID only if the schedule has adopted it", async () => {
     const { nameOf, files, put } = await setUp(kind);
-    const [named, unnamed] = [backupName(dayMs(1)), backupName(dayMs(2))];
-    for (const name of [named, unnamed]) await put(name);
-    const latest = await nameOf(3, { adopted: { incarnation: "first", until: rfc3339(dayMs(3)), files: [named] } });
-    expect(await files()).toEqual([unnamed, latest]);
+    const [adoptedFile, otherFile] = [backupName(timeOfDayNumber(1)), backupName(timeOfDayNumber(2))];
+    for (const name of [adoptedFile, otherFile]) await put(name);
+    const latest = await nameOf(3, {
+      adopted: { incarnation: "first", until: rfc3339(timeOfDayNumber(3)), files: [adoptedFile] },
+    });
+    expect(await files()).toEqual([otherFile, latest]);
   });
 
   test("prunes the backups of an edited schedule, but not those of a re-created schedule", async () => {
     const { nameOf, files } = await setUp(kind);
     await nameOf(1);
-    const changed = await nameOf(2, { id: rfc3339(dayMs(0)), set: rfc3339(dayMs(2)) });
+    const changed = await nameOf(2, { id: rfc3339(timeOfDayNumber(0)), set: rfc3339(timeOfDayNumber(2)) });
     const fresh = await nameOf(3, { id: "another" });
     expect(await files()).toEqual([changed, fresh]);
   });
@@ -153,7 +162,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
 
 test("a schedule deletes its own incomplete files, but not those of manual backups", async () => {
   const { nameOf, files, put } = await setUp("directory");
-  const manual = `${backupName(dayMs(0))}.part`;
+  const manual = `${backupName(timeOfDayNumber(0))}.part`;
   await put(manual);
   await put(`${await nameOf(1)}.part`);
   expect([manual, await nameOf(2)]).toEqual(await files());

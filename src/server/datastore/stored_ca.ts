@@ -7,7 +7,7 @@ import type { Store } from "../../store/store.ts";
 
 const StoredCaSchema = z.object({ certificatePem: z.string(), privateKeyPem: z.string() });
 
-export interface StoredCa {
+export interface StoredCaSpec {
   /** The store key. */
   readonly key: string;
   readonly commonName: string;
@@ -19,7 +19,7 @@ export interface StoredCa {
  * Loads the CA from the store, or creates it. The stored value is encrypted if `cipher` applies to its store key. If
  * two servers create the CA at the same time, both use the CA that was written first.
  */
-export async function loadStoredCa(store: Store, pki: Pki, spec: StoredCa, cipher?: ValueCipher): Promise<KeyPair> {
+export async function loadStoredCa(store: Store, pki: Pki, spec: StoredCaSpec, cipher?: ValueCipher): Promise<KeyPair> {
   const key = new TextEncoder().encode(spec.key);
   const existing = (await store.range({ key })).kvs[0];
   if (existing !== undefined) return parse(existing.value, spec, cipher);
@@ -36,7 +36,7 @@ export async function loadStoredCa(store: Store, pki: Pki, spec: StoredCa, ciphe
   return storedByOtherServer === undefined ? created : parse(storedByOtherServer.value, spec, cipher);
 }
 
-function parse(value: Uint8Array, { key, purpose }: StoredCa, cipher: ValueCipher | undefined): KeyPair {
+function parse(value: Uint8Array, { key, purpose }: StoredCaSpec, cipher: ValueCipher | undefined): KeyPair {
   try {
     const plain = value[0] === encryptedValueVersion && cipher ? cipher.decrypt(key, value) : value;
     return StoredCaSchema.parse(JSON.parse(new TextDecoder().decode(plain)));

@@ -2,7 +2,7 @@
  * With an external etcd, Wherry takes no backups. New backup schedules are rejected, and an existing schedule is
  * reported as failing.
  */
-import { BackupState, scheduleKey, scheduleObject, stateOfSchedule } from "../../additions/backup/schedule.ts";
+import { BackupState, publicSettingsOf, scheduleKey, scheduleObject } from "../../additions/backup/schedule.ts";
 import { findBackupState, findSchedule, writeBackupState } from "../../additions/volumes/backup/schedule_objects.ts";
 import { type AdmissionPlugin, admissionForbidden } from "../../api/admission/admission.ts";
 import type { Client } from "../../client/client.ts";
@@ -47,7 +47,7 @@ export async function reportUnsupportedSchedule(
       const schedule = await findSchedule(client);
       const state = schedule && (await findBackupState(client));
       if (schedule !== undefined && state?.problem !== problem) {
-        await writeBackupState(client, { ...state, ...stateOfSchedule(schedule), due: schedule.set, problem });
+        await writeBackupState(client, { ...state, ...publicSettingsOf(schedule), due: schedule.set, problem });
         log.error("the cluster is not backed up", { error: problem });
       }
     } catch (error) {

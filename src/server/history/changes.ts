@@ -18,11 +18,11 @@ const workloads = new Set(["deployments.apps", "statefulsets.apps", "daemonsets.
 const maxFields = 8;
 
 export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | "log">): ChangeListener {
-  const expiry = new TtlLeases(store, clock);
-  return ({ kind, identity: { name: user } }, old, now) => {
+  const leases = new TtlLeases(store, clock);
+  return ({ kind, identity: { name: user } }, old, updated) => {
     if (!workloads.has(`${kind.plural}.${kind.group}`) || isSystemComponent(user)) return;
-    const { namespace = "", name, uid, generation } = now.metadata;
-    const fields = generation === old.metadata.generation ? [] : differences(old.spec, now.spec, "");
+    const { namespace = "", name, uid, generation } = updated.metadata;
+    const fields = generation === old.metadata.generation ? [] : differences(old.spec, updated.spec, "");
     if (fields.length === 0) return;
     const shownFields = fields.slice(0, maxFields).map((field) => field.replace(/^\.(.*template\.spec\.)?/, ""));
     const more = fields.length > maxFields ? ` and ${fields.length - maxFields} more` : "";
@@ -40,7 +40,7 @@ export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | 
       count: 1,
       before: 0,
     };
-    storeHistoryRecord(store, expiry, event).catch((error: unknown) =>
+    storeHistoryRecord(store, leases, event).catch((error: unknown) =>
       log.debug("cannot record the author of a change in the event history", { error: describeError(error) }),
     );
   };
@@ -58,7 +58,7 @@ function differences(before: unknown, after: unknown, path: string): string[] {
   const [from, to] = [childrenByPathSegment(before), childrenByPathSegment(after)];
   if (from === undefined || to === undefined) return [path];
   const segments = [...new Set([...to.keys(), ...from.keys()])];
-  const paths = segments.flatMap((step) => differences(from.get(step), to.get(step), path + step));
+  const paths = segments.flatMap((segment) => differences(from.get(segment), to.get(segment), path + segment));
   // If no entry differs, only the order has changed.
   return paths.length === 0 ? [path] : paths;
 }

@@ -18,7 +18,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { Store } from "../../store/store.ts";
-import { crashLogPrefix, retentionSeconds, storeHistoryRecord } from "./recent_events.ts";
+import { historyRecordPrefix, retentionSeconds, storeHistoryRecord } from "./recent_events.ts";
 
 export interface CrashLogOptions extends Pick<Env, "clock" | "log"> {
   readonly pods: Informer<Pod>;
@@ -33,12 +33,12 @@ const readTimeoutMs = 10_000;
 /** Watches the node's pods and records their container crashes, until `signal` is aborted. */
 export function recordCrashLogs(options: CrashLogOptions, signal: AbortSignal): Promise<void> {
   const { clock, log, pods, store } = options;
-  const expiry = new TtlLeases(store, clock);
+  const leases = new TtlLeases(store, clock);
   let queue: Promise<void> = Promise.resolve();
   const onPodChange = (pod: Observed<Pod>, before?: Observed<Pod>) => {
     for (const crash of newCrashes(pod, before, clock.now() - retentionSeconds * 1000))
       queue = queue
-        .then(() => (signal.aborted ? undefined : recordCrash(options, expiry, pod, crash, signal)))
+        .then(() => (signal.aborted ? undefined : recordCrash(options, leases, pod, crash, signal)))
         .catch((error: unknown) =>
           log.debug("cannot record a container's last log lines in the event history", { error: describeError(error) }),
         );
@@ -65,7 +65,7 @@ export function newCrashes(pod: Observed<Pod>, before: Observed<Pod> | undefined
 
 async function recordCrash(
   options: CrashLogOptions,
-  expiry: TtlLeases,
+  leases: TtlLeases,
   { metadata }: Observed<Pod>,
   status: Status,
   signal: AbortSignal,
@@ -74,12 +74,12 @@ async function recordCrash(
   const termination = lastTermination(status);
   if (termination === undefined) return;
   const { namespace = "default", name, uid } = metadata;
-  const key = keyBytes(`${crashLogPrefix}${uid}/${status.name}`);
+  const key = keyBytes(`${historyRecordPrefix}${uid}/${status.name}`);
   const finishedMs = timeMs(termination.finishedAt) ?? clock.now();
   const { kvs } = await store.range({ key, serializable: true });
-  const recorded = kvs[0] && (JSON.parse(new TextDecoder().decode(kvs[0].value)) as HistoryEvent);
+  const existingEvent = kvs[0] && (JSON.parse(new TextDecoder().decode(kvs[0].value)) as HistoryEvent);
   // After a restart, the informer delivers every pod again, so this crash may already be recorded.
-  if (recorded !== undefined && recorded.lastMs >= finishedMs) return;
+  if (existingEvent !== undefined && existingEvent.lastMs >= finishedMs) return;
   const event: HistoryEvent = {
     namespace,
     kind: "Pod",
@@ -89,17 +89,17 @@ async function recordCrash(
     reason: crashReason,
     message: `the container ${status.name} exited: ${terminationText(termination)}`,
     by: `kubelet/${nodeName}`,
-    firstMs: recorded?.firstMs ?? finishedMs,
+    firstMs: existingEvent?.firstMs ?? finishedMs,
     lastMs: finishedMs,
     uid: `${uid}/${status.name}`,
     count: Math.max(1, status.restartCount + (status.state?.terminated === undefined ? 0 : 1)),
     before: 0,
-    lastLines: await lastLines(options, { namespace, name, uid }, status, signal).catch(() => []),
+    lastLines: await readLastLines(options, { namespace, name, uid }, status, signal).catch(() => []),
   };
-  await storeHistoryRecord(store, expiry, event);
+  await storeHistoryRecord(store, leases, event);
 }
 
-async function lastLines(
+async function readLastLines(
   { clock, kubelet }: CrashLogOptions,
   pod: { readonly namespace: string; readonly name: string; readonly uid: string },
   status: Status,

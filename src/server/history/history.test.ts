@@ -12,7 +12,7 @@ import { SimulatedNode } from "../../sim/node.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
 
 const web = { namespace: "default", name: "web" };
-const crashing = (nodeName?: string): Pod => ({
+const crashingPod = (nodeName?: string): Pod => ({
   metadata: web,
   spec: {
     restartPolicy: "Never",
@@ -21,7 +21,7 @@ const crashing = (nodeName?: string): Pod => ({
   },
 });
 
-async function history(sim: Simulation, node: SimulatedNode, token?: string, query = "") {
+async function fetchHistory(sim: Simulation, node: SimulatedNode, token?: string, query = "") {
   const path = "/var/lib/wherry/pki/admin.token";
   const bearer = token ?? new TextDecoder().decode(await node.disk.readFile(path)).trim();
   const request = new Request(`https://n1:6443${historyPath}${query}`, {
@@ -40,15 +40,15 @@ test(
       const { clock } = sim;
       const [n1, n2, n3] = await fleet(sim);
       if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("expected three servers");
-      await clock.complete(n1.client.create(podKind, crashing("n3")), 5000);
-      for (let tries = 0; tries < 100 && (await history(sim, n1)).crash === undefined; tries++)
+      await clock.complete(n1.client.create(podKind, crashingPod("n3")), 5000);
+      for (let tries = 0; tries < 100 && (await fetchHistory(sim, n1)).crash === undefined; tries++)
         await clock.advance(1000);
       await clock.complete(n1.client.delete(podKind, web), 5000);
       await clock.advance(5000);
       n3.cutPower();
       await clock.advance(5000);
       for (const node of [n1, n2]) {
-        const { crash, lines } = await history(sim, node);
+        const { crash, lines } = await fetchHistory(sim, node);
         expect(crash?.message).toBe("the container main exited: exit code 3");
         expect(crash?.source?.host).toBe("n3");
         expect(lines).toBe("no database");
@@ -67,7 +67,7 @@ test(
       await clock.complete(node.server.ready, 60_000);
       const { client } = node;
       const complete = <T>(work: Promise<T>) => clock.complete(work, 5000);
-      await complete(client.create(podKind, crashing()));
+      await complete(client.create(podKind, crashingPod()));
       const account = { namespace: "default", name: "reader" };
       await complete(client.create(serviceAccountKind, { metadata: account }));
       const { token } = await complete(client.requestToken(account, { audiences: [] }));
@@ -81,20 +81,20 @@ test(
         await complete(client.create(roleBindingKind, { metadata, roleRef, subjects }));
         await clock.advance(1000);
       };
-      for (let tries = 0; tries < 60 && (await history(sim, node)).crash === undefined; tries++)
+      for (let tries = 0; tries < 60 && (await fetchHistory(sim, node)).crash === undefined; tries++)
         await clock.advance(1000);
-      expect((await history(sim, node)).lines).toBe("no database");
-      expect((await history(sim, node, token, "?namespace=default")).status).toBe(403);
+      expect((await fetchHistory(sim, node)).lines).toBe("no database");
+      expect((await fetchHistory(sim, node, token, "?namespace=default")).status).toBe(403);
       await allow("events", "list", "events");
-      const result = await history(sim, node, token, "?namespace=default");
+      const result = await fetchHistory(sim, node, token, "?namespace=default");
       expect(result.crash?.message).toContain("exit code 3");
       expect(result.lines).toBeUndefined();
       expect(JSON.stringify(result.items)).not.toContain("no database");
-      expect((await history(sim, node, token, "?namespace=kube-system")).status).toBe(403);
-      expect((await history(sim, node, token)).status).toBe(403);
+      expect((await fetchHistory(sim, node, token, "?namespace=kube-system")).status).toBe(403);
+      expect((await fetchHistory(sim, node, token)).status).toBe(403);
       await allow("logs", "get", "pods/log");
-      expect((await history(sim, node, token, "?namespace=default")).lines).toBe("no database");
-      expect((await history(sim, node, undefined, "?since=yesterday")).status).toBe(400);
+      expect((await fetchHistory(sim, node, token, "?namespace=default")).lines).toBe("no database");
+      expect((await fetchHistory(sim, node, undefined, "?since=yesterday")).status).toBe(400);
       // The history must reach the disk before the events expire from the store.
       expect(await complete(node.disk.exists("/var/lib/wherry/history"))).toBe(false);
       await clock.advance(40 * 60_000);
@@ -109,33 +109,33 @@ test(
     simulate(23, async (sim) => {
       const { clock } = sim;
       const node = new SimulatedNode(sim);
-      const finish = <T>(work: Promise<T>) => clock.complete(work, 60_000);
-      await finish(node.start());
-      await finish(node.server.ready);
+      const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000);
+      await complete(node.start());
+      await complete(node.server.ready);
       const { client } = node;
-      const read = (query = "?namespace=team") => history(sim, node, undefined, query);
-      const create = async (...output: string[]) => {
-        await finish(client.create(namespaceKind, { metadata: { name: "team" } }));
+      const read = (query = "?namespace=team") => fetchHistory(sim, node, undefined, query);
+      const createNamespaceWithCrash = async (...output: string[]) => {
+        await complete(client.create(namespaceKind, { metadata: { name: "team" } }));
         await clock.advance(2000);
         expect((await read()).items).toEqual([]);
         const containers = [{ name: "main", image: "nginx:1", command: ["sim", ...output, "exit", "3"] }];
         const metadata = { namespace: "team", name: "web" };
-        await finish(client.create(podKind, { metadata, spec: { restartPolicy: "Never", containers } }));
+        await complete(client.create(podKind, { metadata, spec: { restartPolicy: "Never", containers } }));
         await clock.advance(15_000);
       };
-      const remove = async () => {
-        await finish(client.delete(namespaceKind, { name: "team" }));
+      const deleteNamespace = async () => {
+        await complete(client.delete(namespaceKind, { name: "team" }));
         await clock.advance(30_000);
       };
-      await create("print", "first");
+      await createNamespaceWithCrash("print", "first");
       expect((await read()).lines).toBe("first");
-      await remove();
+      await deleteNamespace();
       // Do not query the history until the namespace is deleted, so that the server first sees this crash record after
       // its namespace is gone.
-      await create("print", "second");
-      await remove();
+      await createNamespaceWithCrash("print", "second");
+      await deleteNamespace();
       expect((await read()).lines).toBe("second");
-      await create();
+      await createNamespaceWithCrash();
       const { crash, lines } = await read();
       expect([crash?.count, lines ?? ""]).toEqual([1, ""]);
       expect((await read("")).crash?.count).toBe(3);

@@ -17,15 +17,15 @@ import type { KeyValue, Store } from "../../store/store.ts";
  * The key prefix of both kinds of records. It is followed by POD-UID/CONTAINER for a crash, or by
  * WORKLOAD-UID/GENERATION for a workload change.
  */
-export const crashLogPrefix = "/wherry/last-words/";
-const crashLogEnd = "/wherry/last-words0";
+export const historyRecordPrefix = "/wherry/last-words/";
+const historyRecordRangeEnd = "/wherry/last-words0";
 
 export const retentionSeconds = 3600;
 const pageSize = 500;
 
 /** Stores a record, so that every server adds it to its history. */
 export async function storeHistoryRecord(store: Store, expiry: TtlLeases, event: HistoryEvent): Promise<void> {
-  const [key, value] = [keyBytes(crashLogPrefix + event.uid), new TextEncoder().encode(JSON.stringify(event))];
+  const [key, value] = [keyBytes(historyRecordPrefix + event.uid), new TextEncoder().encode(JSON.stringify(event))];
   const lease = await expiry.lease(retentionSeconds);
   await store.txn({ compare: [], success: [{ type: "put", key, value, lease }], failure: [] });
 }
@@ -52,9 +52,9 @@ async function withNamespaceUids(client: Client, store: Store, records: readonly
   for (const { value, createRevision } of records) {
     const event = HistoryEvent.parse(JSON.parse(new TextDecoder().decode(value)));
     const key = keyBytes(objectKey(namespaceKind, undefined, event.namespace));
-    const [stored] = (await store.range({ key, serializable: true })).kvs;
+    const [storedNamespace] = (await store.range({ key, serializable: true })).kvs;
     const currentNamespace =
-      stored && stored.createRevision < createRevision ? namespaces.get(event.namespace) : undefined;
+      storedNamespace && storedNamespace.createRevision < createRevision ? namespaces.get(event.namespace) : undefined;
     eventsWithUids.push({ ...event, namespaceUid: currentNamespace?.uid ?? "" });
   }
   return eventsWithUids;
@@ -65,18 +65,18 @@ async function withNamespaceUids(client: Client, store: Store, records: readonly
  * needs no quorum.
  */
 export async function recentEvents(client: Client, store: Store, afterRevision: number): Promise<RecentEvents> {
-  const first = await client.list(eventKind, { limit: pageSize, resourceVersion: "0" });
-  const revision = Number(first.resourceVersion);
+  const firstPage = await client.list(eventKind, { limit: pageSize, resourceVersion: "0" });
+  const revision = Number(firstPage.resourceVersion);
   async function* events(): AsyncGenerator<readonly HistoryEvent[]> {
     const { kvs } = await store.range({
-      key: keyBytes(crashLogPrefix),
-      end: keyBytes(crashLogEnd),
+      key: keyBytes(historyRecordPrefix),
+      end: keyBytes(historyRecordRangeEnd),
       minModRevision: afterRevision + 1,
       serializable: true,
     });
     yield await withNamespaceUids(client, store, kvs);
     let namespaces: ReadonlyMap<string, NamespaceIdentity> | undefined;
-    for (let page = first; ; page = await client.list(eventKind, { limit: pageSize, continue: page.continue })) {
+    for (let page = firstPage; ; page = await client.list(eventKind, { limit: pageSize, continue: page.continue })) {
       const changed = page.items.filter(({ metadata }) => Number(metadata.resourceVersion) > afterRevision);
       if (changed.length > 0) namespaces ??= await readNamespaces(client);
       yield changed.map((event) => {

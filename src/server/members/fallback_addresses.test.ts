@@ -18,7 +18,7 @@ test.each([
   const moved = await openNode(movedIdentity, [dialerIdentity.publicKeySha256]);
   const dialer = await openNode(dialerIdentity, [movedIdentity.publicKeySha256]);
   const link = linkWithFallbackAddresses({ open: async () => dialer.network }, { peerPort: 2380, server });
-  const network = await link.open({ listen: undefined, identity: dialerIdentity, clusterId: () => 7n }, neverCalled);
+  const network = await link.open({ listen: undefined, identity: dialerIdentity, clusterId: () => 7n }, unusedHandler);
   // No process listens on this address.
   network.setPeers([
     { publicKey: movedIdentity.publicKeySha256, addresses: [`127.0.0.9:${moved.network.port}`], name },
@@ -27,4 +27,4 @@ test.each([
   await Promise.all([network.close(), moved.network.close()]);
 });
 
-const neverCalled = { admits: () => false, received: () => undefined };
+const unusedHandler = { admits: () => false, received: () => undefined };

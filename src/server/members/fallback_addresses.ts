@@ -33,10 +33,10 @@ export function withFallbackAddresses(peer: PeerTarget, { peerPort, server }: Fa
   const { addresses, name } = peer;
   // A peer without an address is behind NAT, and opens the connection itself.
   if (addresses.length === 0) return peer;
-  const lastPort = addresses[0]?.split(":").at(-1) ?? peerPort;
+  const knownPort = addresses[0]?.split(":").at(-1) ?? peerPort;
   const fallbackAddresses = [
-    ...(name ? [`${name}:${lastPort}`] : []),
-    ...(server === undefined ? [] : [`${new URL(server).hostname}:${lastPort}`]),
+    ...(name ? [`${name}:${knownPort}`] : []),
+    ...(server === undefined ? [] : [`${new URL(server).hostname}:${knownPort}`]),
   ];
   return { ...peer, addresses: [...new Set([...addresses, ...fallbackAddresses])] };
 }

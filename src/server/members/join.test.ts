@@ -22,7 +22,7 @@ async function join(
   responses: { readonly cacerts?: (() => Response)[]; readonly join?: (() => Response)[] },
   stalls = 0,
 ) {
-  const { cacerts = [() => new Response(caPem)], join = [() => Response.json(grant)] } = responses;
+  const { cacerts = [() => new Response(caPem)], join: joinResponses = [() => Response.json(grant)] } = responses;
   const clock = new VirtualClock();
   let joinRequests = 0;
   const next = (queue: (() => Response)[]) => (queue.length > 1 ? queue.shift() : queue[0])?.() ?? Response.error();
@@ -31,7 +31,7 @@ async function join(
       if (stalls-- > 0) await new Promise((_, reject) => init?.signal?.addEventListener("abort", reject));
       if (url.endsWith("/cacerts")) return next(cacerts);
       joinRequests++;
-      return next(join);
+      return next(joinResponses);
     },
   };
   const joining = requestJoin(
@@ -56,21 +56,23 @@ async function join(
   return { outcome, joinRequests };
 }
 
-const joined = { outcome: JSON.stringify(grant), joinRequests: 1 };
+const successfulJoin = { outcome: JSON.stringify(grant), joinRequests: 1 };
 const interruptedResponse = () => {
   const fail = (controller: ReadableStreamDefaultController) => controller.error(new Error("connection reset"));
   return new Response(new ReadableStream({ start: fail }), { status: 500 });
 };
 
 test("the join request is sent only if the CA matches the token", async () => {
-  expect(await join({})).toEqual(joined);
+  expect(await join({})).toEqual(successfulJoin);
   const { outcome, joinRequests } = await join({ cacerts: [() => new Response("another")] });
   expect(outcome).toContain("the token is for a different cluster");
   expect(joinRequests).toBe(0);
 });
 
 test("/cacerts is retried after a 503, and a 404 fails the join", async () => {
-  expect(await join({ cacerts: [() => new Response("", { status: 503 }), () => new Response(caPem)] })).toEqual(joined);
+  expect(await join({ cacerts: [() => new Response("", { status: 503 }), () => new Response(caPem)] })).toEqual(
+    successfulJoin,
+  );
   const { outcome } = await join({ cacerts: [() => new Response("", { status: 404 })] });
   expect(outcome).toContain("Cannot join https://192.0.2.7:6443: /cacerts returned HTTP status 404");
 });
@@ -88,7 +90,7 @@ test("a rejection is reported, but an interrupted response or a 503 is retried",
   );
   const busy = () => Response.json({ message: "no leader" }, { status: 503 });
   expect(await join({ join: [interruptedResponse, busy, () => Response.json(grant)] })).toEqual({
-    ...joined,
+    ...successfulJoin,
     joinRequests: 3,
   });
 });
@@ -100,10 +102,10 @@ test("an endless response from /cacerts is cut off and retried", async () => {
     controller.enqueue(new Uint8Array(10_000));
   };
   const endless = () => new Response(new ReadableStream({ pull }));
-  expect(await join({ cacerts: [endless, () => new Response(caPem)] })).toEqual(joined);
+  expect(await join({ cacerts: [endless, () => new Response(caPem)] })).toEqual(successfulJoin);
   expect(sent).toBeLessThan(20);
 });
 
 test("a request that gets no response is cancelled and sent again", async () => {
-  expect(await join({}, 1)).toEqual(joined);
+  expect(await join({}, 1)).toEqual(successfulJoin);
 });

@@ -58,14 +58,14 @@ export interface JoinRequest<T> {
  * request, or if the token is for another cluster.
  */
 export async function requestJoin<T>(
-  { server, token: text, role, path = "/wherry/v1/join", applicant, responseSchema }: JoinRequest<T>,
+  { server, token: tokenText, role, path = "/wherry/v1/join", applicant, responseSchema }: JoinRequest<T>,
   env: Pick<Env, "httpClient" | "clock" | "log">,
   signal: AbortSignal,
 ): Promise<T> {
-  const token = parseJoinToken(text ?? "");
+  const token = parseJoinToken(tokenText ?? "");
   if (token === undefined)
     throw new JoinError(
-      `Cannot join ${server}: --token is ${text === undefined ? "missing" : "not a join token"}. ` +
+      `Cannot join ${server}: --token is ${tokenText === undefined ? "missing" : "not a join token"}. ` +
         `To create one, run wherry token create --role ${role} on a server of the cluster`,
     );
   const waitBeforeRetry = async (message: string, error: string, delayMs: number) => {
@@ -90,7 +90,7 @@ export async function requestJoin<T>(
       // The CA matches the token, so TLS now authenticates the server.
       const response = await env.httpClient.fetch(`${server}${path}`, {
         method: "POST",
-        headers: { authorization: `Bearer ${text}`, "content-type": "application/json" },
+        headers: { authorization: `Bearer ${tokenText}`, "content-type": "application/json" },
         body: JSON.stringify(applicant),
         tls: { caPem },
         signal: attempt.signal,

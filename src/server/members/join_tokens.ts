@@ -10,7 +10,7 @@ import {
   joinRolesOf,
   joinTokenProblem,
   parseJoinToken,
-  tokenCharacters,
+  randomTokenCharacters,
 } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import type { GrantedToken, JoinTokenRequest } from "../../api/cluster_service.ts";
 import type { Client } from "../../client/client.ts";
@@ -31,7 +31,7 @@ export async function createJoinToken(
   { ttlSeconds, description, role }: JoinTokenRequest,
 ): Promise<GrantedToken> {
   if (role !== undefined) await useFormat(client, "role-bound-tokens");
-  const characters = (length: number) => tokenCharacters(length, (count) => random.bytes(count));
+  const characters = (length: number) => randomTokenCharacters(length, (count) => random.bytes(count));
   const [id, secret] = [characters(6), characters(16)];
   const expiresAt = rfc3339(clock.now() + ttlSeconds * 1000);
   await client.create(secretKind, bootstrapTokenSecret(id, secret, expiresAt, description, role));

@@ -49,7 +49,7 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
       await rejectCopiedKey(store, { name, publicKey }, options.clock);
       const sources = { store, cluster: store, servers: memberServers(store, config.nodeIp) };
       const add = () => store.memberAdd({ name, publicKey, peerAddresses, clientUrls, role });
-      const member = await asStatus(claimName(sources, { name, role: applicant.role, publicKey }, add));
+      const member = await withStatusErrors(claimName(sources, { name, role: applicant.role, publicKey }, add));
       log.info(role === "witness" ? "a witness is joining" : "a server is joining", {
         member: name,
         id: idText(member.id),
@@ -85,13 +85,13 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
       }
       const [member] = matches;
       if (member === undefined) throw new StatusError(404, "NotFound", `members "${name}" not found`, { name });
-      await asStatus(store.memberRemove(member.id));
+      await withStatusErrors(store.memberRemove(member.id));
       log.info("a server was removed", { member: member.name, id: idText(member.id) });
     },
   };
 }
 
-export async function asStatus<T>(work: Promise<T>): Promise<T> {
+export async function withStatusErrors<T>(work: Promise<T>): Promise<T> {
   try {
     return await work;
   } catch (error) {

@@ -9,7 +9,7 @@ test("a removal is confirmed only if the other members keep rejecting this membe
   let isRejected = true;
   let isConfirmed = false;
   const member = { connections, wasRemoved: () => isRejected, hasAppliedRemoval: () => false };
-  const removed = untilRemoved(member, { clock }, new AbortController().signal).then((result) => {
+  const removal = untilRemoved(member, { clock }, new AbortController().signal).then((result) => {
     isConfirmed = result;
   });
   // A member can briefly appear removed, such as when all members start together.
@@ -20,7 +20,7 @@ test("a removal is confirmed only if the other members keep rejecting this membe
   await clock.advance(7000);
   expect(isConfirmed).toBe(false);
   await clock.advance(5000);
-  await removed;
+  await removal;
   expect(isConfirmed).toBe(true);
 });
 
@@ -28,20 +28,20 @@ test("a member that has applied its own removal confirms it after two seconds", 
   const clock = new VirtualClock();
   let isConfirmed = false;
   const member = { connections, wasRemoved: () => true, hasAppliedRemoval: () => true };
-  const removed = untilRemoved(member, { clock }, new AbortController().signal).then((result) => {
+  const removal = untilRemoved(member, { clock }, new AbortController().signal).then((result) => {
     isConfirmed = result;
   });
   await clock.advance(1500);
   expect(isConfirmed).toBe(false);
   await clock.advance(1000);
-  await removed;
+  await removal;
   expect(isConfirmed).toBe(true);
 });
 
 test("a delayed check does not shorten the interval before the next check", async () => {
   const clock = new VirtualClock();
   let lateMs = 900;
-  const busy = {
+  const delayingClock = {
     now: () => clock.now(),
     monotonicMs: () => clock.monotonicMs(),
     schedule(delayMs: number, callback: () => void) {
@@ -53,12 +53,12 @@ test("a delayed check does not shorten the interval before the next check", asyn
   const untilMs = clock.monotonicMs() + 2500;
   const appearsRemoved = () => clock.monotonicMs() < untilMs;
   const shutdown = new AbortController();
-  const removed = untilRemoved(
+  const removal = untilRemoved(
     { connections, wasRemoved: appearsRemoved, hasAppliedRemoval: appearsRemoved },
-    { clock: busy },
+    { clock: delayingClock },
     shutdown.signal,
   );
   await clock.advance(5000);
   shutdown.abort();
-  expect(await removed).toBe(false);
+  expect(await removal).toBe(false);
 });

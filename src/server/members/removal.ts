@@ -45,7 +45,7 @@ export async function untilRemoved(
 }
 
 /** Returns the error to exit with if the other members reject this member as a clone, and undefined otherwise. */
-export function memberCloned(member: Pick<ClusterStore, "connections">, dataDir: string): ConfigError | undefined {
+export function cloneError(member: Pick<ClusterStore, "connections">, dataDir: string): ConfigError | undefined {
   if (!member.connections().some(({ hasOurKey }) => hasOurKey)) return undefined;
   return new ConfigError(
     `This host is a clone: another host with a copy of ${dataDir} is already connected to the cluster. To add this ` +
@@ -58,7 +58,7 @@ export function memberCloned(member: Pick<ClusterStore, "connections">, dataDir:
  * Returns the error that a removed server exits with. It is a ConfigError, because a restart with the same data
  * directory would fail again. `members` are the remaining members.
  */
-export function serverRemoved(
+export function serverRemovedError(
   { dataDir, nodeName }: Pick<Config, "dataDir" | "nodeName">,
   members: readonly Member[],
 ): ConfigError {
@@ -72,7 +72,7 @@ export function serverRemoved(
   );
 }
 
-export function witnessRemoved(dataDir: string): ConfigError {
+export function witnessRemovedError(dataDir: string): ConfigError {
   return new ConfigError(
     `This witness was removed from its cluster, and ${dataDir} no longer belongs to the cluster. To clean up this host, run: wherry uninstall --data-dir ${dataDir}. ` +
       "To rejoin after that, create a token on a server (wherry token create --role witness) and run wherry witness with --server and the new --token",

@@ -31,13 +31,13 @@ export async function serveUntilStoreReady(
   config: Config,
   env: ApiPortEnv,
   credentials: CredentialOptions,
-  settled: Promise<unknown>,
+  storeStartup: Promise<unknown>,
   stopSignal: AbortSignal,
 ): Promise<void> {
   const { clock, log } = env;
   const stopped = Promise.withResolvers<void>();
   stopSignal.addEventListener("abort", () => stopped.resolve(), { once: true });
-  const finished = Promise.race([settled, stopped.promise]).then(
+  const finished = Promise.race([storeStartup, stopped.promise]).then(
     () => true,
     () => true,
   );
@@ -46,7 +46,7 @@ export async function serveUntilStoreReady(
     const ca = await loadCa(env.pki, credentials);
     const token = await loadAdminToken(credentials, adminTokenOf(config));
     const certificate = await loadCertificate({ api: { ca }, credentials }, config, env);
-    const listening = await env.http.listen(
+    const listener = await env.http.listen(
       {
         address: config.bindAddress,
         dualStack: true,
@@ -55,11 +55,11 @@ export async function serveUntilStoreReady(
       },
       {
         fetch: (request) => respond(request, store, token, env),
-        upgrade: async () => rejection("This server is waiting for the other servers"),
+        upgrade: async () => unavailableResponse("This server is waiting for the other servers"),
       },
     );
     await finished;
-    await listening.close(0);
+    await listener.close(0);
   } catch (error) {
     // Log at debug level only, because the API server reports a problem with the port or the credentials when it
     // starts.
@@ -85,13 +85,14 @@ async function respond(
   if (health === "healthz" || health === "livez" || health === "readyz") {
     if (check === undefined) return healthResponse(health, url, checks);
     return (
-      (await healthCheckResponse(health, check, checks)) ?? rejection("This server is waiting for the other servers")
+      (await healthCheckResponse(health, check, checks)) ??
+      unavailableResponse("This server is waiting for the other servers")
     );
   }
   if (pathname === "/version") return Response.json(versionInfo({ version }));
   const isAdmin = constantTimeEquals(request.headers.get("authorization") ?? "", `Bearer ${token}`);
   if (!isAdmin)
-    return rejection(
+    return unavailableResponse(
       "This server is waiting for the other servers of its cluster. Run wherry status on it to see which are unreachable",
     );
   if (pathname === "/wherry/v1/members") return Response.json(listMembers(store, clock));
@@ -101,12 +102,12 @@ async function respond(
       ? store.noLeaderReason()
       : `The disk of ${fullDisk} is full, so this server cannot catch up and start: free up disk space, or use another server`;
   // kubectl hides the message of a failed discovery request, but prints its warnings.
-  if (/^\/apis?$/.test(pathname)) return rejection(reason, { warning: `299 - ${JSON.stringify(reason)}` });
-  return rejection(reason);
+  if (/^\/apis?$/.test(pathname)) return unavailableResponse(reason, { warning: `299 - ${JSON.stringify(reason)}` });
+  return unavailableResponse(reason);
 }
 
 /** Builds a 503 response. It omits Retry-After, because kubectl would retry ten times before it prints the message. */
-function rejection(message: string, headers: HeadersInit = {}): Response {
+function unavailableResponse(message: string, headers: HeadersInit = {}): Response {
   const status = {
     kind: "Status",
     apiVersion: "v1",

@@ -42,7 +42,7 @@ export function rejectFoundingWithJoinToken({ token }: Pick<TokenFlags, "token">
  * warning for `wherry doctor`. A token for another cluster is not an error, because earlier releases ignored such a
  * token and the node must still start.
  */
-export async function checkLaterStart(flags: TokenFlags, disk: Disk): Promise<string | undefined> {
+export async function checkTokenAfterJoin(flags: TokenFlags, disk: Disk): Promise<string | undefined> {
   const warning = await tokenWarning(flags, disk);
   const path = `${flags.dataDir}/${tokenWarningFile}`;
   try {

@@ -52,19 +52,19 @@ export async function startNode(
   let httpMetrics: ProxyLink["httpMetrics"];
   let http: HttpState | undefined;
   if (!config.disable.includes("proxy")) {
-    const connected = await env.connectProxy();
-    const link = withHttpObserver(connected, (state) => {
+    const proxyConnection = await env.connectProxy();
+    const link = withHttpObserver(proxyConnection, (state) => {
       http = state;
     });
     httpMetrics = link.httpMetrics;
-    lifecycle.onStop(() => connected.close());
-    const withPorts = { ...env, listeningPorts: portsOfOtherProcesses(env.listeningPorts, link) };
-    proxy = startProxy(access, pods, link, config, withPorts, lifecycle);
-    if (!config.disable.includes("load-balancer")) announceAddresses(access, config, withPorts, lifecycle);
+    lifecycle.onStop(() => proxyConnection.close());
+    const proxyEnv = { ...env, listeningPorts: portsOfOtherProcesses(env.listeningPorts, link) };
+    proxy = startProxy(access, pods, link, config, proxyEnv, lifecycle);
+    if (!config.disable.includes("load-balancer")) announceAddresses(access, config, proxyEnv, lifecycle);
   }
   if (pods === undefined) return undefined;
-  const unfenced = env.containerRuntime(access.clusterUid);
-  const { fence, runtime } = await startFencing({ access, pods, runtime: unfenced }, config, env, lifecycle);
+  const unfencedRuntime = env.containerRuntime(access.clusterUid);
+  const { fence, runtime } = await startFencing({ access, pods, runtime: unfencedRuntime }, config, env, lifecycle);
   const { client } = access;
   const imageOrigins = new ImageOrigins(env.podFiles, config.dataDir, runtime);
   const volumes = await startVolumes({

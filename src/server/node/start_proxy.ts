@@ -73,7 +73,7 @@ export function startProxy(
  * cluster.
  */
 export function announceAddresses(access: NodeAccess, config: Config, env: ServerEnv, lifecycle: Lifecycle) {
-  const announcing = runAddressAnnouncer(
+  const announcer = runAddressAnnouncer(
     {
       client: access.client,
       link: env.addressLink,
@@ -86,7 +86,7 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
     },
     lifecycle.stopSignal,
   );
-  lifecycle.run("load balancer addresses", announcing);
+  lifecycle.run("load balancer addresses", announcer);
   const { listeningPorts, localNetworks, localAddresses, clock, log } = env;
   const host = {
     listeningPorts,

@@ -3,15 +3,16 @@ import { gzipSync } from "node:zlib";
 import { ServedFiles } from "../../additions/console/served_files.ts";
 import { bundleConsole } from "./bundled_console.ts";
 
-const kilobytes = (texts: readonly string[]) => texts.reduce((sum, text) => sum + gzipSync(text).length, 0) / 1000;
+const gzippedKilobytes = (texts: readonly string[]) =>
+  texts.reduce((sum, text) => sum + gzipSync(text).length, 0) / 1000;
 
 test("the gzipped console bundle stays within its size limits", async () => {
   const files = await bundleConsole();
   const isEditor = ([name, text]: readonly [string, string]) => name.endsWith(".js") && text.includes("cm-scroller");
   const nonEditorFiles = Object.entries(files).filter((file) => !isEditor(file));
   expect(nonEditorFiles).toHaveLength(Object.keys(files).length - 1);
-  expect(kilobytes(nonEditorFiles.map(([, text]) => text))).toBeLessThan(300);
+  expect(gzippedKilobytes(nonEditorFiles.map(([, text]) => text))).toBeLessThan(300);
   // `parts` lists the chunks that the first page loads.
   const { parts } = await new ServedFiles(async () => files).forPage();
-  expect(kilobytes(["app.js", "app.css", ...parts].map((name) => files[name] ?? ""))).toBeLessThan(75);
+  expect(gzippedKilobytes(["app.js", "app.css", ...parts].map((name) => files[name] ?? ""))).toBeLessThan(75);
 }, 120_000);

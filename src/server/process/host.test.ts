@@ -72,16 +72,16 @@ describe("lockDataDirectory", () => {
       // Hold the lock until every process has tried to take it.
       await Bun.stdin.text();
     `;
-    const starters = Array.from({ length: 6 }, () =>
+    const contenders = Array.from({ length: 6 }, () =>
       Bun.spawn([process.execPath, "-e", script], { stdin: "pipe", stdout: "pipe" }),
     );
     const outputs: string[] = [];
-    for (const { stdout } of starters) {
+    for (const { stdout } of contenders) {
       const { value } = await stdout.getReader().read();
       outputs.push(new TextDecoder().decode(value).trim());
     }
-    for (const { stdin } of starters) stdin.end();
-    await Promise.all(starters.map(({ exited }) => exited));
+    for (const { stdin } of contenders) stdin.end();
+    await Promise.all(contenders.map(({ exited }) => exited));
     expect(outputs.filter((output) => output === "mine")).toHaveLength(1);
   });
 });

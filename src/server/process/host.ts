@@ -5,7 +5,7 @@ import { connect, createServer } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
 import { join, resolve as resolveRelative } from "node:path";
 import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
-import { isReachable } from "../config/reachable_address.ts";
+import { isValidEndpointAddress } from "../config/reachable_address.ts";
 import { NoAddressYet } from "../config/settings.ts";
 
 /** Makes a path absolute, and follows symbolic links if it exists. */
@@ -24,7 +24,7 @@ export function hostName(): string {
 export function hostAddress(): string | undefined {
   const interfaces = networkInterfaces();
   const ipv4Of = (name: string) =>
-    interfaces[name]?.find(({ family, address }) => family === "IPv4" && isReachable(address))?.address;
+    interfaces[name]?.find(({ family, address }) => family === "IPv4" && isValidEndpointAddress(address))?.address;
   const rows = readFileSync("/proc/net/route", "utf8").split("\n").slice(1);
   for (const row of rows) {
     const [name = "", destination] = row.split("\t");
@@ -72,7 +72,7 @@ export async function waitForAddressChange(
     );
     const addresses = (device === undefined ? undefined : allInterfaces[device]) ?? [];
     const ipv4Addresses = addresses.flatMap(({ family, address }) =>
-      family === "IPv4" && isReachable(address) ? address : [],
+      family === "IPv4" && isValidEndpointAddress(address) ? address : [],
     );
     misses = ipv4Addresses.includes(current) ? 0 : misses + 1;
     // Wait for a second check, because the interface may briefly have a temporary address.
@@ -123,14 +123,14 @@ export async function lockDataDirectory(dataDir: string): Promise<() => Promise<
       if (!hasCode(error, "EEXIST")) throw error;
     }
     const holder = await holderOf(path);
-    const [pid = "", start = ""] = holder.split(" ");
-    const running = pid === "" ? undefined : await startTimeOf(Number(pid));
-    if (running !== undefined && running === start && pid !== String(process.pid)) {
+    const [pid = "", lockStartTime = ""] = holder.split(" ");
+    const actualStartTime = pid === "" ? undefined : await startTimeOf(Number(pid));
+    if (actualStartTime !== undefined && actualStartTime === lockStartTime && pid !== String(process.pid)) {
       throw new DataDirectoryInUse(
         `cannot use the data directory ${dataDir}: process ${pid} is using it; stop that process, or choose another directory with --data-dir`,
       );
     }
-    await removeStale(path, holder);
+    await removeStaleLock(path, holder);
   }
   throw new DataDirectoryInUse(
     `cannot lock the data directory ${dataDir}: other processes are competing for the lock; try again`,
@@ -151,7 +151,7 @@ async function holderOf(path: string): Promise<string> {
  * Removes the lock if it still names `holder`. If another process has taken the lock meanwhile, that process's lock is
  * put back.
  */
-async function removeStale(path: string, holder: string): Promise<void> {
+async function removeStaleLock(path: string, holder: string): Promise<void> {
   const renamedPath = `${path}.${process.pid}`;
   try {
     await rename(path, renamedPath);
@@ -180,11 +180,11 @@ export async function lockNetwork(dataDir: string, name = networkLock): Promise<
     socket.on("error", () => socket.destroy());
     socket.end(`process ${process.pid} with the data directory ${dataDir}`);
   });
-  const taken = await new Promise<boolean>((resolve, reject) => {
+  const isTaken = await new Promise<boolean>((resolve, reject) => {
     server.once("error", (error) => ("code" in error && error.code === "EADDRINUSE" ? resolve(true) : reject(error)));
     server.listen({ path: name }, () => resolve(false));
   });
-  if (taken) {
+  if (isTaken) {
     const holder = (await readHolderMessage(name, 1000)) || "another process";
     const advice = "stop that node, start this one in a separate network namespace, or add --disable kubelet,proxy";
     throw new NetworkInUse(

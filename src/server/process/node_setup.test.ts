@@ -12,8 +12,8 @@ import { releaseService, servicesOf } from "./uninstall_services.ts";
 
 /** `pointer` is the path of the file that records the service's data directory. */
 const { environmentFile, pointer } = nodeService;
-const joining = ["--server", "https://192.0.2.1:6443", "--token", "0123456789abcdef"];
-const inService = { "/proc/self/cgroup": "0::/system.slice/wherry.service\n" };
+const joinFlags = ["--server", "https://192.0.2.1:6443", "--token", "0123456789abcdef"];
+const serviceCgroupFiles = { "/proc/self/cgroup": "0::/system.slice/wherry.service\n" };
 
 function recordingLog(lines: string[] = []): Log {
   const write = (message: string) => void lines.push(message);
@@ -38,7 +38,7 @@ async function start(disk: Disk, argv: string[], { executable = "/usr/local/bin/
 
 test("only the first start saves its flags for the systemd service", async () => {
   const disk = await diskWith({ [unitPath]: unit(), [environmentFile]: "A=b" });
-  await start(disk, ["--agent", "--data-dir", "/srv/w", "--pod-network", "wireguard", ...joining]);
+  await start(disk, ["--agent", "--data-dir", "/srv/w", "--pod-network", "wireguard", ...joinFlags]);
   const saved = await readText(disk, environmentFile);
   expect(saved).toMatch(/^A=b\n#.*\nWHERRY_AGENT=true\nWHERRY_DATA_DIR=\/srv\/w\nWHERRY_POD_NETWORK=wireguard\n$/);
   expect((await start(disk, ["--log-level", "debug"])).config).toMatchObject({ agent: true, dataDir: "/srv/w" });
@@ -66,13 +66,13 @@ test.each<[string, Record<string, string>, string?]>([
   ["runs another executable", {}, "/home/me/wherry"],
 ])("another node does not take over a service that %s", async (_, files, executable = "/usr/local/bin/wherry") => {
   const disk = await diskWith({ [unitPath]: unit(), ...files });
-  await start(disk, ["--data-dir", "/tmp/other", ...joining], { executable });
+  await start(disk, ["--data-dir", "/tmp/other", ...joinFlags], { executable });
   expect([await readText(disk, environmentFile), await readText(disk, pointer)]).toEqual([undefined, files[pointer]]);
 });
 
 test("--recover from a shell uses the service's data directory, but not its join settings", async () => {
   const disk = await diskWith({
-    [unitPath]: unit(`up --data-dir /srv/w ${joining.join(" ")}`),
+    [unitPath]: unit(`up --data-dir /srv/w ${joinFlags.join(" ")}`),
     "/srv/w/cluster-uid": "",
   });
   const { config } = await start(disk, ["--recover", "majority"]);
@@ -86,18 +86,18 @@ test.each<[Record<string, string>, string[], string]>([
   [{ "/etc/wherry/witness": "/srv/witness" }, [], "is a witness"],
   [{ "/var/lib/wherry-witness/witness/members": "" }, [], "is a witness"],
 ])("the service creates no cluster on a host with %j", async (files, argv, advice) => {
-  const disk = await diskWith({ [unitPath]: unit(), ...inService, ...files });
+  const disk = await diskWith({ [unitPath]: unit(), ...serviceCgroupFiles, ...files });
   expect((await start(disk, argv)).obstacle).toContain(advice);
-  expect((await start(disk, [...argv, ...joining])).obstacle).toBeUndefined();
+  expect((await start(disk, [...argv, ...joinFlags])).obstacle).toBeUndefined();
 });
 
 test("the service creates a cluster on a new host, but not after a failed join", async () => {
-  const files = { [unitPath]: unit(), ...inService };
+  const files = { [unitPath]: unit(), ...serviceCgroupFiles };
   expect((await start(await diskWith(files), [])).obstacle).toBeUndefined();
   const disk = await diskWith({ [unitPath]: unit() });
-  await start(disk, joining, { fails: true });
-  const after = await diskWith({ ...files, [pointer]: (await readText(disk, pointer)) ?? "" });
-  expect((await start(after, [])).obstacle).toContain("has tried to join");
+  await start(disk, joinFlags, { fails: true });
+  const diskAfterFailedJoin = await diskWith({ ...files, [pointer]: (await readText(disk, pointer)) ?? "" });
+  expect((await start(diskAfterFailedJoin, [])).obstacle).toContain("has tried to join");
 });
 
 test("logs a setting that was set at the previous start but is missing now", async () => {

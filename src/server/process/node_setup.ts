@@ -98,15 +98,15 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
     if (flags.config !== undefined) flags.config = resolve(flags.config);
     if (dockerHost && kind.command === "up" && !commandSettings["docker-host"] && !settings["docker-host"])
       flags["docker-host"] = dockerHost;
-    const missing = without(flags, (name) => isTransient(name) || settings[name] === flags[name]);
-    const names = Object.keys(missing).join(",");
+    const unsavedSettings = without(flags, (name) => isTransient(name) || settings[name] === flags[name]);
+    const names = Object.keys(unsavedSettings).join(",");
     if (names === "") return;
     if (!environmentFiles.includes(kind.environmentFile))
       return log.warn(`add these settings to ${kind.unit}, which does not read ${kind.environmentFile}`, { names });
-    await saveSettings(disk, kind, missing);
+    await saveSettings(disk, kind, unsavedSettings);
     log.info(`saved this start's settings for ${kind.unit}`, { names, file: kind.environmentFile });
   };
-  const attempt = (log: Log, work: () => Promise<unknown>) =>
+  const runOrWarn = (log: Log, work: () => Promise<unknown>) =>
     work().then(
       () => undefined,
       (error: unknown) => log.warn(`cannot set up ${kind.unit} for this node`, { error: describeError(error) }),
@@ -123,14 +123,16 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
         : undefined,
     beforeStart: async (start, log) => {
       if (setsUpService)
-        await attempt(log, () => updateRecord(disk, start.dataDir, (record) => ({ ...record, isSetupPending: true })));
+        await runOrWarn(log, () =>
+          updateRecord(disk, start.dataDir, (record) => ({ ...record, isSetupPending: true })),
+        );
       // Write the pointer file before joining. If the join fails, that file stops the service from creating a new
       // cluster.
       if ((isService || setsUpService) && start.server !== undefined && !(await hasNode(serviceDir)))
-        await attempt(log, async () => (await disk.exists(kind.pointer)) || writePointer(disk, kind, start.dataDir));
+        await runOrWarn(log, async () => (await disk.exists(kind.pointer)) || writePointer(disk, kind, start.dataDir));
     },
     afterStart: (start, log) =>
-      attempt(log, async () => {
+      runOrWarn(log, async () => {
         if (isFinished || !(isService || setsUpService)) return;
         isFinished = true;
         await writePointer(disk, kind, start.dataDir);

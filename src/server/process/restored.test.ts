@@ -46,7 +46,7 @@ async function withServer(dataDir: string, work: (kubeconfig: Readonly<Record<st
 
 test("a backup from each earlier release can be restored and backed up again", async () => {
   const directory = await mkdtemp(join(tmpdir(), "wherry-restored-"));
-  const pin = ["get", "secret", "till", "-n", "shop", "-o", "jsonpath={.data.pin}"];
+  const getPinArgs = ["get", "secret", "till", "-n", "shop", "-o", "jsonpath={.data.pin}"];
   try {
     await mkdir(join(directory, "backups"));
     for (const file of await readdir(oldBackups)) {
@@ -56,14 +56,14 @@ test("a backup from each earlier release can be restored and backed up again", a
       );
       let newBackup = "";
       await withServer(first, async (kubeconfig) => {
-        expect(await wherry(pin, kubeconfig)).toBe(btoa("4711"));
+        expect(await wherry(getPinArgs, kubeconfig)).toBe(btoa("4711"));
         expect(await wherry(["get", "deployments", "-n", "shop", "-o", "name"], kubeconfig)).toBe(
           "deployment.apps/web\n",
         );
         await wherry(["delete", "secret", "till", "-n", "shop"], kubeconfig);
-        const again = await wherry(["restore", join(oldBackups, file), "-n", "shop"], kubeconfig);
-        expect(again).toContain("secrets/till restored\ndeployments/web already exists, unchanged\n");
-        expect(await wherry(pin, kubeconfig)).toBe(btoa("4711"));
+        const restoreOutput = await wherry(["restore", join(oldBackups, file), "-n", "shop"], kubeconfig);
+        expect(restoreOutput).toContain("secrets/till restored\ndeployments/web already exists, unchanged\n");
+        expect(await wherry(getPinArgs, kubeconfig)).toBe(btoa("4711"));
         const args = ["backup", "now", "--to", join(directory, "backups")];
         newBackup = (await wherry(args, kubeconfig)).split(" ")[0] ?? "";
       });
@@ -71,7 +71,7 @@ test("a backup from each earlier release can be restored and backed up again", a
       expect(await readFile(join(second, "pki/ca.crt"), "utf8")).toBe(
         await readFile(join(first, "pki/ca.crt"), "utf8"),
       );
-      await withServer(second, async (kubeconfig) => expect(await wherry(pin, kubeconfig)).toBe(btoa("4711")));
+      await withServer(second, async (kubeconfig) => expect(await wherry(getPinArgs, kubeconfig)).toBe(btoa("4711")));
     }
   } finally {
     await rm(directory, { recursive: true, force: true });

@@ -17,7 +17,7 @@ import { join } from "node:path";
 import { protectExistingEntries } from "../../additions/installation/data_directory.ts";
 import { diskWith, unit, unitPath } from "../../additions/installation/disk.test_support.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
-import { directoriesOf, removeEmpty, removeNode, surveyNode, unmountBelow } from "./uninstall.ts";
+import { directoriesOf, removeEmptyDirectory, removeNode, surveyNode, unmountBelow } from "./uninstall.ts";
 
 const recordRole = (dataDir: string, role: string) =>
   writeFileSync(join(dataDir, "installation.json"), JSON.stringify({ role }));
@@ -26,7 +26,7 @@ test("a data directory that is a mount point is left in place, without an error 
   const directory = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   expect(spawnSync("mount", ["-t", "tmpfs", "tmpfs", directory]).status).toBe(0);
   try {
-    expect(await removeEmpty(directory)).toBe(false);
+    expect(await removeEmptyDirectory(directory)).toBe(false);
     expect(existsSync(directory)).toBe(true);
   } finally {
     spawnSync("umount", [directory]);
@@ -55,7 +55,7 @@ test("a volume that is still in use is unmounted first, so that its files are no
 
 test("an empty data directory is removed", async () => {
   const directory = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
-  expect(await removeEmpty(directory)).toBe(true);
+  expect(await removeEmptyDirectory(directory)).toBe(true);
   expect(existsSync(directory)).toBe(false);
 });
 
@@ -72,7 +72,7 @@ test("for a witness, only the data directory is removed", async () => {
 });
 
 test("the storage directory is removed if it is empty, and is otherwise kept and reported", async () => {
-  const uninstalled = async (...volumes: string[]) => {
+  const uninstallWithVolumes = async (...volumes: string[]) => {
     const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
     for (const entry of ["witness", "storage", ...volumes]) mkdirSync(join(dataDir, entry));
     recordRole(dataDir, "witness");
@@ -85,8 +85,8 @@ test("the storage directory is removed if it is empty, and is otherwise kept and
     rmSync(dataDir, { recursive: true, force: true });
     return { output, left };
   };
-  expect(await uninstalled()).toEqual({ output: ["Removed DIR."], left: undefined });
-  expect(await uninstalled("storage/pvc-1")).toEqual({
+  expect(await uninstallWithVolumes()).toEqual({ output: ["Removed DIR."], left: undefined });
+  expect(await uninstallWithVolumes("storage/pvc-1")).toEqual({
     output: [
       "Volume data was kept in DIR/storage. Delete that directory if you no longer need it.",
       "Removed the node's other data.",
@@ -161,7 +161,7 @@ test("the host's witness is removed only if the executable is also removed", asy
 
 test("the containers and the network of another node on the host are kept", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
-  const create = (name: string, entry: string, clusterUid?: string) => {
+  const createDataDir = (name: string, entry: string, clusterUid?: string) => {
     mkdirSync(join(top, name, entry), { recursive: true });
     recordRole(join(top, name), "server");
     if (clusterUid !== undefined) writeFileSync(join(top, name, "cluster-uid"), clusterUid);
@@ -179,11 +179,13 @@ test("the containers and the network of another node on the host are kept", asyn
     return output.join("\n");
   };
   try {
-    const restored = create("restored", "kubelet", "uid");
-    await expect(uninstall(create("original", "kubelet", "uid"), restored)).rejects.toThrow("the same cluster");
+    const restored = createDataDir("restored", "kubelet", "uid");
+    await expect(uninstall(createDataDir("original", "kubelet", "uid"), restored)).rejects.toThrow("the same cluster");
     expect(readdirSync(join(top, "original")).sort()).toEqual(["cluster-uid", "installation.json", "kubelet"]);
-    expect(await uninstall(create("no-kubelet", "store", "uid"), restored)).toContain("The pod network was kept");
-    expect(await uninstall(create("failed-join", "pki"))).not.toContain("network");
+    expect(await uninstall(createDataDir("no-kubelet", "store", "uid"), restored)).toContain(
+      "The pod network was kept",
+    );
+    expect(await uninstall(createDataDir("failed-join", "pki"))).not.toContain("network");
   } finally {
     rmSync(top, { recursive: true });
   }

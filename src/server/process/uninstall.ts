@@ -92,14 +92,14 @@ export async function cleanHost(node: LocalNode, print: (line: string) => Promis
 
 /** Describes what would be removed for one node. Returns an empty list if the directory contains no node. */
 export async function surveyNode({ dataDir }: Pick<LocalNode, "dataDir">): Promise<string[]> {
-  const present = await ownEntriesIn(realDisk, dataDir);
-  if (present.length === 0) return [];
-  if (isWitnessDirectory(dataDir)) return [`${dataDir} (${present.join(", ")}), including the witness's voting state`];
+  const entries = await ownEntriesIn(realDisk, dataDir);
+  if (entries.length === 0) return [];
+  if (isWitnessDirectory(dataDir)) return [`${dataDir} (${entries.join(", ")}), including the witness's voting state`];
   return [
     "all containers of this node's pods",
     "the proxy process, its nftables rules and its private address",
     `the bridge ${bridgeName}, the pods' network interfaces, and the rules for their outbound traffic`,
-    `${dataDir} (${present.join(", ")}), including ${present.includes(agentStateFile) ? "the agent's key" : "every object of the cluster"}`,
+    `${dataDir} (${entries.join(", ")}), including ${entries.includes(agentStateFile) ? "the agent's key" : "every object of the cluster"}`,
   ];
 }
 
@@ -113,7 +113,7 @@ export async function removeNode(
   findRunningNode: () => Promise<string | undefined> = runningNode,
 ): Promise<void> {
   const unlock = await lockDataDirectory(dataDir);
-  const trashes = trashDirectoriesOf(dataDir);
+  const trashDirectories = trashDirectoriesOf(dataDir);
   const customPaths = await customVolumePathsOf(dataDir);
   try {
     // A witness's host may also run a node, which then owns the containers and the network.
@@ -127,17 +127,17 @@ export async function removeNode(
     await unlock();
   }
   // Skip the trash directories that no longer exist, such as the one inside the unmounted pool image.
-  for (const trash of trashes.filter((path) => existsSync(path)))
-    if (readdirSync(trash).length === 0) await removeEmpty(trash);
+  for (const trash of trashDirectories.filter((path) => existsSync(path)))
+    if (readdirSync(trash).length === 0) await removeEmptyDirectory(trash);
     else
       await print(
         `Deleted volumes were kept in ${trash}, and do not expire until a node runs on this host again. Delete that directory to free the space.`,
       );
   const storage = join(dataDir, "storage");
-  const volumes = existsSync(storage) ? readdirSync(storage).length : undefined;
-  if (volumes === 0) await removeEmpty(storage);
+  const storageEntryCount = existsSync(storage) ? readdirSync(storage).length : undefined;
+  if (storageEntryCount === 0) await removeEmptyDirectory(storage);
   const unrelatedEntries = readdirSync(dataDir).filter((name) => !["storage", poolImageName, keepFile].includes(name));
-  if (volumes && readdirSync(storage).some((name) => name !== trashDirectoryName))
+  if (storageEntryCount && readdirSync(storage).some((name) => name !== trashDirectoryName))
     await print(`Volume data was kept in ${storage}. Delete that directory if you no longer need it.`);
   for (const path of customPaths.filter((path) => existsSync(path) && readdirSync(path).length > 0))
     await print(`Volume data was kept in ${path}. Delete it if you no longer need it.`);
@@ -152,7 +152,7 @@ export async function removeNode(
       `Removed the node's data; ${dataDir} was kept because it contains files that Wherry did not create: ${unrelatedEntries.join(", ")}.`,
     );
   else if (readdirSync(dataDir).length > 0) await print("Removed the node's other data.");
-  else if (await removeEmpty(dataDir)) await print(`Removed ${dataDir}.`);
+  else if (await removeEmptyDirectory(dataDir)) await print(`Removed ${dataDir}.`);
   else await print(`Removed the node's data; ${dataDir} was kept because it is a mount point.`);
 }
 
@@ -228,7 +228,7 @@ async function removeNetwork(dataDir: string, log: Log, print: (line: string) =>
 }
 
 /** Resolves to whether the directory was removed. A mount point cannot be removed, which is not an error. */
-export async function removeEmpty(directory: string): Promise<boolean> {
+export async function removeEmptyDirectory(directory: string): Promise<boolean> {
   try {
     await rmdir(directory);
     return true;

@@ -29,15 +29,15 @@ export async function servicesOf(disk: Disk, dataDir: string): Promise<ServiceKi
  * Removes the node's settings from its systemd service, and returns messages for the user. Call this after the service
  * is disabled and its node is removed.
  */
-export async function releaseService(disk: Disk, kind: ServiceKind, keepsProgram: boolean): Promise<string[]> {
+export async function releaseService(disk: Disk, kind: ServiceKind, keepsExecutable: boolean): Promise<string[]> {
   const lines: string[] = [];
-  const keep = keepsProgram ? hostSettings : [];
-  const result = await retireSettings(disk, kind, keep);
+  const retainedSettings = keepsExecutable ? hostSettings : [];
+  const result = await retireSettings(disk, kind, retainedSettings);
   if (result === "deleted") lines.push(`Removed ${kind.environmentFile}.`);
   if (result === "commented") lines.push(`Commented out the node's settings in ${kind.environmentFile}.`);
   await disk.remove(kind.pointer);
   const service = await readService(disk, kind);
-  const remainingSettings = Object.keys(service?.settings ?? {}).filter((name) => !keep.includes(name));
+  const remainingSettings = Object.keys(service?.settings ?? {}).filter((name) => !retainedSettings.includes(name));
   if (remainingSettings.length > 0)
     lines.push(
       `${kind.unit} still sets ${remainingSettings.join(", ")}. Check "systemctl cat ${kind.unit}" before you reuse it.`,

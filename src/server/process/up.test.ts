@@ -33,7 +33,7 @@ test.skipIf(!hasNamespaces)(
     const node = [process.execPath, main, "up", "--data-dir", directory, "--disable", "kubelet,proxy"];
     const boot = ["unshare", "-n", "-u", "sh", "-c", 'echo my_server >/proc/sys/kernel/hostname; exec "$@"', "sh"];
     const nodeProcess = Bun.spawn([...boot, ...node], { stdin: "ignore", stdout: "pipe", stderr: "pipe" });
-    const inside = (...command: string[]) => {
+    const runInNamespace = (...command: string[]) => {
       const result = Bun.spawnSync(["nsenter", "-t", String(nodeProcess.pid), "-n", ...command]);
       return result.success ? result.stdout.toString() : result.stderr.toString();
     };
@@ -42,12 +42,12 @@ test.skipIf(!hasNamespaces)(
       expect(new TextDecoder().decode(stderr.value)).toStartWith("waiting for the network: ");
       const links =
         "ip link set lo up; ip link add uplink type veth peer name far; ip link set far up; ip link set uplink up";
-      expect(inside("sh", "-c", `${links}; ip addr add 192.0.2.9/24 dev uplink`)).toBe("");
+      expect(runInNamespace("sh", "-c", `${links}; ip addr add 192.0.2.9/24 dev uplink`)).toBe("");
       const out = nodeProcess.stdout.getReader();
       const line = async () => new TextDecoder().decode((await out.read()).value);
       expect(await line()).toBe("ready https://192.0.2.9:6443 node=my-server\n");
 
-      expect(inside("sh", "-c", "ip addr flush dev uplink; ip addr add 192.0.2.91/24 dev uplink")).toBe("");
+      expect(runInNamespace("sh", "-c", "ip addr flush dev uplink; ip addr add 192.0.2.91/24 dev uplink")).toBe("");
       expect(await line()).toBe("ready https://192.0.2.91:6443 node=my-server\n");
       const certificate = new X509Certificate(await readFile(join(directory, "pki/apiserver.crt")));
       expect(certificate.subjectAltName).toContain("192.0.2.91");
@@ -63,7 +63,7 @@ test.skipIf(!hasNamespaces)(
         "--no-headers",
       ];
       let endpoints = "";
-      while (!endpoints.includes(" 192.0.2.91:6443 ")) endpoints = inside(...get);
+      while (!endpoints.includes(" 192.0.2.91:6443 ")) endpoints = runInNamespace(...get);
     } finally {
       nodeProcess.kill("SIGTERM");
     }
@@ -76,7 +76,7 @@ async function firstLine(node: ReturnType<typeof start>): Promise<string> {
   return new TextDecoder().decode(value);
 }
 
-async function version(port: number): Promise<number> {
+async function versionStatus(port: number): Promise<number> {
   const tls = { ca: await readFile(join(directory, "pki/ca.crt"), "utf8") };
   return (await fetch(`https://127.0.0.1:${port}/version`, { tls })).status;
 }
@@ -89,7 +89,7 @@ test("a node survives a closed log pipe, and exits with 0 on SIGTERM", async () 
   expect(new TextDecoder().decode(value)).toStartWith("ready https://192.0.2.7:");
   await node.stderr.cancel();
   // Each request writes a log line to the closed pipe.
-  for (let request = 0; request < 5; request++) expect(await version(port)).toBe(200);
+  for (let request = 0; request < 5; request++) expect(await versionStatus(port)).toBe(200);
   node.kill("SIGTERM");
   expect(await node.exited).toBe(0);
 });
@@ -103,11 +103,11 @@ test("a port conflict is reported with the port, and the data directory is unloc
   expect(await node.exited).toBe(1);
   expect(text).toContain(`error: Cannot listen on 127.0.0.1:${port}: `);
   await new Promise((resolve) => other.close(resolve));
-  const again = start(port);
-  const { value } = await again.stdout.getReader().read();
+  const restarted = start(port);
+  const { value } = await restarted.stdout.getReader().read();
   expect(new TextDecoder().decode(value)).toStartWith("ready ");
-  again.kill("SIGTERM");
-  expect(await again.exited).toBe(0);
+  restarted.kill("SIGTERM");
+  expect(await restarted.exited).toBe(0);
 });
 
 test("a corrupt store fails the start, and --recover snapshot serves the intact part", async () => {
@@ -127,12 +127,12 @@ test("a corrupt store fails the start, and --recover snapshot serves the intact 
   }
   node.kill("SIGTERM");
   expect(await node.exited).toBe(0);
-  const log = join(directory, "store/wal/000000000001.wal");
-  const bytes = await readFile(log);
+  const walPath = join(directory, "store/wal/000000000001.wal");
+  const bytes = await readFile(walPath);
   const offset = bytes.indexOf("the mark of the second");
   expect(offset).toBeGreaterThan(0);
   bytes[offset] = 0;
-  await writeFile(log, bytes);
+  await writeFile(walPath, bytes);
 
   const failed = start(port);
   const text = await new Response(failed.stderr).text();
@@ -140,15 +140,15 @@ test("a corrupt store fails the start, and --recover snapshot serves the intact 
   const error = text.split("\n").find((line) => line.startsWith("error: "));
   expect(error).toMatch(/wal\/000000000001\.wal is damaged at byte \d+: .*--recover snapshot/);
 
-  const again = start(port, "--recover", "snapshot");
-  await firstLine(again);
+  const recovered = start(port, "--recover", "snapshot");
+  await firstLine(recovered);
   const statusOfGet = (name: string) => fetch(`${url}/${name}`, { headers, tls }).then(({ status }) => status);
   expect([await statusOfGet("first"), await statusOfGet("second"), await statusOfGet("third")]).toEqual([
     200, 404, 404,
   ]);
-  again.kill("SIGTERM");
-  const stderr = await new Response(again.stderr).text();
-  expect(await again.exited).toBe(0);
+  recovered.kill("SIGTERM");
+  const stderr = await new Response(recovered.stderr).text();
+  expect(await recovered.exited).toBe(0);
   const logLine = stderr.split("\n").find((line) => line.includes("rebuilt the store from its intact data"));
   expect(logLine).toMatch(/damaged=\S+store\.damaged-1 .*lost="?entries \d+ to \d+/);
 });

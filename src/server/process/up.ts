@@ -105,9 +105,9 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     print(`error: ${error.message}`);
     return 2;
   }
-  const obstacle = await setup.whyNotStart(config);
-  if (obstacle !== undefined) {
-    print(`error: ${obstacle}`);
+  const startProblem = await setup.whyNotStart(config);
+  if (startProblem !== undefined) {
+    print(`error: ${startProblem}`);
     // Exit with 1 instead of 2, so that systemd tries again: the disk may be mounted late.
     return 1;
   }
@@ -117,7 +117,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     version,
     print,
     lock: lockDataDirectory,
-    forbidden: (isCompiled) => whyNoUpgrade(config, isCompiled),
+    whyUpgradeForbidden: (isCompiled) => whyNoUpgrade(config, isCompiled),
   });
   const exitCode = await installation.beforeStart();
   if (exitCode !== undefined) return exitCode;
@@ -310,10 +310,10 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         },
         (error) => env.log.debug("the node did not become ready", { error: describeError(error) }),
       );
-      const moved = config.isNodeIpGiven
+      const addressChangeOrExit = config.isNodeIpGiven
         ? exit.promise
         : waitForAddressChange(currentConfig.nodeIp, env.clock, cachedInterfaces);
-      const newIpOrExitCode = await Promise.race([exit.promise, moved]);
+      const newIpOrExitCode = await Promise.race([exit.promise, addressChangeOrExit]);
       if (typeof newIpOrExitCode === "number") return newIpOrExitCode;
       env.log.warn("the host's IP address has changed; restarting the server with the new address", {
         before: currentConfig.nodeIp,
@@ -383,6 +383,7 @@ const exitCodeOf = (error: unknown) => (error instanceof ConfigError ? 2 : 1);
 function selfCommand(command: string): { executable: string; args: string[] } {
   const main = join(fileURLToPath(import.meta.url), "../../../main.ts");
   if (import.meta.url.includes("$bunfs")) return { executable: process.execPath, args: [command] };
-  const run = "Deno" in globalThis ? ["run", "--allow-all", "--config", join(main, "..", "..", "deno.json")] : [];
-  return { executable: process.execPath, args: [...run, main, command] };
+  const runtimeArgs =
+    "Deno" in globalThis ? ["run", "--allow-all", "--config", join(main, "..", "..", "deno.json")] : [];
+  return { executable: process.execPath, args: [...runtimeArgs, main, command] };
 }

@@ -11,9 +11,9 @@ const main = join(import.meta.dir, "../../main.ts");
 const hasNamespaces = spawnSync("unshare", ["-n", "true"]).status === 0;
 let directory: string;
 let namespace: ReturnType<typeof Bun.spawn>;
-const running: Bun.Subprocess<"ignore", "pipe", "pipe">[] = [];
+const children: Bun.Subprocess<"ignore", "pipe", "pipe">[] = [];
 
-const inside = (...args: readonly string[]) => ["nsenter", "-t", String(namespace.pid), "-n", ...args];
+const inNamespace = (...args: readonly string[]) => ["nsenter", "-t", String(namespace.pid), "-n", ...args];
 
 beforeEach(async () => {
   if (!hasNamespaces) return;
@@ -21,11 +21,12 @@ beforeEach(async () => {
   namespace = Bun.spawn(["unshare", "-n", "sleep", "600"], { stdio: ["ignore", "ignore", "ignore"] });
   const namespaceOf = (process: string) => readlinkSync(`/proc/${process}/ns/net`);
   while (namespaceOf(String(namespace.pid)) === namespaceOf("self")) await Bun.sleep(5);
-  Bun.spawnSync(inside("ip", "link", "set", "lo", "up"));
-  for (const number of [1, 2, 3]) Bun.spawnSync(inside("ip", "address", "add", `192.0.2.${number}/32`, "dev", "lo"));
+  Bun.spawnSync(inNamespace("ip", "link", "set", "lo", "up"));
+  for (const number of [1, 2, 3])
+    Bun.spawnSync(inNamespace("ip", "address", "add", `192.0.2.${number}/32`, "dev", "lo"));
 });
 afterEach(async () => {
-  for (const child of running.splice(0)) {
+  for (const child of children.splice(0)) {
     child.kill("SIGKILL");
     await child.exited;
   }
@@ -34,12 +35,12 @@ afterEach(async () => {
 });
 
 function start(...args: readonly string[]) {
-  const child = Bun.spawn(inside(process.execPath, main, ...args, "--log-level", "warn"), {
+  const child = Bun.spawn(inNamespace(process.execPath, main, ...args, "--log-level", "warn"), {
     stdin: "ignore",
     stdout: "pipe",
     stderr: "pipe",
   });
-  running.push(child);
+  children.push(child);
   return child;
 }
 
@@ -62,7 +63,7 @@ function startWitness(...extraFlags: readonly string[]) {
   return start("witness", ...flags, "--bind-address", "192.0.2.3", ...extraFlags);
 }
 
-async function ready(child: ReturnType<typeof start>): Promise<string> {
+async function waitForReady(child: ReturnType<typeof start>): Promise<string> {
   const { value } = await child.stdout.getReader().read();
   const line = new TextDecoder().decode(value);
   if (!line.startsWith("ready ")) throw new Error(`It is not ready: ${line}${await new Response(child.stderr).text()}`);
@@ -71,7 +72,7 @@ async function ready(child: ReturnType<typeof start>): Promise<string> {
 
 /** Runs a command with the admin kubeconfig of `server`. */
 async function wherry(server: string, ...args: readonly string[]) {
-  const child = Bun.spawn(inside(process.execPath, main, ...args), {
+  const child = Bun.spawn(inNamespace(process.execPath, main, ...args), {
     env: { ...process.env, KUBECONFIG: join(directory, server, "kubeconfig.yaml") },
     stdin: "ignore",
     stdout: "pipe",
@@ -90,21 +91,21 @@ async function waitForMembers(server: string, wanted: RegExp): Promise<string> {
 
 test.skipIf(!hasNamespaces)("two servers and a witness survive the loss of one server", async () => {
   const first = startServer("a", 1);
-  await ready(first);
+  await waitForReady(first);
   const server = ["--server", "https://192.0.2.1:6443"];
   const token = ["--token", (await wherry("a", "token", "create")).out.trim()];
 
   // A witness cannot join a single-server cluster, and cannot join without --server and --token.
-  const early = startWitness(...server, ...token);
-  expect(await new Response(early.stderr).text()).toContain("it requires two voting members with data");
-  expect(await early.exited).toBe(1);
+  const prematureWitness = startWitness(...server, ...token);
+  expect(await new Response(prematureWitness.stderr).text()).toContain("it requires two voting members with data");
+  expect(await prematureWitness.exited).toBe(1);
   expect(await startWitness().exited).toBe(1);
   expect(await startWitness(...server).exited).toBe(2);
 
-  await ready(startServer("b", 2, ...server, ...token));
+  await waitForReady(startServer("b", 2, ...server, ...token));
   await waitForMembers("a", /2 of 2 voting members connected/);
   const witness = startWitness(...server, ...token);
-  expect(await ready(witness)).toBe("ready witness=w port=2380\n");
+  expect(await waitForReady(witness)).toBe("ready witness=w port=2380\n");
   expect(await waitForMembers("b", /tolerates the loss of 1 more/)).toMatch(/^w +[0-9a-f]+ +witness +connected /m);
 
   // The witness stores none of the cluster's secrets, and restarts without --server.
@@ -116,14 +117,14 @@ test.skipIf(!hasNamespaces)("two servers and a witness survive the loss of one s
   witness.kill("SIGTERM");
   expect(await witness.exited).toBe(0);
   await waitForMembers("a", /^w .* lost /m);
-  await ready(startWitness());
+  await waitForReady(startWitness());
   await waitForMembers("a", /tolerates the loss of 1 more/);
 
   first.kill("SIGKILL");
   const createResult = await wherry("b", "create", "configmap", "after", "--from-literal=a=b");
   expect([createResult.code, createResult.out, createResult.error]).toEqual([0, "configmap/after created\n", ""]);
   await waitForMembers("b", /2 of 3 voting members connected: the next failure blocks writes/);
-  await ready(startServer("a", 1));
+  await waitForReady(startServer("a", 1));
   await waitForMembers("a", /tolerates the loss of 1 more/);
   expect((await wherry("a", "get", "configmap", "after")).code).toBe(0);
 });
@@ -131,25 +132,25 @@ test.skipIf(!hasNamespaces)("two servers and a witness survive the loss of one s
 test.skipIf(!hasNamespaces)("a removed member exits with instructions, and exits again after a restart", async () => {
   const expectExitTwice = async (
     first: ReturnType<typeof start>,
-    again: () => ReturnType<typeof start>,
+    restart: () => ReturnType<typeof start>,
     expectedError: RegExp,
   ) => {
-    for (const next of [() => first, again]) {
+    for (const next of [() => first, restart]) {
       const process = next();
       expect(await new Response(process.stderr).text()).toMatch(expectedError);
       expect(await process.exited).toBe(2);
     }
   };
-  await ready(startServer("a", 1));
-  const joining = async () => {
+  await waitForReady(startServer("a", 1));
+  const joinFlags = async () => {
     const token = (await wherry("a", "token", "create")).out.trim();
     return ["--server", "https://192.0.2.1:6443", "--token", token];
   };
-  const second = startServer("b", 2, ...(await joining()));
-  await ready(second);
+  const second = startServer("b", 2, ...(await joinFlags()));
+  await waitForReady(second);
   await waitForMembers("a", /2 of 2 voting members connected/);
-  const witness = startWitness(...(await joining()));
-  await ready(witness);
+  const witness = startWitness(...(await joinFlags()));
+  await waitForReady(witness);
 
   expect((await wherry("a", "member", "remove", "w")).out).toBe('member "w" removed\n');
   await expectExitTwice(witness, () => startWitness(), /witness was removed .*wherry uninstall --data-dir \S+\/w\. /);
@@ -159,6 +160,6 @@ test.skipIf(!hasNamespaces)("a removed member exits with instructions, and exits
     /server was removed .*wherry uninstall --data-dir \S+\/b\. .*--server https:\/\/192.0.2.1:6443 /;
   await expectExitTwice(second, () => startServer("b", 2), expectedError);
   rmSync(join(directory, "b"), { recursive: true });
-  await ready(startServer("b", 2, ...(await joining())));
+  await waitForReady(startServer("b", 2, ...(await joinFlags())));
   await waitForMembers("a", /2 of 2 voting members connected/);
 });

@@ -21,8 +21,8 @@ import { whyNoUpgrade } from "../config/upgrade_flags.ts";
 import { readWitnessConfig, type WitnessConfig, witnessCommand } from "../config/witness_config.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { JoinError, membershipOf, requestJoin } from "../members/join.ts";
-import { memberCloned, untilRemoved, witnessRemoved } from "../members/removal.ts";
-import { checkLaterStart, rememberCluster } from "../members/token_flag.ts";
+import { cloneError, untilRemoved, witnessRemovedError } from "../members/removal.ts";
+import { checkTokenAfterJoin, rememberCluster } from "../members/token_flag.ts";
 import { serveWitnessCall } from "../rpc/witness_link.ts";
 import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, resolvePath, waitForAddress } from "./host.ts";
 import { recordStart } from "./installation.ts";
@@ -53,7 +53,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     config = await waitForAddress(() => readWitnessConfig(sources), realClock, print);
     await rejectAgentDirectory(realDisk, config.dataDir, "witness");
     const isMember = await containsWitness(realDisk, `${config.dataDir}/witness`);
-    const warning = isMember ? await checkLaterStart(config, realDisk) : undefined;
+    const warning = isMember ? await checkTokenAfterJoin(config, realDisk) : undefined;
     for (const line of [warning, await protectExistingEntries(realDisk, config.dataDir)])
       if (line !== undefined) print(`warning: ${line}`);
   } catch (error) {
@@ -66,7 +66,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     version,
     print,
     lock: lockDataDirectory,
-    forbidden: (isCompiled) => whyNoUpgrade(config, isCompiled),
+    whyUpgradeForbidden: (isCompiled) => whyNoUpgrade(config, isCompiled),
   });
   const exitCode = await installation.beforeStart();
   if (exitCode !== undefined) return exitCode;
@@ -95,9 +95,10 @@ export async function witness(argv: readonly string[], version: string): Promise
   process.on("SIGHUP", () => {});
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
 
-  let running: Witness | undefined;
+  let runningWitness: Witness | undefined;
   const exitAsRemoved = () => {
-    const reason = (running && memberCloned(running, config.dataDir)) ?? witnessRemoved(config.dataDir);
+    const reason =
+      (runningWitness && cloneError(runningWitness, config.dataDir)) ?? witnessRemovedError(config.dataDir);
     print(`error: ${reason.message}`);
     exit.resolve(2);
   };
@@ -117,10 +118,10 @@ export async function witness(argv: readonly string[], version: string): Promise
       clientUrls: [],
       role: "witness",
     };
-    const grant = (await containsWitness(disk, directory))
+    const slot = (await containsWitness(disk, directory))
       ? undefined
       : await join(config, applicant, env, shutdown.signal);
-    if (grant !== undefined) await rememberCluster(config, disk);
+    if (slot !== undefined) await rememberCluster(config, disk);
     return startWitness({
       disk,
       clock,
@@ -133,7 +134,7 @@ export async function witness(argv: readonly string[], version: string): Promise
         publicKey,
         self,
       },
-      ...(grant === undefined ? {} : { slot: grant }),
+      ...(slot === undefined ? {} : { slot }),
       onCall: (request) => serveWitnessCall(installation, request),
       onFailure: (error) => (error instanceof WitnessRemoved ? exitAsRemoved() : exit.resolve(1)),
     });
@@ -143,17 +144,17 @@ export async function witness(argv: readonly string[], version: string): Promise
     starting.catch(() => undefined);
     const witnessOrExitCode = await Promise.race([starting, exit.promise]);
     if (typeof witnessOrExitCode === "number") return witnessOrExitCode;
-    running = witnessOrExitCode;
+    runningWitness = witnessOrExitCode;
     await setup.afterStart(config, env.log);
     void installation.markReady();
-    void untilRemoved(running, env, shutdown.signal).then((isRemoved) => isRemoved && exitAsRemoved());
-    process.stdout.write(`ready witness=${config.name} port=${running.port}\n`);
+    void untilRemoved(runningWitness, env, shutdown.signal).then((isRemoved) => isRemoved && exitAsRemoved());
+    process.stdout.write(`ready witness=${config.name} port=${runningWitness.port}\n`);
     return await exit.promise;
   } catch (error) {
     print(`error: ${describeError(error)}`);
     return 1;
   } finally {
-    await running?.close();
+    await runningWitness?.close();
     await unlock();
     installation.afterShutdown();
   }

@@ -41,27 +41,27 @@ const reservedCidrs = [
 ];
 
 /** Returns the reason why the agent must not use the address, or undefined if it may. */
-export function addressProblem({ type, address = "" }: NodeAddress, users: AddressesInUse): string | undefined {
+export function addressProblem({ type, address = "" }: NodeAddress, inUse: AddressesInUse): string | undefined {
   if (parseIp(address) === undefined && type !== "InternalIP" && type !== "ExternalIP")
-    return users.otherNodes.some(({ name }) => name === address) ? "it is the name of another node" : undefined;
+    return inUse.otherNodes.some(({ name }) => name === address) ? "it is the name of another node" : undefined;
   if (strictIpProblems(address).length > 0) return "it is not a valid IP address";
-  const cidr = users.clusterCidrs.find((candidate) => isIn(address, [candidate]));
+  const cidr = inUse.clusterCidrs.find((candidate) => isIn(address, [candidate]));
   if (cidr !== undefined) return `the cluster uses ${cidr} for pods or Services`;
   const isSame = (other = "") => canonical(other) === canonical(address);
   // Always allow the address that the agent connects from. DHCP may have given the agent an address that another Node
   // still lists.
-  if (users.observed.some(isSame)) return undefined;
-  const isOnServer = users.observed.some((candidate) => isIn(canonical(candidate), loopbackCidrs));
+  if (inUse.observed.some(isSame)) return undefined;
+  const isOnServer = inUse.observed.some((candidate) => isIn(canonical(candidate), loopbackCidrs));
   if (isIn(address, isOnServer ? reservedCidrs : [...reservedCidrs, ...loopbackCidrs]))
     return "other hosts cannot reach it";
   // Agents behind different NAT gateways can have the same private address.
   const isBehindNat = ({ roamsFrom }: OtherNode) => roamsFrom !== undefined && !isSame(roamsFrom);
-  const nodeWithAddress = users.otherNodes
-    .filter((node) => !isBehindNat(node) && !(isOnServer && node.name === users.serverName))
+  const nodeWithAddress = inUse.otherNodes
+    .filter((node) => !isBehindNat(node) && !(isOnServer && node.name === inUse.serverName))
     .find(({ addresses }) => addresses.some((candidate) => isSame(candidate.address)));
   if (nodeWithAddress !== undefined)
     return `node "${nodeWithAddress.name}" has it, and this agent does not connect from it`;
-  const isServiceAddress = !isOnServer && users.serviceAddresses.some(isSame);
+  const isServiceAddress = !isOnServer && inUse.serviceAddresses.some(isSame);
   return isServiceAddress ? "a Service has it, and this agent does not connect from it" : undefined;
 }
 

@@ -6,8 +6,8 @@ import { type ClusterServiceOptions, createClusterService } from "../members/mem
 
 const [id, secret] = ["abcdef", "0123456789abcdef"];
 const token = formatJoinToken({ caSha256: "0".repeat(64), id, secret });
-const stored = bootstrapTokenSecret(id, secret, "2999-01-01T00:00:00Z", "");
-const data = Object.fromEntries(Object.entries(stored.stringData ?? {}).map(([key, value]) => [key, btoa(value)]));
+const tokenSecret = bootstrapTokenSecret(id, secret, "2999-01-01T00:00:00Z", "");
+const data = Object.fromEntries(Object.entries(tokenSecret.stringData ?? {}).map(([key, value]) => [key, btoa(value)]));
 
 /**
  * Tries to join with the key of the existing member "two", which stays connected for `connectedMs`. Returns the error
@@ -23,7 +23,7 @@ async function join(nodeName: string, role: Member["role"], connectedMs: number,
     // The name check is the first step that reads the store, so this error shows that the key check passed.
     range: () => Promise.reject(new Error("passed")),
   };
-  const client = { get: async () => ({ ...stored, data }) };
+  const client = { get: async () => ({ ...tokenSecret, data }) };
   const options = { store, client, clock, config: {}, ca: {} } as unknown as ClusterServiceOptions;
   const applicant = { nodeName, publicKey: "key", peerAddresses: [], clientUrls: [], version: "0.2.0" };
   const result = createClusterService(options)

@@ -8,7 +8,7 @@ import type { ClusterStore } from "../../store/cluster.ts";
 import type { Applicant } from "./names.ts";
 
 /** How long to wait for the member's old connection to close. It is longer than it takes to detect a silent peer. */
-const disconnectMs = 5000;
+const disconnectTimeoutMs = 5000;
 const pollMs = 250;
 
 /**
@@ -22,7 +22,7 @@ export async function rejectCopiedKey(
 ): Promise<void> {
   const member = cluster.members().find((candidate) => candidate.publicKey === publicKey);
   if (member === undefined) return;
-  const conflict = (problem: string, alternativeAdvice: string) => {
+  const conflictError = (problem: string, alternativeAdvice: string) => {
     const message =
       `this host has the key of the member "${member.name}", ${problem}. If this host is a clone, run ` +
       `wherry uninstall on it, and join again under another name. Otherwise, ${alternativeAdvice}`;
@@ -30,12 +30,15 @@ export async function rejectCopiedKey(
   };
   // Allow a learner to have another name, because it may be left over from this host's own interrupted join.
   if (member.name !== name && member.role !== "learner")
-    throw conflict("but another name", `join as "${member.name}", or first run: wherry member remove ${member.name}`);
+    throw conflictError(
+      "but another name",
+      `join as "${member.name}", or first run: wherry member remove ${member.name}`,
+    );
   const isRunning = () =>
     member.id === cluster.status().memberId ||
     cluster.connections().some(({ id, connected }) => id === member.id && connected);
   for (let waitedMs = 0; isRunning(); waitedMs += pollMs) {
-    if (waitedMs >= disconnectMs) throw conflict("which is connected", "stop that member first");
+    if (waitedMs >= disconnectTimeoutMs) throw conflictError("which is connected", "stop that member first");
     await sleep(clock, pollMs);
   }
 }

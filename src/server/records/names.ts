@@ -42,13 +42,13 @@ const lockSeconds = 40;
 /** Returns why the applicant cannot have the name, or undefined if it can. It does no I/O. */
 export function nameProblem({ name, role, publicKey }: Applicant, users: NameUsers): string | undefined {
   const { members, agentKey, isExternalServer, hasNode } = users;
-  const choose = `choose another --${role === "witness" ? "name" : "node-name"}`;
-  const taken = (holder: string, holderKind: string) =>
-    `${holder} is already in the cluster: ${choose}, or, if that ${holderKind} is permanently gone, remove it first: ` +
+  const advice = `choose another --${role === "witness" ? "name" : "node-name"}`;
+  const nameTakenMessage = (holder: string, holderKind: string) =>
+    `${holder} is already in the cluster: ${advice}, or, if that ${holderKind} is permanently gone, remove it first: ` +
     `wherry member remove ${name}`;
-  if (!dnsLabel.safeParse(name).success) return `${JSON.stringify(name)} is not a valid name (RFC 1123): ${choose}`;
+  if (!dnsLabel.safeParse(name).success) return `${JSON.stringify(name)} is not a valid name (RFC 1123): ${advice}`;
   // Reject a name that equals a member's ID, because `member remove` accepts both and could not tell them apart.
-  if (members.some(({ id }) => idText(id) === name)) return `"${name}" is the ID of a member: ${choose}`;
+  if (members.some(({ id }) => idText(id) === name)) return `"${name}" is the ID of a member: ${advice}`;
 
   const sameNameMembers = members.filter((member) => member.name === name);
   const isApplicant = (member: NameUsers["members"][number]) =>
@@ -56,14 +56,14 @@ export function nameProblem({ name, role, publicKey }: Applicant, users: NameUse
   if (role === "agent" ? agentKey === publicKey : agentKey === undefined && sameNameMembers.some(isApplicant))
     return undefined;
   if (agentKey !== undefined)
-    return taken(`an agent named "${name}"${role === "agent" ? " with a different key" : ""}`, "agent");
+    return nameTakenMessage(`an agent named "${name}"${role === "agent" ? " with a different key" : ""}`, "agent");
   if (sameNameMembers.length > 0 || isExternalServer)
-    return taken(`a member named "${name}"${role === "agent" ? "" : " with a different key"}`, "member");
+    return nameTakenMessage(`a member named "${name}"${role === "agent" ? "" : " with a different key"}`, "member");
   // Reject the name of an existing Node, because the applicant would get its pods, Secrets and volumes. Servers are
   // exempt, because they can read all of those anyway.
   if (hasNode && role !== "server")
     return (
-      `a Node named "${name}" already exists: ${choose}, or, if that node is permanently gone, delete it first: ` +
+      `a Node named "${name}" already exists: ${advice}, or, if that node is permanently gone, delete it first: ` +
       `wherry delete node ${name}`
     );
   return undefined;
@@ -103,19 +103,22 @@ export async function claimName<T>(sources: NameSources, applicant: Applicant, w
   await check();
   const key = keyBytes(locksPrefix + applicant.name);
   const value = new TextEncoder().encode(`${applicant.role} ${applicant.publicKey}`);
-  const [held] = (await store.range({ key })).kvs;
-  const busy = new StoreError("Unavailable", `another node is asking for the name "${applicant.name}"; try again`);
+  const [existingLock] = (await store.range({ key })).kvs;
+  const lockHeldError = new StoreError(
+    "Unavailable",
+    `another node is asking for the name "${applicant.name}"; try again`,
+  );
   // An applicant that retries need not wait for its own lock to expire.
-  if (held !== undefined && !Buffer.from(held.value).equals(value)) throw busy;
+  if (existingLock !== undefined && !Buffer.from(existingLock.value).equals(value)) throw lockHeldError;
   const { id: lease } = await store.leaseGrant(lockSeconds);
   const { succeeded } = await store.txn({
-    compare: [{ key, target: "mod", result: "=", operand: held?.modRevision ?? 0 }],
+    compare: [{ key, target: "mod", result: "=", operand: existingLock?.modRevision ?? 0 }],
     success: [{ type: "put", key, value, lease }],
     failure: [],
   });
   let mayStillCommit = false;
   try {
-    if (!succeeded) throw busy;
+    if (!succeeded) throw lockHeldError;
     await check();
     return await write();
   } catch (error) {

@@ -58,8 +58,8 @@ export class NodeRecords {
         ? undefined
         : { name, role: "server", id: "", publicKey: "", addresses: [], url, podCidr };
     }
-    const named = cluster.members().filter((member) => member.name === name);
-    const member = named.find(({ role }) => role !== "witness") ?? named[0];
+    const membersWithName = cluster.members().filter((member) => member.name === name);
+    const member = membersWithName.find(({ role }) => role !== "witness") ?? membersWithName[0];
     return member && recordOfMember(member, podCidr);
   }
 }

@@ -46,7 +46,7 @@ export class PodCidrs {
 
   async #allocate(name: string, write: WriteClaim | undefined): Promise<string> {
     const { registry, client, clusterCidr, isServer } = this.#options;
-    const claim: WriteClaim = write ?? ((podCidr, stale) => registry.claimPodCidr(name, podCidr, stale));
+    const writeClaim: WriteClaim = write ?? ((podCidr, stale) => registry.claimPodCidr(name, podCidr, stale));
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       // Read the claims before the Nodes. A Node is created before its claim, so this order never makes a new claim
       // look stale.
@@ -77,10 +77,10 @@ export class PodCidrs {
       if (nodeCidr) {
         // An earlier release assigned this CIDR without writing a claim. Write the claim now, but let the node start
         // even if that fails.
-        if (!takenCidrs.has(nodeCidr)) await claim(nodeCidr, stale).catch(() => false);
+        if (!takenCidrs.has(nodeCidr)) await writeClaim(nodeCidr, stale).catch(() => false);
         return nodeCidr;
       }
-      if (await claim(podCidr, stale)) return podCidr;
+      if (await writeClaim(podCidr, stale)) return podCidr;
     }
     throw new StatusError(503, "ServiceUnavailable", "too many nodes are joining at once; try again", {});
   }

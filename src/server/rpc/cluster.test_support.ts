@@ -18,7 +18,7 @@ import { VirtualClock } from "../../sim/clock.ts";
 import { SimulatedHttp } from "../../sim/devices/http.ts";
 import { connectionPair } from "../../sim/devices/raw_connection.ts";
 import type { Member } from "../../store/cluster.ts";
-import { serveServer } from "../agent/serve_server.ts";
+import { serveStreamFromServer } from "../agent/serve_server.ts";
 import { openRpc, type Rpc, type RpcEnv } from "./open_rpc.ts";
 import { serveWitnessCall } from "./witness_link.ts";
 
@@ -33,7 +33,7 @@ export class TestNodes {
   /** Every request that a server has sent to another. */
   readonly sent: { readonly url: string; readonly init: RequestInit }[] = [];
   /** The servers that run an earlier release. */
-  readonly earlier = new Set(["old"]);
+  readonly serversOnEarlierRelease = new Set(["old"]);
   readonly urls = new Map(["n1", "n2", "old"].map((name) => [name, `https://${name}`]));
   /** The handler of the upgrade operation on every node. Tests replace it. */
   install: Installation["handle"] = unused;
@@ -155,14 +155,14 @@ export class TestNodes {
       // In these tests, a pod has the same name as its node.
       readPod: async (_, nodeName) => ({ metadata: {}, spec: { nodeName, containers: [{ name: "c" }] } }),
     });
-    const current = rpc.serve(api, api);
-    const serving = () => (this.earlier.has(name) ? api : current);
+    const handlerWithRpc = rpc.serve(api, api);
+    const activeHandler = () => (this.serversOnEarlierRelease.has(name) ? api : handlerWithRpc);
     return {
       fetch: async (request, peer) =>
         request.url.endsWith("/cacerts")
-          ? new Response("CA", { headers: this.earlier.has(name) ? {} : { [rpcVersionHeader]: "1" } })
-          : serving().fetch(request, peer),
-      upgrade: (request, peer) => serving().upgrade(request, peer),
+          ? new Response("CA", { headers: this.serversOnEarlierRelease.has(name) ? {} : { [rpcVersionHeader]: "1" } })
+          : activeHandler().fetch(request, peer),
+      upgrade: (request, peer) => activeHandler().upgrade(request, peer),
     };
   }
 
@@ -175,7 +175,7 @@ export class TestNodes {
       connection: agentEnd,
       clock,
       isDialer: true,
-      serve: (header, stream) => serveServer(header, stream, testKubelet(name), handlers),
+      serve: (header, stream) => serveStreamFromServer(header, stream, testKubelet(name), handlers),
     });
     this.#handlers.set(name, handlers);
     this.#stops.set(name, () => tunnel.close("stopped"));

@@ -19,15 +19,15 @@ const earlierReleaseFeatures: readonly Feature[] = ["operations", "kubelet", "re
  * The transports under test. `node` is the node to call, `nodeToStop` is stopped in the failure tests, and `features`
  * lists the supported features.
  */
-const transports: readonly { title: string; node: string; fails: string; has: readonly Feature[] }[] = [
-  { title: "this server", node: "n1", fails: "n1", has: ["operations", "kubelet"] },
-  { title: "an agent", node: "a1", fails: "a1", has: allFeatures },
-  { title: "another server", node: "n2", fails: "n2", has: allFeatures },
-  { title: "another server's agent", node: "a2", fails: "a2", has: allFeatures },
-  { title: "an agent whose server fails", node: "a2", fails: "n2", has: allFeatures },
-  { title: "a server of an earlier release", node: "old", fails: "old", has: earlierReleaseFeatures },
-  { title: "an agent of an earlier server", node: "a3", fails: "a3", has: earlierReleaseFeatures },
-  { title: "a witness", node: "w", fails: "w", has: [] },
+const transports: readonly { title: string; node: string; nodeToStop: string; features: readonly Feature[] }[] = [
+  { title: "this server", node: "n1", nodeToStop: "n1", features: ["operations", "kubelet"] },
+  { title: "an agent", node: "a1", nodeToStop: "a1", features: allFeatures },
+  { title: "another server", node: "n2", nodeToStop: "n2", features: allFeatures },
+  { title: "another server's agent", node: "a2", nodeToStop: "a2", features: allFeatures },
+  { title: "an agent whose server fails", node: "a2", nodeToStop: "n2", features: allFeatures },
+  { title: "a server of an earlier release", node: "old", nodeToStop: "old", features: earlierReleaseFeatures },
+  { title: "an agent of an earlier server", node: "a3", nodeToStop: "a3", features: earlierReleaseFeatures },
+  { title: "a witness", node: "w", nodeToStop: "w", features: [] },
 ];
 
 const workOperation: Operation<object, string, number> = {
@@ -38,27 +38,27 @@ const workOperation: Operation<object, string, number> = {
   progress: z.number(),
 };
 const dataDownload: Download<object> = { name: "data", allowed: "servers", request: z.object({}) };
-const forever = () => new Promise<never>(() => {});
+const neverResolve = () => new Promise<never>(() => {});
 const textOf = async (chunks: AsyncIterable<Uint8Array>) => Buffer.concat(await Array.fromAsync(chunks)).toString();
 
-describe.each([...transports])("$title", ({ node, fails, has }) => {
+describe.each([...transports])("$title", ({ node, nodeToStop, features }) => {
   function start() {
     const nodes = new TestNodes();
     const { clock } = nodes;
     const { caller, kubelets } = nodes.server();
     const run = <T>(work: Promise<T>) => clock.complete(work, 120_000);
-    const failure = (work: Promise<unknown>) => run(work.then(() => "it succeeded").catch((error: unknown) => error));
-    const status = (timeoutMs = 100_000) => caller.call(node, upgradeOperation, { type: "status" }, { timeoutMs });
-    const stopSoon = () => clock.schedule(1000, () => nodes.stop(fails));
+    const errorOf = (work: Promise<unknown>) => run(work.then(() => "it succeeded").catch((error: unknown) => error));
+    const callStatus = (timeoutMs = 100_000) => caller.call(node, upgradeOperation, { type: "status" }, { timeoutMs });
+    const stopSoon = () => clock.schedule(1000, () => nodes.stop(nodeToStop));
     const kubelet = () => kubelets(node) ?? expect.unreachable("there is no kubelet");
-    return { nodes, clock, caller, run, failure, status, stopSoon, kubelet };
+    return { nodes, clock, caller, run, failure: errorOf, status: callStatus, stopSoon, kubelet };
   }
   const testIf = (feature: Feature, title: string, body: () => Promise<void>) => {
-    if (has.includes(feature)) test(title, body);
+    if (features.includes(feature)) test(title, body);
   };
   const pod = { namespace: "default", name: node, uid: "" };
-  const log = { pod, container: "c", follow: false, previous: false, timestamps: false };
-  const exec = { pod, container: "c", command: ["cat"], stdin: true, stdout: true, stderr: true, tty: false };
+  const logRequest = { pod, container: "c", follow: false, previous: false, timestamps: false };
+  const execRequest = { pod, container: "c", command: ["cat"], stdin: true, stdout: true, stderr: true, tty: false };
 
   test("returns the result, or the handler's error", async () => {
     const { nodes, run, failure, status } = start();
@@ -70,7 +70,7 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
 
   test("fails with 503 and the node's name if the node is dead", async () => {
     const { nodes, failure, status } = start();
-    nodes.stop(fails);
+    nodes.stop(nodeToStop);
     expect(await failure(status())).toMatchObject({ code: 503, message: expect.stringMatching(/"(n\d|a\d|old|w)"/) });
   });
 
@@ -79,7 +79,7 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
     let calls = 0;
     nodes.install = () => {
       calls++;
-      return forever();
+      return neverResolve();
     };
     stopSoon();
     expect(await failure(status())).toMatchObject({ code: 503, message: expect.not.stringContaining("timed out") });
@@ -88,7 +88,7 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
 
   test("waits for a slow handler until the caller's timeout", async () => {
     const { nodes, clock, failure, status } = start();
-    nodes.install = forever;
+    nodes.install = neverResolve;
     const startMs = clock.monotonicMs();
     expect(await failure(status(45_000))).toMatchObject({ code: 503, message: expect.stringContaining("timed out") });
     expect(Math.round((clock.monotonicMs() - startMs) / 1000)).toBe(45);
@@ -113,7 +113,7 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
     nodes.handlers(node).handle(workOperation, (_, { signal, report }) => {
       signal.addEventListener("abort", () => aborted.resolve());
       report(1);
-      return forever();
+      return neverResolve();
     });
     const abort = new AbortController();
     const onProgress = () => abort.abort(new Error("enough"));
@@ -125,23 +125,23 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
   testIf("operations", "reports an interrupted download as an error", async () => {
     const { nodes, caller, run, failure, stopSoon } = start();
     const text = "x".repeat(1_500_000);
-    let ends = true;
+    let shouldComplete = true;
     async function* chunks() {
       yield bytesOf(text);
-      if (!ends) await forever();
+      if (!shouldComplete) await neverResolve();
     }
     nodes.handlers(node).serve(dataDownload, async () => chunks());
     const read = () => caller.stream(node, dataDownload, {}, neverAborted).then(textOf);
     expect((await run(read())) === text).toBe(true);
-    ends = false;
+    shouldComplete = false;
     stopSoon();
     expect(await failure(read())).toMatchObject({ code: 503 });
   });
 
   testIf("kubelet", "serves logs and the kubelet's API, and passes on the kubelet's errors", async () => {
     const { kubelet, run, failure } = start();
-    expect(await run(kubelet().logs(log, neverAborted).then(textOf))).toBe(node);
-    expect(await failure(kubelet().logs({ ...log, previous: true }, neverAborted))).toMatchObject({ code: 400 });
+    expect(await run(kubelet().logs(logRequest, neverAborted).then(textOf))).toBe(node);
+    expect(await failure(kubelet().logs({ ...logRequest, previous: true }, neverAborted))).toMatchObject({ code: 400 });
     const response = await run(kubelet().serve("GET", "/stats?a=b%26c", neverAborted));
     expect([response.status, await run(response.text())]).toEqual([202, `${node} GET /stats?a=b%26c`]);
   });
@@ -149,15 +149,15 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
   testIf("remote kubelet", "fails a followed log if the node dies", async () => {
     const { kubelet, failure, stopSoon } = start();
     stopSoon();
-    const following = kubelet().logs({ ...log, follow: true }, neverAborted);
+    const following = kubelet().logs({ ...logRequest, follow: true }, neverAborted);
     expect(await failure(following.then(textOf))).toBeInstanceOf(Error);
-    expect(await failure(kubelet().logs(log, neverAborted))).toMatchObject({ code: 503 });
+    expect(await failure(kubelet().logs(logRequest, neverAborted))).toMatchObject({ code: 503 });
   });
 
   testIf("processes", "relays exec, attach and port-forward without leaking connections", async () => {
     const { nodes, clock, kubelet, run } = start();
     for (const type of ["exec", "attach"] as const) {
-      const process = await run(kubelet()[type](exec));
+      const process = await run(kubelet()[type](execRequest));
       await run(process.writeStdin(bytesOf("hello")));
       process.endStdin();
       const output = await run(Array.fromAsync(process.output, ({ bytes }) => Buffer.from(bytes).toString()));
@@ -167,7 +167,7 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
     void socket.write(bytesOf("x".repeat(1_500_000))).then(() => socket.end());
     expect((await run(textOf(socket.input))).length).toBe(1_500_000);
     const abort = new AbortController();
-    await run(kubelet().logs({ ...log, follow: true }, abort.signal));
+    await run(kubelet().logs({ ...logRequest, follow: true }, abort.signal));
     abort.abort();
     await clock.advance(100);
     expect(nodes.openConnections).toBe(0);
@@ -175,7 +175,7 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
 
   testIf("processes", "reports an error instead of an exit code if exec is interrupted", async () => {
     const { kubelet, run, failure, stopSoon } = start();
-    const process = await run(kubelet().exec(exec));
+    const process = await run(kubelet().exec(execRequest));
     stopSoon();
     expect(await failure(Array.fromAsync(process.output))).toMatchObject({ code: 503 });
     expect(await failure(process.exitCode)).toMatchObject({ code: 503 });
@@ -185,7 +185,7 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
 test("a call to all servers is not blocked by a dead or silent server", async () => {
   const nodes = new TestNodes();
   nodes.urls.set("dead", "https://dead");
-  nodes.handlers("n2").handle(confirmQuorum, forever);
+  nodes.handlers("n2").handle(confirmQuorum, neverResolve);
   const outcomes = Array.fromAsync(nodes.server().callServers(confirmQuorum, {}, 2000));
   expect(await nodes.clock.complete(outcomes, 2100)).toMatchObject([
     { nodeName: "dead", ok: false, error: { code: 503 } },

@@ -4,8 +4,16 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { earlierKubelet } from "./earlier_kubelet.ts";
 
 const pod = { namespace: "default", name: "web", uid: "u" };
-const request = { pod, container: "c", stdin: true, stdout: true, stderr: true, tty: false, command: ["cat", "a b"] };
-const log = { pod, container: "c", follow: false, previous: true, timestamps: false, tailLines: 2 };
+const execRequest = {
+  pod,
+  container: "c",
+  stdin: true,
+  stdout: true,
+  stderr: true,
+  tty: false,
+  command: ["cat", "a b"],
+};
+const logRequest = { pod, container: "c", follow: false, previous: true, timestamps: false, tailLines: 2 };
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const frame = (channel: number, content: string) => Uint8Array.of(channel, ...new TextEncoder().encode(content));
 
@@ -50,7 +58,7 @@ test("exec through another server relays all streams and the exit code", async (
     details: { causes: [{ reason: "ExitCode", message: "3" }] },
   };
   const { link, sent, urls } = fakeServer([frame(1, "out"), frame(2, "err"), frame(3, JSON.stringify(status))]);
-  const stream = await link.exec(request);
+  const stream = await link.exec(execRequest);
   await stream.writeStdin(new TextEncoder().encode("in"));
   stream.endStdin();
   await stream.resize(80, 24);
@@ -70,7 +78,7 @@ test("exec through another server relays all streams and the exit code", async (
 
 test("an interrupted stream is reported as an error", async () => {
   const { link } = fakeServer([frame(1, "half")]);
-  const stream = await link.exec(request);
+  const stream = await link.exec(execRequest);
   const read = async () => {
     for await (const _ of stream.output);
   };
@@ -81,36 +89,38 @@ test("an interrupted stream is reported as an error", async () => {
 test("logs are streamed, and an error keeps its code and reason", async () => {
   const { link, urls } = fakeServer([], () => new Response("one\ntwo\n"));
   let all = "";
-  for await (const chunk of await link.logs(log, new AbortController().signal)) all += text(chunk);
+  for await (const chunk of await link.logs(logRequest, new AbortController().signal)) all += text(chunk);
   expect(all).toBe("one\ntwo\n");
   expect(urls[0]).toEndWith("/pods/web/log?container=c&previous=true&tailLines=2");
   const body = JSON.stringify({ kind: "Status", reason: "BadRequest", message: "no such container", code: 400 });
-  const rejecting = fakeServer([], () => new Response(body, { status: 400 }));
-  const error = await rejecting.link.logs(log, new AbortController().signal).catch((cause: unknown) => cause);
+  const rejectingServer = fakeServer([], () => new Response(body, { status: 400 }));
+  const error = await rejectingServer.link
+    .logs(logRequest, new AbortController().signal)
+    .catch((cause: unknown) => cause);
   expect(error).toBeInstanceOf(StatusError);
   if (error instanceof StatusError)
     expect([error.code, error.reason, error.message]).toEqual([400, "BadRequest", "no such container"]);
 });
 
 test("connection failures become 503 errors, and API errors keep their message", async () => {
-  const refused = () => Promise.reject(new Error("dial tcp 192.0.2.8:6443: connect: connection refused"));
+  const refuseConnection = () => Promise.reject(new Error("dial tcp 192.0.2.8:6443: connect: connection refused"));
   const body = JSON.stringify({ kind: "Status", reason: "BadRequest", message: "no such container", code: 400 });
   const options = { nodeName: "n2", server: "https://192.0.2.8:6443", tls: async () => ({}) };
   const link = earlierKubelet({
     ...options,
-    httpClient: { fetch: refused },
+    httpClient: { fetch: refuseConnection },
     webSocketClient: { connect: (url) => Promise.reject(new WebSocketRejected(url, 400, body)) },
-    connect: refused,
+    connect: refuseConnection,
   });
   const { signal } = new AbortController();
-  const unreachable = {
+  const unreachableError = {
     code: 503,
     reason: "ServiceUnavailable",
     message: 'cannot reach the server of node "n2": dial tcp 192.0.2.8:6443: connect: connection refused',
   };
-  expect(await link.logs(log, signal).catch((cause: unknown) => cause)).toMatchObject(unreachable);
-  expect(await link.serve("GET", "/pods", signal).catch((cause: unknown) => cause)).toMatchObject(unreachable);
-  expect(await link.exec(request).catch((cause: unknown) => cause)).toMatchObject({
+  expect(await link.logs(logRequest, signal).catch((cause: unknown) => cause)).toMatchObject(unreachableError);
+  expect(await link.serve("GET", "/pods", signal).catch((cause: unknown) => cause)).toMatchObject(unreachableError);
+  expect(await link.exec(execRequest).catch((cause: unknown) => cause)).toMatchObject({
     code: 400,
     reason: "BadRequest",
     message: "no such container",

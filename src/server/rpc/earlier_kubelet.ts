@@ -49,7 +49,7 @@ export function earlierKubelet(options: EarlierKubeletOptions): KubeletLink {
     try {
       return await pending;
     } catch (error) {
-      if (error instanceof WebSocketRejected) throw statusOf(error.status, error.body);
+      if (error instanceof WebSocketRejected) throw statusErrorOf(error.status, error.body);
       const node = JSON.stringify(options.nodeName);
       throw new StatusError(
         503,
@@ -87,7 +87,7 @@ export function earlierKubelet(options: EarlierKubeletOptions): KubeletLink {
       }).flatMap(([name, value]) => (value === undefined || value === false ? [] : [[name, String(value)] as const]));
       const url = urlOf(request.pod, "log", query);
       const response = await withStatusErrors(options.httpClient.fetch(url, { tls: await tls(), signal }));
-      if (!response.ok) throw statusOf(response.status, await response.text());
+      if (!response.ok) throw statusErrorOf(response.status, await response.text());
       return bodyChunks(response.body);
     },
     exec: (request: ExecRequest) => open(request, "exec", request.command),
@@ -100,7 +100,7 @@ export function earlierKubelet(options: EarlierKubeletOptions): KubeletLink {
   };
 }
 
-function statusOf(code: number, text: string): StatusError {
+function statusErrorOf(code: number, text: string): StatusError {
   const status = readStatus(code, text);
   return status.reason === "" ? new StatusError(status.code, "InternalError", status.message, status.details) : status;
 }
@@ -109,9 +109,9 @@ function statusOf(code: number, text: string): StatusError {
 function containerStream(connection: WebSocketClientConnection): ContainerStream {
   const exit = Promise.withResolvers<number | undefined>();
   exit.promise.catch(() => undefined);
-  const send = (number: number, bytes: Uint8Array) => {
+  const send = (channelNumber: number, bytes: Uint8Array) => {
     const frame = new Uint8Array(bytes.length + 1);
-    frame[0] = number;
+    frame[0] = channelNumber;
     frame.set(bytes, 1);
     return connection.send(frame);
   };
@@ -155,5 +155,5 @@ function exitCodeOf(text: string): number {
   const causes = isRecord(status.details) && Array.isArray(status.details.causes) ? status.details.causes : [];
   const cause: unknown = causes.find((each: unknown) => isRecord(each) && each.reason === "ExitCode");
   if (status.reason === "NonZeroExitCode" && isRecord(cause)) return Number(cause.message) || 1;
-  throw statusOf(typeof status.code === "number" ? status.code : 500, text);
+  throw statusErrorOf(typeof status.code === "number" ? status.code : 500, text);
 }

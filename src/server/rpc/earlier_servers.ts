@@ -26,7 +26,7 @@ import { readStatus } from "../../kinds/meta/read_status.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Dialer } from "../../node/host.ts";
 import { earlierKubelet } from "./earlier_kubelet.ts";
-import { type NodeLink, type ServerAddress, unreachable } from "./node_link.ts";
+import { type NodeLink, nodeUnreachableError, type ServerAddress } from "./node_link.ts";
 import {
   adoptEncryptionKeys,
   confirmQuorum,
@@ -71,8 +71,10 @@ export class EarlierServers {
     const connect = (pod: PodRef, port: number) => this.#connectToPod(server, pod, port);
     return {
       open: async (request) => {
-        const translated = nodeName === server.name ? this.#legacyRouteOperations(server) : undefined;
-        return translated?.has(request.operation) ? translated.open(request) : this.#forward(server, request);
+        const legacyOperations = nodeName === server.name ? this.#legacyRouteOperations(server) : undefined;
+        return legacyOperations?.has(request.operation)
+          ? legacyOperations.open(request)
+          : this.#forward(server, request);
       },
       kubelet: earlierKubelet({ nodeName, server: server.url, httpClient, webSocketClient, tls, connect }),
     };
@@ -107,7 +109,7 @@ export class EarlierServers {
     const operations = new NodeOperations(server.name, this.#options.clock, this.#options.stopSignal);
     const get = (path: string, query: Record<string, string>, signal: AbortSignal) =>
       this.#fetch(server, `${path}?${new URLSearchParams(query)}`, { signal });
-    const json = async (responding: Promise<Response>): Promise<unknown> => (await responding).json();
+    const json = async (pendingResponse: Promise<Response>): Promise<unknown> => (await pendingResponse).json();
     operations.handle(readHistory, async ({ namespace, sinceMs }, { signal }) => {
       const query = { own: "", since: rfc3339(sinceMs), ...(namespace ? { namespace } : {}) };
       return readHistory.result.parse(await json(get(historyPath, query, signal)));
@@ -137,7 +139,7 @@ export class EarlierServers {
     const response = await this.#options.httpClient
       .fetch(url + path, { ...init, tls: await this.#tls() })
       .catch((error: unknown) => {
-        throw unreachable(name, describeError(error));
+        throw nodeUnreachableError(name, describeError(error));
       });
     if (response.ok) return response;
     throw readStatus(response.status, await readBodyText(response.body, maxStatusBytes));

@@ -16,5 +16,5 @@ export interface ServerAddress {
   readonly url: string;
 }
 
-export const unreachable = (nodeName: string, why: string): StatusError =>
+export const nodeUnreachableError = (nodeName: string, why: string): StatusError =>
   new StatusError(503, "ServiceUnavailable", `cannot reach node "${nodeName}": ${why}`, {});

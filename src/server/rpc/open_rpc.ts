@@ -16,9 +16,9 @@ import type { AgentTunnels } from "../agent_hub/tunnels.ts";
 import type { AgentVolumeCalls } from "../agent_hub/volume_calls.ts";
 import type { Servers } from "../members/membership.ts";
 import { tunnelKubelet } from "../tunnel/kubelet_stream.ts";
-import { operateThrough } from "../tunnel/operation_stream.ts";
+import { callOperationViaTunnel } from "../tunnel/operation_stream.ts";
 import { type ApiUser, EarlierServers, type EarlierServersOptions } from "./earlier_servers.ts";
-import { type ServerAddress, unreachable } from "./node_link.ts";
+import { nodeUnreachableError, type ServerAddress } from "./node_link.ts";
 import { NodeRouter } from "./router.ts";
 import { ServerLinks } from "./server_links.ts";
 import { withServerRoutes } from "./server_routes.ts";
@@ -63,8 +63,8 @@ export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
   const { clock } = env;
   const handlers = new NodeOperations(nodeName, clock, stopSignal);
   const credentials = new CallCredentials(ca.privateKeyPem, clock);
-  const earlier = new EarlierServers({ ...env, nodeName, ca, stopSignal });
-  const links = new ServerLinks({ ...env, caPem: ca.certificatePem, credentials, earlier });
+  const earlierServers = new EarlierServers({ ...env, nodeName, ca, stopSignal });
+  const links = new ServerLinks({ ...env, caPem: ca.certificatePem, credentials, earlier: earlierServers });
   const serverNamed = (name: string): ServerAddress | undefined => {
     const url = servers.otherNames().includes(name) ? servers.urlOf(name) : undefined;
     return url === undefined ? undefined : { name, url };
@@ -81,17 +81,17 @@ export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
         return options.kubelet();
       },
     },
-    agent(name) {
+    agentLink(name) {
       const tunnel = tunnels.to(name);
       if (tunnel === undefined) return undefined;
       return {
-        open: (request) => volumeCalls.delegating(request, () => operateThrough(tunnel, request)),
+        open: (request) => volumeCalls.delegating(request, () => callOperationViaTunnel(tunnel, request)),
         kubelet: tunnelKubelet(tunnel, name),
       };
     },
-    witness: (name) => cluster && witnessLink(cluster, name, clock, stopSignal),
+    witnessLink: (name) => cluster && witnessLink(cluster, name, clock, stopSignal),
     serverOf: (name) => serverNamed(name) ?? serverAt(tunnels.forwardUrl(name)),
-    through: (server, name) => links.link(server, name),
+    linkVia: (server, name) => links.link(server, name),
   });
   const caller = nodeCaller((request) => router.open({ ...request, access: "servers" }), clock);
   return {
@@ -109,8 +109,8 @@ export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
     async isEarlierServer(name) {
       const server = serverNamed(name);
       if (server === undefined) return false;
-      return links.isEarlier(server).catch((error: unknown) => {
-        throw unreachable(name, describeError(error));
+      return links.runsEarlierRelease(server).catch((error: unknown) => {
+        throw nodeUnreachableError(name, describeError(error));
       });
     },
     serve: (inner, api) => withServerRoutes(inner, api, { nodeName, router, credentials, clock, stopSignal }),

@@ -3,23 +3,23 @@
 import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
 import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
-import { type NodeLink, type ServerAddress, unreachable } from "./node_link.ts";
+import { type NodeLink, nodeUnreachableError, type ServerAddress } from "./node_link.ts";
 
 export interface RouterOptions {
   readonly nodeName: string;
   /** The link to this server's own node. */
   readonly own: NodeLink;
   /** Returns the link to an agent, or undefined if this server has no tunnel to it. */
-  agent(nodeName: string): NodeLink | undefined;
+  agentLink(nodeName: string): NodeLink | undefined;
   /** Returns the link to a witness, or undefined if no witness has that name. */
-  witness(nodeName: string): NodeLink | undefined;
+  witnessLink(nodeName: string): NodeLink | undefined;
   /**
    * Returns the other server through which the node is reached: the node itself if it is a server, or a server that has
    * a tunnel to it.
    */
   serverOf(nodeName: string): ServerAddress | undefined;
   /** Returns a link that reaches the node through `server`. */
-  through(server: ServerAddress, nodeName: string): NodeLink;
+  linkVia(server: ServerAddress, nodeName: string): NodeLink;
 }
 
 export class NodeRouter {
@@ -37,10 +37,10 @@ export class NodeRouter {
     const { nodeName, operation, isForwarded = false } = request;
     // Look for a witness only for the upgrade operation, because witnesses support no other operation. This also keeps
     // a witness from receiving calls for a Node with the same name.
-    const witness = operation === upgradeOperation.name ? this.#options.witness(nodeName) : undefined;
+    const witness = operation === upgradeOperation.name ? this.#options.witnessLink(nodeName) : undefined;
     const link = witness ?? this.#linkTo(nodeName, isForwarded);
     if (link !== undefined) return link.open(request);
-    throw unreachable(
+    throw nodeUnreachableError(
       nodeName,
       isForwarded
         ? `it is not connected to server "${this.#options.nodeName}", or that server now has its address`
@@ -56,9 +56,9 @@ export class NodeRouter {
   /** Finds the link to a node. A call that was already forwarded is not forwarded again, so that it cannot loop. */
   #linkTo(nodeName: string, isForwarded: boolean): NodeLink | undefined {
     const options = this.#options;
-    const direct = nodeName === options.nodeName ? options.own : options.agent(nodeName);
+    const direct = nodeName === options.nodeName ? options.own : options.agentLink(nodeName);
     if (direct !== undefined || isForwarded) return direct;
     const server = options.serverOf(nodeName);
-    return server && options.through(server, nodeName);
+    return server && options.linkVia(server, nodeName);
   }
 }

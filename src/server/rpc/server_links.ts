@@ -15,7 +15,7 @@ import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
 import { type KubeletStreamHeader, tunnelKubelet } from "../tunnel/kubelet_stream.ts";
 import { operationBody } from "../tunnel/operation_stream.ts";
 import type { ApiUser, EarlierServers } from "./earlier_servers.ts";
-import { type NodeLink, type ServerAddress, unreachable } from "./node_link.ts";
+import { type NodeLink, nodeUnreachableError, type ServerAddress } from "./node_link.ts";
 import { type ServerCall, urlOfCall } from "./server_protocol.ts";
 
 export interface ServerLinksOptions extends Pick<Env, "clock" | "httpClient" | "httpRelay"> {
@@ -45,11 +45,11 @@ export class ServerLinks {
 
   /** Returns a link to `node`, which is either `server` itself or an agent that has a tunnel to it. */
   link(server: ServerAddress, node: string): NodeLink {
-    const earlier = () => this.#options.earlier.link(server, node);
+    const legacyLink = () => this.#options.earlier.link(server, node);
     const stream = <T>(purpose: KubeletStreamHeader["type"], use: (kubelet: KubeletLink) => Promise<T>) =>
       this.#send(server, node, undefined, {
         current: async () => use(tunnelKubelet(await this.#dial(server, { purpose, node }), node)),
-        earlier: () => use(earlier().kubelet),
+        earlier: () => use(legacyLink().kubelet),
       });
     return {
       open: (request) => {
@@ -58,7 +58,7 @@ export class ServerLinks {
         return this.#send(server, node, signal, {
           current: () =>
             operationBody(node, this.#fetch(server, { purpose: "operation", node, operation, access }, init)),
-          earlier: () => earlier().open(request),
+          earlier: () => legacyLink().open(request),
         });
       },
       kubelet: {
@@ -69,7 +69,7 @@ export class ServerLinks {
         serve: (method, path, signal) =>
           this.#send(server, node, signal, {
             current: () => this.#fetch(server, { purpose: "kubelet", node, path }, { method, signal }),
-            earlier: () => earlier().kubelet.serve(method, path, signal),
+            earlier: () => legacyLink().kubelet.serve(method, path, signal),
           }),
       },
     };
@@ -93,7 +93,7 @@ export class ServerLinks {
    * Whether the server runs an earlier release, which lacks the RPC route. The check sends no credential, and throws if
    * it fails.
    */
-  async isEarlier({ url }: ServerAddress, signal?: Signal): Promise<boolean> {
+  async runsEarlierRelease({ url }: ServerAddress, signal?: Signal): Promise<boolean> {
     const { httpClient, caPem } = this.#options;
     const response = await this.#withConnectTimeout(signal, async (signal) => {
       const response = await httpClient.fetch(`${url}/cacerts`, { tls: { caPem }, signal });
@@ -114,20 +114,21 @@ export class ServerLinks {
     signal: Signal,
     senders: { current(): Promise<T>; earlier(): Promise<T> },
   ): Promise<T> {
-    if (!server.url.startsWith("https://")) throw unreachable(node, `the URL of server "${server.name}" is not HTTPS`);
-    for (let isRepeat = false; ; isRepeat = true)
+    if (!server.url.startsWith("https://"))
+      throw nodeUnreachableError(node, `the URL of server "${server.name}" is not HTTPS`);
+    for (let isRetry = false; ; isRetry = true)
       try {
-        const isEarlier = !this.#urlsWithRpcRoute.has(server.url) && (await this.isEarlier(server, signal));
+        const isEarlier = !this.#urlsWithRpcRoute.has(server.url) && (await this.runsEarlierRelease(server, signal));
         return await (isEarlier ? senders.earlier() : senders.current());
       } catch (error) {
         if (signal?.aborted) throw error;
         const code = error instanceof StatusError ? error.code : undefined;
         if (code === undefined || code === 401 || code === 503) this.#urlsWithRpcRoute.delete(server.url);
-        if (code === undefined) throw unreachable(node, this.#explain(error));
+        if (code === undefined) throw nodeUnreachableError(node, this.#describeFailure(error));
         if (code !== 401) throw error;
         // A call that got 401 has not run, so it is safe to retry once. If it fails again, report 503 instead of 401,
         // because the user's own credentials are valid.
-        if (isRepeat) throw unreachable(node, `${server.url} rejected this server: ${describeError(error)}`);
+        if (isRetry) throw nodeUnreachableError(node, `${server.url} rejected this server: ${describeError(error)}`);
       }
   }
 
@@ -135,7 +136,7 @@ export class ServerLinks {
    * Describes an error. For a certificate date error, adds this host's time, because a power failure may have reset its
    * clock.
    */
-  #explain(error: unknown): string {
+  #describeFailure(error: unknown): string {
     const message = describeError(error);
     if (!/not.yet.valid|cert\w*.has.expired/i.test(message)) return message;
     const now = new Date(this.#options.clock.now()).toISOString();

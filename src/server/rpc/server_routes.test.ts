@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { z } from "zod";
 import { nodeCaller } from "../../additions/rpc/caller.ts";
-import { validMs } from "../../additions/rpc/credentials.ts";
+import { maxClockSkewMs } from "../../additions/rpc/credentials.ts";
 import type { Operation } from "../../additions/rpc/operation.ts";
 import { nodeOperationPath } from "../../additions/wherry_api/storage/node_operations.ts";
 import { token as adminToken } from "../../api/http/http.test_support.ts";
@@ -18,7 +18,7 @@ const operation = (allowed: "admins" | "servers"): Operation<object, string> => 
   result: z.string(),
 });
 const pod = { namespace: "default", name: "n2", uid: "" };
-const log = { pod, container: "c", follow: false, previous: false, timestamps: false };
+const logRequest = { pod, container: "c", follow: false, previous: false, timestamps: false };
 
 function start() {
   const nodes = new TestNodes();
@@ -56,14 +56,14 @@ test("an operation that arrives through the API runs with the rights of its orig
 
 test("a credential is valid only for one request to one server, and expires", async () => {
   const { nodes, run, call, lastSent } = start();
-  nodes.earlier.clear();
+  nodes.serversOnEarlierRelease.clear();
   expect(await call("n2")).toBe("n2");
   const { url, init } = lastSent();
   const status = async (to: string, change: RequestInit = {}) =>
     (await run(nodes.httpClient.fetch(to, { ...init, signal: neverAborted, ...change }))).status;
   expect(await status(url)).toBe(200);
   const credential = new Headers(init.headers).get("authorization")?.split(" ")[1];
-  const rejected = [
+  const statuses = [
     await status(url.replace("//n2", "//old")),
     await status(url.replace("node=n2", "node=a2")),
     await status(url.replace("operation=servers", "operation=upgrade")),
@@ -75,17 +75,17 @@ test("a credential is valid only for one request to one server, and expires", as
     await status(`https://n2${nodeOperationPath("n2", "servers")}`),
     await status("https://n2/api/v1/namespaces", { headers: { authorization: `Bearer ${credential}` } }),
   ];
-  expect(rejected).toEqual(rejected.map(() => 401));
-  await nodes.clock.advance(validMs + 1000);
+  expect(statuses).toEqual(statuses.map(() => 401));
+  await nodes.clock.advance(maxClockSkewMs + 1000);
   expect(await status(url)).toBe(401);
 });
 
 test("calls and streams work while either server's clock is wrong, and after it is corrected", async () => {
   const { nodes, run, call } = start();
-  const logs = () => run(nodes.server().kubelets("n2")?.logs(log, neverAborted) ?? expect.unreachable());
+  const logs = () => run(nodes.server().kubelets("n2")?.logs(logRequest, neverAborted) ?? expect.unreachable());
   for (const server of ["n1", "n2"])
     for (const use of [async () => expect(await call("n2")).toBe("n2"), logs])
-      for (const skewMs of [-30 * 86_400_000, validMs * 2, 0]) {
+      for (const skewMs of [-30 * 86_400_000, maxClockSkewMs * 2, 0]) {
         nodes.skewsMs.set(server, skewMs);
         await use();
       }
@@ -99,7 +99,7 @@ test("a certificate that is not yet valid is reported with the caller's time", a
 
 test("a credential for logs cannot be used for exec", async () => {
   const { nodes, run, lastSent } = start();
-  await run(nodes.server().kubelets("n2")?.logs(log, neverAborted) ?? expect.unreachable());
+  await run(nodes.server().kubelets("n2")?.logs(logRequest, neverAborted) ?? expect.unreachable());
   const { url, init } = lastSent();
   const request = { url, method: "GET", headers: new Headers(init.headers), body: null, signal: neverAborted };
   const connection = (await run(nodes.httpRelay.send(request))).switched ?? expect.unreachable();
@@ -113,12 +113,12 @@ test("a credential for logs cannot be used for exec", async () => {
 
 test("calls keep working while a server is upgraded and rolled back", async () => {
   const { nodes, call, lastSent } = start();
-  for (const isEarlier of [true, false, true, false]) {
-    if (isEarlier) nodes.earlier.add("old");
-    else nodes.earlier.delete("old");
+  for (const runsOlderRelease of [true, false, true, false]) {
+    if (runsOlderRelease) nodes.serversOnEarlierRelease.add("old");
+    else nodes.serversOnEarlierRelease.delete("old");
     expect(await call("old")).toBe("old");
-    expect(lastSent().url.includes("/wherry/v1/rpc")).toBe(!isEarlier);
-    expect(await nodes.server().isEarlierServer("old")).toBe(isEarlier);
+    expect(lastSent().url.includes("/wherry/v1/rpc")).toBe(!runsOlderRelease);
+    expect(await nodes.server().isEarlierServer("old")).toBe(runsOlderRelease);
   }
   const schemes = nodes.sent.map(({ init }) => new Headers(init.headers).get("authorization")?.split(" ")[0]);
   expect(new Set(schemes)).toEqual(new Set([undefined, "Wherry-RPC"]));
@@ -130,8 +130,8 @@ test("a call fails if the target's URL is not HTTPS or belongs to a different se
   nodes.urls.set("plain", "http://n2");
   expect(await call("plain")).toContain("is not HTTPS");
   expect(nodes.sent).toEqual([]);
-  for (const holder of ["n2", "old"]) {
-    nodes.urls.set("gone", `https://${holder}`);
+  for (const actualServer of ["n2", "old"]) {
+    nodes.urls.set("gone", `https://${actualServer}`);
     expect(await call("gone")).toContain('cannot reach node "gone"');
   }
 });

@@ -16,7 +16,7 @@ import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import { componentIdentity } from "../api/in_process_transport.ts";
 import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
 import { KubeletStreamHeader, serveKubeletStream } from "../tunnel/kubelet_stream.ts";
-import { unreachable } from "./node_link.ts";
+import { nodeUnreachableError } from "./node_link.ts";
 import type { NodeRouter } from "./router.ts";
 import { rpcPath, ServerCall } from "./server_protocol.ts";
 
@@ -59,7 +59,7 @@ export function withServerRoutes(
   const kubeletOf = (node: string): KubeletLink => {
     const kubelet = router.kubelet(node, true);
     if (kubelet !== undefined) return kubelet;
-    throw unreachable(node, `its kubelet is not running, or is not connected to server "${nodeName}"`);
+    throw nodeUnreachableError(node, `its kubelet is not running, or is not connected to server "${nodeName}"`);
   };
 
   const serve = async (request: Request, peer: Peer): Promise<Response> => {
@@ -84,7 +84,7 @@ export function withServerRoutes(
     }
   };
 
-  const accept = async (request: Request): Promise<ProtocolSwitch> => {
+  const acceptUpgrade = async (request: Request): Promise<ProtocolSwitch> => {
     const { call } = await authenticate(request);
     if (call.purpose === "operation" || call.purpose === "kubelet" || call.purpose === "api")
       throw badRequest(`a call for ${call.purpose} cannot upgrade the connection`);
@@ -114,8 +114,10 @@ export function withServerRoutes(
   };
 
   return {
-    fetch: (request, peer) => (isCall(request) ? serve(request, peer).catch(rejection) : inner.fetch(request, peer)),
-    upgrade: (request, peer) => (isCall(request) ? accept(request).catch(rejection) : inner.upgrade(request, peer)),
+    fetch: (request, peer) =>
+      isCall(request) ? serve(request, peer).catch(toErrorResponse) : inner.fetch(request, peer),
+    upgrade: (request, peer) =>
+      isCall(request) ? acceptUpgrade(request).catch(toErrorResponse) : inner.upgrade(request, peer),
   };
 }
 
@@ -125,7 +127,7 @@ export function withServerRoutes(
  */
 const isCall = ({ url }: Request) => url.includes(rpcPath) && new URL(url).pathname === rpcPath;
 
-function rejection(error: unknown): Response {
+function toErrorResponse(error: unknown): Response {
   if (!(error instanceof StatusError)) throw error;
   const response = errorResponse(error);
   if (error instanceof ExpiredCredential) response.headers.set(timeHeader, String(error.nowMs));

@@ -44,9 +44,9 @@ export function openSources(
     const store = await import("../../additions/deploy/record/store.ts");
     if (serverClientAs !== undefined) await store.releaseRecords(serverClientAs(identity), sourceName);
   };
-  let shared: Promise<Omit<SourceContext, "clientAs">> | undefined;
+  let sharedContext: Promise<Omit<SourceContext, "clientAs">> | undefined;
   const context = () => {
-    shared ??= import("../../additions/sources/stored_source.ts").then(async ({ signingKey }) => ({
+    sharedContext ??= import("../../additions/sources/stored_source.ts").then(async ({ signingKey }) => ({
       git: await git(),
       clock,
       random,
@@ -57,7 +57,7 @@ export function openSources(
       releaseRecords,
       isAllowed: (user, permission) => api.core.authorizer.decide({ identity: user, ...permission }).allowed,
     }));
-    return shared;
+    return sharedContext;
   };
   let poller: Poller | undefined;
   rpc.handlers.handle(readSourceChecks, async () => {
@@ -68,20 +68,20 @@ export function openSources(
   const poll = async (clientAs: ClientAs, term: number, signal: AbortSignal) => {
     const client = new Client(inProcessTransport(api.core, identity, "wherry", term));
     const secrets = new Informer(secretKind, { client, clock, random, log, select: sourceSecrets });
-    const load = async () => {
+    const loadPoller = async () => {
       const { Poller } = await import("../../additions/sources/poller.ts");
       const asUser: SourceContext["clientAs"] = (user, stop) =>
         clientAs(user, { userAgent: "wherry-source", signal: stop });
       poller = new Poller({ ...(await context()), client, clientAs: asUser }, signal);
     };
     let loading: Promise<void> | undefined;
-    const changed = () => {
-      loading ??= load().catch((error) =>
+    const onSecretsChanged = () => {
+      loading ??= loadPoller().catch((error) =>
         log.error("cannot start polling Git sources", { error: describeError(error) }),
       );
       void loading.then(() => poller?.update(secrets.list()));
     };
-    secrets.on({ add: changed, update: changed, delete: changed });
+    secrets.on({ add: onSecretsChanged, update: onSecretsChanged, delete: onSecretsChanged });
     await secrets.run(signal);
     await loading;
     await poller?.stopped();

@@ -33,10 +33,10 @@ export interface SourceRouteOptions extends Pick<Env, "clock"> {
 }
 
 /** The route from which servers of earlier releases read the poll times. */
-const checksPath = "/wherry/v1/source-checks";
+const pollTimesPath = "/wherry/v1/source-checks";
 const bodyOptions: JsonBodyOptions = {
   maxBytes: 512 * 1024,
-  invalid: (issues) => new SourceError("Invalid", describeIssues(issues.slice(0, 10))),
+  createError: (issues) => new SourceError("Invalid", describeIssues(issues.slice(0, 10))),
 };
 /**
  * The timeout for checking a repository. It is shorter than the API's 60-second deadline, whose error would not mention
@@ -47,23 +47,23 @@ const checkTimeoutMs = 55_000;
 export async function serveSources(options: SourceRouteOptions, request: Request, caller: Caller): Promise<Response> {
   const { identity } = caller;
   const { pathname } = new URL(request.url);
-  if (pathname.startsWith(checksPath)) {
+  if (pathname.startsWith(pollTimesPath)) {
     authorize(options.api.core.authorizer, { identity, verb: "list", group: "wherry", resource: "sources" });
     if (request.method !== "GET") throw methodNotAllowed();
-    const checks = options.ownChecks();
-    return checks === undefined ? pathNotFound() : jsonResponse(200, checks);
+    const pollTimes = options.ownChecks();
+    return pollTimes === undefined ? pathNotFound() : jsonResponse(200, pollTimes);
   }
   const service = new SourceService(options.context, { ...identity, groups: [...identity.groups] });
   const [name = "", action = ""] = pathname.split("/").slice(4);
   try {
     if (name === "" && request.method === "GET") {
       const sources = await service.list();
-      const checks = sources.length === 0 ? {} : await lastChecks(options);
-      return jsonResponse(200, { items: sources.map((source) => publicSource(source, checks[source.uid])) });
+      const pollTimes = sources.length === 0 ? {} : await lastPollTimes(options);
+      return jsonResponse(200, { items: sources.map((source) => publicSource(source, pollTimes[source.uid])) });
     }
-    const source = await run(options, service, request, name, action);
-    const checks = request.method === "GET" ? await lastChecks(options) : {};
-    return jsonResponse(name === "" ? 201 : 200, publicSource(source, checks[source.uid]));
+    const source = await handleSourceRequest(options, service, request, name, action);
+    const pollTimes = request.method === "GET" ? await lastPollTimes(options) : {};
+    return jsonResponse(name === "" ? 201 : 200, publicSource(source, pollTimes[source.uid]));
   } catch (error) {
     if (!(error instanceof SourceError)) throw error;
     const hazards = error instanceof NeedsApproval ? error.hazards : undefined;
@@ -72,7 +72,7 @@ export async function serveSources(options: SourceRouteOptions, request: Request
   }
 }
 
-async function run(
+async function handleSourceRequest(
   { clock }: SourceRouteOptions,
   service: SourceService,
   request: Request,
@@ -117,9 +117,9 @@ async function run(
  * Returns when each source was last polled. A follower requests the times from the leader. If no server responds, the
  * result is empty, and clients show when the status last changed instead.
  */
-async function lastChecks({ ownChecks, rpc }: SourceRouteOptions): Promise<PollTimes> {
-  const localChecks = ownChecks();
-  if (localChecks !== undefined) return localChecks;
+async function lastPollTimes({ ownChecks, rpc }: SourceRouteOptions): Promise<PollTimes> {
+  const localPollTimes = ownChecks();
+  if (localPollTimes !== undefined) return localPollTimes;
   for await (const outcome of rpc.callServers(readSourceChecks, {}, 1000)) if (outcome.ok) return outcome.result;
   return {};
 }

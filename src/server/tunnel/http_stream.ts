@@ -36,7 +36,7 @@ export type TunnelRequestInit = Pick<RequestInit, "method" | "headers" | "body" 
  * Like fetch, but through a tunnel. The request body must be a string or bytes. Reading the response body throws if it
  * is truncated.
  */
-export async function fetchThrough(
+export async function fetchViaTunnel(
   tunnel: Tunnel,
   type: HttpStreamHeader["type"],
   path: string,

@@ -14,10 +14,10 @@ import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import type { TunnelStream } from "../../protocols/tunnel/tunnel_stream.ts";
-import { fetchThrough } from "./http_stream.ts";
+import { fetchViaTunnel } from "./http_stream.ts";
 
 const Pod = z.object({ namespace: z.string(), name: z.string(), uid: z.string() });
-const Attach = z.object({
+const AttachRequestSchema = z.object({
   pod: Pod,
   container: z.string(),
   stdin: z.boolean(),
@@ -25,7 +25,7 @@ const Attach = z.object({
   stderr: z.boolean(),
   tty: z.boolean(),
 });
-const Logs: z.ZodType<LogRequest> = z.object({
+const LogRequestSchema: z.ZodType<LogRequest> = z.object({
   pod: Pod,
   container: z.string(),
   follow: z.boolean(),
@@ -39,9 +39,12 @@ const Logs: z.ZodType<LogRequest> = z.object({
 });
 
 export const KubeletStreamHeader = z.discriminatedUnion("type", [
-  z.object({ type: z.literal("logs"), request: Logs }),
-  z.object({ type: z.literal("exec"), request: Attach.extend({ command: z.array(z.string()).readonly() }) }),
-  z.object({ type: z.literal("attach"), request: Attach }),
+  z.object({ type: z.literal("logs"), request: LogRequestSchema }),
+  z.object({
+    type: z.literal("exec"),
+    request: AttachRequestSchema.extend({ command: z.array(z.string()).readonly() }),
+  }),
+  z.object({ type: z.literal("attach"), request: AttachRequestSchema }),
   z.object({ type: z.literal("portForward"), pod: Pod, port: z.int() }),
 ]);
 export type KubeletStreamHeader = z.infer<typeof KubeletStreamHeader>;
@@ -122,7 +125,7 @@ export function tunnelKubelet(tunnel: Tunnel, nodeName: string): KubeletLink {
       };
     },
     serve: (method, path, signal) =>
-      fetchThrough(tunnel, "kubelet", path, { method, signal }).catch((error: unknown) => {
+      fetchViaTunnel(tunnel, "kubelet", path, { method, signal }).catch((error: unknown) => {
         throw toStatusError(error);
       }),
   };
@@ -192,14 +195,14 @@ async function start(header: KubeletStreamHeader, stream: TunnelStream, kubelet:
   }
   if (header.type === "portForward") {
     const socket = await kubelet.portForward(header.pod, header.port);
-    return () => closingAfter(stream, socket, () => servePort(stream, socket));
+    return () => runThenClose(stream, socket, () => servePort(stream, socket));
   }
   const process = await (header.type === "exec" ? kubelet.exec(header.request) : kubelet.attach(header.request));
-  return () => closingAfter(stream, process, () => serveProcess(stream, process));
+  return () => runThenClose(stream, process, () => serveProcess(stream, process));
 }
 
 /** Closes `resource` when the work is done or the stream is reset, whichever is first. */
-async function closingAfter(stream: TunnelStream, resource: { close(): void }, work: () => Promise<unknown>) {
+async function runThenClose(stream: TunnelStream, resource: { close(): void }, work: () => Promise<unknown>) {
   stream.signal.addEventListener("abort", () => resource.close(), { once: true });
   try {
     if (!stream.signal.aborted) await work();

@@ -14,7 +14,7 @@ import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import { AgentVolumeCall } from "./agent_protocol.ts";
-import { fetchThrough } from "./http_stream.ts";
+import { fetchViaTunnel } from "./http_stream.ts";
 
 const Call = AgentVolumeCall.extend({ access: z.enum(["admins", "servers"]) });
 const maxStatusBytes = 64 * 1024;
@@ -22,10 +22,10 @@ const maxStatusBytes = 64 * 1024;
 /** Returns the body of an operation's response. Throws StatusError if the request failed. */
 export async function operationBody(
   nodeName: string,
-  responding: Promise<Response>,
+  pendingResponse: Promise<Response>,
 ): Promise<AsyncIterable<Uint8Array>> {
   try {
-    const response = await responding;
+    const response = await pendingResponse;
     if (response.ok) return bodyChunks(response.body);
     throw readStatus(response.status, await readBodyText(response.body, maxStatusBytes));
   } catch (error) {
@@ -34,12 +34,12 @@ export async function operationBody(
   }
 }
 
-export function operateThrough(
+export function callOperationViaTunnel(
   tunnel: Tunnel,
   { nodeName, operation, body, access, signal }: NodeOperationRequest,
 ): Promise<AsyncIterable<Uint8Array>> {
   const init = { method: "POST", body: JSON.stringify({ nodeName, operation, body, access }), signal };
-  return operationBody(nodeName, fetchThrough(tunnel, "volumes", "/", init));
+  return operationBody(nodeName, fetchViaTunnel(tunnel, "volumes", "/", init));
 }
 
 /** Serves an operation that a server sent through the tunnel. That server has already authorized it. */

@@ -48,16 +48,16 @@ export function startUpgrades(
   const context = { store, clock: env.clock, log };
   const cluster = upgradeCluster(api, datastore, caller, config, env);
   const runUpgradesAsLeader = (signal: AbortSignal) =>
-    onChange(context, upgradeKey, signal, () => runUpgrade(cluster, log, signal));
+    runOnKeyChange(context, upgradeKey, signal, () => runUpgrade(cluster, log, signal));
   lifecycle.run(
     "upgrades",
     runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runUpgradesAsLeader(signal)),
   );
   const recordVersion = async () => {
-    const required = await requiredRelease(api.admin);
-    if (required !== undefined) await requireVersion(env.disk, config.dataDir, required);
+    const requiredVersion = await requiredRelease(api.admin);
+    if (requiredVersion !== undefined) await requireVersion(env.disk, config.dataDir, requiredVersion);
   };
-  lifecycle.run("stored formats", onChange(context, formatsKey, lifecycle.stopSignal, recordVersion));
+  lifecycle.run("stored formats", runOnKeyChange(context, formatsKey, lifecycle.stopSignal, recordVersion));
   return upgradeService(cluster, env.random);
 }
 
@@ -119,7 +119,7 @@ function upgradeCluster(
 }
 
 /** Runs `work` now, after each change of the key, and again after a failure. */
-async function onChange(
+async function runOnKeyChange(
   { store, clock, log }: { readonly store: Store; readonly clock: Clock; readonly log: Log },
   key: Uint8Array,
   signal: AbortSignal,

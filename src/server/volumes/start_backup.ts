@@ -12,18 +12,18 @@ import {
 import { describeError } from "../../env/log.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
-export function startBackup(context: VolumeContext): void {
+export function registerBackupHandlers(context: VolumeContext): void {
   const { client, handlers, clock, config, env, runtime, imageOrigins, pods, lifecycle } = context;
   const { restic, disk, pool, podFiles: files, log } = env;
-  const recovered = env.freezer?.recover().catch((error: unknown) => {
+  const freezerRecovery = env.freezer?.recover().catch((error: unknown) => {
     log.error("cannot thaw the pods of an interrupted backup: run docker unpause", { error: describeError(error) });
   });
-  if (recovered !== undefined) lifecycle.run("thawing after a backup", recovered);
+  if (freezerRecovery !== undefined) lifecycle.run("thawing after a backup", freezerRecovery);
   const freezer = env.freezer ?? { whileFrozen: () => Promise.reject(new Error("this node cannot freeze pods")) };
-  const create = async () => {
+  const createNodeBackup = async () => {
     const { NodeBackup } = await import("../../additions/volumes/backup/node_backup.ts");
     // Wait for the complete list of pods, because a volume that is in use would otherwise look unused.
-    await Promise.all([pods.synced, recovered]);
+    await Promise.all([pods.synced, freezerRecovery]);
     const { nodeName, dataDir } = config;
     return new NodeBackup({
       ...{ nodeName, dataDir, client, clock, disk, files, runtime, imageOrigins, restic, freezer, pool },
@@ -32,7 +32,7 @@ export function startBackup(context: VolumeContext): void {
   };
   let nodeBackup: Promise<NodeBackup> | undefined;
   const loadNodeBackup = () => {
-    nodeBackup ??= create();
+    nodeBackup ??= createNodeBackup();
     return nodeBackup;
   };
   handlers.handle(surveyOperation, async ({ images, file }) => (await loadNodeBackup()).survey(images, file));

@@ -20,9 +20,9 @@ export function startMoves(context: VolumeContext, trash: Trash): void {
     copies: env.directoryCopies ?? unsupported,
   });
   moves.serve(context.handlers);
-  const cleaning = moves.removeStaging().catch((error: unknown) => {
+  const stagingCleanup = moves.removeStaging().catch((error: unknown) => {
     if (lifecycle.stopSignal.aborted) return;
     log.warn("cannot remove the partial copies of interrupted moves", { error: describeError(error) });
   });
-  lifecycle.run("volume moves", cleaning);
+  lifecycle.run("volume moves", stagingCleanup);
 }

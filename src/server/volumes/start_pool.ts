@@ -43,7 +43,7 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
   };
   pool.setEvictionLimits({
     thresholds: config.node.eviction.thresholds,
-    dockerRootDir: dockerRootDirOf(runtime, clock),
+    dockerRootDir: createDockerRootDirLookup(runtime, clock),
   });
   trash.registerStorage(poolStorage, {
     remove: (path) => pool.removeTrashed(path),
@@ -67,18 +67,18 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
  * Returns a function that looks up and caches Docker's root directory. The function waits at most a second, because the
  * pool must still be able to grow while Docker hangs.
  */
-function dockerRootDirOf(runtime: VolumeContext["runtime"], clock: Clock): () => Promise<string | undefined> {
+function createDockerRootDirLookup(runtime: VolumeContext["runtime"], clock: Clock): () => Promise<string | undefined> {
   let cachedRootDir: string | undefined;
   let isPending = false;
   return async () => {
     if (cachedRootDir !== undefined || isPending) return cachedRootDir;
     isPending = true;
     const request = runtime.version().catch(() => undefined);
-    const stored = request.then((version) => {
+    const cacheUpdate = request.then((version) => {
       cachedRootDir = version?.dataDir;
       isPending = false;
     });
-    await Promise.race([stored, sleep(clock, 1000)]);
+    await Promise.race([cacheUpdate, sleep(clock, 1000)]);
     return cachedRootDir;
   };
 }

@@ -6,7 +6,7 @@ import { runReplicaController } from "../../additions/volumes/replication/contro
 import { snapshotTogether } from "../../additions/volumes/replication/group_snapshot.ts";
 import type { NodeContext } from "../../additions/volumes/replication/node_context.ts";
 import { NodeReplicas } from "../../additions/volumes/replication/node_replicas.ts";
-import { roundTimes } from "../../additions/volumes/replication/snapshot_names.ts";
+import { createRoundTimeSource } from "../../additions/volumes/replication/snapshot_names.ts";
 import type { Trash } from "../../additions/volumes/trash/trash.ts";
 import { EventRecorder } from "../../client/events.ts";
 import type { Informer } from "../../client/informer.ts";
@@ -40,7 +40,7 @@ export function startReplication(
     log,
     events: new EventRecorder({ client, clock, log, component: "volume-replication", host: config.nodeName }),
     snapshotTogether: (orders) => snapshotTogether(snapshotEffects, orders),
-    roundTime: roundTimes(clock),
+    roundTime: createRoundTimeSource(clock),
     isInUse: (name) => isLocalVolumeInUse(env.podFiles, podsDir, name),
     isInTrash: async (name) =>
       (await trash.list()).some(({ reason, volume }) => reason === "deleted" && volume.metadata.name === name),

@@ -119,10 +119,10 @@ export async function resumeClusterRestore(
         });
     }),
   );
-  const ended = abortedWith(lifecycle.stopSignal);
+  const restoreEnded = abortedWith(lifecycle.stopSignal);
   void completing.then(
-    () => ended.abort(),
-    () => ended.abort(),
+    () => restoreEnded.abort(),
+    () => restoreEnded.abort(),
   );
-  return { restored: sleep(clock, backupDelayMs, ended.signal) };
+  return { restored: sleep(clock, backupDelayMs, restoreEnded.signal) };
 }

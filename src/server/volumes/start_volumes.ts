@@ -4,7 +4,7 @@ import { serveNodeHealth } from "../../additions/volumes/health/node_health.ts";
 import { serveVolumeUse } from "../../additions/volumes/hold/volume_use.ts";
 import { serveVolumeSizes } from "../../additions/volumes/listing/volume_sizes.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
-import { startBackup } from "./start_backup.ts";
+import { registerBackupHandlers } from "./start_backup.ts";
 import { startMoves } from "./start_moves.ts";
 import { startPool } from "./start_pool.ts";
 import { startReplication } from "./start_replication.ts";
@@ -19,7 +19,7 @@ import type { VolumeContext } from "./volume_context.ts";
 export async function startVolumes(context: VolumeContext) {
   const { handlers, config, env } = context;
   serveVolumeUse(handlers, env.podFiles, new KubeletRoot(config.dataDir).pods);
-  startBackup(context);
+  registerBackupHandlers(context);
   const trash = startTrash(context);
   const pool = startPool(context, trash);
   startMoves(context, trash);

@@ -15,7 +15,7 @@ export class SimProcess {
   #stdin: Uint8Array[] = [];
   #stdinEnded = false;
   #ignoresSigterm = false;
-  #termCode = 143;
+  #sigtermExitCode = 143;
   #hasExited = false;
   #finish: (code: number) => void = () => undefined;
 
@@ -52,14 +52,14 @@ export class SimProcess {
           await sleep(this.#clock, Number(script[++at]), this.#exited.signal);
           break;
         case "copy":
-          await this.#copy();
+          await this.#copyStdinToStdout();
           this.#finish(0);
           break;
         case "ignore-sigterm":
           this.#ignoresSigterm = true;
           break;
         case "exit-on-sigterm":
-          this.#termCode = 0;
+          this.#sigtermExitCode = 0;
           break;
         case "exit":
           this.#finish(Number(script[++at]));
@@ -70,7 +70,7 @@ export class SimProcess {
     }
   }
 
-  async #copy(): Promise<void> {
+  async #copyStdinToStdout(): Promise<void> {
     while (!this.#hasExited) {
       const bytes = this.#stdin.shift();
       if (bytes !== undefined) this.#emit({ stream: "stdout", bytes });
@@ -133,7 +133,7 @@ export class SimProcess {
 
   /** Sends SIGTERM. */
   terminate(): void {
-    if (!this.#ignoresSigterm) this.#finish(this.#termCode);
+    if (!this.#ignoresSigterm) this.#finish(this.#sigtermExitCode);
   }
 
   /** Sends SIGKILL. */

@@ -16,7 +16,7 @@ export function simDirectoryCopies(files: SimPodFiles): DirectoryCopies {
   return {
     async baseline(path) {
       const baselineTree = readTree(files, path);
-      const select = (isChanged: boolean) => () => {
+      const treeReader = (isChanged: boolean) => () => {
         const currentTree = readTree(files, path);
         return filterTree(
           currentTree,
@@ -24,7 +24,7 @@ export function simDirectoryCopies(files: SimPodFiles): DirectoryCopies {
             currentTree[entryPath] === null || (currentTree[entryPath] !== baselineTree[entryPath]) === isChanged,
         );
       };
-      return { unchanged: () => encode(select(false)), changes: () => encode(select(true)) };
+      return { unchanged: () => encode(treeReader(false)), changes: () => encode(treeReader(true)) };
     },
     archive: (path) => encode(() => readTree(files, path)),
     async summarize(path) {

@@ -173,15 +173,15 @@ export class SimulatedDisk implements Disk {
         for (const directory of directories?.removed ?? []) image.#directories.add(directory);
       }
     }
-    const settled = new Map<Content, Content>();
+    const contentsAfterCut = new Map<Content, Content>();
     for (const content of this.#contents()) {
       let durable: Uint8Array = content.durable.slice();
       for (const change of content.pending)
         for (const part of partsOf(change)) if (survives(item++)) durable = apply(durable, part);
-      settled.set(content, { visible: durable.slice(), durable, pending: [], mode: content.mode });
+      contentsAfterCut.set(content, { visible: durable.slice(), durable, pending: [], mode: content.mode });
     }
     for (const [path, content] of names) {
-      const after = settled.get(content);
+      const after = contentsAfterCut.get(content);
       if (after === undefined) continue;
       image.#names.set(path, after);
       image.#durableNames.set(path, after);
@@ -236,7 +236,7 @@ export class SimulatedDisk implements Disk {
     this.#nameChanges = [];
     this.#names.clear();
     for (const [path, content] of this.#durableNames) this.#names.set(path, content);
-    for (const content of new Set(this.#names.values())) this.#settle(content);
+    for (const content of new Set(this.#names.values())) this.#resolveUnsyncedWrites(content);
     this.cutPowerAt = undefined;
     this.#down = false;
   }
@@ -248,7 +248,7 @@ export class SimulatedDisk implements Disk {
     this.#incarnation++;
   }
 
-  #settle(content: Content): void {
+  #resolveUnsyncedWrites(content: Content): void {
     let bytes = content.durable;
     // Choose whether the file's unsynced writes are all lost, all kept, or decided per sector.
     const outcome = this.#random.fraction();
@@ -265,13 +265,13 @@ export class SimulatedDisk implements Disk {
     content.pending = [];
   }
 
-  #check(action: string, path: string): void {
+  #throwIfDown(action: string, path: string): void {
     if (this.#down) throw new DiskError(action, path, "EIO", new Error("the power is cut"));
   }
 
   /** Counts a mutating operation. Returns true if the power is cut during it. */
   #countOperation(action: string, path: string): boolean {
-    this.#check(action, path);
+    this.#throwIfDown(action, path);
     this.beforeOperation?.();
     this.operations++;
     return this.operations === this.cutPowerAt;
@@ -302,7 +302,7 @@ export class SimulatedDisk implements Disk {
   }
 
   async open(path: string, options?: { readonly create?: boolean | "new" }): Promise<DiskFile> {
-    this.#check("open", path);
+    this.#throwIfDown("open", path);
     const create = options?.create ?? false;
     let content = this.#names.get(path);
     if (content !== undefined && create === "new") throw new DiskError("open", path, "EEXIST");
@@ -313,21 +313,21 @@ export class SimulatedDisk implements Disk {
       this.#setNames([[path, content]], path);
       if (isPowerCut) this.#failWithPowerCut("open", path);
     }
-    return this.#handle(path, content);
+    return this.#createHandle(path, content);
   }
 
-  #handle(path: string, content: Content): DiskFile {
+  #createHandle(path: string, content: Content): DiskFile {
     const incarnation = this.#incarnation;
     const checkHandle = (action: string) => {
-      this.#check(action, path);
+      this.#throwIfDown(action, path);
       if (incarnation !== this.#incarnation)
         throw new DiskError(action, path, "EBADF", new Error("opened before the restart"));
     };
-    const change = (action: string) => {
+    const beginMutation = (action: string) => {
       checkHandle(action);
       return this.#countOperation(action, path);
     };
-    const add = (pending: UnsyncedChange) => {
+    const addUnsyncedChange = (pending: UnsyncedChange) => {
       content.visible = apply(content.visible, pending);
       content.pending.push(pending);
     };
@@ -338,18 +338,19 @@ export class SimulatedDisk implements Disk {
         return content.visible.slice(offset, offset + length);
       },
       write: async (offset, bytes) => {
-        const isPowerCut = change("write");
+        const isPowerCut = beginMutation("write");
         // Existing bytes can be overwritten even on a full disk.
-        const growth = this.#freeBytes();
-        const availableBytes = content.visible.length - offset + growth;
+        const freeBytes = this.#freeBytes();
+        const availableBytes = content.visible.length - offset + freeBytes;
         const fittingBytes = bytes.subarray(0, Math.max(0, Math.min(bytes.length, availableBytes))).slice();
-        if (fittingBytes.length > 0 || bytes.length === 0) add({ type: "write", offset, bytes: fittingBytes });
+        if (fittingBytes.length > 0 || bytes.length === 0)
+          addUnsyncedChange({ type: "write", offset, bytes: fittingBytes });
         this.bytesWritten += fittingBytes.length;
         if (isPowerCut) this.#failWithPowerCut("write", path);
         if (fittingBytes.length < bytes.length) throw new DiskError("write", path, "ENOSPC");
       },
       sync: async () => {
-        const isPowerCut = change("sync");
+        const isPowerCut = beginMutation("sync");
         this.syncs++;
         if (syncFailed) throw new DiskError("sync", path, "EIO", new Error("an earlier sync has failed"));
         if (isPowerCut) this.#failWithPowerCut("sync", path);
@@ -376,16 +377,16 @@ export class SimulatedDisk implements Disk {
         content.pending = stillPending;
       },
       truncate: async (length) => {
-        const isPowerCut = change("truncate");
-        add({ type: "size", length });
+        const isPowerCut = beginMutation("truncate");
+        addUnsyncedChange({ type: "size", length });
         if (isPowerCut) this.#failWithPowerCut("truncate", path);
       },
       allocate: async (length) => {
-        const isPowerCut = change("allocate");
+        const isPowerCut = beginMutation("allocate");
         const missing = length - content.visible.length;
         if (missing > 0) {
           if (missing > this.#freeBytes()) throw new DiskError("allocate", path, "ENOSPC");
-          add({ type: "size", length });
+          addUnsyncedChange({ type: "size", length });
           this.bytesWritten += missing;
         }
         if (isPowerCut) this.#failWithPowerCut("allocate", path);
@@ -399,7 +400,7 @@ export class SimulatedDisk implements Disk {
   }
 
   async readFile(path: string): Promise<Uint8Array> {
-    this.#check("read", path);
+    this.#throwIfDown("read", path);
     return this.#content("read", path).visible.slice();
   }
 
@@ -416,7 +417,7 @@ export class SimulatedDisk implements Disk {
   }
 
   async list(directory: string): Promise<string[]> {
-    this.#check("list", directory);
+    this.#throwIfDown("list", directory);
     if (!this.#directories.has(directory)) throw new DiskError("list", directory, "ENOENT");
     const prefix = directory === "/" ? "/" : `${directory}/`;
     const names = new Set<string>();
@@ -428,7 +429,7 @@ export class SimulatedDisk implements Disk {
   }
 
   async makeDirectory(path: string): Promise<void> {
-    this.#check("create directory", path);
+    this.#throwIfDown("create directory", path);
     for (let at = path; at !== "/"; at = directoryOf(at)) this.#directories.add(at);
   }
 
@@ -452,22 +453,22 @@ export class SimulatedDisk implements Disk {
 
   /** As in rename(2), the target must be missing or an empty directory. */
   #renameDirectory(from: string, to: string): void {
-    const inside = (path: string, directory: string) => path === directory || path.startsWith(`${directory}/`);
+    const isInside = (path: string, directory: string) => path === directory || path.startsWith(`${directory}/`);
     const isTargetNonEmpty = [...this.#names.keys(), ...this.#directories].some((path) => path.startsWith(`${to}/`));
     if (isTargetNonEmpty) throw new DiskError("rename", to, "ENOTEMPTY");
-    const moved = (path: string) => `${to}${path.slice(from.length)}`;
+    const renamedPathOf = (path: string) => `${to}${path.slice(from.length)}`;
     const changes: [string, Content | undefined][] = [];
     for (const [path, content] of [...this.#names])
-      if (inside(path, from)) changes.push([path, undefined], [moved(path), content]);
-    const removed = [...this.#directories].filter((path) => inside(path, from));
-    const added = removed.map(moved).filter((path) => !this.#directories.has(path));
+      if (isInside(path, from)) changes.push([path, undefined], [renamedPathOf(path), content]);
+    const removed = [...this.#directories].filter((path) => isInside(path, from));
+    const added = removed.map(renamedPathOf).filter((path) => !this.#directories.has(path));
     for (const path of removed) this.#directories.delete(path);
     for (const path of added) this.#directories.add(path);
     this.#setNames(changes, to, { removed, added });
   }
 
   async remove(path: string): Promise<void> {
-    this.#check("remove", path);
+    this.#throwIfDown("remove", path);
     if (!this.#names.has(path)) return;
     const isPowerCut = this.#countOperation("remove", path);
     this.#setNames([[path, undefined]], path);
@@ -494,7 +495,7 @@ export class SimulatedDisk implements Disk {
   }
 
   async exists(path: string): Promise<boolean> {
-    this.#check("stat", path);
+    this.#throwIfDown("stat", path);
     return this.#names.has(path) || this.#directories.has(path);
   }
 }

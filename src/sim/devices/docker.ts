@@ -54,7 +54,7 @@ export class SimDocker implements SimDaemon {
   /** The /etc/passwd and /etc/group that every image contains. */
   accounts: ImageAccounts = { passwd: "root:x:0:0::/root:/bin/sh\n", group: "root:x:0:\n" };
   #available = true;
-  #slowness = 1;
+  #latencyFactor = 1;
   /** The injected failures by operation. `share` is the probability, from 0 to 1, that a call fails. */
   readonly #faults = new Map<
     Verb,
@@ -100,13 +100,13 @@ export class SimDocker implements SimDaemon {
 
   /** Points the tag at a new image. The previous image remains available by its ID. */
   moveTag(tag: string): void {
-    const earlier = this.#images.get(tag);
-    if (earlier === undefined) throw new Error(`there is no image ${tag}`);
-    const remainingTags = earlier.tags.filter((candidate) => candidate !== tag);
-    if (remainingTags.length > 0) this.#setTags(earlier, remainingTags);
-    else this.#images.set(earlier.id, { ...earlier, tags: [] });
+    const previousImage = this.#images.get(tag);
+    if (previousImage === undefined) throw new Error(`there is no image ${tag}`);
+    const remainingTags = previousImage.tags.filter((candidate) => candidate !== tag);
+    if (remainingTags.length > 0) this.#setTags(previousImage, remainingTags);
+    else this.#images.set(previousImage.id, { ...previousImage, tags: [] });
     this.#images.set(tag, {
-      ...earlier,
+      ...previousImage,
       tags: [tag],
       digests: [],
       id: `sha256:${String(this.#images.size).padStart(64, "f")}`,
@@ -174,14 +174,14 @@ export class SimDocker implements SimDaemon {
 
   /** Multiplies all latencies by `factor`. */
   slow(factor: number): void {
-    this.#slowness = factor;
+    this.#latencyFactor = factor;
   }
 
   // The SimDaemon interface
 
   /** Simulates a call's latency, between `fromMs` and `toMs`, and then throws any injected failure. */
   async begin(verb: Verb, fromMs: number, toMs: number): Promise<void> {
-    const latency = (fromMs + this.#random.fraction() * (toMs - fromMs)) * this.#slowness;
+    const latency = (fromMs + this.#random.fraction() * (toMs - fromMs)) * this.#latencyFactor;
     if (!this.#available) throw new RuntimeError("Unavailable", "the simulated runtime is unavailable");
     await sleep(this.#clock, latency);
     if (!this.#available) throw new RuntimeError("Unavailable", "the simulated runtime became unavailable");

@@ -12,13 +12,13 @@ export class SimDockerVolumes implements DockerVolumes {
   readonly spared: string[] = [];
   readonly #engine: SimDocker;
   readonly #files: SimPodFiles;
-  readonly #volumeOf: (image: string) => string | undefined;
+  readonly #volumePathOf: (image: string) => string | undefined;
 
   /** `volumeOf` returns the path of an image's VOLUME instruction. */
   constructor(engine: SimDocker, files: SimPodFiles, volumeOf: (image: string) => string | undefined) {
     this.#engine = engine;
     this.#files = files;
-    this.#volumeOf = volumeOf;
+    this.#volumePathOf = volumeOf;
   }
 
   /**
@@ -28,7 +28,7 @@ export class SimDockerVolumes implements DockerVolumes {
   containers() {
     return [...this.#engine.containers].map(([id, { config, state }]) => {
       const { image, mounts, namedVolumes = [] } = config;
-      const path = this.#volumeOf(image)?.replace(/\/$/, "");
+      const path = this.#volumePathOf(image)?.replace(/\/$/, "");
       const isMounted = [...mounts, ...namedVolumes].some(({ containerPath }) => containerPath === path);
       const anonymous = path === undefined || isMounted ? [] : [{ name: `anonymous-${id}`, containerPath: path }];
       const volumes: readonly MountedVolume[] = [...namedVolumes, ...anonymous];
@@ -38,7 +38,7 @@ export class SimDockerVolumes implements DockerVolumes {
 
   /** Returns the paths of the image's VOLUME instructions. */
   async declaredBy(image: string): Promise<string[]> {
-    const path = this.#volumeOf(image);
+    const path = this.#volumePathOf(image);
     return path === undefined ? [] : [path];
   }
 

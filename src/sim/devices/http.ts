@@ -37,7 +37,7 @@ export class SimulatedHttp implements HttpServer {
   /** Simulates the server's exit: frees its ports and resets its connections. */
   cut(): void {
     this.#handlers.clear();
-    for (const cut of [...this.#connections]) cut(new Error("connection reset by peer"));
+    for (const resetConnection of [...this.#connections]) resetConnection(new Error("connection reset by peer"));
   }
 
   /**
@@ -47,8 +47,8 @@ export class SimulatedHttp implements HttpServer {
   async fetch(port: number, request: Request, peer: Peer = { address: "127.0.0.1" }): Promise<Response> {
     const handler = this.#handlers.get(port);
     if (handler === undefined) throw new Error(`Connection refused: no server listens on port ${port}`);
-    const { promise: broken, reject } = Promise.withResolvers<never>();
-    broken.catch(() => undefined);
+    const { promise: connectionFailure, reject } = Promise.withResolvers<never>();
+    connectionFailure.catch(() => undefined);
     const abort = () => reject(request.signal.reason);
     this.#connections.add(reject);
     request.signal.addEventListener("abort", abort, { once: true });
@@ -60,7 +60,7 @@ export class SimulatedHttp implements HttpServer {
     };
     let response: Response;
     try {
-      response = await Promise.race([handler.fetch(request, peer), broken]);
+      response = await Promise.race([handler.fetch(request, peer), connectionFailure]);
       sentResponse = response;
     } catch (error) {
       finish();
@@ -72,11 +72,11 @@ export class SimulatedHttp implements HttpServer {
       return response;
     }
     const reader = body.getReader();
-    const resettable = new ReadableStream<Uint8Array>(
+    const resettableBody = new ReadableStream<Uint8Array>(
       {
         async pull(controller) {
           try {
-            const { done, value } = await Promise.race([reader.read(), broken]);
+            const { done, value } = await Promise.race([reader.read(), connectionFailure]);
             if (!done) return controller.enqueue(value);
             finish();
             controller.close();
@@ -93,7 +93,7 @@ export class SimulatedHttp implements HttpServer {
       },
       { highWaterMark: 0 },
     );
-    return new Response(resettable, { status: response.status, headers: response.headers });
+    return new Response(resettableBody, { status: response.status, headers: response.headers });
   }
 
   /**
@@ -108,9 +108,9 @@ export class SimulatedHttp implements HttpServer {
   ): Promise<RelayedResponse> {
     const handler = this.#handlers.get(port);
     if (handler === undefined) throw new Error(`Connection refused: no server listens on port ${port}`);
-    const broken = Promise.withResolvers<never>();
-    request.signal.addEventListener("abort", () => broken.reject(request.signal.reason), { once: true });
-    const result = await Promise.race([handler.upgrade(request, peer), broken.promise]);
+    const connectionFailure = Promise.withResolvers<never>();
+    request.signal.addEventListener("abort", () => connectionFailure.reject(request.signal.reason), { once: true });
+    const result = await Promise.race([handler.upgrade(request, peer), connectionFailure.promise]);
     if (result instanceof Response) return { status: result.status, headers: result.headers, body: result.body };
     if ("protocol" in result) throw new Error("There are no WebSockets in the simulator");
     const [client, server] = connect();
@@ -132,11 +132,11 @@ export class SimulatedHttp implements HttpServer {
 }
 
 /** A relay based on a fetch function. It does not support upgrades. */
-export function relayBy(fetchFrom: HttpClient["fetch"]): HttpRelay {
+export function createFetchRelay(fetchFrom: HttpClient["fetch"]): HttpRelay {
   return {
     async send({ url, method, headers, body, signal }) {
-      const sent = body === null ? {} : { body: new Uint8Array(await new Response(body).arrayBuffer()) };
-      const result = await fetchFrom(url, { method, headers, signal, ...sent });
+      const bodyInit = body === null ? {} : { body: new Uint8Array(await new Response(body).arrayBuffer()) };
+      const result = await fetchFrom(url, { method, headers, signal, ...bodyInit });
       return { status: result.status, headers: result.headers, body: result.body };
     },
   };

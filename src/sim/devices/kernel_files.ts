@@ -15,17 +15,17 @@ interface CpuCounter {
   readonly cpuMicros: number;
 }
 
-const cgroup = /^\/sys\/fs\/cgroup\/docker\/([^/]+)\/(.+)$/;
+const cgroupPathPattern = /^\/sys\/fs\/cgroup\/docker\/([^/]+)\/(.+)$/;
 
 export class SimKernelFiles implements KernelFiles {
   readonly #clock: Clock;
-  readonly #engine: SimDocker;
+  readonly #docker: SimDocker;
   readonly #loads = new Map<string, Load>();
   readonly #cpuCounters = new Map<string, CpuCounter>();
 
-  constructor(clock: Clock, engine: SimDocker) {
+  constructor(clock: Clock, docker: SimDocker) {
     this.#clock = clock;
-    this.#engine = engine;
+    this.#docker = docker;
   }
 
   /** Other files in /proc and /sys, by path. */
@@ -33,7 +33,7 @@ export class SimKernelFiles implements KernelFiles {
 
   /** Sets the usage of each of the pod's containers from now on. The default is zero. */
   use(podName: string, load: Load): void {
-    for (const id of this.#engine.containers.keys()) this.#updateCpuCounter(id);
+    for (const id of this.#docker.containers.keys()) this.#updateCpuCounter(id);
     this.#loads.set(podName, load);
   }
 
@@ -41,8 +41,8 @@ export class SimKernelFiles implements KernelFiles {
     if (path === "/sys/fs/cgroup/cgroup.controllers") return "cpu memory pids\n";
     const text = this.texts.get(path);
     if (text !== undefined) return text;
-    const [, id = "", file] = cgroup.exec(path) ?? [];
-    if (this.#engine.containers.get(id)?.state !== "running") return undefined;
+    const [, id = "", file] = cgroupPathPattern.exec(path) ?? [];
+    if (this.#docker.containers.get(id)?.state !== "running") return undefined;
     if (file === "cpu.stat") return `usage_usec ${Math.round(this.#updateCpuCounter(id).cpuMicros)}\n`;
     if (file === "memory.current") return `${this.#loadOf(id).memoryBytes}\n`;
     return file === "memory.stat" ? "inactive_file 0\n" : file === "cgroup.procs" ? "1\n" : undefined;
@@ -53,7 +53,7 @@ export class SimKernelFiles implements KernelFiles {
   }
 
   #loadOf(id: string): Load {
-    const pod = this.#engine.containers.get(id)?.config.pod.name ?? "";
+    const pod = this.#docker.containers.get(id)?.config.pod.name ?? "";
     return this.#loads.get(pod) ?? { cores: 0, memoryBytes: 0 };
   }
 
@@ -61,9 +61,9 @@ export class SimKernelFiles implements KernelFiles {
   #updateCpuCounter(id: string): CpuCounter {
     const atMs = this.#clock.monotonicMs();
     const before = this.#cpuCounters.get(id) ?? { atMs, cpuMicros: 0 };
-    const meter = { atMs, cpuMicros: before.cpuMicros + (atMs - before.atMs) * 1000 * this.#loadOf(id).cores };
-    this.#cpuCounters.set(id, meter);
-    return meter;
+    const counter = { atMs, cpuMicros: before.cpuMicros + (atMs - before.atMs) * 1000 * this.#loadOf(id).cores };
+    this.#cpuCounters.set(id, counter);
+    return counter;
   }
 }
 

@@ -14,11 +14,11 @@ export interface Neighbour {
 export class SimAddresses implements AddressLink {
   #held: readonly HeldAddress[] = [];
   #replies = new Set<string>();
-  readonly #others: () => readonly Neighbour[];
+  readonly #reachableHosts: () => readonly Neighbour[];
 
   /** `reachableHosts` returns the hosts that can currently exchange packets with this host. */
-  constructor(others: () => readonly Neighbour[]) {
-    this.#others = others;
+  constructor(reachableHosts: () => readonly Neighbour[]) {
+    this.#reachableHosts = reachableHosts;
   }
 
   get held(): readonly string[] {
@@ -32,13 +32,13 @@ export class SimAddresses implements AddressLink {
   }
 
   announce(address: string): void {
-    for (const { addresses } of this.#others()) addresses.#replies.add(address);
+    for (const { addresses } of this.#reachableHosts()) addresses.#replies.add(address);
   }
 
   async poll(targets: readonly string[], neighbours: readonly string[] = []): Promise<ArpObservations> {
     const addresses = this.#replies;
     this.#replies = new Set();
-    for (const { address, addresses: other } of this.#others())
+    for (const { address, addresses: other } of this.#reachableHosts())
       for (const target of [...targets, ...neighbours])
         if (target === address || other.held.includes(target)) this.#replies.add(target);
     return { addresses, probed: new Set(targets) };

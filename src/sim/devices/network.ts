@@ -28,11 +28,11 @@ export class SimulatedNetwork implements PeerWires {
    * The probabilities that a frame is dropped, duplicated or reordered, which a real connection never does. All are 0
    * by default.
    */
-  hostile: FrameFaults = { drop: 0, duplicate: 0, reorder: 0 };
+  frameFaults: FrameFaults = { drop: 0, duplicate: 0, reorder: 0 };
   readonly #hosts = new Map<string, SimulatedHost>();
   /** The blocked directions, as "from>to" with host names. */
   readonly #cuts = new Set<string>();
-  readonly #slow = new Map<string, readonly [number, number]>();
+  readonly #linkLatencies = new Map<string, readonly [number, number]>();
 
   constructor(options: SimulatedNetworkOptions) {
     this.clock = options.clock;
@@ -74,17 +74,17 @@ export class SimulatedNetwork implements PeerWires {
 
   /** Sets the latency between two hosts, in each direction. */
   slow(first: string, second: string, latencyMs: readonly [number, number]): void {
-    this.#slow.set(`${first}>${second}`, latencyMs);
-    this.#slow.set(`${second}>${first}`, latencyMs);
+    this.#linkLatencies.set(`${first}>${second}`, latencyMs);
+    this.#linkLatencies.set(`${second}>${first}`, latencyMs);
     this.note(`network: ${latencyMs.join(" to ")} ms between ${first} and ${second}`);
   }
 
   /** Removes partitions and added latency: between the two hosts if they are given, otherwise everywhere. */
   heal(first?: string, second?: string): void {
-    const heals = (pair: string) =>
+    const shouldHeal = (pair: string) =>
       first === undefined || pair === `${first}>${second}` || pair === `${second}>${first}`;
-    for (const pairs of [this.#cuts, this.#slow])
-      for (const pair of [...pairs.keys()]) if (heals(pair)) pairs.delete(pair);
+    for (const pairs of [this.#cuts, this.#linkLatencies])
+      for (const pair of [...pairs.keys()]) if (shouldHeal(pair)) pairs.delete(pair);
     this.note(first === undefined ? "network: healed" : `network: healed between ${first} and ${second}`);
     this.#reachabilityChanged();
   }
@@ -95,7 +95,7 @@ export class SimulatedNetwork implements PeerWires {
   }
 
   delayMs(from: PeerHost, to: PeerHost): number {
-    const [minMs, maxMs] = this.#slow.get(`${from.name}>${to.name}`) ?? this.latencyMs;
+    const [minMs, maxMs] = this.#linkLatencies.get(`${from.name}>${to.name}`) ?? this.latencyMs;
     return minMs + (maxMs - minMs) * this.random.fraction();
   }
 
@@ -110,15 +110,15 @@ export class SimulatedNetwork implements PeerWires {
 
   /** Simulates SIGSTOP on the network: the host neither sends nor receives. The caller must stop its clock too. */
   pause(name: string): void {
-    this.#pause(name, true);
+    this.#setPaused(name, true);
   }
 
   /** Simulates SIGCONT, after which delayed data is delivered. */
   resume(name: string): void {
-    this.#pause(name, false);
+    this.#setPaused(name, false);
   }
 
-  #pause(name: string, isPaused: boolean): void {
+  #setPaused(name: string, isPaused: boolean): void {
     const host = this.#hosts.get(name);
     if (host === undefined) throw new Error(`There is no host named ${name}`);
     host.isPaused = isPaused;
@@ -139,7 +139,7 @@ export class SimulatedHost implements PeerHost {
   /** The PeerLink for processes on this host. */
   readonly link: PeerLink;
   readonly #listeners = new Map<number, SimulatedPeerNetwork>();
-  readonly #opened = new Set<SimulatedPeerNetwork>();
+  readonly #openNetworks = new Set<SimulatedPeerNetwork>();
   readonly #random: SeededRandom;
   #nextPort = 50_000;
 
@@ -152,13 +152,13 @@ export class SimulatedHost implements PeerHost {
         const port = options.listen === undefined ? 0 : options.listen.port || this.#nextPort++;
         if (this.#listeners.has(port))
           throw new Error(`Cannot listen on ${options.listen?.address}:${port}: the address is in use`);
-        const opened = new SimulatedPeerNetwork(wires, this, port, options, handler, () => {
+        const network = new SimulatedPeerNetwork(wires, this, port, options, handler, () => {
           this.#listeners.delete(port);
-          this.#opened.delete(opened);
+          this.#openNetworks.delete(network);
         });
-        if (port !== 0) this.#listeners.set(port, opened);
-        this.#opened.add(opened);
-        return opened;
+        if (port !== 0) this.#listeners.set(port, network);
+        this.#openNetworks.add(network);
+        return network;
       },
     };
   }
@@ -169,20 +169,20 @@ export class SimulatedHost implements PeerHost {
 
   /** Kills the host's processes. Peers see their connections close, with or without the data in flight. */
   kill(): void {
-    for (const opened of [...this.#opened]) opened.end(this.#random.chance(0.5) ? "flush" : "reset");
+    for (const network of [...this.#openNetworks]) network.end(this.#random.chance(0.5) ? "flush" : "reset");
   }
 
   /** The host disappears without closing its connections. */
   cutPower(): void {
-    for (const opened of [...this.#opened]) opened.end("silence");
+    for (const network of [...this.#openNetworks]) network.end("silence");
   }
 
   breakConnections(): void {
-    for (const opened of this.#opened) opened.breakConnections();
+    for (const network of this.#openNetworks) network.breakConnections();
   }
 
   /** Notifies the host's connections that the network's reachability has changed. */
   review(): void {
-    for (const opened of this.#opened) opened.review();
+    for (const network of this.#openNetworks) network.review();
   }
 }

@@ -24,7 +24,7 @@ export interface Wires {
   readonly random: SeededRandom;
   readonly bytesPerMs: number;
   /** The probabilities of the injected frame faults. */
-  readonly hostile: FrameFaults;
+  readonly frameFaults: FrameFaults;
   note(text: string): void;
   /** Whether a packet sent now would be delivered. */
   carries(from: PeerHost, to: PeerHost): boolean;
@@ -57,8 +57,8 @@ export class PeerEnd {
   #isOpen = true;
   /** True if this end's host lost power, so the other end is not notified. */
   #isSilent = false;
-  #arriving: InFlightFrame[] = [];
-  #arrivingBytes = 0;
+  #inFlightFrames: InFlightFrame[] = [];
+  #inFlightBytes = 0;
   #lastDueMs = 0;
   #heartbeatTimeout: Timer | undefined;
 
@@ -85,18 +85,18 @@ export class PeerEnd {
 
   /** The bytes sent from this end that have not arrived yet. */
   get queuedBytes(): number {
-    return this.other.#arrivingBytes;
+    return this.other.#inFlightBytes;
   }
 
   send(frame: Uint8Array): void {
-    const { random, hostile } = this.#wires;
-    if (random.chance(hostile.drop)) return;
-    if (random.chance(hostile.duplicate)) this.other.#arriveLate(frame);
-    if (random.chance(hostile.reorder)) this.other.#arriveLate(frame);
-    else this.other.#arrive(frame);
+    const { random, frameFaults } = this.#wires;
+    if (random.chance(frameFaults.drop)) return;
+    if (random.chance(frameFaults.duplicate)) this.other.#scheduleLateArrival(frame);
+    if (random.chance(frameFaults.reorder)) this.other.#scheduleLateArrival(frame);
+    else this.other.#scheduleArrival(frame);
   }
 
-  #arrive(frame: Uint8Array | undefined): void {
+  #scheduleArrival(frame: Uint8Array | undefined): void {
     if (!this.#isOpen) return;
     const { clock, bytesPerMs } = this.#wires;
     const now = clock.monotonicMs();
@@ -105,15 +105,15 @@ export class PeerEnd {
       (frame?.length ?? 0) / bytesPerMs;
     this.#lastDueMs = dueMs;
     const item: InFlightFrame = { frame, hasArrived: false };
-    this.#arriving.push(item);
-    this.#arrivingBytes += frame?.length ?? 0;
+    this.#inFlightFrames.push(item);
+    this.#inFlightBytes += frame?.length ?? 0;
     clock.schedule(dueMs - now, () => {
       item.hasArrived = true;
       this.#deliverArrived();
     });
   }
 
-  #arriveLate(frame: Uint8Array): void {
+  #scheduleLateArrival(frame: Uint8Array): void {
     const { clock, random } = this.#wires;
     const lateMs = (random.chance(0.1) ? 5000 : 50) * random.fraction();
     clock.schedule(lateMs + this.#wires.delayMs(this.other.owner.peerHost, this.owner.peerHost), () => {
@@ -126,27 +126,27 @@ export class PeerEnd {
   }
 
   #deliverArrived(): void {
-    while (this.#isOpen && this.#canReceive && this.#arriving[0]?.hasArrived) {
-      const frame = this.#arriving.shift()?.frame;
+    while (this.#isOpen && this.#canReceive && this.#inFlightFrames[0]?.hasArrived) {
+      const frame = this.#inFlightFrames.shift()?.frame;
       if (frame === undefined) {
-        this.#shut();
+        this.#markClosed();
         this.owner.lost(this, "closed by the peer");
         return;
       }
-      this.#arrivingBytes -= frame.length;
+      this.#inFlightBytes -= frame.length;
       this.owner.deliver(this.other.owner.publicKey, frame);
     }
   }
 
   /** Called when reachability changes. Delivers delayed frames, or starts the heartbeat timeout. */
-  review(): void {
+  onReachabilityChanged(): void {
     if (!this.#isOpen) return;
     const { clock, random } = this.#wires;
     if (this.#canReceive && !this.other.#isSilent) {
       this.#heartbeatTimeout?.cancel();
       this.#heartbeatTimeout = undefined;
       // TCP retransmits unacknowledged data after a short delay.
-      if (this.#arriving.length > 0) clock.schedule(200 * random.fraction(), () => this.#deliverArrived());
+      if (this.#inFlightFrames.length > 0) clock.schedule(200 * random.fraction(), () => this.#deliverArrived());
     } else if (this.owner.peerHost.isPaused) {
       this.#heartbeatTimeout?.cancel();
       this.#heartbeatTimeout = undefined;
@@ -164,23 +164,23 @@ export class PeerEnd {
    */
   close(mode: "flush" | "reset" | "silence"): void {
     if (!this.#isOpen) return;
-    this.#shut();
-    if (mode !== "flush") this.other.#forgetArriving();
+    this.#markClosed();
+    if (mode !== "flush") this.other.#dropInFlightFrames();
     if (mode === "silence") {
       this.#isSilent = true;
-      this.other.review();
-    } else this.other.#arrive(undefined);
+      this.other.onReachabilityChanged();
+    } else this.other.#scheduleArrival(undefined);
   }
 
-  #forgetArriving(): void {
-    this.#arriving = [];
-    this.#arrivingBytes = 0;
+  #dropInFlightFrames(): void {
+    this.#inFlightFrames = [];
+    this.#inFlightBytes = 0;
   }
 
-  #shut(): void {
+  #markClosed(): void {
     this.#isOpen = false;
     this.#heartbeatTimeout?.cancel();
     this.#heartbeatTimeout = undefined;
-    this.#forgetArriving();
+    this.#dropInFlightFrames();
   }
 }

@@ -20,7 +20,7 @@ peerLinkContract("the simulated network", async () => {
 });
 
 /** Starts three hosts that send each other a numbered frame every 10 ms, and record what arrives. */
-async function threeHosts(seed: number) {
+async function startThreeHosts(seed: number) {
   const clock = new VirtualClock();
   const trace = new Trace(clock);
   const network = new SimulatedNetwork({ clock, random: new SeededRandom(seed), note: (text) => trace.note(text) });
@@ -62,10 +62,10 @@ async function threeHosts(seed: number) {
     running.set(name, peers);
   };
   for (const name of names) await start(name);
-  let number = 0;
+  let frameNumber = 0;
   const tick = () => {
     const frame = new Uint8Array(4);
-    new DataView(frame.buffer).setUint32(0, ++number);
+    new DataView(frame.buffer).setUint32(0, ++frameNumber);
     for (const peers of running.values()) for (const name of names) peers.send(keyOf(name), frame);
     clock.schedule(10, tick);
   };
@@ -85,13 +85,13 @@ async function threeHosts(seed: number) {
     running,
     got: (pair: string) => received.get(pair) ?? [],
     numbers: (pair: string) => (received.get(pair) ?? []).filter((entry) => typeof entry === "number"),
-    sent: () => number,
+    sent: () => frameNumber,
     connected,
     all: () => names.every((one) => names.every((other) => one === other || connected(one, other))),
   };
 }
 
-const isGrowing = (numbers: readonly number[]) =>
+const isIncreasing = (numbers: readonly number[]) =>
   numbers.every((number, at) => at === 0 || number > (numbers[at - 1] ?? 0));
 const gaps = (numbers: readonly number[]) =>
   numbers.filter((number, at) => at > 0 && number !== (numbers[at - 1] ?? 0) + 1);
@@ -99,8 +99,8 @@ const gaps = (numbers: readonly number[]) =>
 describe("the simulated network", () => {
   test("is deterministic for a seed, including its faults", async () => {
     const run = async (seed: number) => {
-      const { clock, network, hosts, start, trace } = await threeHosts(seed);
-      network.hostile = { drop: 0.01, duplicate: 0.02, reorder: 0.1 };
+      const { clock, network, hosts, start, trace } = await startThreeHosts(seed);
+      network.frameFaults = { drop: 0.01, duplicate: 0.02, reorder: 0.1 };
       network.partition(["n1"], ["n2", "n3"]);
       await clock.advance(4000);
       network.heal();
@@ -117,55 +117,55 @@ describe("the simulated network", () => {
   });
 
   test("a short partition delays frames but loses none", async () => {
-    const { clock, network, got, all, sent } = await threeHosts(1);
+    const { clock, network, got: eventsFor, all: allConnected, sent: sentCount } = await startThreeHosts(1);
     network.partition(["n1"], ["n2", "n3"]);
-    const before = got("n1>n2").length;
+    const before = eventsFor("n1>n2").length;
     await clock.advance(1500);
-    expect(got("n1>n2").length).toBeLessThanOrEqual(before + 1);
-    expect(all()).toBe(true);
+    expect(eventsFor("n1>n2").length).toBeLessThanOrEqual(before + 1);
+    expect(allConnected()).toBe(true);
     network.heal();
     await clock.advance(1000);
     for (const pair of ["n1>n2", "n2>n1", "n1>n3", "n3>n1", "n2>n3"]) {
-      const [found, ...numbers] = got(pair);
+      const [found, ...numbers] = eventsFor(pair);
       expect(found).toBe("found");
       expect(gaps(numbers.map(Number))).toEqual([]);
-      expect(numbers.at(-1)).toBeGreaterThanOrEqual(sent() - 1);
+      expect(numbers.at(-1)).toBeGreaterThanOrEqual(sentCount() - 1);
     }
   });
 
   test("a long partition closes connections, which reopen after it heals", async () => {
-    const { clock, network, got, numbers, connected, all } = await threeHosts(2);
+    const { clock, network, got: eventsFor, numbers, connected, all: allConnected } = await startThreeHosts(2);
     network.partition(["n1"], ["n2", "n3"]);
     await clock.advance(3000);
     expect([connected("n1", "n2"), connected("n2", "n1"), connected("n2", "n3")]).toEqual([false, false, true]);
     await clock.advance(5000);
     network.heal();
-    await clock.runUntil(all, 2000, "the connections");
+    await clock.runUntil(allConnected, 2000, "the connections");
     await clock.advance(100);
-    expect(got("n1>n2").filter((entry) => typeof entry !== "number")).toEqual(["found", "lost", "found"]);
-    expect(isGrowing(numbers("n1>n2"))).toBe(true);
+    expect(eventsFor("n1>n2").filter((entry) => typeof entry !== "number")).toEqual(["found", "lost", "found"]);
+    expect(isIncreasing(numbers("n1>n2"))).toBe(true);
     expect(gaps(numbers("n1>n2")).length).toBe(1);
     expect(gaps(numbers("n2>n3"))).toEqual([]);
   });
 
   test("a one-way partition blocks that direction, and then closes the connection on both sides", async () => {
-    const { clock, network, got, connected } = await threeHosts(3);
+    const { clock, network, got: eventsFor, connected } = await startThreeHosts(3);
     network.cut("n1", "n2");
-    const before = { there: got("n1>n2").length, back: got("n2>n1").length };
+    const before = { there: eventsFor("n1>n2").length, back: eventsFor("n2>n1").length };
     await clock.advance(1500);
-    expect(got("n1>n2").length).toBeLessThanOrEqual(before.there + 1);
-    expect(got("n2>n1").length).toBeGreaterThan(before.back + 140);
+    expect(eventsFor("n1>n2").length).toBeLessThanOrEqual(before.there + 1);
+    expect(eventsFor("n2>n1").length).toBeGreaterThan(before.back + 140);
     await clock.advance(1600);
     expect([connected("n1", "n2"), connected("n2", "n1"), connected("n1", "n3")]).toEqual([false, false, true]);
   });
 
   test("a killed process is detected immediately, but a power failure only after a timeout", async () => {
-    const killed = await threeHosts(4);
+    const killed = await startThreeHosts(4);
     killed.hosts.get("n2")?.kill();
     await killed.clock.advance(2);
     expect(killed.got("n2>n1").at(-1)).toBe("lost");
 
-    const poweredOff = await threeHosts(4);
+    const poweredOff = await startThreeHosts(4);
     poweredOff.hosts.get("n2")?.cutPower();
     const before = poweredOff.got("n2>n1").length;
     await poweredOff.clock.advance(1900);
@@ -176,60 +176,60 @@ describe("the simulated network", () => {
   });
 
   test("a killed process receives nothing, and reconnects when it restarts", async () => {
-    const { clock, hosts, start, running, got, all } = await threeHosts(5);
+    const { clock, hosts, start, running, got: eventsFor, all: allConnected } = await startThreeHosts(5);
     hosts.get("n2")?.kill();
     running.delete("n2");
     await clock.advance(1000);
-    const countWhileDead = got("n1>n2").length;
+    const countWhileDead = eventsFor("n1>n2").length;
     await clock.advance(500);
-    expect(got("n1>n2").length).toBe(countWhileDead);
+    expect(eventsFor("n1>n2").length).toBe(countWhileDead);
     await start("n2");
-    await clock.runUntil(all, 2000, "the connections");
+    await clock.runUntil(allConnected, 2000, "the connections");
   });
 
   test("a host that restarts before its peers time out replaces its old connection", async () => {
-    const { clock, hosts, start, got, all } = await threeHosts(6);
+    const { clock, hosts, start, got: eventsFor, all: allConnected } = await startThreeHosts(6);
     hosts.get("n2")?.cutPower();
     await start("n2");
     await clock.advance(200);
-    expect(all()).toBe(true);
-    expect(got("n2>n1").filter((entry) => typeof entry !== "number")).toEqual(["found", "lost", "found"]);
+    expect(allConnected()).toBe(true);
+    expect(eventsFor("n2>n1").filter((entry) => typeof entry !== "number")).toEqual(["found", "lost", "found"]);
   });
 
   test("frames sent to a paused host arrive when it resumes", async () => {
-    const { clock, network, got, numbers, all } = await threeHosts(7);
+    const { clock, network, got: eventsFor, numbers, all: allConnected } = await startThreeHosts(7);
     network.pause("n3");
-    const before = got("n1>n3").length;
+    const before = eventsFor("n1>n3").length;
     await clock.advance(1500);
-    expect(got("n1>n3").length).toBe(before);
+    expect(eventsFor("n1>n3").length).toBe(before);
     network.resume("n3");
     await clock.advance(500);
-    expect(all()).toBe(true);
+    expect(allConnected()).toBe(true);
     expect(gaps(numbers("n1>n3"))).toEqual([]);
-    expect(got("n1>n3").length).toBeGreaterThan(before + 150);
+    expect(eventsFor("n1>n3").length).toBeGreaterThan(before + 150);
   });
 
   test("a host whose address changed reconnects by dialling its peers", async () => {
-    const { clock, network, hosts, got, all } = await threeHosts(8);
+    const { clock, network, hosts, got: eventsFor, all: allConnected } = await startThreeHosts(8);
     network.partition(["n2"], ["n1", "n3"]);
     await clock.advance(4000);
     for (const host of hosts.values()) if (host.name === "n2") host.addresses = ["198.51.100.2"];
     network.heal();
-    await clock.runUntil(all, 2000, "the connections");
-    expect(got("n2>n1").filter((entry) => typeof entry !== "number")).toEqual(["found", "lost", "found"]);
+    await clock.runUntil(allConnected, 2000, "the connections");
+    expect(eventsFor("n2>n1").filter((entry) => typeof entry !== "number")).toEqual(["found", "lost", "found"]);
   });
 
   test("frames are dropped, duplicated and reordered only in hostile mode", async () => {
-    const { clock, network, numbers } = await threeHosts(9);
+    const { clock, network, numbers } = await startThreeHosts(9);
     await clock.advance(2000);
     expect(gaps(numbers("n1>n2"))).toEqual([]);
-    network.hostile = { drop: 0.1, duplicate: 0, reorder: 0 };
+    network.frameFaults = { drop: 0.1, duplicate: 0, reorder: 0 };
     await clock.advance(5000);
-    expect(isGrowing(numbers("n1>n2"))).toBe(true);
+    expect(isIncreasing(numbers("n1>n2"))).toBe(true);
     expect(gaps(numbers("n1>n2")).length).toBeGreaterThan(10);
-    network.hostile = { drop: 0, duplicate: 0.1, reorder: 0.1 };
+    network.frameFaults = { drop: 0, duplicate: 0.1, reorder: 0.1 };
     await clock.advance(5000);
-    expect(isGrowing(numbers("n1>n2"))).toBe(false);
+    expect(isIncreasing(numbers("n1>n2"))).toBe(false);
     expect(new Set(numbers("n1>n2")).size).toBeLessThan(numbers("n1>n2").length);
   });
 });

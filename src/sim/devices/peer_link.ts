@@ -46,10 +46,13 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   readonly #options: PeerLinkOptions;
   readonly #handler: PeerHandler;
   readonly #onEnd: () => void;
-  readonly #holdsKey: boolean;
+  readonly #hasPrivateKey: boolean;
   readonly #targets = new Map<string, PeerTarget>();
   readonly #dials = new Map<string, Dial>();
-  readonly #ends = new Map<string, { readonly end: PeerEnd; readonly peer: SimulatedPeerNetwork; address: string }>();
+  readonly #connections = new Map<
+    string,
+    { readonly end: PeerEnd; readonly peer: SimulatedPeerNetwork; address: string }
+  >();
   #isClosed = false;
 
   constructor(
@@ -62,7 +65,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   ) {
     const info: CertificateInfo = JSON.parse(options.identity.certificatePem);
     this.publicKey = info.publicKeySha256;
-    this.#holdsKey = options.identity.privateKeyPem === this.publicKey;
+    this.#hasPrivateKey = options.identity.privateKeyPem === this.publicKey;
     this.build = options.build;
     this.#wires = wires;
     this.peerHost = peerHost;
@@ -76,7 +79,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     if (this.#isClosed) return;
     this.#targets.clear();
     for (const peer of peers) if (peer.publicKey !== this.publicKey) this.#targets.set(peer.publicKey, peer);
-    for (const [key, { end }] of [...this.#ends]) {
+    for (const [key, { end }] of [...this.#connections]) {
       if (this.#handler.admits(key)) continue;
       end.close("reset");
       this.lost(end, "no longer admitted");
@@ -92,20 +95,20 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   send(to: string, frame: Uint8Array): boolean {
     if (frame.length > maxFrameBytes)
       throw new RangeError(`Cannot send a frame of ${frame.length} bytes: at most ${maxFrameBytes} are allowed`);
-    const end = this.#ends.get(to)?.end;
+    const end = this.#connections.get(to)?.end;
     if (end === undefined || end.queuedBytes + frame.length > maxQueuedBytes) return false;
     end.send(frame.slice());
     return true;
   }
 
   queuedBytes(to: string): number {
-    return this.#ends.get(to)?.end.queuedBytes ?? 0;
+    return this.#connections.get(to)?.end.queuedBytes ?? 0;
   }
 
   status(): PeerStatus[] {
-    const keys = new Set([...this.#targets.keys(), ...this.#ends.keys()]);
+    const keys = new Set([...this.#targets.keys(), ...this.#connections.keys()]);
     return [...keys].sort().map((publicKey) => {
-      const connection = this.#ends.get(publicKey);
+      const connection = this.#connections.get(publicKey);
       return {
         publicKey,
         connected: connection !== undefined,
@@ -127,14 +130,14 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     this.#isClosed = true;
     for (const dial of this.#dials.values()) dial.timer?.cancel();
     this.#dials.clear();
-    for (const { end } of this.#ends.values()) end.close(mode);
-    this.#ends.clear();
+    for (const { end } of this.#connections.values()) end.close(mode);
+    this.#connections.clear();
     this.#onEnd();
   }
 
   /** Resets all connections. Both sides are notified and keep running. */
   breakConnections(): void {
-    for (const { end } of [...this.#ends.values()]) {
+    for (const { end } of [...this.#connections.values()]) {
       end.close("reset");
       this.lost(end, "reset");
     }
@@ -142,7 +145,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
 
   /** Called when the network's reachability changes. */
   review(): void {
-    for (const { end } of [...this.#ends.values()]) end.review();
+    for (const { end } of [...this.#connections.values()]) end.onReachabilityChanged();
   }
 
   deliver(from: string, frame: Uint8Array): void {
@@ -150,9 +153,9 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   }
 
   lost(end: PeerEnd, reason: string): void {
-    for (const [key, connection] of this.#ends) {
+    for (const [key, connection] of this.#connections) {
       if (connection.end !== end) continue;
-      this.#ends.delete(key);
+      this.#connections.delete(key);
       this.#wires.note(`${this.peerHost.name} has lost ${connection.peer.peerHost.name}: ${reason}`);
       this.#report(() => this.#handler.disconnected?.(key));
       this.#startDialling(key);
@@ -168,7 +171,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   }
 
   #startDialling(key: string): void {
-    if (this.#dials.has(key) || this.#ends.has(key) || !this.#targets.get(key)?.addresses.length) return;
+    if (this.#dials.has(key) || this.#connections.has(key) || !this.#targets.get(key)?.addresses.length) return;
     const dial: Dial = { timer: undefined, failures: 0, nextAddress: 0, lastFailure: undefined };
     this.#dials.set(key, dial);
     this.#scheduleDialStep(dial, 50 * this.#wires.random.fraction(), () => this.#dial(key, dial));
@@ -181,24 +184,24 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   #dial(key: string, dial: Dial): void {
     const addresses = this.#targets.get(key)?.addresses ?? [];
     const address = addresses[dial.nextAddress++ % addresses.length];
-    if (address === undefined || this.#ends.has(key)) {
+    if (address === undefined || this.#connections.has(key)) {
       this.#dials.delete(key);
       return;
     }
     const wires = this.#wires;
-    const failed = (reason: string) => {
+    const onFailure = (reason: string) => {
       if (dial.lastFailure !== reason) wires.note(`${this.peerHost.name} cannot connect to ${address}: ${reason}`);
       dial.lastFailure = reason;
       const waitMs = backoffDelayMs(dial.failures++, 100, 1000) * (0.5 + 0.5 * wires.random.fraction());
       this.#scheduleDialStep(dial, waitMs, () => this.#dial(key, dial));
     };
     const target = wires.find(address, this.peerHost);
-    const reaches = () =>
+    const isReachable = () =>
       target !== undefined &&
       wires.carries(this.peerHost, target.peerHost) &&
       wires.carries(target.peerHost, this.peerHost);
-    const timeOut = () => this.#scheduleDialStep(dial, dialTimeoutMs, () => failed("no answer"));
-    if (target === undefined || !reaches()) {
+    const timeOut = () => this.#scheduleDialStep(dial, dialTimeoutMs, () => onFailure("no answer"));
+    if (target === undefined || !isReachable()) {
       timeOut();
       return;
     }
@@ -206,18 +209,18 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     const handshakeMs =
       2 * (wires.delayMs(this.peerHost, target.peerHost) + wires.delayMs(target.peerHost, this.peerHost));
     this.#scheduleDialStep(dial, handshakeMs, () => {
-      if (!reaches()) return timeOut();
+      if (!isReachable()) return timeOut();
       const peer = target.listener();
-      if (peer === undefined) return failed("connection refused");
+      if (peer === undefined) return onFailure("connection refused");
       const rejection = peer.publicKey === key ? this.#rejectionReason(peer) : "another key answers there";
-      if (rejection !== undefined) return failed(rejection);
+      if (rejection !== undefined) return onFailure(rejection);
       this.#dials.delete(key);
-      if (this.#ends.get(key)?.end.other.isOpen !== true) this.#connect(peer, address);
+      if (this.#connections.get(key)?.end.other.isOpen !== true) this.#connect(peer, address);
     });
   }
 
   #rejectionReason(peer: SimulatedPeerNetwork): string | undefined {
-    if (!peer.#holdsKey || !this.#holdsKey) return "the key is not proved";
+    if (!peer.#hasPrivateKey || !this.#hasPrivateKey) return "the key is not proved";
     if (!this.#handler.admits(peer.publicKey) || !peer.#handler.admits(this.publicKey)) return notAdmitted;
     const [ours, theirs] = [this.#options.clusterId(), peer.#options.clusterId()];
     if (ours !== undefined && theirs !== undefined && ours !== theirs)
@@ -228,17 +231,17 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   #connect(peer: SimulatedPeerNetwork, address: string): void {
     // Close any half-open connection that either side still has.
     for (const [network, key] of [[this, peer.publicKey] as const, [peer, this.publicKey] as const]) {
-      const stale = network.#ends.get(key)?.end;
+      const stale = network.#connections.get(key)?.end;
       stale?.close("silence");
       if (stale !== undefined) network.lost(stale, "the peer has reconnected");
     }
     const [ours, theirs] = PeerEnd.pair(this.#wires, this, peer);
-    this.#ends.set(peer.publicKey, { end: ours, peer, address });
-    peer.#ends.set(this.publicKey, { end: theirs, peer: this, address: `${this.peerHost.name}:0` });
+    this.#connections.set(peer.publicKey, { end: ours, peer, address });
+    peer.#connections.set(this.publicKey, { end: theirs, peer: this, address: `${this.peerHost.name}:0` });
     this.#wires.note(`${this.peerHost.name} is connected to ${peer.peerHost.name}`);
     this.#report(() => this.#handler.connected?.(peer.publicKey));
     peer.#report(() => peer.#handler.connected?.(this.publicKey));
-    ours.review();
-    theirs.review();
+    ours.onReachabilityChanged();
+    theirs.onReachabilityChanged();
   }
 }

@@ -18,7 +18,7 @@ const dayMs = 86_400_000;
 export class SimulatedPki implements Pki {
   readonly #clock: Clock;
   readonly #host: string;
-  #identities = 0;
+  #keyCounter = 0;
 
   constructor(clock: Clock, host = "") {
     this.#clock = clock;
@@ -26,16 +26,16 @@ export class SimulatedPki implements Pki {
   }
 
   async createCa(commonName: string, validDays: number): Promise<KeyPair> {
-    return this.#pair({ commonName, validDays, usages: [] });
+    return this.#createKeyPair({ commonName, validDays, usages: [] });
   }
 
   async issue(_ca: KeyPair, request: CertificateRequest): Promise<KeyPair> {
-    return this.#pair(request);
+    return this.#createKeyPair(request);
   }
 
   /** Creates a key. In this fake, the private key and the public key are the same text. */
   async createKey(): Promise<string> {
-    return `key ${this.#host} ${this.#clock.now()} ${++this.#identities}`;
+    return `key ${this.#host} ${this.#clock.now()} ${++this.#keyCounter}`;
   }
 
   async publicKeyOf(privateKeyPem: string): Promise<string> {
@@ -43,11 +43,11 @@ export class SimulatedPki implements Pki {
   }
 
   async issueForKey(_ca: KeyPair, publicKeyPem: string, request: CertificateRequest): Promise<string> {
-    return this.#pair(request, publicKeyPem).certificatePem;
+    return this.#createKeyPair(request, publicKeyPem).certificatePem;
   }
 
   async createPeerIdentity(commonName: string): Promise<PeerIdentity> {
-    const name = `${commonName} ${this.#clock.now()} ${++this.#identities}`;
+    const name = `${commonName} ${this.#clock.now()} ${++this.#keyCounter}`;
     const publicKeySha256 = Buffer.from(sha256(utf8ToBytes(name))).toString("base64");
     const info: CertificateInfo = {
       commonName,
@@ -91,7 +91,7 @@ export class SimulatedPki implements Pki {
   async certify(_ca: KeyPair, requestPem: string, options: SigningOptions): Promise<string> {
     const { usages, validSeconds } = options;
     const request = { ...(await this.readRequest(requestPem)), usages, validDays: (validSeconds * 1000) / dayMs };
-    return this.#pair(request).certificatePem;
+    return this.#createKeyPair(request).certificatePem;
   }
 
   async isIssuedBy(certificatePem: string, caPem: string): Promise<boolean> {
@@ -103,7 +103,7 @@ export class SimulatedPki implements Pki {
     return (await this.inspect(certificatePem)).publicKeySha256 === privateKeyPem;
   }
 
-  #pair(request: CertificateRequest, key = `${request.commonName} ${this.#clock.now()}`): KeyPair {
+  #createKeyPair(request: CertificateRequest, key = `${request.commonName} ${this.#clock.now()}`): KeyPair {
     const info: CertificateInfo = {
       commonName: request.commonName,
       organizations: request.organizations ?? [],

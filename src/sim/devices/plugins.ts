@@ -18,40 +18,40 @@ const noCall: UnaryCall = { header: () => undefined, onCancel: () => undefined }
 export class SimPlugins implements PluginLink {
   readonly #clock: Clock;
   /** The plugins by socket path. `methods` is null if the socket file exists but no process listens. */
-  readonly #served = new Map<string, { readonly id: string; methods: GrpcMethods | null }>();
+  readonly #plugins = new Map<string, { readonly id: string; methods: GrpcMethods | null }>();
   readonly #watchers = new Set<{ readonly directory: string; changed(): void }>();
   /** Maps the function that ends each open stream to the stream's socket path. */
   readonly #streams = new Map<(error: GrpcError) => void, string>();
-  #count = 0;
+  #lastSocketId = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   serve(path: string, methods: GrpcMethods): void {
-    this.#served.set(path, { id: String(++this.#count), methods });
+    this.#plugins.set(path, { id: String(++this.#lastSocketId), methods });
     this.#notifyWatchers(path);
   }
 
   /** Kills the plugin, which leaves its socket file behind. */
   kill(path: string): void {
-    const served = this.#served.get(path);
-    if (served !== undefined) served.methods = null;
+    const plugin = this.#plugins.get(path);
+    if (plugin !== undefined) plugin.methods = null;
     for (const [end, socket] of this.#streams)
       if (socket === path) end(new GrpcError(grpcCodes.unavailable, "the connection was closed"));
   }
 
   remove(path: string): void {
-    this.#served.delete(path);
+    this.#plugins.delete(path);
     this.#notifyWatchers(path);
   }
 
   async listen(path: string, methods: GrpcMethods): Promise<{ close(): Promise<void> }> {
     this.serve(path, methods);
-    const { id } = this.#served.get(path) ?? {};
+    const { id } = this.#plugins.get(path) ?? {};
     return {
       close: async () => {
-        if (this.#served.get(path)?.id === id) this.remove(path);
+        if (this.#plugins.get(path)?.id === id) this.remove(path);
       },
     };
   }
@@ -65,7 +65,7 @@ export class SimPlugins implements PluginLink {
   }
 
   async sockets(directory: string): Promise<readonly PluginSocket[]> {
-    return [...this.#served].flatMap(([path, { id }]) => (path.startsWith(`${directory}/`) ? [{ path, id }] : []));
+    return [...this.#plugins].flatMap(([path, { id }]) => (path.startsWith(`${directory}/`) ? [{ path, id }] : []));
   }
 
   watch(directory: string, changed: () => void): () => void {
@@ -83,7 +83,7 @@ export class SimPlugins implements PluginLink {
         streams.push(stream);
         return stream;
       },
-      leave: () => undefined,
+      switchEndpoint: () => undefined,
       close: () => {
         for (const stream of streams) stream.cancel();
       },
@@ -100,7 +100,7 @@ export class SimPlugins implements PluginLink {
       if (this.#streams.has(end)) later(() => receiver.message(message));
       return true;
     };
-    const method = this.#served.get(socket)?.methods?.get(path);
+    const method = this.#plugins.get(socket)?.methods?.get(path);
     const call = { header: () => undefined, queuedBytes: 0, drained: async () => undefined, send, end };
     const server = method?.kind === "stream" ? method.open(call) : undefined;
     if (server === undefined) end(new GrpcError(grpcCodes.unavailable, `connect unix ${socket}: refused`));
@@ -116,14 +116,14 @@ export class SimPlugins implements PluginLink {
 
   #call(socket: string, path: string, request: Uint8Array, timeoutMs: number | undefined): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
-      const limit =
+      const timeoutTimer =
         timeoutMs === undefined
           ? undefined
           : this.#clock.schedule(timeoutMs, () =>
               reject(new GrpcCallError(grpcCodes.deadlineExceeded, "no answer", { sent: true })),
             );
       const settle = (finish: () => void) => {
-        limit?.cancel();
+        timeoutTimer?.cancel();
         finish();
       };
       const fail = (error: unknown) =>
@@ -131,7 +131,7 @@ export class SimPlugins implements PluginLink {
           reject(error instanceof GrpcError ? error : new GrpcError(grpcCodes.unknown, "it failed", { cause: error })),
         );
       this.#clock.schedule(latencyMs, () => {
-        const methods = this.#served.get(socket)?.methods;
+        const methods = this.#plugins.get(socket)?.methods;
         if (!methods) {
           fail(new GrpcCallError(grpcCodes.unavailable, `connect unix ${socket}: refused`, { sent: false }));
           return;

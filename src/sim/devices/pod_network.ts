@@ -38,7 +38,7 @@ export class SimPodNetwork implements PodNetwork {
     return this.attached;
   }
 
-  async #begin(action: string): Promise<void> {
+  async #simulateCall(action: string): Promise<void> {
     await sleep(this.#clock, 7);
     if (this.failures === 0) return;
     this.failures--;
@@ -46,12 +46,12 @@ export class SimPodNetwork implements PodNetwork {
   }
 
   async prepareNode(config: NodeNetworkConfig): Promise<void> {
-    await this.#begin("prepare the node");
+    await this.#simulateCall("prepare the node");
     this.config = config;
   }
 
   async setRoutes(routes: readonly NodeRoute[]): Promise<void> {
-    await this.#begin("set routes");
+    await this.#simulateCall("set routes");
     this.routes = routes;
   }
 
@@ -65,22 +65,22 @@ export class SimPodNetwork implements PodNetwork {
   }
 
   async attach(podUid: string, pid: number, address: string): Promise<void> {
-    await this.#begin("attach");
+    await this.#simulateCall("attach");
     if (this.config === undefined) throw new Error("attach before prepareNode");
     if (pid === 0) throw new Error(`the pod ${podUid} has no process to attach`);
-    for (const [other, taken] of this.attached)
-      if (taken === address && other !== podUid && this.#isAlive(other))
+    for (const [other, otherAddress] of this.attached)
+      if (otherAddress === address && other !== podUid && this.#isAlive(other))
         throw new Error(`${address} belongs to ${other}, not to ${podUid}`);
     this.attached.set(podUid, address);
   }
 
   async detach(podUid: string): Promise<void> {
-    await this.#begin("detach");
+    await this.#simulateCall("detach");
     this.attached.delete(podUid);
   }
 
   async removeNode(): Promise<void> {
-    await this.#begin("remove the node");
+    await this.#simulateCall("remove the node");
     this.attached.clear();
     this.config = undefined;
   }

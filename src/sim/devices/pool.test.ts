@@ -3,7 +3,7 @@ import { poolContract } from "../../additions/volumes/pool/pool_contract.ts";
 import { SimPodFiles } from "./host.ts";
 import { SimPool } from "./pool.ts";
 
-function simulated(nodeName: string) {
+function simulatedNode(nodeName: string) {
   const files = new SimPodFiles();
   const pool = new SimPool(files, { root: "/pool", nodeName, now: () => 0 });
   return {
@@ -17,18 +17,18 @@ function simulated(nodeName: string) {
 }
 
 describe("the simulated btrfs pool", () => {
-  const nodes = [simulated("a"), simulated("b")] as const;
+  const nodes = [simulatedNode("a"), simulatedNode("b")] as const;
   poolContract(
     () => nodes,
     async () => {
-      const small = simulated("small");
+      const small = simulatedNode("small");
       small.pool.capacityBytes = 2 ** 20;
       return small;
     },
   );
 
   test("a power cut undoes the writes that were not synced", async () => {
-    const { pool } = simulated("a");
+    const { pool } = simulatedNode("a");
     await pool.create("v", 100);
     pool.write("v", "synced", "one", { sync: true });
     pool.write("v", "synced", "two");

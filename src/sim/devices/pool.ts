@@ -51,7 +51,7 @@ export class SimPool implements Pool {
   readonly #nodeName: string;
   readonly #now: () => number;
   /** For each volume with unsynced writes, the contents that would remain after a power cut. */
-  readonly #synced = new Map<string, Contents>();
+  readonly #contentsAtLastSync = new Map<string, Contents>();
   /** The volumes whose data a scrub cannot read. */
   readonly damagedData = new Set<string>();
   #isInitialized = false;
@@ -69,13 +69,13 @@ export class SimPool implements Pool {
    * exceeds the volume's limit.
    */
   write(volume: string, path: string, text: string, { sync = false } = {}): void {
-    const before = this.#contents(this.#data(volume));
+    const before = this.#contents(this.#requireDataPath(volume));
     if (this.isFull || text.length > this.#measure().space.freeBytes)
       throw new Error("ENOSPC: no space left on device");
     if (sizeOf({ ...before, [path]: text }) > this.#limit(volume)) throw new Error("EDQUOT: disk quota exceeded");
-    if (sync) this.#synced.delete(volume);
-    else if (!this.#synced.has(volume)) this.#synced.set(volume, before);
-    this.#put(`${this.dataPath(volume)}/${path}`, text);
+    if (sync) this.#contentsAtLastSync.delete(volume);
+    else if (!this.#contentsAtLastSync.has(volume)) this.#contentsAtLastSync.set(volume, before);
+    this.#writeFile(`${this.dataPath(volume)}/${path}`, text);
   }
 
   /** The files of a volume's data or of one of its snapshots. Undefined if it does not exist. */
@@ -85,9 +85,9 @@ export class SimPool implements Pool {
   }
 
   cutPower(): void {
-    for (const [volume, contents] of this.#synced)
-      if (this.#files.directories.has(this.dataPath(volume))) this.#replace(this.dataPath(volume), contents);
-    this.#synced.clear();
+    for (const [volume, contents] of this.#contentsAtLastSync)
+      if (this.#files.directories.has(this.dataPath(volume))) this.#replaceDirectory(this.dataPath(volume), contents);
+    this.#contentsAtLastSync.clear();
   }
 
   async isInitialized(): Promise<boolean> {
@@ -101,7 +101,7 @@ export class SimPool implements Pool {
   setEvictionLimits(): void {}
 
   async ensureHeadroom(): Promise<PoolSpace> {
-    this.#open();
+    this.#requirePool();
     this.#checkSpace();
     const input = this.#measure();
     checkNotNearlyFull(input);
@@ -109,7 +109,7 @@ export class SimPool implements Pool {
   }
 
   async budget(): Promise<Budget> {
-    this.#open();
+    this.#requirePool();
     return planBudget(this.#measure());
   }
 
@@ -120,7 +120,9 @@ export class SimPool implements Pool {
   async scrubIfDue(): Promise<void> {}
 
   async damage(): Promise<PoolDamage | undefined> {
-    const damaged = (await this.volumes()).filter((volume) => this.#list(volume).some(({ isDamaged }) => isDamaged));
+    const damaged = (await this.volumes()).filter((volume) =>
+      this.#listSnapshots(volume).some(({ isDamaged }) => isDamaged),
+    );
     const volumes = [
       ...damaged.map((volume) => ({ volume, part: "copy" as const, file: "." })),
       ...[...this.damagedData].map((volume) => ({ volume, part: "data" as const, file: "." })),
@@ -147,7 +149,7 @@ export class SimPool implements Pool {
   async create(volume: string, limitBytes: number): Promise<void> {
     const path = this.dataPath(volume);
     this.#initialize();
-    if (!this.#files.directories.has(path)) this.#replace(path, {});
+    if (!this.#files.directories.has(path)) this.#replaceDirectory(path, {});
     await this.setLimit(volume, limitBytes);
   }
 
@@ -156,31 +158,31 @@ export class SimPool implements Pool {
   }
 
   async setLimit(volume: string, limitBytes: number): Promise<void> {
-    this.#data(volume);
-    this.#put(`${this.directoryOf(volume)}/limit`, String(limitBytes));
+    this.#requireDataPath(volume);
+    this.#writeFile(`${this.directoryOf(volume)}/limit`, String(limitBytes));
   }
 
   async fitQuota(): Promise<void> {}
 
   async usage(volume: string): Promise<VolumeUsage> {
-    const [usedBytes, limitBytes] = [sizeOf(this.#contents(this.#data(volume))), this.#limit(volume)];
+    const [usedBytes, limitBytes] = [sizeOf(this.#contents(this.#requireDataPath(volume))), this.#limit(volume)];
     return { usedBytes, limitBytes, availableBytes: this.isFull ? 0 : Math.max(0, limitBytes - usedBytes) };
   }
 
   async nestedSubvolumes(volume: string): Promise<string[]> {
-    this.#data(volume);
+    this.#requireDataPath(volume);
     return [...(this.nested.get(volume) ?? [])];
   }
 
   async remove(volume: string): Promise<void> {
     if (!this.#openIfInitialized()) return;
-    this.#synced.delete(volume);
+    this.#contentsAtLastSync.delete(volume);
     this.nested.delete(volume);
     await this.#files.removeTree(this.directoryOf(volume));
   }
 
   async removeTrashed(path: string): Promise<void> {
-    this.#open();
+    this.#requirePool();
     await this.#files.removeTree(path);
   }
 
@@ -189,13 +191,15 @@ export class SimPool implements Pool {
   }
 
   async snapshots(volume: string): Promise<Snapshot[]> {
-    return this.#openIfInitialized() ? this.#list(volume) : [];
+    return this.#openIfInitialized() ? this.#listSnapshots(volume) : [];
   }
 
   async snapshotBytes(volume: string, name: string): Promise<{ totalBytes: number; exclusiveBytes: number }> {
-    this.#find(volume, name);
+    this.#requireSnapshot(volume, name);
     const contents = this.read(volume, name) ?? {};
-    const names = [undefined, ...this.#list(volume).map((snapshot) => snapshot.name)].filter((each) => each !== name);
+    const names = [undefined, ...this.#listSnapshots(volume).map((snapshot) => snapshot.name)].filter(
+      (each) => each !== name,
+    );
     const otherVersions = names.map((each) => this.read(volume, each));
     const exclusiveFiles = Object.entries(contents).filter(
       ([path, text]) => !otherVersions.some((other) => other?.[path] === text),
@@ -208,24 +212,24 @@ export class SimPool implements Pool {
   }
 
   async renameSnapshot(volume: string, name: string, newName: string): Promise<void> {
-    this.#find(volume, name);
+    this.#requireSnapshot(volume, name);
     this.#checkUnused(volume, newName);
     const [from, to] = [this.#snapshotDirectory(volume, name), this.#snapshotDirectory(volume, newName)];
     const info = JSON.stringify({ ...JSON.parse(this.#files.text(`${from}/info`) ?? "{}"), name: newName });
-    this.#replace(this.snapshotPath(volume, newName), this.#contents(this.snapshotPath(volume, name)));
-    this.#put(`${to}/info`, info);
+    this.#replaceDirectory(this.snapshotPath(volume, newName), this.#contents(this.snapshotPath(volume, name)));
+    this.#writeFile(`${to}/info`, info);
     await this.#files.removeTree(from);
   }
 
   async sync(): Promise<void> {
-    this.#open();
-    this.#synced.clear();
+    this.#requirePool();
+    this.#contentsAtLastSync.clear();
   }
 
   async hasChangedSince(volume: string, snapshot: string): Promise<boolean> {
-    const data = this.#contents(this.#data(volume));
-    this.#find(volume, snapshot);
-    this.#synced.delete(volume);
+    const data = this.#contents(this.#requireDataPath(volume));
+    this.#requireSnapshot(volume, snapshot);
+    this.#contentsAtLastSync.delete(volume);
     return !isEqual(data, this.#contents(this.snapshotPath(volume, snapshot)));
   }
 
@@ -236,8 +240,8 @@ export class SimPool implements Pool {
     signal: AbortSignal,
   ): AsyncIterable<Uint8Array> {
     const stream: Stream = {
-      id: this.#find(volume, name).id,
-      parentId: parent === undefined ? undefined : this.#find(volume, parent).id,
+      id: this.#requireSnapshot(volume, name).id,
+      parentId: parent === undefined ? undefined : this.#requireSnapshot(volume, parent).id,
       contents: this.#contents(this.snapshotPath(volume, name)),
     };
     const bytes = encode(JSON.stringify(stream));
@@ -255,7 +259,7 @@ export class SimPool implements Pool {
     signal: AbortSignal,
   ): Promise<Snapshot> {
     this.#initialize();
-    const isReplacement = this.#list(volume).some((each) => each.name === name && each.isDamaged);
+    const isReplacement = this.#listSnapshots(volume).some((each) => each.name === name && each.isDamaged);
     if (!isReplacement) this.#checkUnused(volume, name);
     const decoder = new TextDecoder();
     let text = "";
@@ -269,23 +273,23 @@ export class SimPool implements Pool {
     }
     if (
       stream.parentId !== undefined &&
-      !this.#list(volume).some(({ id, isDamaged }) => id === stream.parentId && !isDamaged)
+      !this.#listSnapshots(volume).some(({ id, isDamaged }) => id === stream.parentId && !isDamaged)
     )
       throw new PoolError("BadStream", `the parent of the stream for volume ${volume} is missing or damaged`);
-    const parentName = this.#list(volume).find(({ id }) => id === stream.parentId)?.name;
+    const parentName = this.#listSnapshots(volume).find(({ id }) => id === stream.parentId)?.name;
     const parent = parentName === undefined ? undefined : this.read(volume, parentName);
     const changed = Object.entries(stream.contents).filter(([path, text]) => parent?.[path] !== text);
     const measured = this.#measure();
     if (sizeOf(Object.fromEntries(changed)) >= planBudget(measured).copyBytes) throw noSpaceForCopy(volume, measured);
     if (isReplacement) void this.#files.removeTree(this.#snapshotDirectory(volume, name));
-    return this.#store(volume, name, stream.id, stream.contents);
+    return this.#storeSnapshot(volume, name, stream.id, stream.contents);
   }
 
   async clone(volume: string, snapshot: string, options: { keepAs: string; limitBytes: number }): Promise<void> {
-    this.#find(volume, snapshot);
+    this.#requireSnapshot(volume, snapshot);
     this.#checkSpace();
     this.#snapshotBeforeReplacing(volume, options.keepAs);
-    this.#replace(this.dataPath(volume), this.#contents(this.snapshotPath(volume, snapshot)));
+    this.#replaceDirectory(this.dataPath(volume), this.#contents(this.snapshotPath(volume, snapshot)));
     await this.setLimit(volume, options.limitBytes);
   }
 
@@ -299,16 +303,16 @@ export class SimPool implements Pool {
     const stage = `${this.directoryOf(volume)}/stage`;
     this.#initialize();
     checkRestoreFits(volume, bytes, this.#measure());
-    this.#replace(stage, {});
+    this.#replaceDirectory(stage, {});
     return stage;
   }
 
   async commitStage(volume: string, options: { keepAs: string; limitBytes: number }): Promise<void> {
     const stage = `${this.directoryOf(volume)}/stage`;
-    this.#open();
+    this.#requirePool();
     if (!this.#files.directories.has(stage)) throw new PoolError("NotFound", `volume ${volume} has no staged data`);
     this.#snapshotBeforeReplacing(volume, options.keepAs);
-    this.#replace(this.dataPath(volume), this.#contents(stage));
+    this.#replaceDirectory(this.dataPath(volume), this.#contents(stage));
     await Promise.all([this.setLimit(volume, options.limitBytes), this.discardStage(volume)]);
   }
 
@@ -322,8 +326,8 @@ export class SimPool implements Pool {
   }
 
   async writeEpoch(volume: string, epoch: number): Promise<void> {
-    this.#open();
-    this.#put(`${this.directoryOf(volume)}/epoch`, String(epoch));
+    this.#requirePool();
+    this.#writeFile(`${this.directoryOf(volume)}/epoch`, String(epoch));
   }
 
   async readLineage(volume: string): Promise<string | undefined> {
@@ -331,29 +335,29 @@ export class SimPool implements Pool {
   }
 
   async writeLineage(volume: string, text: string): Promise<void> {
-    this.#open();
-    this.#put(`${this.directoryOf(volume)}/lineage`, text);
+    this.#requirePool();
+    this.#writeFile(`${this.directoryOf(volume)}/lineage`, text);
   }
 
   #initialize(): void {
     if (this.unsupported !== undefined) throw new PoolError("Unsupported", this.unsupported);
-    if (this.#isInitialized) this.#open();
+    if (this.#isInitialized) this.#requirePool();
     this.#checkSpace();
     this.#isInitialized = true;
   }
 
-  #open(): void {
+  #requirePool(): void {
     if (!this.#isInitialized || this.isMissing) throw new PoolError("NoPool", `the pool at ${this.root} is missing`);
   }
 
   #openIfInitialized(): boolean {
-    if (this.#isInitialized) this.#open();
+    if (this.#isInitialized) this.#requirePool();
     return this.#isInitialized;
   }
 
   #measure(): BudgetInput {
     const prefix = `${this.root}/`;
-    const stored = new Map<string, number>();
+    const uniqueFileSizes = new Map<string, number>();
     const dataBytes = new Map<string, number>();
     for (const [path, { content }] of this.#files.files) {
       const match =
@@ -361,7 +365,7 @@ export class SimPool implements Pool {
       if (!match) continue;
       const [, directory = "", snapshot, file] = match;
       // Identify a file's contents by its length and its first and last bytes, which is accurate enough and cheap.
-      stored.set(
+      uniqueFileSizes.set(
         `${directory} ${file} ${content.length} ${content.subarray(0, 8)} ${content.subarray(-8)}`,
         content.length,
       );
@@ -374,7 +378,7 @@ export class SimPool implements Pool {
       if (name === undefined) return [];
       return [{ name, sizeBytes: this.#limit(name) || 0, usedBytes: dataBytes.get(`volumes/${name}`) ?? 0 }];
     });
-    const usedBytes = [...stored.values()].reduce((sum, bytes) => sum + bytes, 0);
+    const usedBytes = [...uniqueFileSizes.values()].reduce((sum, bytes) => sum + bytes, 0);
     const space = { totalBytes: this.capacityBytes, freeBytes: Math.max(0, this.capacityBytes - usedBytes) };
     return { space, volumes, headroomBytes: defaultHeadroomBytes };
   }
@@ -383,8 +387,8 @@ export class SimPool implements Pool {
     if (this.isFull) throw new PoolError("NoSpace", `the pool at ${this.root} is full`);
   }
 
-  #data(volume: string): string {
-    this.#open();
+  #requireDataPath(volume: string): string {
+    this.#requirePool();
     if (this.#files.directories.has(this.dataPath(volume))) return this.dataPath(volume);
     throw new PoolError("NotFound", `volume ${volume} has no data in this node's pool`);
   }
@@ -397,7 +401,7 @@ export class SimPool implements Pool {
     return `${this.directoryOf(volume)}/snapshots/${checkPoolName(name)}`;
   }
 
-  #list(volume: string): Snapshot[] {
+  #listSnapshots(volume: string): Snapshot[] {
     return Object.entries(this.#contents(`${this.directoryOf(volume)}/snapshots`))
       .filter(([path]) => /^[^/]+\/info$/.test(path))
       .map(([, text]): Snapshot & { sequence: number } => JSON.parse(text))
@@ -410,9 +414,9 @@ export class SimPool implements Pool {
       }));
   }
 
-  #find(volume: string, name: string): Snapshot {
-    this.#open();
-    const found = this.#list(volume).find((snapshot) => snapshot.name === name);
+  #requireSnapshot(volume: string, name: string): Snapshot {
+    this.#requirePool();
+    const found = this.#listSnapshots(volume).find((snapshot) => snapshot.name === name);
     if (found === undefined) throw new PoolError("NotFound", `volume ${volume} has no snapshot ${name}`);
     return found;
   }
@@ -423,19 +427,19 @@ export class SimPool implements Pool {
   }
 
   #snapshot(volume: string, name: string): Snapshot {
-    const contents = this.#contents(this.#data(volume));
-    const snapshot = this.#store(volume, name, `${this.#nodeName}-${this.#sequence}`, contents);
-    this.#synced.delete(volume);
+    const contents = this.#contents(this.#requireDataPath(volume));
+    const snapshot = this.#storeSnapshot(volume, name, `${this.#nodeName}-${this.#sequence}`, contents);
+    this.#contentsAtLastSync.delete(volume);
     return snapshot;
   }
 
-  #store(volume: string, name: string, id: string, contents: Contents): Snapshot {
+  #storeSnapshot(volume: string, name: string, id: string, contents: Contents): Snapshot {
     this.#checkUnused(volume, name);
     this.#checkSpace();
     const snapshot = { name, id, createdAtMs: Math.floor(this.#now() / 1000) * 1000 };
-    this.#replace(this.snapshotPath(volume, name), contents);
+    this.#replaceDirectory(this.snapshotPath(volume, name), contents);
     const info = JSON.stringify({ ...snapshot, sequence: this.#sequence++ });
-    this.#put(`${this.#snapshotDirectory(volume, name)}/info`, info);
+    this.#writeFile(`${this.#snapshotDirectory(volume, name)}/info`, info);
     return snapshot;
   }
 
@@ -444,7 +448,7 @@ export class SimPool implements Pool {
     if (data === undefined) return;
     if (this.nested.get(volume)?.length) throw new PoolError("Nested", `volume ${volume} contains nested subvolumes`);
     if (kept === undefined || !isEqual(data, kept)) this.#snapshot(volume, keepAs);
-    this.#synced.delete(volume);
+    this.#contentsAtLastSync.delete(volume);
   }
 
   #contents(directory: string): Contents {
@@ -454,13 +458,13 @@ export class SimPool implements Pool {
 
   // Writes a file. The promise is not awaited, because the simulated files change synchronously. This makes each pool
   // operation atomic.
-  #put(path: string, text: string): void {
+  #writeFile(path: string, text: string): void {
     void this.#files.writeFile(path, encode(text), 0o644);
   }
 
-  #replace(directory: string, contents: Contents): void {
+  #replaceDirectory(directory: string, contents: Contents): void {
     void this.#files.removeTree(directory);
     void this.#files.makeDirectory(directory, 0o777);
-    for (const [path, text] of Object.entries(contents)) this.#put(`${directory}/${path}`, text);
+    for (const [path, text] of Object.entries(contents)) this.#writeFile(`${directory}/${path}`, text);
   }
 }

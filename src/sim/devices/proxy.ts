@@ -6,7 +6,7 @@ import type { EndpointAddress, Listener, ProxyLink, ProxyState } from "../../pro
 export class SimulatedProxy implements ProxyLink {
   readonly #clock: Clock;
   readonly #random: Random;
-  #next = 0;
+  #roundRobinIndex = 0;
   /** The number of states applied so far. */
   applied = 0;
   state: ProxyState | undefined;
@@ -40,6 +40,6 @@ export class SimulatedProxy implements ProxyLink {
   /** The endpoint that the next connection to a ClusterIP would reach. Undefined if it would be refused. */
   endpointOf(address: string, port: number, protocol: "TCP" | "UDP" = "TCP"): EndpointAddress | undefined {
     const endpoints = this.listener(address, port, protocol)?.endpoints ?? [];
-    return endpoints[this.#next++ % endpoints.length];
+    return endpoints[this.#roundRobinIndex++ % endpoints.length];
   }
 }

@@ -11,21 +11,21 @@ const retransmitMs = 500;
  */
 class Direction {
   readonly #clock: Clock;
-  readonly #carries: () => boolean;
-  readonly #sent: (Uint8Array | "end")[] = [];
+  readonly #isReachable: () => boolean;
+  readonly #inFlight: (Uint8Array | "end")[] = [];
   readonly #arrived: (Uint8Array | "end")[] = [];
   #isScheduled = false;
   #isDiscarded = false;
   #wake = () => {};
 
-  constructor(clock: Clock, carries: () => boolean) {
+  constructor(clock: Clock, isReachable: () => boolean) {
     this.#clock = clock;
-    this.#carries = carries;
+    this.#isReachable = isReachable;
   }
 
   send(data: Uint8Array | "end"): void {
     if (this.#isDiscarded) return;
-    this.#sent.push(data);
+    this.#inFlight.push(data);
     if (!this.#isScheduled) this.#deliverAfter(latencyMs);
   }
 
@@ -52,18 +52,18 @@ class Direction {
     this.#isScheduled = true;
     this.#clock.schedule(delayMs, () => {
       if (this.#isDiscarded) return;
-      if (!this.#carries()) return this.#deliverAfter(retransmitMs);
+      if (!this.#isReachable()) return this.#deliverAfter(retransmitMs);
       this.#isScheduled = false;
-      this.#arrived.push(...this.#sent.splice(0));
+      this.#arrived.push(...this.#inFlight.splice(0));
       this.#wake();
     });
   }
 }
 
 /** The two ends of a simulated TCP connection. */
-export function connectionPair(clock: Clock, carries: () => boolean = () => true): [RawConnection, RawConnection] {
-  const [clientToServer, serverToClient] = [new Direction(clock, carries), new Direction(clock, carries)];
-  const end = (outgoing: Direction, incoming: Direction): RawConnection => ({
+export function connectionPair(clock: Clock, isReachable: () => boolean = () => true): [RawConnection, RawConnection] {
+  const [clientToServer, serverToClient] = [new Direction(clock, isReachable), new Direction(clock, isReachable)];
+  const createEndpoint = (outgoing: Direction, incoming: Direction): RawConnection => ({
     input: incoming.read(),
     write: async (bytes) => outgoing.send(bytes),
     end: () => outgoing.send("end"),
@@ -72,5 +72,5 @@ export function connectionPair(clock: Clock, carries: () => boolean = () => true
       incoming.discard();
     },
   });
-  return [end(clientToServer, serverToClient), end(serverToClient, clientToServer)];
+  return [createEndpoint(clientToServer, serverToClient), createEndpoint(serverToClient, clientToServer)];
 }

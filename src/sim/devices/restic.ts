@@ -84,7 +84,7 @@ class SimRepository implements ResticRepository {
   }
 
   async snapshots(tags: readonly string[] = []): Promise<Snapshot[]> {
-    await this.#begin();
+    await this.#checkAccess();
     const stored = await Promise.all((await this.#ids()).map((id) => this.#read(id)));
     return stored
       .filter((snapshot) => tags.every((tag) => snapshot.tags.includes(tag)))
@@ -97,12 +97,12 @@ class SimRepository implements ResticRepository {
     const { content, root } = await this.#load(snapshot);
     const { files } = this.#restic.options;
     if (typeof content === "string") return writeTree(files, target, { [root]: content });
-    const wanted = filterTree(content, (each) => !path || `${each}/`.startsWith(`${path}/`));
+    const selectedTree = filterTree(content, (each) => !path || `${each}/`.startsWith(`${path}/`));
     // Write the first entry before the delay, so that an interrupted restore leaves partial data.
-    writeTree(files, `${target}/${root}`, Object.fromEntries(Object.entries(wanted).slice(0, 1)));
+    writeTree(files, `${target}/${root}`, Object.fromEntries(Object.entries(selectedTree).slice(0, 1)));
     await this.#simulateCommand();
     this.#checkIntact();
-    writeTree(files, `${target}/${root}`, wanted);
+    writeTree(files, `${target}/${root}`, selectedTree);
   }
 
   async ls(snapshot: Snapshot, path: string): Promise<SnapshotEntry[]> {
@@ -134,14 +134,14 @@ class SimRepository implements ResticRepository {
   }
 
   unlock(): Promise<void> {
-    return this.#begin();
+    return this.#checkAccess();
   }
 
   async backUpDirectory(directory: string, options: BackupOptions): Promise<BackupSummary> {
     const { files } = this.#restic.options;
     if (!files.directories.has(directory) && !files.files.has(directory))
       throw new ResticError("NotFound", `${directory} does not exist, or is /`);
-    await this.#begin(options.signal);
+    await this.#checkAccess(options.signal);
     const root = directory.slice(directory.lastIndexOf("/") + 1);
     const file = files.files.get(directory);
     if (file !== undefined) return this.#save(root, Buffer.from(file.content).toString("latin1"), options);
@@ -154,7 +154,7 @@ class SimRepository implements ResticRepository {
   }
 
   async backUpStream(fileName: string, input: AsyncIterable<Uint8Array>, options: BackupOptions) {
-    await this.#begin(options.signal);
+    await this.#checkAccess(options.signal);
     const text = Buffer.concat(await Array.fromAsync(input)).toString("latin1");
     if (text !== "") return this.#save(fileName, text, options);
     if ((await this.#restic.version()) < "0.17")
@@ -164,18 +164,18 @@ class SimRepository implements ResticRepository {
 
   async forget(snapshotIds: readonly string[]): Promise<void> {
     if (snapshotIds.length === 0) return;
-    await this.#begin();
+    await this.#checkAccess();
     for (const id of await this.#ids())
       if (snapshotIds.some((idPrefix) => id.startsWith(idPrefix))) await this.#disk.remove(this.#snapshotPath(id));
     await this.#disk.syncDirectory(`${this.#location}/snapshots`);
   }
 
   prune(): Promise<void> {
-    return this.#begin();
+    return this.#checkAccess();
   }
 
   async check({ part, parts }: { readonly part: number; readonly parts: number }): Promise<void> {
-    await this.#begin();
+    await this.#checkAccess();
     if (parts === 1 || (this.#restic.damagedPart ?? part) === part) this.#checkIntact();
   }
 
@@ -190,7 +190,7 @@ class SimRepository implements ResticRepository {
       throw new ResticError("Aborted", "restic was stopped");
   }
 
-  async #begin(signal?: AbortSignal): Promise<void> {
+  async #checkAccess(signal?: AbortSignal): Promise<void> {
     await this.#simulateCommand(signal);
     const config = `${this.#location}/config`;
     if (!(await this.#disk.exists(config)))
@@ -212,7 +212,7 @@ class SimRepository implements ResticRepository {
   }
 
   async #load(snapshot: Snapshot): Promise<StoredSnapshot> {
-    await this.#begin();
+    await this.#checkAccess();
     const id = (await this.#ids()).find((each) => each.startsWith(snapshot.id));
     if (id !== undefined) return this.#read(id);
     throw new ResticError("Failed", `restic failed on ${this.#location}: no snapshot ${snapshot.id}`);
@@ -222,7 +222,7 @@ class SimRepository implements ResticRepository {
     const { clock, random } = this.#restic.options;
     const id = Buffer.from(random.bytes(32)).toString("hex");
     const snapshot: StoredSnapshot = { id, time: new Date(clock.now()).toISOString(), tags, root, content };
-    await this.#begin(signal);
+    await this.#checkAccess(signal);
     await this.#write(`snapshots/${id}`, JSON.stringify(snapshot));
     return { snapshotId: id.slice(0, 8), totalBytes: bytesOf(content), addedBytes: bytesOf(content) };
   }

@@ -296,7 +296,7 @@ export class SimRuntime implements ContainerRuntime {
       }
       const queue: (RuntimeEvent | "cut")[] = [{ type: "other", podUid: "" }];
       let wake: () => void = () => undefined;
-      const stop = this.#docker.listen((event) => {
+      const unsubscribe = this.#docker.listen((event) => {
         queue.push(event);
         wake();
       });
@@ -314,7 +314,7 @@ export class SimRuntime implements ContainerRuntime {
             });
         }
       } finally {
-        stop();
+        unsubscribe();
         signal.removeEventListener("abort", abort);
       }
     }
@@ -369,13 +369,13 @@ export class SimRuntime implements ContainerRuntime {
   async logs(containerId: string, options: RuntimeLogOptions, signal: AbortSignal): Promise<AsyncIterable<LogChunk>> {
     await this.#docker.begin("logs", 1, 3);
     const { process } = this.#container(containerId);
-    const wanted = (chunk: LogChunk) => (chunk.stream === "stdout" ? options.stdout : options.stderr);
+    const isRequestedStream = (chunk: LogChunk) => (chunk.stream === "stdout" ? options.stdout : options.stderr);
     const all = process?.read(0, options.follow, signal) ?? noOutput();
-    const skip =
+    const skipCount =
       options.tailLines === undefined ? 0 : Math.max(0, (process?.outputChunkCount ?? 0) - options.tailLines);
     return (async function* () {
       let index = 0;
-      for await (const chunk of all) if (index++ >= skip && wanted(chunk)) yield chunk;
+      for await (const chunk of all) if (index++ >= skipCount && isRequestedStream(chunk)) yield chunk;
     })();
   }
 

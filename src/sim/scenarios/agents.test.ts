@@ -236,11 +236,11 @@ test("a join is rejected if the token, name or data directory is wrong", async (
       await complete(admin().create(secretKind, bootstrapTokenSecret(id, joinToken.secret, expiresAt, "", role)));
       return ["--token", flags[3]?.replace(`.${joinToken.id}.`, `.${id}.`) ?? ""];
     };
-    let hosts = 10;
+    let hostNumber = 10;
     const start = (name: string, ...extraFlags: string[]) => {
-      const address = `192.0.2.${++hosts}`;
+      const address = `192.0.2.${++hostNumber}`;
       const node = new SimulatedNode(sim, {
-        name: `host${hosts}`,
+        name: `host${hostNumber}`,
         address,
         sharedNetwork,
         flags: [...flags, "--node-name", name, ...extraFlags],
@@ -425,7 +425,7 @@ test("a node's labels and taints follow its flags across restarts", async () => 
 test("an agent can host a replicated volume, but cannot access another node's", async () => {
   await simulate(8, async (sim) => {
     const { complete, admin, run, join, until, asAgent, outcome } = await oneServer(sim);
-    const [holder, stranger] = [await join(1), await join(2)];
+    const [holder, otherAgent] = [await join(1), await join(2)];
     const resources = { requests: { storage: "1Gi" } };
     const spec = { storageClassName: "replicated", accessModes: ["ReadWriteOnce"], resources };
     const claim = await complete(
@@ -442,7 +442,7 @@ test("an agent can host a replicated volume, but cannot access another node's", 
       ["move-read", { volumeName: name, id: "x", part: "all" }],
     ] as const) {
       const init = { method: "POST", body: JSON.stringify({ nodeName: "a1", operation, body }) };
-      expect((await asAgent(stranger, "/wherry/v1/agent/volumes", init)).status).toBe(403);
+      expect((await asAgent(otherAgent, "/wherry/v1/agent/volumes", init)).status).toBe(403);
     }
     const change = async (agent: SimulatedNode, fields: object) => {
       const annotations = { "wherry.io/replica": JSON.stringify({ ...(await record()), ...fields }) };
@@ -450,7 +450,7 @@ test("an agent can host a replicated volume, but cannot access another node's", 
         agent.server.client.patch(persistentVolumeKind, { name }, mergePatch, { metadata: { annotations } }),
       );
     };
-    expect(await change(stranger, { holder: "a2" })).toContain("on its own disk");
+    expect(await change(otherAgent, { holder: "a2" })).toContain("on its own disk");
     expect(await change(holder, { standby: "a2" })).toContain("cannot choose the nodes");
 
     await complete(admin().patch(nodeKind, { name: "a1" }, mergePatch, { spec: { unschedulable: true } }));
@@ -502,21 +502,23 @@ test("an agent receives only the Secret data that its Ingress routes use", async
 
     const stop = new AbortController();
     const select = { namespace, fieldSelector: "metadata.name=login" };
-    const watched = new Informer(secretKind, {
+    const informer = new Informer(secretKind, {
       client,
       clock: sim.clock,
       random: new SeededRandom(1),
       log: silentLog,
       select,
     });
-    void watched.run(stop.signal);
+    void informer.run(stop.signal);
     const watchedData = async () => {
       await sim.clock.advance(2000);
-      return Object.entries(watched.get(namespace, "login")?.data ?? {}).map(([key, value]) => `${key}=${atob(value)}`);
+      return Object.entries(informer.get(namespace, "login")?.data ?? {}).map(
+        ([key, value]) => `${key}=${atob(value)}`,
+      );
     };
     expect(await watchedData()).toEqual(["auth=ada:{PLAIN}one\n"]);
-    const asMap = { metadata: { annotations: { [`${prefix}auth-secret-type`]: "auth-map" } } };
-    await complete(admin().patch(ingressKind, { namespace, name: "own" }, mergePatch, asMap));
+    const authMapPatch = { metadata: { annotations: { [`${prefix}auth-secret-type`]: "auth-map" } } };
+    await complete(admin().patch(ingressKind, { namespace, name: "own" }, mergePatch, authMapPatch));
     expect(await watchedData()).toEqual(["bob={PLAIN}two"]);
     await complete(admin().patch(secretKind, login, mergePatch, { stringData: { bob: "{PLAIN}three" } }));
     expect(await watchedData()).toEqual(["bob={PLAIN}three"]);

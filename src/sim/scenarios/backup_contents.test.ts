@@ -43,12 +43,12 @@ test("backup commands fail if data is missing or damaged", () =>
 
     const title = "bind mount /srv/shop/pgdata of default";
     const archive = await backUp("", 0, `${title}: 6 B`);
-    const verified = await wherry(`backup verify ${archive}`, 0, title);
+    const verifyOutput = await wherry(`backup verify ${archive}`, 0, title);
     const repository = `/mnt/backups/${(await disk.list("/mnt/backups")).find((name) => name.includes("volumes"))}`;
-    const id = /default \(snapshot (\w+)\)/.exec(verified)?.[1] ?? "";
+    const id = /default \(snapshot (\w+)\)/.exec(verifyOutput)?.[1] ?? "";
     const snapshot = (await disk.list(`${repository}/snapshots`)).find((name) => name.startsWith(id));
-    const [keyFile = "", manifestFile = ""] = ["restic-key", "manifest"].map((end) =>
-      archive.replace("tar.gz.age", end),
+    const [keyFile = "", manifestFile = ""] = ["restic-key", "manifest"].map((suffix) =>
+      archive.replace("tar.gz.age", suffix),
     );
     for (const [path, text] of [
       [keyFile, ".restic-key is missing"],
@@ -67,8 +67,8 @@ test("backup commands fail if data is missing or damaged", () =>
     const withoutBindMounts = await backUp(" --no-bind-mounts", 0, `${title} is left out`);
     await wherry(`backup verify ${withoutBindMounts}`, 0, `${title} is left out`);
     await node.files.moveDirectory("/srv/shop/pgdata", "/srv/shop/moved");
-    const failed = await backUp("", 1, `${title}: NOT SAVED`);
-    await wherry(`backup verify ${failed}`, 1, `${title}: NOT SAVED`);
+    const failedBackup = await backUp("", 1, `${title}: NOT SAVED`);
+    await wherry(`backup verify ${failedBackup}`, 1, `${title}: NOT SAVED`);
     await node.files.moveDirectory("/srv/shop/moved", "/srv/shop/pgdata");
 
     node.backups.state = "unmounted";

@@ -49,12 +49,12 @@ async function startShop(sim: Simulation) {
   };
   const files = async () => [...(await node.hostDisk.list("/mnt/backups"))];
   const archives = async () => (await files()).filter((name) => name.endsWith(".age"));
-  const restored = async (archive: string | undefined) => {
+  const restoreAndReadFile = async (archive: string | undefined) => {
     await wherry(`restore /mnt/backups/${archive} -n default --volume data --new-name look`);
     return node.files.text(`${directoryOf("look")}/file`);
   };
   await install("orders");
-  return { node, run, wherry, install, schedule, files, archives, restored };
+  return { node, run, wherry, install, schedule, files, archives, restored: restoreAndReadFile };
 }
 
 test("the last backup from before a PVC was re-created is kept until --release", () =>

@@ -170,13 +170,13 @@ test("an object is garbage-collected only if none of its owners exists", () =>
     const { client, clock, complete } = await start(sim);
     const owner = await complete(client.create(configMapKind, { metadata: { namespace: "default", name: "owner" } }));
     const reference = (name: string, uid: string) => ({ apiVersion: "v1", kind: "ConfigMap", name, uid });
-    const real = reference("owner", owner.metadata.uid);
-    const dangling = reference("owner", "11111111-2222-4333-8444-555555555555");
-    const create = (name: string, ...ownerReferences: (typeof real)[]) =>
+    const validOwner = reference("owner", owner.metadata.uid);
+    const danglingOwner = reference("owner", "11111111-2222-4333-8444-555555555555");
+    const create = (name: string, ...ownerReferences: (typeof validOwner)[]) =>
       complete(client.create(configMapKind, { metadata: { namespace: "default", name, ownerReferences } }));
-    await create("kept", real);
-    await create("collected", dangling);
-    await create("both", real, dangling);
+    await create("kept", validOwner);
+    await create("collected", danglingOwner);
+    await create("both", validOwner, danglingOwner);
     await clock.advance(5000);
     const names = async () =>
       (await complete(client.list(configMapKind, { namespace: "default" }))).items
@@ -280,26 +280,26 @@ test("a terminating namespace keeps its other objects until its last pod is gone
     const namespaces = informers.of(namespaceKind);
     await complete(namespaces.synced);
     await addNode("one");
-    const held = { namespace: "shop", name: "held" };
+    const heldPod = { namespace: "shop", name: "held" };
     const settings = { namespace: "shop", name: "settings" };
     await complete(client.create(namespaceKind, { metadata: { name: "shop" } }));
     await complete(client.create(configMapKind, { metadata: settings }));
     await complete(
       client.create(podKind, {
-        metadata: { ...held, finalizers: ["example.com/hold"] },
+        metadata: { ...heldPod, finalizers: ["example.com/hold"] },
         spec: { containers: [{ name: "nginx", image: "nginx:1" }] },
       }),
     );
     await clock.advance(10_000);
     await complete(client.delete(namespaceKind, { name: "shop" }));
     await clock.advance(60_000);
-    expect((await complete(client.get(podKind, held))).metadata.deletionTimestamp).toBeDefined();
+    expect((await complete(client.get(podKind, heldPod))).metadata.deletionTimestamp).toBeDefined();
     expect((await complete(client.get(configMapKind, settings))).metadata.deletionTimestamp).toBeUndefined();
     const conditions = namespaces.get(undefined, "shop")?.status.conditions ?? [];
     expect(conditions.find(({ type }) => type === "NamespaceContentRemaining")?.message).toBe(
       "Some resources are remaining: pods. has 1 resource instances",
     );
-    await complete(client.patch(podKind, held, "application/merge-patch+json", { metadata: { finalizers: null } }));
+    await complete(client.patch(podKind, heldPod, "application/merge-patch+json", { metadata: { finalizers: null } }));
     await clock.runUntil(() => namespaces.get(undefined, "shop") === undefined, 10_000, "the end of the namespace");
   }));
 
@@ -370,8 +370,8 @@ test("a node without heartbeats is marked Unknown and tainted until it recovers"
 test("pods are evicted from an unreachable node after five minutes, but only if another node is ready", () =>
   simulate(10, async (sim) => {
     const { client, clock, complete, addNode, ready, pods } = await start(sim);
-    const silenceA = await addNode("a");
-    const silenceB = await addNode("b");
+    const stopHeartbeatsA = await addNode("a");
+    const stopHeartbeatsB = await addNode("b");
     const tolerations = ["unreachable", "not-ready"].map((key) => ({
       key: `node.kubernetes.io/${key}`,
       operator: "Exists",
@@ -388,12 +388,12 @@ test("pods are evicted from an unreachable node after five minutes, but only if 
         .filter(({ spec }) => spec.nodeName === node)
         .filter(isPodActive).length;
     expect([podCountOn("a"), podCountOn("b")]).toEqual([2, 2]);
-    silenceA();
+    stopHeartbeatsA();
     await clock.advance(300_000);
     expect([podCountOn("a"), podCountOn("b")]).toEqual([2, 2]);
     await clock.advance(80_000);
     expect([podCountOn("a"), podCountOn("b")]).toEqual([0, 4]);
-    silenceB();
+    stopHeartbeatsB();
     await clock.advance(1_800_000);
     expect(podCountOn("b")).toBe(4);
   }));

@@ -52,7 +52,7 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
   await clock.complete(core.refreshKinds(), 60_000, "the definitions");
   const transportOf = (name: string) => inProcessTransport(core, componentIdentity(name, "system:masters"), name);
   const client = new Client(transportOf("test"));
-  const observedClient = (name: string) => new Client(observed(transportOf(name), options.onCall));
+  const observedClient = (name: string) => new Client(withCallObserver(transportOf(name), options.onCall));
   const context = { clock, random, log };
   const controllers = { ...context, client: observedClient("system:kube-controller-manager") };
   const { checkExtension } = options;
@@ -118,7 +118,7 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
   };
 }
 
-function observed(transport: Transport, onCall: ControlPlaneOptions["onCall"]): Transport {
+function withCallObserver(transport: Transport, onCall: ControlPlaneOptions["onCall"]): Transport {
   return {
     send(call, signal) {
       const { verb, resource, subresource, namespace, name } = call;

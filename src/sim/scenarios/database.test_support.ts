@@ -16,20 +16,20 @@ import type { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 
 const namespace = "default";
-const merge = "application/merge-patch+json";
+const mergePatch = "application/merge-patch+json";
 /** The StorageClass parameters that enable automatic failover. */
-export const automatic = { failoverAfter: "30s", maxLoss: "20s" };
+export const automaticFailover = { failoverAfter: "30s", maxLoss: "20s" };
 
 /**
  * Deploys the database, and returns helpers for a scenario. The first node is the holder, which has the primary copy of
  * both volumes. The second node is the standby, which has the replicas. The pod writes the same counter to both
  * volumes.
  */
-async function database(sim: Simulation, nodes: SimulatedNode[], parameters: Record<string, string>) {
+async function deployDatabase(sim: Simulation, nodes: SimulatedNode[], parameters: Record<string, string>) {
   const [holder, standby, third] = nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
   const { clock } = sim;
   const { client } = third;
-  const patchNode = ({ name }: SimulatedNode, spec: object) => client.patch(nodeKind, { name }, merge, { spec });
+  const patchNode = ({ name }: SimulatedNode, spec: object) => client.patch(nodeKind, { name }, mergePatch, { spec });
   const volumes = async () => (await client.list(persistentVolumeKind)).items;
   const records = async () => (await volumes()).flatMap((volume) => replicaRecordOf(volume) ?? []);
   const until = async (description: string, condition: () => unknown) => {
@@ -65,40 +65,41 @@ async function database(sim: Simulation, nodes: SimulatedNode[], parameters: Rec
   await until("running", () => hasWritingPod(holder));
   await untilAll("given a standby", (record) => record.standby !== undefined);
   for (const node of [standby, third]) await patchNode(node, { unschedulable: false });
-  const names = (await volumes()).map(({ metadata }) => metadata.name).sort();
+  const volumeNames = (await volumes()).map(({ metadata }) => metadata.name).sort();
   const counters = ({ pool }: SimulatedNode, snapshot?: string) =>
-    names.map((name) => Number(pool.read(name, snapshot)?.counter ?? 0));
+    volumeNames.map((name) => Number(pool.read(name, snapshot)?.counter ?? 0));
   const state = { isIdle: false };
   const write = async () => {
     for (; !sim.signal.aborted; await sleep(clock, 300, sim.signal))
       for (const node of nodes.filter(hasWritingPod)) {
         const [first = 0, second] = counters(node);
         expect(second).toBe(first);
-        if (!state.isIdle) for (const name of names) node.pool.write(name, "counter", `${first + 1}`, { sync: true });
+        if (!state.isIdle)
+          for (const name of volumeNames) node.pool.write(name, "counter", `${first + 1}`, { sync: true });
       }
   };
   const untilProtected = () =>
     untilAll("protected", (record) => record.state === "Protected" && record.armed === "failoverAfter" in parameters);
   return {
-    ...{ sim, holder, standby, third, names, state, counters, volumes, records, patchNode },
+    ...{ sim, holder, standby, third, names: volumeNames, state, counters, volumes, records, patchNode },
     ...{ until, untilAll, untilProtected, write },
     wait: (ms: number) => sleep(clock, ms),
     runsOn: (node: SimulatedNode) => until(`running on ${node.name}`, () => hasWritingPod(node)),
     wherry: (...argv: string[]) => runWherry(sim, third, argv),
     /** Lists the snapshots that a node took of its old data before that data was replaced. */
     kept: async ({ pool }: SimulatedNode) =>
-      (await pool.snapshots(names[0] ?? "")).map(({ name }) => name).filter((name) => name.startsWith("kept-")),
+      (await pool.snapshots(volumeNames[0] ?? "")).map(({ name }) => name).filter((name) => name.startsWith("kept-")),
   };
 }
 
 export function run(
   parameters: Record<string, string>,
-  scenario: (scene: Awaited<ReturnType<typeof database>>) => Promise<void>,
+  scenario: (scene: Awaited<ReturnType<typeof deployDatabase>>) => Promise<void>,
 ) {
   return simulate(1, async (sim) => {
     const nodes = await fleet(sim);
     const work = async () => {
-      const scene = await database(sim, nodes, parameters);
+      const scene = await deployDatabase(sim, nodes, parameters);
       await Promise.race([scene.untilProtected().then(() => scenario(scene)), scene.write()]);
     };
     await sim.clock.complete(work(), 3_600_000, "the scenario");

@@ -105,9 +105,9 @@ scenario("the console prunes only the objects that the same deploy applied", asy
   expect(await deploy("app", configMap("a"), configMap("b", "bank"))).not.toMatch(/configured|deleted/);
 });
 
-const afterMigration = { depends_on: { migrate: { condition: "service_completed_successfully" } } };
+const dependsOnMigration = { depends_on: { migrate: { condition: "service_completed_successfully" } } };
 const migration = (script: string) => service("migrate", { restart: "no", command: `sim ${script}` });
-const publishedAt = (port: number, extraFields: object = {}) =>
+const webOnPort = (port: number, extraFields: object = {}) =>
   service("web", {
     ports: [`${port}:80`, "9000:90"],
     labels: { "traefik.http.routers.a.rule": `Host(\`p${port}.test\`)` },
@@ -121,18 +121,18 @@ const areOpen = async ({ cluster }: Shop, ...ports: number[]) => {
 };
 
 scenario("a new port or route never sends traffic to the service's previous version", async (shop, cluster) => {
-  await cluster.checkOut(checkout, composeFile(migration("exit 0"), publishedAt(8080, afterMigration)));
+  await cluster.checkOut(checkout, composeFile(migration("exit 0"), webOnPort(8080, dependsOnMigration)));
   await shop.must("compose up -d");
   await shop.must("annotate -n shop service/web-published ingress/web-routes added=by-hand");
-  const next = publishedAt(8081, { ...afterMigration, command: "sim print login" });
-  await cluster.checkOut(checkout, composeFile(migration("exit 1"), next));
+  const nextVersion = webOnPort(8081, { ...dependsOnMigration, command: "sim print login" });
+  await cluster.checkOut(checkout, composeFile(migration("exit 1"), nextVersion));
   for (const _ of ["first", "again"]) {
     expect((await shop.run("compose up -d")).stderr).toContain("would publish the previous version of web");
     expect(await areOpen(shop, 8080, 8081)).toEqual([false, false, false, false]);
     expect(await cluster.respondent({ address: "node", port: 9000 })).toBe("shop/web");
     expect(await shop.must("compose ps")).not.toContain("8081");
   }
-  await cluster.checkOut(checkout, composeFile(migration("exit 0"), next));
+  await cluster.checkOut(checkout, composeFile(migration("exit 0"), nextVersion));
   await shop.must("compose up -d");
   expect(await areOpen(shop, 8080, 8081)).toEqual([false, false, true, true]);
   const getAnnotations =
@@ -143,10 +143,13 @@ scenario("a new port or route never sends traffic to the service's previous vers
 scenario(
   "an unchanged service moves to a new port and hostname without waiting for a migration",
   async (shop, cluster) => {
-    await cluster.checkOut(checkout, composeFile(migration("exit 0"), publishedAt(8080, afterMigration)));
+    await cluster.checkOut(checkout, composeFile(migration("exit 0"), webOnPort(8080, dependsOnMigration)));
     await shop.must("compose up -d");
     await cluster.sleep(5000);
-    await cluster.checkOut(checkout, composeFile(migration("sleep 120000 exit 0"), publishedAt(8081, afterMigration)));
+    await cluster.checkOut(
+      checkout,
+      composeFile(migration("sleep 120000 exit 0"), webOnPort(8081, dependsOnMigration)),
+    );
     const deploying = shop.must("compose up -d");
     await cluster.sleep(5000);
     expect(await areOpen(shop, 8080, 8081)).toEqual([false, false, true, true]);
@@ -170,9 +173,10 @@ scenario("compose run pins a container with a loopback port to this node", async
 
 scenario("the console warns about an empty volume only when the volume is new", async (shop, cluster) => {
   const db = (name: string, ...volumes: string[]) => composeFile(service(name, { volumes }));
-  const count = async (...volumes: string[]) => (await shop.deploy(db("db", ...volumes))).split("empty").length - 1;
-  expect([await count("./data:/data"), await count("./data:/data")]).toEqual([1, 0]);
-  expect(await count("./data:/data", "./logs:/logs")).toBe(1);
+  const countEmptyWarnings = async (...volumes: string[]) =>
+    (await shop.deploy(db("db", ...volumes))).split("empty").length - 1;
+  expect([await countEmptyWarnings("./data:/data"), await countEmptyWarnings("./data:/data")]).toEqual([1, 0]);
+  expect(await countEmptyWarnings("./data:/data", "./logs:/logs")).toBe(1);
   const files = [{ path: "compose.yaml", text: db("pg", "./data:/data", "./logs:/logs")["compose.yaml"] }];
   const preview = await cluster.post(`${deployPath}/preview`, { files });
   expect(preview).toContain("To stop db first, go back and select");

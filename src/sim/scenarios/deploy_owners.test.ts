@@ -6,24 +6,25 @@ import { checkout, composeFile, configMap, scenario, service } from "./shop.test
 scenario(
   "compose up does not start a service while a `compose run` container uses its volume",
   async (shop, cluster) => {
-    const write = (command: string, restart: string) => {
+    const writeComposeFile = (command: string, restart: string) => {
       const file = composeFile(service("db", { volumes: ["data:/data"], command, restart }))["compose.yaml"];
       return cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
     };
-    const isRejected = async (line: string) => expect((await shop.run(line)).stderr).toContain("--allow writer:db:run");
-    await write("sim sleep 9999000", "always");
+    const expectRejected = async (line: string) =>
+      expect((await shop.run(line)).stderr).toContain("--allow writer:db:run");
+    await writeComposeFile("sim sleep 9999000", "always");
     for (const command of ["up -d", "stop", "run -d db"]) await shop.must(`compose ${command}`);
-    await write("sim sleep 8888000", "always");
-    await isRejected("compose up -d");
+    await writeComposeFile("sim sleep 8888000", "always");
+    await expectRejected("compose up -d");
     await shop.must("delete pods --all -n shop");
-    await write("sim sleep 20000 exit 0", "no");
+    await writeComposeFile("sim sleep 20000 exit 0", "no");
     await shop.must("compose up -d");
     await shop.must("wait --for=condition=Complete job/db -n shop --timeout=100s");
     await shop.must("compose run -d db");
     await shop.must("compose up -d");
-    await isRejected("compose up -d --force-recreate");
-    await write("sim sleep 30000 exit 0", "no");
-    await isRejected("compose up -d");
+    await expectRejected("compose up -d --force-recreate");
+    await writeComposeFile("sim sleep 30000 exit 0", "no");
+    await expectRejected("compose up -d");
   },
 );
 
@@ -68,17 +69,17 @@ scenario(
 
     const backend = { service: { name: "web", port: { number: 80 } } };
     const rules = [{ http: { paths: [{ path: "/app", pathType: "Prefix", backend }] } }];
-    const hostless = JSON.stringify({ ...JSON.parse(text), spec: { rules } });
-    expect(await deploy(hostless, "bank")).toContain('"isOk":true');
-    expect(await deploy(hostless, "blog")).toMatch(/the path \/app .*belongs to namespace.*"isOk":false/s);
+    const hostlessIngress = JSON.stringify({ ...JSON.parse(text), spec: { rules } });
+    expect(await deploy(hostlessIngress, "bank")).toContain('"isOk":true');
+    expect(await deploy(hostlessIngress, "blog")).toMatch(/the path \/app .*belongs to namespace.*"isOk":false/s);
 
-    const published = JSON.stringify({
+    const loadBalancerService = JSON.stringify({
       apiVersion: "v1",
       kind: "Service",
       metadata: { name: "db" },
       spec: { type: "LoadBalancer", ports: [{ port: 5432 }] },
     });
-    expect(await deploy(published, "bank")).toContain('"isOk":true');
-    expect(await deploy(published, "blog")).toMatch(/cannot publish 5432.*"isOk":false/s);
+    expect(await deploy(loadBalancerService, "bank")).toContain('"isOk":true');
+    expect(await deploy(loadBalancerService, "blog")).toMatch(/cannot publish 5432.*"isOk":false/s);
   },
 );

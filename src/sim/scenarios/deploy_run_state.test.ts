@@ -4,7 +4,7 @@ import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import { checkout, composeFile, image, type Shop, scenario, service } from "./shop.test_support.ts";
 
 const project = { namespace: "shop", project: "shop" };
-const running = async ({ cluster }: Shop) =>
+const runningServices = async ({ cluster }: Shop) =>
   (await cluster.containers("shop")).map(({ environment }) => environment.SERVICE).sort();
 
 for (const [kind, extraFields] of [
@@ -24,39 +24,39 @@ for (const [kind, extraFields] of [
       await shop.must("compose up -d");
       await cluster.wherry(checkout, ["compose", "stop"], 10_000);
       const [before, startMs] = [await readAnnotations(), cluster.nowMs()];
-      expect(await running(shop)).toEqual(["db"]);
+      expect(await runningServices(shop)).toEqual(["db"]);
       await stop();
-      expect([await running(shop), cluster.nowMs() - startMs < 30_000]).toEqual([[], isShortened]);
+      expect([await runningServices(shop), cluster.nowMs() - startMs < 30_000]).toEqual([[], isShortened]);
       expect(await readAnnotations()).toBe(before);
     }
   });
 
 scenario("a service that cannot start blocks only its dependents", async (shop, cluster) => {
-  const after = (name: string) => ({ depends_on: [name] });
-  const healthy = [service("db"), service("web", after("db")), service("proxy", after("web"))];
-  const broken = [service("extra"), service("report", after("extra")), service("mail", after("report"))];
+  const dependsOn = (name: string) => ({ depends_on: [name] });
+  const healthy = [service("db"), service("web", dependsOn("db")), service("proxy", dependsOn("web"))];
+  const broken = [service("extra"), service("report", dependsOn("extra")), service("mail", dependsOn("report"))];
   await cluster.checkOut(checkout, composeFile(...healthy, ...broken));
   await shop.must("compose up -d");
   await shop.must("set image deployment/extra extra=nothing:1 -n shop");
-  const failing = async (line: string) => {
+  const runExpectingFailure = async (line: string) => {
     const { code, stderr } = await shop.run(line);
     expect(code).toBe(1);
     return stderr;
   };
   for (const start of [
-    () => failing("compose restart -t 1"),
-    () => shop.must("compose stop").then(() => failing("compose start")),
+    () => runExpectingFailure("compose restart -t 1"),
+    () => shop.must("compose stop").then(() => runExpectingFailure("compose start")),
     () => shop.must("compose stop").then(() => cluster.post(`${deployPath}/start`, project)),
   ]) {
     const output = await start();
     await cluster.sleep(5000);
-    expect(await running(shop)).toEqual(["db", "proxy", "web"]);
+    expect(await runningServices(shop)).toEqual(["db", "proxy", "web"]);
     expect(output).toContain("report was not started because extra");
     expect(output).toContain("These services are still stopped: mail, report");
   }
 });
 
-const migrating = (ms: number) =>
+const projectWithMigration = (ms: number) =>
   composeFile(
     service("cache"),
     service("migrate", { restart: "no", command: `sim sleep ${ms} exit 0` }),
@@ -70,8 +70,8 @@ for (const entryPoint of ["the command", "the route", "the command after a failo
   scenario(
     `a Git source with a partly applied commit does not undo a stop issued through ${entryPoint}`,
     async (shop, cluster) => {
-      await shop.must(`source add ${await cluster.push("app", migrating(1))} --interval 30s`);
-      await cluster.push("app", migrating(200_000));
+      await shop.must(`source add ${await cluster.push("app", projectWithMigration(1))} --interval 30s`);
+      await cluster.push("app", projectWithMigration(200_000));
       await cluster.sleep(45_000);
       if (entryPoint.endsWith("failover")) await cluster.restartServer();
       const output = await (entryPoint === "the route"
@@ -81,27 +81,27 @@ for (const entryPoint of ["the command", "the route", "the command after a failo
         expect(output).toMatch(/the commit \w{7} of the source app is not completely applied/);
       await cluster.restartServer();
       await cluster.sleep(100_000);
-      expect(await running(shop)).toEqual([]);
+      expect(await runningServices(shop)).toEqual([]);
       expect((await shop.source("app")).status.error?.message).toContain("wherry source sync app");
       await shop.must("source sync app");
-      expect(await running(shop)).toEqual(["cache", "web"]);
+      expect(await runningServices(shop)).toEqual(["cache", "web"]);
     },
   );
 
 scenario("a Git source resumes an interrupted apply if its commit is newer than the stop", async (shop, cluster) => {
-  await shop.must(`source add ${await cluster.push("app", migrating(1))} --interval 30s`);
+  await shop.must(`source add ${await cluster.push("app", projectWithMigration(1))} --interval 30s`);
   await shop.must("compose -p shop stop");
-  await cluster.push("app", migrating(100_000));
+  await cluster.push("app", projectWithMigration(100_000));
   await cluster.sleep(45_000);
   await cluster.restartServer();
   await cluster.sleep(150_000);
-  expect([await running(shop), (await shop.source("app")).state]).toEqual([["cache", "web"], "Synced"]);
+  expect([await runningServices(shop), (await shop.source("app")).state]).toEqual([["cache", "web"], "Synced"]);
 });
 
 scenario("start and restart do not interrupt a deploy that waits for a migration", async (shop, cluster) => {
-  await cluster.checkOut(checkout, migrating(1));
+  await cluster.checkOut(checkout, projectWithMigration(1));
   await shop.must("compose up -d");
-  const files = Object.entries(migrating(400_000)).map(([path, text]) => ({ path, text }));
+  const files = Object.entries(projectWithMigration(400_000)).map(([path, text]) => ({ path, text }));
   const deploy = cluster.post(`${deployPath}/apply`, { files });
   await cluster.sleep(20_000);
   const before = await shop.containerIds();
@@ -123,11 +123,11 @@ scenario(
     const start = (extraFields: object = {}) => cluster.post(`${deployPath}/start`, { ...project, ...extraFields });
     for (const command of ["up -d", "stop", "run -d db"]) await shop.must(`compose ${command}`);
     expect(await start()).toContain('"hazards":[{"id":"writer:db:run"');
-    const ran = cluster.node.engine.image(image)?.digests?.[0] ?? "";
+    const previousDigest = cluster.node.engine.image(image)?.digests?.[0] ?? "";
     cluster.node.engine.moveTag(image);
     expect(await start({ allow: ["writer:db:run"] })).toMatch(/db keeps its image.*"isOk":true/s);
     expect(await shop.must("get deployment db -n shop -o jsonpath={.spec.template.spec.containers[0].image}")).toBe(
-      ran,
+      previousDigest,
     );
   },
 );

@@ -23,12 +23,12 @@ const deployment = (container: object = {}) =>
  * Converts a source to the state in which an earlier release would have left it: no deploy record, no object UIDs and
  * no applied-by annotations.
  */
-async function asEarlierRelease(shop: Shop, name: string, record: string): Promise<void> {
+async function asEarlierRelease(shop: Shop, name: string, recordName: string): Promise<void> {
   const { deployment: _, objects, ...otherFields } = (await shop.source(name)).status;
   const status = { ...otherFields, objects: objects.map((object) => ({ ...object, uid: undefined })) };
   const data = { status: Buffer.from(JSON.stringify(status)).toString("base64") };
   await shop.must(`patch secret wherry-source-${name} -n kube-system -p ${JSON.stringify({ data })}`);
-  await shop.must(`delete configmap wherry-${record} -n shop`);
+  await shop.must(`delete configmap wherry-${recordName} -n shop`);
   await shop.must("annotate deployments,configmaps --all -n shop wherry.io/applied-by-");
 }
 
@@ -48,7 +48,7 @@ scenario("a source from an earlier release prunes only the objects that it creat
   expect(remaining.match(/(?<=\/)\w+$/gm)).toEqual(["found", "kept"]);
 });
 
-for (const [state, record, files] of [
+for (const [state, recordName, files] of [
   ["paused", "manifests.app", manifests(deployment())],
   ["failing", "project.shop", composeFile(service("app"))],
 ] as const)
@@ -58,11 +58,11 @@ for (const [state, record, files] of [
       await shop.must(`source add ${await cluster.push("app", files)} -n shop --interval 24h`);
       if (state === "paused") await shop.must("source pause app");
       else await cluster.push("app", { "compose.yaml": "services: [" });
-      await asEarlierRelease(shop, "app", record);
+      await asEarlierRelease(shop, "app", recordName);
       const before = await shop.containerIds();
       await cluster.restartServer();
       await cluster.sleep(30_000);
-      const { owner, services } = await shop.record("shop", record);
+      const { owner, services } = await shop.record("shop", recordName);
       expect([owner, services.map(({ name }) => name)]).toEqual([{ type: "source", name: "app" }, ["app"]]);
       expect(await shop.containerIds()).toEqual(before);
       const request = { namespace: "shop", workloads: [{ apiVersion: "apps/v1", kind: "Deployment", name: "app" }] };

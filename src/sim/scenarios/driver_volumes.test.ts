@@ -14,11 +14,11 @@ const driver = "boats.example.com";
 const namespace = "default";
 
 async function startCluster(sim: Simulation) {
-  const plane = await startControlPlane(sim);
-  const { client, complete } = plane;
+  const controlPlane = await startControlPlane(sim);
+  const { client, complete } = controlPlane;
   const findPod = (name: string) => complete(client.get(podKind, { namespace, name }));
   return {
-    ...plane,
+    ...controlPlane,
     createClaim: (name: string, storage: string, spec: { storageClassName?: string; volumeName?: string }) =>
       complete(
         client.create(persistentVolumeClaimKind, {

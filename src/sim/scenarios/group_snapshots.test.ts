@@ -114,11 +114,11 @@ test.each([
     write("one");
     await wherry("volume snapshot create data good");
     write("two");
-    const broken = breakSecond(new Error("interrupted"));
+    const cloneSpy = breakSecond(new Error("interrupted"));
     expect((await attempt("volume rollback data good")).code).toBe(1);
     expect([read(), await isHeld()]).toEqual([["one", "two"], true]);
     expect((await attempt("volume snapshot create data mixed")).code).toBe(1);
-    broken.mockRestore();
+    cloneSpy.mockRestore();
     const [preRollbackSnapshot] = /kept-rollback-[\d-]+/.exec(await wherry(`volume rollback wal ${argument}`)) ?? [];
     expect([read(), await isHeld()]).toEqual([[result, result], false]);
     if (preRollbackSnapshot !== undefined) await wherry(`volume rollback data ${preRollbackSnapshot}`);

@@ -46,7 +46,7 @@ async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
     await complete(node.server.ready);
   };
   /** Waits for the pods to settle, and returns the running containers' volumes. Checks that no volume is shared. */
-  const mounted = async () => {
+  const mountedVolumes = async () => {
     let names: string[] = [];
     for (let step = 0; step < 24; step++) {
       await clock.advance(500);
@@ -58,12 +58,12 @@ async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
     return names.sort();
   };
   let changes = 0;
-  const change = () => {
+  const rollOut = () => {
     const template = { metadata: { annotations: { change: String(++changes) } } };
     return complete(client.patch(deploymentKind, db, mergePatch, { spec: { template } }));
   };
   await start(!isEarlierRelease);
-  return { node, client, volumes, spared, complete, start, mounted, change };
+  return { node, client, volumes, spared, complete, start, mounted: mountedVolumes, change: rollOut };
 }
 
 test("each replica keeps its volume until the PVCs are deleted", async () => {
@@ -172,11 +172,11 @@ test("a service keeps its current volume after a restart, even if an older volum
     const { client, complete, mounted, change } = await boot(sim);
     await complete(client.create(deploymentKind, deployment()));
     await mounted();
-    const [older] = (await complete(client.list(podKind, { namespace }))).items;
+    const [olderPod] = (await complete(client.list(podKind, { namespace }))).items;
     await complete(client.patch(deploymentKind, db, mergePatch, { spec: { replicas: 2 } }));
     await mounted();
     const annotations = { "controller.kubernetes.io/pod-deletion-cost": "-1" };
-    await complete(client.patch(podKind, older?.metadata ?? db, mergePatch, { metadata: { annotations } }));
+    await complete(client.patch(podKind, olderPod?.metadata ?? db, mergePatch, { metadata: { annotations } }));
     await complete(client.patch(deploymentKind, db, mergePatch, { spec: { replicas: 1 } }));
     const running = await mounted();
     await change();
@@ -195,10 +195,10 @@ test("scaling down keeps the oldest volumes, regardless of the pods' ages", asyn
     const volumesOfOneReplica = await mounted();
     await scale(2);
     const volumesOfTwoReplicas = await mounted();
-    const older = (await complete(client.list(podKind, { namespace }))).items;
+    const olderPods = (await complete(client.list(podKind, { namespace }))).items;
     await scale(4);
     await mounted();
-    for (const { metadata } of older) await complete(client.delete(podKind, metadata));
+    for (const { metadata } of olderPods) await complete(client.delete(podKind, metadata));
     await mounted();
     await scale(2);
     expect(await mounted()).toEqual(volumesOfTwoReplicas);

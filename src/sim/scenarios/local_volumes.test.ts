@@ -15,17 +15,17 @@ import { type Simulation, simulate } from "../simulation.ts";
 setDefaultTimeout(simulationTimeoutMs);
 
 const namespace = "default";
-const data = { namespace, name: "data" };
-const web = { namespace, name: "web" };
-const base = "/var/lib/wherry/storage";
+const claimRef = { namespace, name: "data" };
+const podRef = { namespace, name: "web" };
+const storageDirectory = "/var/lib/wherry/storage";
 
 const claim = (spec: Partial<PersistentVolumeClaim["spec"]> = {}): PersistentVolumeClaim => ({
-  metadata: data,
+  metadata: claimRef,
   spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } }, ...spec },
 });
 
 const pod: Pod = {
-  metadata: web,
+  metadata: podRef,
   spec: {
     containers: [{ name: "nginx", image: "nginx:1", volumeMounts: [{ name: "v", mountPath: "/v" }] }],
     volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }],
@@ -48,9 +48,9 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
       await clock.advance(50);
     }
   };
-  const isRunning = async () => (await client.get(podKind, web)).status.phase === "Running";
+  const isRunning = async () => (await client.get(podKind, podRef)).status.phase === "Running";
   const isGone =
-    <T extends KubeObject>(kind: Kind<T>, name: typeof web) =>
+    <T extends KubeObject>(kind: Kind<T>, name: typeof podRef) =>
     () =>
       client.get(kind, name).then(() => false, isNotFound);
   const volumes = async () => (await client.list(persistentVolumeKind)).items;
@@ -69,12 +69,12 @@ test("a PVC without a class gets a directory that is kept until the PVC is delet
     await complete(client.create(persistentVolumeClaimKind, claim()));
     await clock.advance(5000);
     // No volume is provisioned until a pod uses the claim.
-    expect([await complete(volumes()), await files.list(base)]).toEqual([[], []]);
+    expect([await complete(volumes()), await files.list(storageDirectory)]).toEqual([[], []]);
     await complete(client.create(podKind, pod));
     await until("a pod that runs", isRunning);
     const [volume] = await complete(volumes());
-    const { uid } = (await complete(client.get(persistentVolumeClaimKind, data))).metadata;
-    const path = `${base}/pvc-${uid}_default_data`;
+    const { uid } = (await complete(client.get(persistentVolumeClaimKind, claimRef))).metadata;
+    const path = `${storageDirectory}/pvc-${uid}_default_data`;
     expect(volume).toMatchObject({
       metadata: { name: `pvc-${uid}` },
       spec: { local: { path }, persistentVolumeReclaimPolicy: "Delete", storageClassName: "local-path" },
@@ -90,8 +90,8 @@ test("a PVC without a class gets a directory that is kept until the PVC is delet
     ]);
     await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
 
-    await complete(client.delete(podKind, web));
-    await until("the end of the pod", isGone(podKind, web));
+    await complete(client.delete(podKind, podRef));
+    await until("the end of the pod", isGone(podKind, podRef));
     node.cutPower();
     node.engine.restart();
     await start();
@@ -102,13 +102,13 @@ test("a PVC without a class gets a directory that is kept until the PVC is delet
     expect(await files.list(path)).toEqual(["file"]);
 
     // A deleted claim and its data stay while a pod uses them.
-    await complete(client.delete(persistentVolumeClaimKind, data));
+    await complete(client.delete(persistentVolumeClaimKind, claimRef));
     await clock.advance(10_000);
     expect(await files.list(path)).toEqual(["file"]);
-    await complete(client.delete(podKind, web));
-    await until("the end of the claim", isGone(persistentVolumeClaimKind, data));
+    await complete(client.delete(podKind, podRef));
+    await until("the end of the claim", isGone(persistentVolumeClaimKind, claimRef));
     await until("the end of the volume", async () => (await client.list(persistentVolumeKind)).items.length === 0);
-    expect(await files.list(base)).toEqual([".trash"]);
+    expect(await files.list(storageDirectory)).toEqual([".trash"]);
   });
 });
 
@@ -122,15 +122,15 @@ test("data is kept while a container uses it, even after its pod is force-delete
     await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
     // Docker cannot stop the container, so it keeps running after its pod is deleted from the API.
     node.engine.fail("stop", 1);
-    await complete(client.delete(podKind, web, { gracePeriodSeconds: 0 }));
-    await complete(client.delete(persistentVolumeClaimKind, data));
+    await complete(client.delete(podKind, podRef, { gracePeriodSeconds: 0 }));
+    await complete(client.delete(persistentVolumeClaimKind, claimRef));
     await clock.advance(30_000);
     expect((await complete(volumes()))[0]?.status.phase).toBe("Released");
     expect(await files.list(path)).toEqual(["file"]);
     node.engine.fail("stop", 0);
     await until("the end of the volume", async () => (await volumes()).length === 0);
     expect([...node.engine.containers.values()].filter(({ state }) => state === "running")).toEqual([]);
-    expect(await files.list(base)).toEqual([".trash"]);
+    expect(await files.list(storageDirectory)).toEqual([".trash"]);
   });
 });
 
@@ -146,16 +146,19 @@ test("a StorageClass sets a volume's directory and reclaim policy", async () => 
     // With Immediate binding, the node is chosen without waiting for a pod.
     await complete(client.create(storageClassKind, ssd));
     await complete(client.create(persistentVolumeClaimKind, claim({ storageClassName: "ssd" })));
-    await until("a volume", async () => (await client.get(persistentVolumeClaimKind, data)).status.phase === "Bound");
+    await until(
+      "a volume",
+      async () => (await client.get(persistentVolumeClaimKind, claimRef)).status.phase === "Bound",
+    );
     await complete(client.create(podKind, pod));
     await until("a pod that runs", isRunning);
     const [volume] = await complete(volumes());
     const path = volume?.spec.local?.path ?? "";
     expect(path).toStartWith("/mnt/ssd/pvc-");
     await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
-    await complete(client.delete(podKind, web));
-    await complete(client.delete(persistentVolumeClaimKind, data));
-    await until("the end of the claim", isGone(persistentVolumeClaimKind, data));
+    await complete(client.delete(podKind, podRef));
+    await complete(client.delete(persistentVolumeClaimKind, claimRef));
+    await until("the end of the claim", isGone(persistentVolumeClaimKind, claimRef));
     await until("a released volume", async () => (await volumes())[0]?.status.phase === "Released");
     await clock.advance(10_000);
     expect(await files.list(path)).toEqual(["file"]);
@@ -169,7 +172,7 @@ test("a manually created hostPath volume is deleted with its claim only if it is
   await simulate(1, async (sim) => {
     const { client, files, complete, until } = await boot(sim);
     const createBound = async (name: string, path: string) => {
-      const where = { namespace, name };
+      const metadata = { namespace, name };
       const spec = { ...claim().spec, storageClassName: "", volumeName: name };
       await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
       await client.create(persistentVolumeKind, {
@@ -181,7 +184,7 @@ test("a manually created hostPath volume is deleted with its claim only if it is
           persistentVolumeReclaimPolicy: "Delete",
         },
       });
-      await client.create(persistentVolumeClaimKind, { metadata: where, spec });
+      await client.create(persistentVolumeClaimKind, { metadata, spec });
     };
     const phase = async (name: string) => (await client.get(persistentVolumeKind, { name })).status.phase;
     for (const [name, path] of [
@@ -208,8 +211,8 @@ test("expanding a claim raises its directory's quota", async () => {
     const limits = () => [...node.storageDirectories.limits.values()];
     expect(limits()).toEqual([2 ** 30]);
     const expansion = { spec: { resources: { requests: { storage: "3Gi" } } } };
-    await complete(client.patch(persistentVolumeClaimKind, data, "application/merge-patch+json", expansion));
-    const size = async () => (await client.get(persistentVolumeClaimKind, data)).status.capacity?.storage;
+    await complete(client.patch(persistentVolumeClaimKind, claimRef, "application/merge-patch+json", expansion));
+    const size = async () => (await client.get(persistentVolumeClaimKind, claimRef)).status.capacity?.storage;
     await until("a larger volume", async () => (await size()) === "3Gi");
     expect([(await complete(volumes()))[0]?.spec.capacity, limits()]).toEqual([{ storage: "3Gi" }, [3 * 2 ** 30]]);
   });
@@ -230,14 +233,14 @@ test("provisioning failures are reported as events and retried", async () => {
     expect(await complete(messages())).toEqual([`${prefix}EROFS: read-only file system, mkdir`]);
     node.storageDirectories.problem = undefined;
     await until("a pod that runs", isRunning);
-    const shared = { ...claim({ accessModes: ["ReadWriteMany"] }), metadata: { namespace, name: "shared" } };
-    await complete(client.create(persistentVolumeClaimKind, shared));
+    const sharedClaim = { ...claim({ accessModes: ["ReadWriteMany"] }), metadata: { namespace, name: "shared" } };
+    await complete(client.create(persistentVolumeClaimKind, sharedClaim));
     const volume = { name: "v", persistentVolumeClaim: { claimName: "shared" } };
-    const other = {
+    const otherPod = {
       metadata: { namespace, name: "other" },
       spec: { ...pod.spec, containers: pod.spec?.containers ?? [], volumes: [volume] },
     };
-    await complete(client.create(podKind, other));
+    await complete(client.create(podKind, otherPod));
     await clock.advance(5000);
     expect(await complete(messages())).toContain(
       `${prefix}its volumes are directories on one node: use access mode ReadWriteOnce or ReadWriteOncePod, not ReadWriteMany`,
@@ -281,8 +284,8 @@ test("volumes stay consistent if the node is killed at a random time", async () 
       await until("the end of one volume", async () => (await client.list(persistentVolumeKind)).items.length === 2);
       const paths = (await complete(volumes())).map(({ spec }) => spec.local?.path ?? "");
       expect(paths.map((path) => path.split("_").at(-1)).sort()).toEqual(remainingClaims.map(({ name }) => name));
-      expect((await files.list(base)).map((directory) => `${base}/${directory}`)).toEqual(
-        [`${base}/.trash`, ...paths].sort(),
+      expect((await files.list(storageDirectory)).map((directory) => `${storageDirectory}/${directory}`)).toEqual(
+        [`${storageDirectory}/.trash`, ...paths].sort(),
       );
       for (const path of paths) expect(await files.list(path)).toEqual(["file"]);
     });

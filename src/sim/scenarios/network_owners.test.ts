@@ -18,7 +18,7 @@ const backend = { service: { name: "web", port: { number: 80 } } };
 const rules = (host: string, path = "/") => ({
   rules: [{ host, http: { paths: [{ path, pathType: "Prefix", backend }] } }],
 });
-const balancer = (...ports: number[]) => ({
+const loadBalancerSpec = (...ports: number[]) => ({
   type: "LoadBalancer",
   ports: ports.map((port) => ({ name: `p${port}`, port })),
 });
@@ -62,21 +62,21 @@ test("another namespace cannot take over a hostname or a port, even during a fai
       ["shop", "shop.test", 7102],
     ] as const) {
       await run(client.create(namespaceKind, { metadata: { name } }));
-      await run(client.create(serviceKind, { metadata: web(name), spec: balancer(port) }));
+      await run(client.create(serviceKind, { metadata: web(name), spec: loadBalancerSpec(port) }));
       await run(client.create(ingressKind, { metadata: web(name), spec: rules(host) }));
       await clock.advance(2000);
     }
-    const ownerServes = async (nodes: readonly SimulatedNode[], forMs: number) => {
+    const expectOwnerServes = async (nodes: readonly SimulatedNode[], forMs: number) => {
       for (let ms = 0; ms < forMs; ms += 50) {
         for (const node of nodes) expect(servedBy(node)).toEqual({ host: ["shop"], port: ["shop"], api: [] });
         await clock.advance(50);
       }
     };
-    await ownerServes([...servers, agent], 10);
+    await expectOwnerServes([...servers, agent], 10);
 
     const thiefPatches = Promise.all([
       client.patch(serviceKind, web("thief"), merge, {
-        spec: { ...balancer(7101, 7102, 6443), externalIPs: ["192.0.2.1"] },
+        spec: { ...loadBalancerSpec(7101, 7102, 6443), externalIPs: ["192.0.2.1"] },
       }),
       client.patch(ingressKind, web("thief"), merge, {
         metadata: { annotations: { [tlsAnnotation]: "internal" } },
@@ -85,10 +85,10 @@ test("another namespace cannot take over a hostname or a port, even during a fai
     ]);
     await run(thiefPatches);
     leader.kill();
-    await ownerServes([...servers, agent], 8000);
+    await expectOwnerServes([...servers, agent], 8000);
     await run(leader.start());
     await clock.advance(20_000);
-    await ownerServes([...servers, agent], 10);
+    await expectOwnerServes([...servers, agent], 10);
     const { items: events } = await run(client.list(eventKind, { namespace: "thief" }));
     for (const reason of ["HostTaken", "AllocationFailed", "PortConflict"])
       expect(events.flatMap((event) => (event.reason === reason ? event.message : [])).join()).toContain(

@@ -25,7 +25,7 @@ setDefaultTimeout(simulationTimeoutMs);
 const dataDir = "/var/lib/wherry";
 const mergePatch = "application/merge-patch+json";
 
-async function cluster(sim: Simulation, size: 1 | 3) {
+async function startCluster(sim: Simulation, size: 1 | 3) {
   const { clock } = sim;
   const singleServer = size === 1 ? await firstServer(sim, new SharedNetwork(sim)) : undefined;
   const servers = singleServer ? [singleServer.first] : await fleet(sim);
@@ -42,9 +42,14 @@ async function cluster(sim: Simulation, size: 1 | 3) {
     const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
     return complete(via.http.fetch(6443, new Request(`https://n1:6443${path}`, { ...init, headers })));
   };
-  let hosts = 10;
+  let lastHostNumber = 10;
   const host = (...flags: string[]) =>
-    new SimulatedNode(sim, { name: `host${++hosts}`, address: `192.0.2.${hosts}`, sharedNetwork, flags });
+    new SimulatedNode(sim, {
+      name: `host${++lastHostNumber}`,
+      address: `192.0.2.${lastHostNumber}`,
+      sharedNetwork,
+      flags,
+    });
   const joinFlags = ["--server", "https://192.0.2.1:6443", "--token", joinToken];
   return {
     n1,
@@ -85,7 +90,7 @@ async function cluster(sim: Simulation, size: 1 | 3) {
 describe("a cloned agent", () => {
   test("is rejected while the original is connected or restarting", () =>
     simulate(1, async (sim) => {
-      const { agent, copyOf, runOn, agents, up } = await cluster(sim, 1);
+      const { agent, copyOf, runOn, agents, up } = await startCluster(sim, 1);
       const original = await agent(1);
       await runOn(original);
       const clone = await copyOf(original);
@@ -112,7 +117,7 @@ describe("a cloned agent", () => {
 
   test("is rejected even by a server that the original cannot reach", () =>
     simulate(2, async (sim) => {
-      const { servers, agent, copyOf, runOn, network, complete, up } = await cluster(sim, 3);
+      const { servers, agent, copyOf, runOn, network, complete, up } = await startCluster(sim, 3);
       const original = await agent(1);
       await runOn(original);
       const clone = await copyOf(original);
@@ -134,14 +139,14 @@ describe("a cloned agent", () => {
 
   test("replaces an unresponsive original before the Node is marked as lost", () =>
     simulate(3, async (sim) => {
-      const { servers, agent, copyOf, agents, network, up, complete, admin } = await cluster(sim, 3);
+      const { servers, agent, copyOf, agents, network, up, complete, admin } = await startCluster(sim, 3);
       const original = await agent(1);
       await sim.clock.advance(10_000);
-      const moved = await copyOf(original);
+      const replacement = await copyOf(original);
       const names = servers.map(({ name }) => name);
       network.partition(["a1"], names);
       const startedMs = sim.clock.monotonicMs();
-      await up(moved);
+      await up(replacement);
       expect(sim.clock.monotonicMs() - startedMs).toBeLessThan(18_000);
       await sim.clock.advance(5000);
       expect(await agents()).toContain('"servers":["n1","n2","n3"]');
@@ -149,55 +154,55 @@ describe("a cloned agent", () => {
       expect((await complete(admin.get(nodeKind, { name: "a1" }))).spec.taints ?? []).toEqual([]);
 
       // A restarted agent process is accepted immediately, even though the servers still hold its old tunnels.
-      network.partition([moved.name], names);
-      moved.kill();
+      network.partition([replacement.name], names);
+      replacement.kill();
       network.heal();
       const killedMs = sim.clock.monotonicMs();
-      await up(moved);
+      await up(replacement);
       expect(sim.clock.monotonicMs() - killedMs).toBeLessThan(3000);
 
       // The original host was only partitioned. It now counts as the clone, and is rejected.
       await sim.clock.runUntil(() => original.failure !== undefined, 15_000, "the refusal");
-      expect(moved.failure).toBeUndefined();
+      expect(replacement.failure).toBeUndefined();
     }));
 });
 
 describe("pod CIDRs", () => {
   test("a node keeps its pod CIDR until it leaves the cluster, even if its Node is deleted", () =>
     simulate(4, async (sim) => {
-      const { servers, agent, host, joinFlags, up, complete, admin, http, expectDistinctPodCidrs } = await cluster(
+      const { servers, agent, host, joinFlags, up, complete, admin, http, expectDistinctPodCidrs } = await startCluster(
         sim,
         3,
       );
-      const absent = [await agent(1), ...servers.slice(2)];
+      const absentNodes = [await agent(1), ...servers.slice(2)];
       const cidrOf = async (name: string) => (await complete(admin.get(nodeKind, { name }))).spec.podCIDR;
-      const before = [await cidrOf("a1"), await cidrOf("n3")];
-      for (const node of absent) {
+      const originalCidrs = [await cidrOf("a1"), await cidrOf("n3")];
+      for (const node of absentNodes) {
         node.kill();
         await complete(admin.delete(nodeKind, { name: node.name }));
       }
       await complete(admin.create(nodeKind, { metadata: { name: "manual" } }));
       await agent(2);
       await up(host(...joinFlags));
-      for (const node of absent) await up(node);
+      for (const node of absentNodes) await up(node);
       await sim.clock.advance(12_000);
       await expectDistinctPodCidrs(7);
-      expect([await cidrOf("a1"), await cidrOf("n3")]).toEqual(before);
+      expect([await cidrOf("a1"), await cidrOf("n3")]).toEqual(originalCidrs);
 
-      for (const { name } of absent)
+      for (const { name } of absentNodes)
         expect((await http(`/wherry/v1/members/${name}`, { method: "DELETE" })).ok).toBe(true);
-      for (const node of absent) {
+      for (const node of absentNodes) {
         node.kill();
         await complete(admin.delete(nodeKind, { name: node.name }));
       }
       await agent(3);
       await agent(4);
-      expect([await cidrOf("a4"), await cidrOf("a3")]).toEqual(before);
+      expect([await cidrOf("a4"), await cidrOf("a3")]).toEqual(originalCidrs);
     }));
 
   test("nodes that join at once through different servers get different pod CIDRs", () =>
     simulate(5, async (sim) => {
-      const { servers, host, joinToken, complete, expectDistinctPodCidrs } = await cluster(sim, 3);
+      const { servers, host, joinToken, complete, expectDistinctPodCidrs } = await startCluster(sim, 3);
       const via = ({ address }: SimulatedNode) => ["--server", `https://${address}:6443`, "--token", joinToken];
       const nodes = servers.flatMap((server, index) => [
         host("--agent", ...via(server)),
@@ -211,7 +216,7 @@ describe("pod CIDRs", () => {
 describe("node names", () => {
   test("a single server with the same name as an agent fails to start, and the error suggests --node-name", () =>
     simulate(34, async (sim) => {
-      const { n1, agent, outcome } = await cluster(sim, 1);
+      const { n1, agent, outcome } = await startCluster(sim, 1);
       await agent(1);
       n1.kill();
       Object.assign(n1.config, { nodeName: "a1" });
@@ -220,7 +225,7 @@ describe("node names", () => {
 
   test("a server can be renamed only to an unused name", () =>
     simulate(6, async (sim) => {
-      const { n1, servers, agent, outcome, up } = await cluster(sim, 3);
+      const { n1, servers, agent, outcome, up } = await startCluster(sim, 3);
       await agent(1);
       const names = async () => (await membersAt(n1, sim)).members.map(({ name }) => name).sort();
       for (const server of servers.slice(2)) {
@@ -238,7 +243,7 @@ describe("node names", () => {
 
   test("if a server and an agent request the same name at once, only one gets it", () =>
     simulate(7, async (sim) => {
-      const { host, joinToken, complete } = await cluster(sim, 3);
+      const { host, joinToken, complete } = await startCluster(sim, 3);
       const via = (server: number) => ["--server", `https://192.0.2.${server}:6443`, "--token", joinToken];
       const rivals = [host("--node-name", "x", ...via(2)), host("--agent", "--node-name", "x", ...via(3))];
       const results = await complete(Promise.allSettled(rivals.map((node) => node.start())));
@@ -247,7 +252,7 @@ describe("node names", () => {
 
   test("a witness cannot join with an API URL or with a name that is in use", () =>
     simulate(8, async (sim) => {
-      const { agent, http, joinToken, complete, admin } = await cluster(sim, 3);
+      const { agent, http, joinToken, complete, admin } = await startCluster(sim, 3);
       await agent(1);
       await complete(admin.create(nodeKind, { metadata: { name: "retired" } }));
       const join = async (nodeName: string, clientUrls: string[] = []) => {
@@ -263,7 +268,7 @@ describe("node names", () => {
 
   test("a restarted witness cannot acquire an API URL or a name that is in use", () =>
     simulate(13, async (sim) => {
-      const { n1, agent, http, joinToken, complete, network } = await cluster(sim, 3);
+      const { n1, agent, http, joinToken, complete, network } = await startCluster(sim, 3);
       const { clock, log } = sim;
       await agent(1);
       const witnessHost = network.host("witness", "192.0.2.66");
@@ -271,7 +276,7 @@ describe("node names", () => {
       const identity = await complete(new SimulatedPki(clock, "witness").createPeerIdentity("w"));
       const [publicKey, peerAddresses] = [identity.publicKeySha256, ["192.0.2.66:2380"]];
       const listen = { address: "0.0.0.0", port: 2380 };
-      const recordAfterStartAs = async (name: string, slot?: MemberSlot) => {
+      const memberNameAfterStartAs = async (name: string, slot?: MemberSlot) => {
         const self = { name, peerAddresses, clientUrls: ["https://192.0.2.66:6443"] };
         const options = { link: witnessHost.link, listen, identity, publicKey, self };
         const witness = await complete(
@@ -288,11 +293,13 @@ describe("node names", () => {
       };
       const applicant = { role: "witness", nodeName: "w", publicKey, peerAddresses, clientUrls: [], version: "0.2.0" };
       const response = await http("/wherry/v1/join", { method: "POST", body: JSON.stringify(applicant) }, joinToken);
-      expect(await recordAfterStartAs("w", membershipOf(MemberGrant.parse(await complete(response.json()))))).toBe("w");
-      for (const name of ["a1", "n2"]) expect(await recordAfterStartAs(name)).toBe("w");
+      expect(await memberNameAfterStartAs("w", membershipOf(MemberGrant.parse(await complete(response.json()))))).toBe(
+        "w",
+      );
+      for (const name of ["a1", "n2"]) expect(await memberNameAfterStartAs(name)).toBe("w");
       await complete(markRejoinRequired(disk, "/w"));
-      expect(await recordAfterStartAs("a1")).toBe("w");
-      expect(await recordAfterStartAs("free")).toBe("free");
+      expect(await memberNameAfterStartAs("a1")).toBe("w");
+      expect(await memberNameAfterStartAs("free")).toBe("free");
       expect((await http("/wherry/v1/members/free", { method: "DELETE" })).status).toBe(200);
     }));
 });
@@ -300,7 +307,7 @@ describe("node names", () => {
 describe("--token", () => {
   test("a join token is never the admin token, and does not create a new cluster", () =>
     simulate(9, async (sim) => {
-      const { host, joinFlags, joinToken, up, http, outcome, complete } = await cluster(sim, 1);
+      const { host, joinFlags, joinToken, up, http, outcome, complete } = await startCluster(sim, 1);
       const second = await up(host(...joinFlags));
       const statusWith = async (token: string) => (await http("/api/v1/secrets", {}, token, second)).status;
       for (const token of [joinToken, joinToken.slice(0, -1), `"${joinToken}"`]) {
@@ -332,11 +339,11 @@ describe("--token", () => {
 
   test("a member with a mismatched token starts with a warning", () =>
     simulate(31, async (sim) => {
-      const { agent, host, joinFlags, joinToken, up, http, complete } = await cluster(sim, 1);
+      const { agent, host, joinFlags, joinToken, up, http, complete } = await startCluster(sim, 1);
       const [worker, second] = [await agent(1), await up(host(...joinFlags))];
-      const foreign = joinToken.replace(/^w1\.\w+/, `w1.${"0".repeat(64)}`);
+      const foreignToken = joinToken.replace(/^w1\.\w+/, `w1.${"0".repeat(64)}`);
       for (const node of [worker, second])
-        for (const token of ["0123456789abcdef", foreign, undefined]) {
+        for (const token of ["0123456789abcdef", foreignToken, undefined]) {
           node.kill();
           Object.assign(node.config, { server: joinFlags[1], token });
           await up(node);
@@ -347,12 +354,12 @@ describe("--token", () => {
 
   test("an agent that is given another cluster's server does not start", () =>
     simulate(11, async (sim) => {
-      const { agent, host, joinToken, up, outcome } = await cluster(sim, 1);
+      const { agent, host, joinToken, up, outcome } = await startCluster(sim, 1);
       const [worker, other] = [await agent(1), await up(host())];
       const server = `https://${other.address}:6443`;
-      const foreign = joinToken.replace(/^w1\.\w+/, `w1.${"0".repeat(64)}`);
+      const foreignToken = joinToken.replace(/^w1\.\w+/, `w1.${"0".repeat(64)}`);
       for (const [node, token] of [
-        [worker, foreign],
+        [worker, foreignToken],
         [worker, joinToken],
         [worker, undefined],
       ] as const) {
@@ -365,7 +372,7 @@ describe("--token", () => {
 
 test("an agent cannot publish an address that is already in use", () =>
   simulate(32, async (sim) => {
-    const { n1, agent, admin, complete, outcome } = await cluster(sim, 1);
+    const { n1, agent, admin, complete, outcome } = await startCluster(sim, 1);
     const [worker, other] = [await agent(1), await agent(2)];
     const publish = (address: string, type = "InternalIP", client = worker.server.client, name = "a1") =>
       outcome(
@@ -398,7 +405,7 @@ test("an agent cannot publish an address that is already in use", () =>
 
 test("a restore lists the agents, the unexpired join tokens and the admin token in the backup", () =>
   simulate(35, async (sim) => {
-    const { agent, http, joinToken, complete } = await cluster(sim, 1);
+    const { agent, http, joinToken, complete } = await startCluster(sim, 1);
     await agent(1);
     const backup = await complete(readArchive("backup", bodyChunks((await http("/wherry/v1/backup")).body)));
     const [tokens, agents, admin] = describeCredentials(backup, undefined, sim);
@@ -411,7 +418,7 @@ test("a restore lists the agents, the unexpired join tokens and the admin token 
 
 test("the kubelet port rejects an agent's certificate", () =>
   simulate(33, async (sim) => {
-    const { n1, agent, complete } = await cluster(sim, 1);
+    const { n1, agent, complete } = await startCluster(sim, 1);
     const worker = await agent(1);
     const pem = Buffer.from(await complete(worker.disk.readFile(`${dataDir}/pki/node.crt`))).toString();
     const certificate = await complete(new SimulatedPki(sim.clock).inspect(pem));
@@ -424,7 +431,7 @@ test("the kubelet port rejects an agent's certificate", () =>
 
 test("an agent cannot remove an administrator's taint by declaring the same taint", () =>
   simulate(12, async (sim) => {
-    const { agent, admin, complete, outcome } = await cluster(sim, 1);
+    const { agent, admin, complete, outcome } = await startCluster(sim, 1);
     const { client } = (await agent(1)).server;
     const node = { name: "a1" };
     const taints = [{ key: "quarantine", effect: "NoSchedule" }];

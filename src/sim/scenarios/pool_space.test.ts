@@ -33,10 +33,10 @@ interface Scene {
 function run(scenario: (scene: Scene) => Promise<void>) {
   return simulate(1, async (sim) => {
     const nodes = await fleet(sim, {});
-    const [holder, standby, last] = nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
+    const [holder, standby, thirdNode] = nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
     const cordon = ({ name }: SimulatedNode, unschedulable: boolean) =>
-      last.client.patch(nodeKind, { name }, "application/merge-patch+json", { spec: { unschedulable } });
-    const ledger = new Ledger(sim, nodes, last);
+      thirdNode.client.patch(nodeKind, { name }, "application/merge-patch+json", { spec: { unschedulable } });
+    const ledger = new Ledger(sim, nodes, thirdNode);
     const wait = (ms: number) => sleep(sim.clock, ms);
     const until = async (description: string, condition: () => unknown) => {
       for (let tries = 0; !(await condition()); tries++) {
@@ -45,9 +45,11 @@ function run(scenario: (scene: Scene) => Promise<void>) {
       }
     };
     const reported = (reason: string) =>
-      until(reason, async () => (await last.client.list(eventKind)).items.some((event) => event.reason === reason));
+      until(reason, async () =>
+        (await thirdNode.client.list(eventKind)).items.some((event) => event.reason === reason),
+      );
     const work = async () => {
-      await Promise.all([cordon(standby, true), cordon(last, true)]);
+      await Promise.all([cordon(standby, true), cordon(thirdNode, true)]);
       await ledger.create({});
       await until("running", () => ledger.writers().length > 0);
       holder.pool.write(ledger.volume, "large", "a".repeat(60_000), { sync: true });
@@ -88,13 +90,13 @@ test("a standby keeps its replica if the holder is lost, even if its pool is ful
 
 test("a standby keeps its replica while the holder's data is damaged", () =>
   run(async ({ holder, standby, ledger, until, wait }) => {
-    const isReleased = async () => (await standby.pool.snapshots(ledger.volume)).length === 0;
+    const isReplicaDeleted = async () => (await standby.pool.snapshots(ledger.volume)).length === 0;
     holder.pool.damagedData.add(ledger.volume);
     await standby.pool.create("own", 50_000);
     await wait(60_000);
-    expect(await isReleased()).toBe(false);
+    expect(await isReplicaDeleted()).toBe(false);
     holder.pool.damagedData.clear();
-    await until("released", isReleased);
+    await until("released", isReplicaDeleted);
   }));
 
 test("a holder that runs low on space deletes the snapshots retained for an absent standby", () =>

@@ -18,7 +18,7 @@ import { startControlPlane } from "./control_plane.test_support.ts";
 setDefaultTimeout(simulationTimeoutMs);
 
 const namespace = "default";
-const pods = { group: "", plural: "pods" };
+const podResource = { group: "", plural: "pods" };
 const quota = (hard: Record<string, string>) => ({ metadata: { namespace, name: "q" }, spec: { hard } });
 const pod = (name: string, cpu = "100m") => ({
   metadata: { namespace, name },
@@ -87,15 +87,15 @@ test("concurrent writes through several servers never exceed a quota", async () 
   await fc.assert(
     fc.asyncProperty(fc.array(fc.array(step, { maxLength: 12 }), { minLength: 2, maxLength: 4 }), async (clients) => {
       await simulate(3, async (sim) => {
-        const { store, clock, complete, client: first } = await startControlPlane(sim);
+        const { store, clock, complete, client: adminClient } = await startControlPlane(sim);
         const { random, log } = sim;
         const hard = { pods: "4", "requests.cpu": "1500m" };
-        await complete(first.create(resourceQuotaKind, quota(hard)));
+        await complete(adminClient.create(resourceQuotaKind, quota(hard)));
         const check = async () => {
-          const { items } = await first.list(podKind, { namespace });
+          const { items } = await adminClient.list(podKind, { namespace });
           const actualUsage = countQuota(
             { hard },
-            items.map((each) => [pods, each] as const),
+            items.map((each) => [podResource, each] as const),
             clock.now(),
           );
           expect(Number(actualUsage.used?.pods)).toBeLessThanOrEqual(4);
@@ -119,23 +119,23 @@ test("concurrent writes through several servers never exceed a quota", async () 
               if (what === "create") await client.create(podKind, pod(name, cpu));
               else if (what === "delete") await client.delete(podKind, { namespace, name });
               else if (what === "end") {
-                const ended = editable(await client.get(podKind, { namespace, name }));
-                await client.updateStatus(podKind, { ...ended, status: { ...ended.status, phase: "Failed" } });
+                const podToFail = editable(await client.get(podKind, { namespace, name }));
+                await client.updateStatus(podKind, { ...podToFail, status: { ...podToFail.status, phase: "Failed" } });
               } else {
                 // Recount the usage as the quota controller does, racing with the other clients.
-                const counted = editable(await client.get(resourceQuotaKind, { namespace, name: "q" }));
-                await client.updateStatus(resourceQuotaKind, { ...counted, status: await check() });
+                const storedQuota = editable(await client.get(resourceQuotaKind, { namespace, name: "q" }));
+                await client.updateStatus(resourceQuotaKind, { ...storedQuota, status: await check() });
               }
             } catch (error) {
-              const expected = error instanceof StatusError && error.code === 403;
-              if (!expected && !isConflict(error) && !isNotFound(error) && !String(error).includes("exists"))
+              const isForbidden = error instanceof StatusError && error.code === 403;
+              if (!isForbidden && !isConflict(error) && !isNotFound(error) && !String(error).includes("exists"))
                 throw error;
             }
         };
         await complete(Promise.all(clients.map(run)));
-        const truth = await complete(check());
-        const { status } = await complete(first.get(resourceQuotaKind, { namespace, name: "q" }));
-        expect(status).toEqual(truth);
+        const actualUsage = await complete(check());
+        const { status } = await complete(adminClient.get(resourceQuotaKind, { namespace, name: "q" }));
+        expect(status).toEqual(actualUsage);
       });
     }),
     { numRuns: 25 },

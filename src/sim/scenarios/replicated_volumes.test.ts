@@ -24,7 +24,7 @@ import { type Simulation, simulate } from "../simulation.ts";
 setDefaultTimeout(simulationTimeoutMs);
 
 const namespace = "default";
-const data = { namespace, name: "data" };
+const dataClaim = { namespace, name: "data" };
 
 async function boot(sim: Simulation) {
   const { clock } = sim;
@@ -96,26 +96,26 @@ test("a replicated volume can be provisioned, expanded, rolled back and deleted"
     await running("data");
 
     const patch = { spec: { resources: { requests: { storage: "2Gi" } } } };
-    await complete(client.patch(persistentVolumeClaimKind, data, "application/merge-patch+json", patch));
-    const capacity = async () => (await client.get(persistentVolumeClaimKind, data)).status.capacity?.storage;
+    await complete(client.patch(persistentVolumeClaimKind, dataClaim, "application/merge-patch+json", patch));
+    const capacity = async () => (await client.get(persistentVolumeClaimKind, dataClaim)).status.capacity?.storage;
     await until("the expansion", async () => (await capacity()) === "2Gi");
 
     pool.write(volume, "file", "one");
-    await complete(createSnapshot(cluster, data, "good"));
+    await complete(createSnapshot(cluster, dataClaim, "good"));
     pool.write(volume, "file", "two");
     pool.isFull = true;
-    await expect(complete(rollBack(cluster, data, "good")).catch(String)).resolves.toContain("is full");
+    await expect(complete(rollBack(cluster, dataClaim, "good")).catch(String)).resolves.toContain("is full");
     expect(holdOf(await complete(client.get(persistentVolumeKind, { name: volume })))).toBeUndefined();
     pool.isFull = false;
-    const { keptAs } = await complete(rollBack(cluster, data, "good"));
+    const { keptAs } = await complete(rollBack(cluster, dataClaim, "good"));
     await running("data");
     expect([pool.read(volume), pool.read(volume, keptAs)]).toEqual([{ file: "one" }, { file: "two" }]);
     expect((await pool.usage(volume)).limitBytes).toBe(2 * 2 ** 30);
-    await complete(deleteSnapshot(cluster, data, keptAs));
-    expect((await complete(listSnapshots(cluster, data))).snapshots.map(({ name }) => name)).toEqual(["good"]);
+    await complete(deleteSnapshot(cluster, dataClaim, keptAs));
+    expect((await complete(listSnapshots(cluster, dataClaim))).snapshots.map(({ name }) => name)).toEqual(["good"]);
 
-    await complete(client.delete(podKind, data));
-    await complete(client.delete(persistentVolumeClaimKind, data));
+    await complete(client.delete(podKind, dataClaim));
+    await complete(client.delete(persistentVolumeClaimKind, dataClaim));
     await until("the deletion", async () => (await client.list(persistentVolumeKind)).items.length === 0);
     expect(await pool.volumes()).toEqual([]);
     const [entry] = await node.files.list(`${pool.root}/.trash`);
@@ -142,9 +142,9 @@ test("the volumes of a deleted workload are rolled back together or not at all",
     await until("the group", isGrouped);
     await deletePods("data", "log", "both");
     write("one");
-    expect((await complete(createSnapshot(cluster, data, "good"))).along).toEqual(["log"]);
+    expect((await complete(createSnapshot(cluster, dataClaim, "good"))).along).toEqual(["log"]);
     write("two");
-    await complete(rollBack(cluster, data, "good"));
+    await complete(rollBack(cluster, dataClaim, "good"));
     expect(read()).toEqual(["one", "one"]);
 
     // Volumes that one pod uses together form a group. Start a pod that uses only one of them, which dissolves the
@@ -152,7 +152,7 @@ test("the volumes of a deleted workload are rolled back together or not at all",
     write("three");
     await createPod("repair", "data");
     await until("the end of the group", async () => !(await isGrouped()));
-    await expect(complete(rollBack(cluster, data, "good")).catch(String)).resolves.toContain(
+    await expect(complete(rollBack(cluster, dataClaim, "good")).catch(String)).resolves.toContain(
       'together with claim "log"',
     );
 

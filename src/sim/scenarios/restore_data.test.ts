@@ -42,7 +42,7 @@ const claimSpec = { accessModes: ["ReadWriteOnce"], resources: { requests: { sto
  * Creates a host with a fake restic, which restores a snapshot by writing the file `first` and, a second later, the
  * file `last`.
  */
-function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[], images: readonly string[] = []) {
+function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[], images: readonly string[] = []) {
   const { clock } = sim;
   const node = new SimulatedNode(sim, { name, images, address: name === "n1" ? "192.0.2.7" : "198.51.100.9" });
   const { files, client } = node;
@@ -53,7 +53,7 @@ function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[],
     node.engine.restart();
   };
   /** Takes `ms` of virtual time, and throws if the power was cut in the meantime. */
-  const work = async (ms: number) => {
+  const simulateWork = async (ms: number) => {
     const { cuts } = state;
     await sleep(clock, ms);
     if (state.cuts !== cuts) throw new Error("power cut");
@@ -63,7 +63,7 @@ function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[],
     sizeBytes: async () => 1e6,
     async restore({ id, root }, target) {
       await files.writeFile(`${target}/${root}/first`, encode(id), 0o644);
-      await work(1000);
+      await simulateWork(1000);
       if (state.failure !== undefined) throw new Error(state.failure);
       await files.writeFile(`${target}/${root}/last`, encode(id), 0o644);
     },
@@ -78,8 +78,8 @@ function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[],
     isMountPoint: async () => false,
     makeDirectory: (path) => files.makeDirectory(path, 0o700),
     remove: (path) => files.removeTree(path),
-    rename: (from, to) => work(300).then(() => files.moveDirectory(from, to)),
-    sync: () => work(300),
+    rename: (from, to) => simulateWork(300).then(() => files.moveDirectory(from, to)),
+    sync: () => simulateWork(300),
     freeBytes: async () => state.freeBytes,
   };
   const restic = { version: async () => "0.14.0", open: () => repository as ResticRepository };
@@ -111,7 +111,7 @@ function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[],
    * Returns the contents of the `last` file in each running container's volume. Throws if a container runs on
    * incomplete data.
    */
-  const running = () =>
+  const runningPodData = () =>
     [...node.engine.containers.values()]
       .filter((container) => container.state === "running")
       .map(({ config }) => {
@@ -121,8 +121,8 @@ function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[],
       })
       .sort();
   const watch = async (ms: number, until = (_running: string[]) => false) => {
-    for (let waited = 0; waited < ms && !until(running()); waited += 100) await clock.advance(100);
-    return running();
+    for (let waited = 0; waited < ms && !until(runningPodData()); waited += 100) await clock.advance(100);
+    return runningPodData();
   };
   const backUp = async (): Promise<RestoreSource> => {
     const headers = { authorization: `Bearer ${await complete(token())}` };
@@ -141,9 +141,9 @@ function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[],
  * Starts a cluster with the StatefulSet `db` and backs it up. Only n1 is a real node, and runs `db-0`. Any other node
  * exists only as a Node object, with one more replica assigned to it.
  */
-async function shop(sim: Simulation, nodeNames: readonly string[]) {
+async function startBackedUpShop(sim: Simulation, nodeNames: readonly string[]) {
   const snapshots: Snapshot[] = [];
-  const host = hostWith(sim, "n1", snapshots, ["shop:1"]);
+  const host = createHost(sim, "n1", snapshots, ["shop:1"]);
   const { node, client, complete } = host;
   await complete(node.start());
   await complete(node.server.ready);
@@ -184,18 +184,18 @@ async function shop(sim: Simulation, nodeNames: readonly string[]) {
   return { ...host, snapshots, source: await host.backUp() };
 }
 
-const restored = ["shop/db-0 a0", "shop/db-1 a1", "shop/db-2 a2"];
-const areAllRunning = (running: string[]) => running.length === restored.length;
+const restoredPodData = ["shop/db-0 a0", "shop/db-1 a1", "shop/db-2 a2"];
+const areAllRunning = (running: string[]) => running.length === restoredPodData.length;
 
 test("the workloads of three nodes are restored on one new host within 30 s", async () => {
   await simulate(1, async (sim) => {
-    const { node: old, snapshots, source } = await shop(sim, ["n1", "n2", "n3"]);
+    const { node: old, snapshots, source } = await startBackedUpShop(sim, ["n1", "n2", "n3"]);
     old.cutPower();
     const name = "spare";
-    const { node, client, cli, complete, watch, nodes } = hostWith(sim, name, snapshots);
+    const { node, client, cli, complete, watch, nodes } = createHost(sim, name, snapshots);
     await complete(restoreCluster(cli, source, { dataDir }));
     await complete(node.start());
-    expect(await watch(30_000, areAllRunning)).toEqual(restored);
+    expect(await watch(30_000, areAllRunning)).toEqual(restoredPodData);
     expect(await nodes()).toEqual([`${name} True`]);
     expect((await complete(client.get(nodeKind, { name }))).metadata.labels?.disk).toBe("ssd");
     const claims = (await complete(client.list(persistentVolumeClaimKind))).items;
@@ -206,9 +206,9 @@ test("the workloads of three nodes are restored on one new host within 30 s", as
 
 test.each(["spare", "n1"])("power cuts throughout a restore on %s never start a pod on partial data", async (name) => {
   await simulate(2, async (sim) => {
-    const { node: old, snapshots, source } = await shop(sim, ["n1", "n2", "n3"]);
+    const { node: old, snapshots, source } = await startBackedUpShop(sim, ["n1", "n2", "n3"]);
     old.cutPower();
-    const { node, cli, cutPower, complete, watch } = hostWith(sim, name, snapshots);
+    const { node, cli, cutPower, complete, watch } = createHost(sim, name, snapshots);
     await complete(restoreCluster(cli, source, { dataDir }));
     for (const uptimeMs of [5, 10, 15, 20, 30, 700, 1700, 2500, 2800, 3100, 3400]) {
       node.start().catch(() => undefined);
@@ -217,13 +217,13 @@ test.each(["spare", "n1"])("power cuts throughout a restore on %s never start a 
       cutPower();
     }
     await complete(node.start());
-    expect(await watch(120_000, areAllRunning)).toEqual(restored);
+    expect(await watch(120_000, areAllRunning)).toEqual(restoredPodData);
   });
 });
 
 test("a restore on an original host keeps its data and waits for the other nodes", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, cli, source, complete, watch, nodes } = await shop(sim, ["n1", "n2", "n3"]);
+    const { node, client, cli, source, complete, watch, nodes } = await startBackedUpShop(sim, ["n1", "n2", "n3"]);
     await complete(node.stop());
     for (const name of ["store", "pki", "cluster-uid"])
       await complete(node.disk.rename(`${dataDir}/${name}`, `${dataDir}/old-${name}`));
@@ -245,9 +245,9 @@ test("a restore on an original host keeps its data and waits for the other nodes
 
 test("no pod starts if the disk is too small or the backup lacks volume data", async () => {
   await simulate(1, async (sim) => {
-    const { node: old, snapshots, source } = await shop(sim, ["n1"]);
+    const { node: old, snapshots, source } = await startBackedUpShop(sim, ["n1"]);
     old.cutPower();
-    const { node, cli, lines, state, complete, watch } = hostWith(sim, "n1", snapshots, ["shop:1"]);
+    const { node, cli, lines, state, complete, watch } = createHost(sim, "n1", snapshots, ["shop:1"]);
     state.freeBytes = 1e6;
     expect(await complete(restoreCluster(cli, source, { dataDir }).catch(String))).toContain("the volumes need 65 MB");
     expect(await complete(node.disk.exists(dataDir))).toBe(false);
@@ -260,7 +260,7 @@ test("no pod starts if the disk is too small or the backup lacks volume data", a
 
 test("an in-place restore of a PVC survives a failure and a power cut", async () => {
   await simulate(1, async (sim) => {
-    const { node, cli, cutPower, lines, state, source, complete, watch } = await shop(sim, ["n1"]);
+    const { node, cli, cutPower, lines, state, source, complete, watch } = await startBackedUpShop(sim, ["n1"]);
     const { items: volumes } = await complete(node.client.list(persistentVolumeKind));
     const restore = async (inPlace: boolean) => {
       const context = await restoreContext(cli);
@@ -283,8 +283,8 @@ test("an in-place restore of a PVC survives a failure and a power cut", async ()
     cutPower();
     await complete(node.start());
     expect(await watch(10_000)).toEqual([]);
-    const [held] = (await complete(node.client.list(persistentVolumeKind))).items;
-    expect(held && holdOf(held)?.finish).toBe(
+    const [heldVolume] = (await complete(node.client.list(persistentVolumeKind))).items;
+    expect(heldVolume && holdOf(heldVolume)?.finish).toBe(
       `wherry restore /backups/${archive} --namespace shop --volume data-db-0 --in-place`,
     );
     await complete(restore(true));
@@ -297,7 +297,7 @@ test("an in-place restore of a PVC survives a failure and a power cut", async ()
 
 test("a namespace is restored with its data, as a copy or after its deletion", async () => {
   await simulate(1, async (sim) => {
-    const { client, cli, lines, source, complete, watch } = await shop(sim, ["n1"]);
+    const { client, cli, lines, source, complete, watch } = await startBackedUpShop(sim, ["n1"]);
     const context = await complete(restoreContext(cli));
     const data = await complete(DataRestore.open(context, source, {}));
     const restore = (options: Parameters<typeof restoreNamespace>[4]) =>

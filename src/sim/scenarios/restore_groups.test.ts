@@ -37,7 +37,7 @@ const app = (...claims: string[]) =>
     claims.map((name) => ({ name, persistentVolumeClaim: { claimName: name } })),
   );
 
-async function cluster(sim: Simulation, options: SimulatedNodeOptions = {}) {
+async function startCluster(sim: Simulation, options: SimulatedNodeOptions = {}) {
   const { clock } = sim;
   const node = new SimulatedNode(sim, options);
   await clock.complete(node.start(), 60_000);
@@ -89,8 +89,8 @@ async function cluster(sim: Simulation, options: SimulatedNodeOptions = {}) {
   return { node, start, remove, wherry, fails, apply, seen: fileContents, settled, write, backUp };
 }
 
-async function database(sim: Simulation) {
-  const shop = await cluster(sim);
+async function startBackedUpDatabase(sim: Simulation) {
+  const shop = await startCluster(sim);
   await shop.apply(claim("data"), claim("wal"), app("data", "wal"));
   await shop.write("old");
   const archive = await shop.backUp();
@@ -102,7 +102,7 @@ test.each(["-n shop --in-place", "-n shop --volume wal --in-place", "-n shop"])(
   "killing and rerunning `restore %s` never starts a pod on mixed data",
   (flags) =>
     simulate(1, async (sim) => {
-      const { start, wherry, remove, seen: fileContents, settled, write } = await database(sim);
+      const { start, wherry, remove, seen: fileContents, settled, write } = await startBackedUpDatabase(sim);
       const command = `restore /mnt/backups ${flags}`;
       const startedMs = sim.clock.now();
       await wherry("restore /mnt/backups -n shop --in-place");
@@ -128,7 +128,7 @@ test.each(["-n shop --in-place", "-n shop --volume wal --in-place", "-n shop"])(
 
 test("a restore that would mix data from different times is rejected, unless the user allows it", () =>
   simulate(1, async (sim) => {
-    const { wherry, fails, apply, remove, settled, write, archive } = await database(sim);
+    const { wherry, fails, apply, remove, settled, write, archive } = await startBackedUpDatabase(sim);
     const plan = await wherry("restore /mnt/backups -n shop --volume data --in-place --dry-run");
     expect(plan).toMatch(
       /is of this cluster.*\n.*data will be replaced with the data of \S+ \(wherry-.*\n.*wal will be/,
@@ -153,7 +153,7 @@ test("a restore that would mix data from different times is rejected, unless the
 
 test("a restore uses an earlier backup if the newest lacks the volume data or the claim", () =>
   simulate(1, async (sim) => {
-    const { node, wherry, fails, settled, backUp, archive } = await database(sim);
+    const { node, wherry, fails, settled, backUp, archive } = await startBackedUpDatabase(sim);
     await backUp("--no-volumes");
     expect(await wherry("restore /mnt/backups -n shop --in-place")).toContain(
       `older data of ${archive.split("/").at(-1)}`,
@@ -171,25 +171,31 @@ test("a restore uses an earlier backup if the newest lacks the volume data or th
 
 test("another cluster's backup replaces existing data only with --from-other-cluster", () =>
   simulate(1, async (sim) => {
-    const production = await database(sim);
-    const staging = await cluster(sim, { name: "staging", address: "192.0.2.99", backups: production.node.backups });
+    const production = await startBackedUpDatabase(sim);
+    const staging = await startCluster(sim, {
+      name: "staging",
+      address: "192.0.2.99",
+      backups: production.node.backups,
+    });
     expect(await staging.wherry("restore /mnt/backups -n shop")).toContain("ANOTHER CLUSTER");
     expect(await staging.settled()).toEqual(["old old"]);
     await staging.write("staging");
     expect(await staging.fails("restore /mnt/backups -n shop --in-place")).toContain("add --from-other-cluster");
-    const foreign = await staging.backUp();
+    const stagingArchive = await staging.backUp();
 
-    expect(await production.fails(`restore ${foreign} -n shop --volume data --in-place`)).toContain("ANOTHER CLUSTER");
+    expect(await production.fails(`restore ${stagingArchive} -n shop --volume data --in-place`)).toContain(
+      "ANOTHER CLUSTER",
+    );
     expect(await production.settled()).toEqual(["new new"]);
     await production.wherry("restore /mnt/backups -n shop --in-place");
     expect(await production.settled()).toEqual(["old old"]);
-    await production.wherry(`restore ${foreign} -n shop --in-place --from-other-cluster`);
+    await production.wherry(`restore ${stagingArchive} -n shop --in-place --from-other-cluster`);
     expect(await production.settled()).toEqual(["staging staging"]);
   }));
 
 test("excluded files are left in place by a restore", () =>
   simulate(1, async (sim) => {
-    const { wherry, apply, seen: fileContents, settled, write, backUp } = await cluster(sim);
+    const { wherry, apply, seen: fileContents, settled, write, backUp } = await startCluster(sim);
     await apply(claim("data", { "wherry.io/backup-exclude": "*.mp4" }), app("data"));
     await write("old");
     await backUp();
@@ -203,7 +209,7 @@ test("excluded files are left in place by a restore", () =>
 
 test("a restored copy of a namespace starts no workload on the original's storage", () =>
   simulate(1, async (sim) => {
-    const { node, wherry, apply, backUp } = await cluster(sim);
+    const { node, wherry, apply, backUp } = await startCluster(sim);
     const volumes = [{ name: "data", hostPath: { path: "/srv/db", type: "DirectoryOrCreate" } }];
     const job = { template: { spec: { ...template(volumes).spec, restartPolicy: "OnFailure" } } };
     const metadata = { name: "db" };
@@ -242,18 +248,18 @@ test("a restored copy of a namespace starts no workload on the original's storag
     );
   }));
 
-const bind = (name: string, path = `/srv/${name}`) => ({ name, hostPath: { path, type: "DirectoryOrCreate" } });
+const bindMount = (name: string, path = `/srv/${name}`) => ({ name, hostPath: { path, type: "DirectoryOrCreate" } });
 const claimVolume = (name: string) => ({ name, persistentVolumeClaim: { claimName: name } });
-function service(volumes: readonly { name: string }[], name = "db") {
+function composeService(volumes: readonly { name: string }[], name = "db") {
   const labels = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": name };
   const spec = { selector: { matchLabels: labels }, template: { ...template(volumes), metadata: { labels } } };
   return { ...workload("Deployment", volumes), metadata: { name }, spec };
 }
 
-async function project(sim: Simulation, ...volumes: { name: string }[]) {
-  const shop = await cluster(sim);
+async function startBackedUpProject(sim: Simulation, ...volumes: { name: string }[]) {
+  const shop = await startCluster(sim);
   const claims = volumes.filter((volume) => !("hostPath" in volume)).map(({ name }) => claim(name));
-  await shop.apply(...claims, service(volumes));
+  await shop.apply(...claims, composeService(volumes));
   await shop.write("old");
   await shop.backUp();
   await shop.write("new");
@@ -272,10 +278,10 @@ function failOnce({ storageDirectories }: SimulatedNode, source: RegExp): void {
 
 test.each([
   ["a claim", claimVolume("wal"), "pvc wal"],
-  ["a bind mount", bind("wal"), "path /srv/wal"],
+  ["a bind mount", bindMount("wal"), "path /srv/wal"],
 ])("a restore that fails between a bind mount and %s can be undone as a whole", (_, wal, undeleteTarget) =>
   simulate(1, async (sim) => {
-    const { node, wherry, fails, settled } = await project(sim, bind("data"), wal);
+    const { node, wherry, fails, settled } = await startBackedUpProject(sim, bindMount("data"), wal);
     failOnce(node, /wal$/);
     expect(await fails("restore /mnt/backups -n shop --in-place")).toContain("is unfinished");
     expect(await fails("restore /mnt/backups -n shop")).toContain("is held");
@@ -289,15 +295,15 @@ test.each([
 
 test("a backup of a stopped project does not hide an earlier backup of its bind mount", () =>
   simulate(1, async (sim) => {
-    const { wherry, fails, apply, remove, settled, write, backUp } = await project(
+    const { wherry, fails, apply, remove, settled, write, backUp } = await startBackedUpProject(
       sim,
-      bind("data"),
+      bindMount("data"),
       claimVolume("wal"),
     );
     await remove("deployment/db");
     await backUp();
     expect(await wherry("restore /mnt/backups -n shop")).toContain("To restore it, add --volume /srv/data");
-    await apply(service([bind("data"), claimVolume("wal")]));
+    await apply(composeService([bindMount("data"), claimVolume("wal")]));
     await write("newest");
     expect(await fails("restore /mnt/backups -n shop --in-place")).toContain("/srv/data has no data in the backup");
     expect(await settled()).toEqual(["newest newest"]);
@@ -307,8 +313,8 @@ test("a backup of a stopped project does not hide an earlier backup of its bind 
 
 test("a restore in place fails if the service now mounts another directory", () =>
   simulate(1, async (sim) => {
-    const { wherry, fails, apply, remove, settled } = await project(sim, bind("data"));
-    await apply(service([bind("data", "/opt/data")]));
+    const { wherry, fails, apply, remove, settled } = await startBackedUpProject(sim, bindMount("data"));
+    await apply(composeService([bindMount("data", "/opt/data")]));
     await settled();
     expect(await fails("restore /mnt/backups -n shop --in-place")).toContain("would not use the restored data");
     expect(await wherry("restore /mnt/backups -n shop --volume /srv/data --in-place")).toContain("no longer mounts it");
@@ -317,13 +323,13 @@ test("a restore in place fails if the service now mounts another directory", () 
     expect(await settled()).toEqual(["old"]);
   }));
 
-test.each([claimVolume("data"), bind("data")])(
+test.each([claimVolume("data"), bindMount("data")])(
   "a service is not restored if a renamed service now uses its volume %j",
   (data) =>
     simulate(1, async (sim) => {
-      const { wherry, fails, apply, remove, settled } = await project(sim, data);
+      const { wherry, fails, apply, remove, settled } = await startBackedUpProject(sim, data);
       await remove("deployment/db");
-      await apply(service([data], "postgres"));
+      await apply(composeService([data], "postgres"));
       expect(await fails("restore /mnt/backups -n shop")).toContain("deployment/postgres of namespace shop now uses");
       expect(await fails("restore /mnt/backups -n shop --allow-mixed")).toContain("add --allow-second-writer");
       await wherry("restore /mnt/backups -n shop --allow-second-writer");
@@ -335,7 +341,7 @@ const restoreCommands = ["restore /mnt/backups -n shop", "undelete namespace sho
 
 test.each(restoreCommands)("%s does not merge into a namespace that was re-created for other users", (command) =>
   simulate(1, async (sim) => {
-    const { wherry, fails, remove, backUp } = await project(sim, claimVolume("data"));
+    const { wherry, fails, remove, backUp } = await startBackedUpProject(sim, claimVolume("data"));
     const grant = (user: string) => wherry(`create rolebinding ${user} -n shop --clusterrole edit --user ${user}`);
     await grant("alice");
     await wherry("create secret generic password -n shop --from-literal a=b");
@@ -354,7 +360,7 @@ test.each(restoreCommands)("%s does not merge into a namespace that was re-creat
 
 test.each(restoreCommands)("%s does not give the old users access to newer objects", (command) =>
   simulate(1, async (sim) => {
-    const { wherry, fails, remove, backUp } = await project(sim, claimVolume("data"));
+    const { wherry, fails, remove, backUp } = await startBackedUpProject(sim, claimVolume("data"));
     await wherry("create rolebinding alice -n shop --clusterrole edit --user alice");
     await wherry("create secret generic password -n shop --from-literal a=b");
     await backUp();
@@ -370,7 +376,7 @@ test.each(restoreCommands)("%s does not give the old users access to newer objec
 
 test("a copy does not merge into another team's namespace, and can be repeated", () =>
   simulate(1, async (sim) => {
-    const { wherry, fails, backUp } = await project(sim, claimVolume("data"));
+    const { wherry, fails, backUp } = await startBackedUpProject(sim, claimVolume("data"));
     await wherry("create rolebinding app -n shop --clusterrole view --serviceaccount shop:app");
     await backUp();
     await wherry("create namespace blog");
@@ -385,7 +391,7 @@ test("a copy does not merge into another team's namespace, and can be repeated",
 
 test.each(restoreCommands)("%s reports the hostnames and ports that another namespace has taken", (command) =>
   simulate(1, async (sim) => {
-    const { wherry, remove, backUp } = await project(sim, claimVolume("data"));
+    const { wherry, remove, backUp } = await startBackedUpProject(sim, claimVolume("data"));
     const publish = async (namespace: string) => {
       const metadata = { namespace, name: "web" };
       const objects = [
@@ -409,10 +415,10 @@ test.each(restoreCommands)("%s reports the hostnames and ports that another name
 
 test("a namespace is not restored onto a bind mount that another namespace has started to use", () =>
   simulate(1, async (sim) => {
-    const { wherry, fails, remove, settled, backUp } = await project(sim, bind("data"));
+    const { wherry, fails, remove, settled, backUp } = await startBackedUpProject(sim, bindMount("data"));
     await remove("namespace/shop");
     await wherry("create namespace other");
-    await wherry("apply -n other -f -", JSON.stringify(service([bind("data")])));
+    await wherry("apply -n other -f -", JSON.stringify(composeService([bindMount("data")])));
     await settled();
     const commands = ["restore /mnt/backups -n shop", "undelete namespace shop"];
     for (const command of commands) expect(await fails(command)).toContain("of namespace other now uses");
@@ -429,8 +435,8 @@ test("a namespace is not restored onto a bind mount that another namespace has s
 
 test("a workload is not restored while a copy of it uses the same host path", () =>
   simulate(1, async (sim) => {
-    const { wherry, fails, apply, remove, settled, backUp } = await cluster(sim);
-    const db = workload("Deployment", [bind("data")]);
+    const { wherry, fails, apply, remove, settled, backUp } = await startCluster(sim);
+    const db = workload("Deployment", [bindMount("data")]);
     await apply(db);
     await backUp();
     await remove("namespace/shop");
@@ -445,12 +451,16 @@ test("a workload is not restored while a copy of it uses the same host path", ()
     await wherry("restore /mnt/backups -n shop");
   }));
 
-test.each([claimVolume("wal"), bind("wal")])(
+test.each([claimVolume("wal"), bindMount("wal")])(
   "the volumes of a stopped project still form a group, including %j",
   (wal) =>
     simulate(1, async (sim) => {
-      const { wherry, fails, apply, remove, settled, write, backUp } = await project(sim, claimVolume("data"), wal);
-      const db = service([claimVolume("data"), wal]);
+      const { wherry, fails, apply, remove, settled, write, backUp } = await startBackedUpProject(
+        sim,
+        claimVolume("data"),
+        wal,
+      );
+      const db = composeService([claimVolume("data"), wal]);
       await remove("deployment/db");
       await backUp();
       await apply(db);
@@ -466,7 +476,7 @@ test.each([claimVolume("wal"), bind("wal")])(
 
 test("a bind mount that has always been empty does not stop a restore of missing objects", () =>
   simulate(1, async (sim) => {
-    const { wherry, remove, settled } = await project(sim, claimVolume("data"), bind("inbox"));
+    const { wherry, remove, settled } = await startBackedUpProject(sim, claimVolume("data"), bindMount("inbox"));
     await remove("deployment/db");
     await wherry("restore /mnt/backups -n shop");
     expect(await settled()).toEqual(["new"]);
@@ -474,8 +484,8 @@ test("a bind mount that has always been empty does not stop a restore of missing
 
 test("a bind mount that had only empty files is restored", () =>
   simulate(1, async (sim) => {
-    const { node, wherry, apply, write, backUp, settled } = await cluster(sim);
-    await apply(service([bind("data")]));
+    const { node, wherry, apply, write, backUp, settled } = await startCluster(sim);
+    await apply(composeService([bindMount("data")]));
     await write("");
     await backUp();
     await node.files.removeTree("/srv/data/f");
@@ -486,7 +496,7 @@ test("a bind mount that had only empty files is restored", () =>
 
 test("a restore that skips an excluded PVC can be undone without --allow-mixed", () =>
   simulate(1, async (sim) => {
-    const { wherry, apply, settled, write, backUp } = await cluster(sim);
+    const { wherry, apply, settled, write, backUp } = await startCluster(sim);
     await apply(claim("data"), claim("cache", { "wherry.io/backup": "false" }), app("data", "cache"));
     await write("old");
     await backUp();
@@ -498,7 +508,7 @@ test("a restore that skips an excluded PVC can be undone without --allow-mixed",
 
 test("a restore reports when undoing it needs --allow-mixed", () =>
   simulate(1, async (sim) => {
-    const { wherry, settled, write, backUp } = await project(sim, claimVolume("data"), bind("wal"));
+    const { wherry, settled, write, backUp } = await startBackedUpProject(sim, claimVolume("data"), bindMount("wal"));
     await backUp("--no-bind-mounts");
     await write("newest");
     expect(await wherry("restore /mnt/backups -n shop --in-place")).toContain("add --allow-mixed to each");
@@ -511,26 +521,35 @@ const barePod = (volume: { name: string }, annotations = {}) => ({
   spec: { ...template([volume]).spec, restartPolicy: "OnFailure" },
 });
 const job = { apiVersion: "batch/v1", kind: "Job", metadata: { name: "other" } };
-const dumped = barePod(bind("data"), { "wherry.io/backup-dump-command": "dump" });
+const podWithDump = barePod(bindMount("data"), { "wherry.io/backup-dump-command": "dump" });
 
 test.each([
   ["a bare pod", claimVolume("data"), barePod(claimVolume("data"))],
   ["a Job", claimVolume("data"), { ...job, spec: { template: { spec: barePod(claimVolume("data")).spec } } }],
-  ["a path inside it", bind("data"), service([bind("data", "/srv/data/base")], "other")],
-  ["a path above it", bind("data", "/srv/shop/data"), service([bind("data", "/srv/shop")], "other")],
-  ["another image with a dump", bind("data"), JSON.parse(JSON.stringify(dumped).replace("nginx:1", "fork:1"))],
+  ["a path inside it", bindMount("data"), composeService([bindMount("data", "/srv/data/base")], "other")],
+  ["a path above it", bindMount("data", "/srv/shop/data"), composeService([bindMount("data", "/srv/shop")], "other")],
+  [
+    "another image with a dump",
+    bindMount("data"),
+    JSON.parse(JSON.stringify(podWithDump).replace("nginx:1", "fork:1")),
+  ],
 ])("a service is not restored while another workload writes to its data: %s", (_, data, other) =>
   simulate(1, async (sim) => {
-    const { fails, apply, remove } = await project(sim, data);
+    const { fails, apply, remove } = await startBackedUpProject(sim, data);
     await remove("deployment/db");
     await apply(other);
     expect(await fails("restore /mnt/backups -n shop")).toContain("/other of namespace shop now uses");
   }),
 );
 
-async function twoServices(sim: Simulation) {
-  const shop = await cluster(sim);
-  await shop.apply(claim("data"), claim("wal"), service([claimVolume("data")]), service([claimVolume("wal")], "log"));
+async function startTwoBackedUpServices(sim: Simulation) {
+  const shop = await startCluster(sim);
+  await shop.apply(
+    claim("data"),
+    claim("wal"),
+    composeService([claimVolume("data")]),
+    composeService([claimVolume("wal")], "log"),
+  );
   await shop.write("old");
   await shop.backUp();
   await shop.write("new");
@@ -539,7 +558,7 @@ async function twoServices(sim: Simulation) {
 
 test("if the last group's data is damaged, no group is changed", () =>
   simulate(1, async (sim) => {
-    const { node, fails, settled } = await twoServices(sim);
+    const { node, fails, settled } = await startTwoBackedUpServices(sim);
     const open = node.restic.open.bind(node.restic);
     let count = 0;
     node.restic.open = (...args) => {
@@ -558,7 +577,7 @@ test("if the last group's data is damaged, no group is changed", () =>
 
 test("a restore that fails between two groups reports how to continue", () =>
   simulate(1, async (sim) => {
-    const { node, wherry, fails, settled } = await twoServices(sim);
+    const { node, wherry, fails, settled } = await startTwoBackedUpServices(sim);
     failOnce(node, /data$/);
     const [, command = ""] =
       /Not restored: \S+wal\. .*: wherry (.*)/.exec(await fails("restore /mnt/backups -n shop --in-place")) ?? [];

@@ -23,7 +23,7 @@ const namespace = "shop";
 const storage = { storage: "1Gi" };
 const accessModes = ["ReadWriteOnce"];
 
-const nfs = (name: string, spec: PersistentVolume["spec"] = {}): PersistentVolume => ({
+const nfsVolume = (name: string, spec: PersistentVolume["spec"] = {}): PersistentVolume => ({
   metadata: { name },
   spec: { capacity: storage, accessModes, nfs: { server: "192.0.2.99", path: `/${name}` }, ...spec },
 });
@@ -79,7 +79,7 @@ async function boot(sim: Simulation) {
       );
     },
     /** Takes a backup and deletes the namespace. Returns a function that restores it. */
-    async lose() {
+    async backUpAndDeleteNamespace() {
       const headers = { authorization: `Bearer ${token}` };
       const { body } = await complete(httpClient.fetch("https://boat:6443/wherry/v1/backup", { headers }));
       const backup = await complete(readArchive("the backup", bodyChunks(body)));
@@ -105,16 +105,16 @@ async function boot(sim: Simulation) {
 
 test("restored PVCs of every kind are bound to their original volumes again", async () => {
   await simulate(1, async (sim) => {
-    const { client, complete, create, claims, lose: backUpAndDeleteNamespace } = await boot(sim);
+    const { client, complete, create, claims, backUpAndDeleteNamespace } = await boot(sim);
     const owner = await complete(client.create(configMapKind, { metadata: { namespace, name: "owner" } }));
     const ownerReferences = [
       { apiVersion: "v1", kind: "ConfigMap", name: "owner", uid: owner.metadata.uid, controller: true },
     ];
-    await create([nfs("mine")], [claim("named", { volumeName: "mine" })]);
-    await create([nfs("static")], [claim("matched")]);
-    await create([nfs("undeletable", { persistentVolumeReclaimPolicy: "Delete" })], [claim("failed")]);
+    await create([nfsVolume("mine")], [claim("named", { volumeName: "mine" })]);
+    await create([nfsVolume("static")], [claim("matched")]);
+    await create([nfsVolume("undeletable", { persistentVolumeReclaimPolicy: "Delete" })], [claim("failed")]);
     await create(
-      [nfs("a-decoy")],
+      [nfsVolume("a-decoy")],
       [
         claim("local", { storageClassName: "retain" }),
         claim("owned", { storageClassName: "retain" }, { ownerReferences }),
@@ -139,7 +139,7 @@ test("restored PVCs of every kind are bound to their original volumes again", as
 
 test("a deleted PersistentVolume is re-created only if its storage was retained", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, complete, create, deleteVolume, claims, lose: backUpAndDeleteNamespace } = await boot(sim);
+    const { node, client, complete, create, deleteVolume, claims, backUpAndDeleteNamespace } = await boot(sim);
     await create([], [claim("kept", { storageClassName: "retain" }), claim("gone", { storageClassName: "delete" })]);
     const before = await claims();
     const name = before.kept?.split(" ")[1] ?? "";
@@ -158,8 +158,8 @@ test("a deleted PersistentVolume is re-created only if its storage was retained"
 
 test("a PVC is not bound to a different volume if its original volume is unavailable", async () => {
   await simulate(1, async (sim) => {
-    const { client, complete, create, deleteVolume, claims, lose: backUpAndDeleteNamespace } = await boot(sim);
-    for (const name of ["taken", "replaced", "absent"]) await create([nfs(name)], [claim(name)]);
+    const { client, complete, create, deleteVolume, claims, backUpAndDeleteNamespace } = await boot(sim);
+    for (const name of ["taken", "replaced", "absent"]) await create([nfsVolume(name)], [claim(name)]);
     await create([], [claim("dynamic", { storageClassName: "delete" })]);
     const restore = await backUpAndDeleteNamespace();
     const setClaimRef = (claimRef: object | null) =>
@@ -169,7 +169,11 @@ test("a PVC is not bound to a different volume if its original volume is unavail
     await setClaimRef({ namespace: "default", name: "other", uid: null });
     for (const name of ["replaced", "absent"]) await deleteVolume(name);
     const elsewhere = { nfs: { server: "192.0.2.99", path: "/elsewhere" } };
-    await create([nfs("replaced", elsewhere), nfs("free"), nfs("same-class", { storageClassName: "delete" })]);
+    await create([
+      nfsVolume("replaced", elsewhere),
+      nfsVolume("free"),
+      nfsVolume("same-class", { storageClassName: "delete" }),
+    ]);
     const { code, text } = await restore("another cluster");
     expect([code, await claims()]).toEqual([
       1,
@@ -182,7 +186,7 @@ test("a PVC is not bound to a different volume if its original volume is unavail
 
     // Follow the steps that the messages suggest, and check that they fix the claims.
     await setClaimRef(null);
-    await create([nfs("absent")]);
+    await create([nfsVolume("absent")]);
     const patch = { spec: { volumeName: "replaced" } };
     await complete(
       client.patch(persistentVolumeClaimKind, { namespace, name: "replaced" }, "application/merge-patch+json", patch),
@@ -193,7 +197,7 @@ test("a PVC is not bound to a different volume if its original volume is unavail
 
 test("a re-created PVC is left unchanged, with a warning that names its original volume", async () => {
   await simulate(1, async (sim) => {
-    const { client, complete, create, claims, lose: backUpAndDeleteNamespace } = await boot(sim);
+    const { client, complete, create, claims, backUpAndDeleteNamespace } = await boot(sim);
     await create([], [claim("data", { storageClassName: "retain" })]);
     const [, original] = (await claims()).data?.split(" ") ?? [];
     const restore = await backUpAndDeleteNamespace();
@@ -207,7 +211,7 @@ test("a re-created PVC is left unchanged, with a warning that names its original
 
 test("a claim that is still being deleted does not count as restored", async () => {
   await simulate(1, async (sim) => {
-    const { client, complete, create, lose: backUpAndDeleteNamespace } = await boot(sim);
+    const { client, complete, create, backUpAndDeleteNamespace } = await boot(sim);
     await create([], [claim("data", { storageClassName: "retain" })]);
     const restore = await backUpAndDeleteNamespace();
     await complete(client.create(namespaceKind, { metadata: { name: namespace } }));

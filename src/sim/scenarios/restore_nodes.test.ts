@@ -59,7 +59,7 @@ const containerData = (node: SimulatedNode) =>
     .sort();
 
 /** Runs the objects on the agent, writes "saved" to their volumes, and takes a backup. */
-async function backedUp(sim: Simulation, items: readonly { kind: string }[], flag = "--volumes") {
+async function startAndBackUp(sim: Simulation, items: readonly { kind: string }[], flag = "--volumes") {
   const { clock } = sim;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 600_000);
   const { first: server } = await firstServer(sim, new SharedNetwork(sim));
@@ -113,7 +113,7 @@ const allSaved = ["bare saved", "labelled saved", "named saved", "path saved"];
 
 test("a new host runs the workloads that were tied to a replaced node", () =>
   simulate(1, async (sim) => {
-    const { server, agent, complete, wherry } = await backedUp(sim, pinnedToAgent);
+    const { server, agent, complete, wherry } = await startAndBackUp(sim, pinnedToAgent);
     for (const node of [server, agent]) node.cutPower();
     const spare = new SimulatedNode(sim, { name: "spare", address: "198.51.100.9", backups: server.backups });
     await wherry("restore /mnt/backups", "", spare);
@@ -124,7 +124,7 @@ test("a new host runs the workloads that were tied to a replaced node", () =>
 
 test("a pod with a backed-up host path waits for the node that the path is mapped to", () =>
   simulate(1, async (sim) => {
-    const { server, agent, complete, wherry } = await backedUp(sim, pinnedToAgent.slice(-1));
+    const { server, agent, complete, wherry } = await startAndBackUp(sim, pinnedToAgent.slice(-1));
     for (const node of [server, agent]) node.cutPower();
     const spare = new SimulatedNode(sim, { name: "spare", address: "198.51.100.9", backups: server.backups });
     await wherry("restore /mnt/backups --map-node a1=later", "", spare);
@@ -135,7 +135,7 @@ test("a pod with a backed-up host path waits for the node that the path is mappe
 
 test.each([0, 90_000])("the original host runs the workloads of a node that is deleted after %d ms", (waitMs) =>
   simulate(1, async (sim) => {
-    const { server, agent, wherry, restoreStore } = await backedUp(sim, pinnedToAgent);
+    const { server, agent, wherry, restoreStore } = await startAndBackUp(sim, pinnedToAgent);
     agent.cutPower();
     await restoreStore();
     await sim.clock.advance(waitMs);
@@ -147,7 +147,7 @@ test.each([0, 90_000])("the original host runs the workloads of a node that is d
 
 test("a volume that was moved after the backup keeps its newer data", () =>
   simulate(1, async (sim) => {
-    const { server, agent, wherry, write, restoreStore } = await backedUp(sim, app("db"));
+    const { server, agent, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
     await wherry("volume move db --to n1");
     await sim.clock.advance(10_000);
     await write(server, "newer");
@@ -160,7 +160,11 @@ test.each(["--volumes", "--no-volumes"])(
   "a pod restored from a %s backup waits until its replacement pod has stopped",
   (flag) =>
     simulate(1, async (sim) => {
-      const { server, agent, wherry, write, restoreStore } = await backedUp(sim, app("db", {}, "Deployment"), flag);
+      const { server, agent, wherry, write, restoreStore } = await startAndBackUp(
+        sim,
+        app("db", {}, "Deployment"),
+        flag,
+      );
       await wherry("scale deployment db --replicas 0");
       await sim.clock.advance(40_000);
       await wherry("scale deployment db --replicas 1");
@@ -176,11 +180,11 @@ test.each(["--volumes", "--no-volumes"])(
         return writeFileAtomic.call(server.disk, path, ...rest);
       };
       let maxRunning = 0;
-      const count = () => {
+      const recordRunningCount = () => {
         maxRunning = Math.max(maxRunning, containerData(agent).length);
-        timer = sim.clock.schedule(250, count);
+        timer = sim.clock.schedule(250, recordRunningCount);
       };
-      let timer = sim.clock.schedule(250, count);
+      let timer = sim.clock.schedule(250, recordRunningCount);
       await restoreStore();
       await sim.clock.advance(360_000);
       timer.cancel();
@@ -192,7 +196,11 @@ test.each(["is deleted", "returns"])(
   "a volume without a backup is not replaced by an empty one after its node %s",
   (fate) =>
     simulate(1, async (sim) => {
-      const { server, agent, complete, wherry, restoreStore } = await backedUp(sim, pinnedToAgent, "--no-volumes");
+      const { server, agent, complete, wherry, restoreStore } = await startAndBackUp(
+        sim,
+        pinnedToAgent,
+        "--no-volumes",
+      );
       agent.cutPower();
       agent.engine.restart();
       await restoreStore();
@@ -206,7 +214,7 @@ test.each(["is deleted", "returns"])(
 test("the server gets the workloads of a deleted node that had no data", () =>
   simulate(1, async (sim) => {
     const stateless = app("web", { ...onAgent, volumes: [{ name: "data", emptyDir: {} }] }).slice(1);
-    const { server, agent, wherry, restoreStore } = await backedUp(sim, stateless, "--no-volumes");
+    const { server, agent, wherry, restoreStore } = await startAndBackUp(sim, stateless, "--no-volumes");
     agent.cutPower();
     await restoreStore();
     await sim.clock.advance(30_000);
@@ -217,7 +225,7 @@ test("the server gets the workloads of a deleted node that had no data", () =>
 
 test.each(["newer", "saved"])("a re-created PVC waits until the user chooses the %s data", (choice) =>
   simulate(1, async (sim) => {
-    const { agent, run, wherry, write, restoreStore } = await backedUp(sim, app("db"));
+    const { agent, run, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
     const objects = JSON.stringify({ apiVersion: "v1", kind: "List", items: app("db") });
     await wherry("delete -f -", objects);
     await sim.clock.advance(60_000);
@@ -243,7 +251,7 @@ test.each(["newer", "saved"])("a re-created PVC waits until the user chooses the
 
 test("a moved volume stays on its node if that node is expected to return", () =>
   simulate(1, async (sim) => {
-    const { server, agent, complete, wherry, write, restoreStore } = await backedUp(sim, app("db"));
+    const { server, agent, complete, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
     await wherry(`volume move db --to ${server.name}`);
     await sim.clock.advance(60_000);
     await wherry("backup now --to /mnt/backups --volumes");
@@ -262,7 +270,7 @@ test("a moved volume stays on its node if that node is expected to return", () =
 
 test("status reports the backup that was restored", () =>
   simulate(1, async (sim) => {
-    const { agent, run, wherry, restoreStore } = await backedUp(sim, pinnedToAgent, "--no-volumes");
+    const { agent, run, wherry, restoreStore } = await startAndBackUp(sim, pinnedToAgent, "--no-volumes");
     await wherry("backup schedule @daily --to /mnt/backups");
     await sim.clock.advance(60_000);
     const { data } = JSON.parse(await wherry("get configmap wherry-backup -n kube-system -o json"));
@@ -277,23 +285,23 @@ test("status reports the backup that was restored", () =>
 
 test("moving a replicated volume to an agent fails with an explanation", () =>
   simulate(1, async (sim) => {
-    const { spec, ...local } = claim("db");
-    const replicated = { ...local, metadata: { name: "db" }, spec: { ...spec, storageClassName: "pool" } };
+    const { spec, ...localClaim } = claim("db");
+    const replicated = { ...localClaim, metadata: { name: "db" }, spec: { ...spec, storageClassName: "pool" } };
     const pool = {
       ...{ apiVersion: "storage.k8s.io/v1", kind: "StorageClass", metadata: { name: "pool" } },
       ...{ provisioner: "replicated.wherry.io", volumeBindingMode: "WaitForFirstConsumer" },
     };
     const onServer = app("db", { nodeSelector: { "kubernetes.io/hostname": "n1" } }).slice(1);
-    const { run } = await backedUp(sim, [pool, replicated, ...onServer]);
-    const selector = '[{"op":"remove","path":"/spec/template/spec/nodeSelector"}]';
-    await run(`patch statefulset db --type json -p ${selector}`);
+    const { run } = await startAndBackUp(sim, [pool, replicated, ...onServer]);
+    const removeSelectorPatch = '[{"op":"remove","path":"/spec/template/spec/nodeSelector"}]';
+    await run(`patch statefulset db --type json -p ${removeSelectorPatch}`);
     await sim.clock.advance(60_000);
     expect((await run("volume move db --to a1")).stderr).toContain("node a1 is an agent");
   }));
 
 test("a restore rejects a --map-node target where the pod cannot run, if another node is suitable", () =>
   simulate(1, async (sim) => {
-    const { server, run, wherry } = await backedUp(sim, app("db", { nodeSelector: { disk: "ssd" } }));
+    const { server, run, wherry } = await startAndBackUp(sim, app("db", { nodeSelector: { disk: "ssd" } }));
     await wherry("delete statefulset/db pvc/db");
     await sim.clock.advance(60_000);
     const command = "restore /mnt/backups -n default --map-node a1=n1";
@@ -308,7 +316,7 @@ test("a restore rejects a --map-node target where the pod cannot run, if another
 
 test.each([false, true])("a cluster restore puts no data on a node where the pod cannot run (mapped: %p)", (isMapped) =>
   simulate(1, async (sim) => {
-    const { server, agent, complete, run, wherry, restoreStore } = await backedUp(sim, app("db"));
+    const { server, agent, complete, run, wherry, restoreStore } = await startAndBackUp(sim, app("db"));
     const other = await agentOf(sim, server, 2, { backups: server.backups });
     await complete(other.start());
     await complete(other.server.ready);
@@ -331,7 +339,7 @@ test.each([false, true])("a cluster restore puts no data on a node where the pod
 
 test("status does not suggest adopting a volume that is waiting to be restored", () =>
   simulate(1, async (sim) => {
-    const { agent, run, restoreStore } = await backedUp(sim, app("db"));
+    const { agent, run, restoreStore } = await startAndBackUp(sim, app("db"));
     agent.cutPower();
     await restoreStore(" --map-node a1=later");
     await sim.clock.advance(30_000);

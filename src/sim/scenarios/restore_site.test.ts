@@ -13,7 +13,7 @@ import { type Simulation, simulate } from "../simulation.ts";
 setDefaultTimeout(simulationTimeoutMs);
 await loadLazyModules();
 
-const bind = "/srv/shop/pgdata";
+const bindMountPath = "/srv/shop/pgdata";
 const planFile = "/var/lib/wherry/restore-plan.json";
 
 /** The manifests of a Compose service with a bind mount, a local volume and a replicated volume. */
@@ -54,13 +54,13 @@ spec:
             - { name: index, mountPath: /index }
             - { name: config, mountPath: /config, readOnly: true }
       volumes:
-        - { name: data, hostPath: { path: ${bind}, type: DirectoryOrCreate } }
+        - { name: data, hostPath: { path: ${bindMountPath}, type: DirectoryOrCreate } }
         - { name: wal, persistentVolumeClaim: { claimName: wal } }
         - { name: index, persistentVolumeClaim: { claimName: index } }
         - { name: config, hostPath: { path: /srv/shop/config, type: DirectoryOrCreate } }
 `;
 
-function hostNamed(sim: Simulation, name: string, old?: SimulatedNode) {
+function createHost(sim: Simulation, name: string, old?: SimulatedNode) {
   const { clock } = sim;
   const node = new SimulatedNode(sim, { name, ...(old && { backups: old.backups, address: "198.51.100.9" }) });
   const run = async (argv: string | string[], options = {}) => {
@@ -87,11 +87,11 @@ function hostNamed(sim: Simulation, name: string, old?: SimulatedNode) {
       ),
     );
   /** The contents of the file in each of the database's three directories. Empty while the database is not running. */
-  const seen = () => files().map((path) => node.files.text(path));
+  const fileContents = () => files().map((path) => node.files.text(path));
   /** Advances the clock until the database runs, for at most `ms`, and returns the file contents that it sees. */
-  const firstSeen = async (ms: number) => {
-    for (let waited = 0; waited < ms && seen().length === 0; waited += 10) await clock.advance(10);
-    return seen();
+  const waitForFileContents = async (ms: number) => {
+    for (let waited = 0; waited < ms && fileContents().length === 0; waited += 10) await clock.advance(10);
+    return fileContents();
   };
   const write = async (text: string, paths = files()) => {
     for (const path of paths) await node.files.writeFile(path, Buffer.from(text), 0o644);
@@ -101,11 +101,11 @@ function hostNamed(sim: Simulation, name: string, old?: SimulatedNode) {
     node.cutPower();
     node.engine.restart();
   };
-  return { node, run, wherry, containers, seen, firstSeen, write, start, cutPower };
+  return { node, run, wherry, containers, seen: fileContents, firstSeen: waitForFileContents, write, start, cutPower };
 }
 
-async function runningShop(sim: Simulation) {
-  const host = hostNamed(sim, "n1");
+async function startShop(sim: Simulation) {
+  const host = createHost(sim, "n1");
   await host.start();
   await host.wherry("apply -f -", shop);
   await host.firstSeen(60_000);
@@ -113,28 +113,28 @@ async function runningShop(sim: Simulation) {
   return host;
 }
 
-async function lostShop(sim: Simulation, backup = "backup now --to /mnt/backups --volumes") {
-  const old = await runningShop(sim);
+async function backUpShopAndReplaceHost(sim: Simulation, backup = "backup now --to /mnt/backups --volumes") {
+  const old = await startShop(sim);
   await old.wherry(backup);
   await sim.clock.advance(60_000);
   old.cutPower();
-  return hostNamed(sim, "spare", old.node);
+  return createHost(sim, "spare", old.node);
 }
 
 const allSaved = ["saved", "saved", "saved"];
 
 test("a group is restored from the last backup that contains it, despite power cuts", () =>
   simulate(1, async (sim) => {
-    const old = await runningShop(sim);
+    const old = await startShop(sim);
     const [first] = (await old.wherry("backup now --to /mnt/backups --volumes")).split(" ");
     await sim.clock.advance(2000);
     await old.wherry("backup now --to /mnt/backups --no-volumes");
     old.cutPower();
-    const { node, wherry, firstSeen, start, cutPower } = hostNamed(sim, "spare", old.node);
+    const { node, wherry, firstSeen, start, cutPower } = createHost(sim, "spare", old.node);
     const output = await wherry("restore /mnt/backups");
     const origins = output.split("\n").filter((line) => line.endsWith(`(${first?.replace(/.*\//, "")})`));
     expect(origins.map((line) => line.split(":")[0]?.trim()).sort()).toEqual([
-      `bind mount ${bind} of default`,
+      `bind mount ${bindMountPath} of default`,
       "image nginx",
       "volume default/index",
       "volume default/wal",
@@ -155,7 +155,10 @@ test("a group is restored from the last backup that contains it, despite power c
 
 test("a restored cluster's first scheduled backup waits until the data is restored", () =>
   simulate(1, async (sim) => {
-    const { node, wherry, firstSeen, start } = await lostShop(sim, "backup schedule @daily --to /mnt/backups --keep 1");
+    const { node, wherry, firstSeen, start } = await backUpShopAndReplaceHost(
+      sim,
+      "backup schedule @daily --to /mnt/backups --keep 1",
+    );
     await wherry("restore /mnt/backups");
     node.restic.commandMs = 10_000;
     await start();
@@ -173,17 +176,19 @@ test.each(["moved away", "released"])(
   "existing files at a bind mount block the restore until they are %s",
   (resolution) =>
     simulate(1, async (sim) => {
-      const { node, run, wherry, firstSeen, write, start } = await lostShop(sim);
-      await write("found", [`${bind}/file`]);
+      const { node, run, wherry, firstSeen, write, start } = await backUpShopAndReplaceHost(sim);
+      await write("found", [`${bindMountPath}/file`]);
       expect(await wherry("restore /mnt/backups")).toContain("this host already has files there");
       await start();
       expect(await firstSeen(20_000)).toEqual([]);
       const { stdout } = await run("why deployment/db");
-      expect(stdout.replace(/\s+/g, " ")).toContain(`already has data for bind mount ${bind} of default, but none for`);
+      expect(stdout.replace(/\s+/g, " ")).toContain(
+        `already has data for bind mount ${bindMountPath} of default, but none for`,
+      );
       const [, command = "", patch = ""] = /run: wherry (patch .*?) '(.*?)'/.exec(stdout.replace(/\s+/g, " ")) ?? [];
       const refused = await run("restore /mnt/backups -n default");
       expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("is held") });
-      await (resolution === "released" ? wherry([...command.split(" "), patch]) : node.files.removeTree(bind));
+      await (resolution === "released" ? wherry([...command.split(" "), patch]) : node.files.removeTree(bindMountPath));
       expect(await firstSeen(180_000)).toEqual([resolution === "released" ? "found" : "saved", "saved", "saved"]);
     }),
 );
@@ -191,37 +196,41 @@ test.each(["moved away", "released"])(
 test("a bind mount without a backup is not created empty", () =>
   simulate(1, async (sim) => {
     const schedule = "backup schedule @daily --to /mnt/backups --no-bind-mounts";
-    const { node, run, wherry, firstSeen, start } = await lostShop(sim, schedule);
-    expect(await wherry("restore /mnt/backups")).toContain(`NO DATA is restored for these host paths: ${bind}`);
+    const { node, run, wherry, firstSeen, start } = await backUpShopAndReplaceHost(sim, schedule);
+    expect(await wherry("restore /mnt/backups")).toContain(
+      `NO DATA is restored for these host paths: ${bindMountPath}`,
+    );
     await start();
     expect(await firstSeen(30_000)).toEqual([]);
-    expect(node.files.directories.has(bind)).toBe(false);
-    expect((await run("why deployment/db")).stdout.replace(/\s+/g, " ")).toContain(`the host path ${bind} is held`);
+    expect(node.files.directories.has(bindMountPath)).toBe(false);
+    expect((await run("why deployment/db")).stdout.replace(/\s+/g, " ")).toContain(
+      `the host path ${bindMountPath} is held`,
+    );
   }));
 
 test("a restore plan in the format of an earlier release is completed", () =>
   simulate(1, async (sim) => {
-    const { node, wherry, firstSeen, start } = await lostShop(sim);
+    const { node, wherry, firstSeen, start } = await backUpShopAndReplaceHost(sim);
     await wherry("restore /mnt/backups --map-node n1=spare");
     const plan = JSON.parse(Buffer.from(await sim.clock.complete(node.disk.readFile(planFile), 1000)).toString());
     const { source, repository, nodeMap, images } = plan;
     const volumes = plan.volumes.map(({ volume, oldNode, snapshot, warnings }: Record<string, unknown>) => ({
       ...{ volume, oldNode, snapshot, warnings },
     }));
-    const earlier = JSON.stringify({ version: 1, source, repository, nodeMap, volumes, images });
-    await sim.clock.complete(node.disk.writeFileAtomic(planFile, Buffer.from(earlier)), 1000);
+    const legacyPlan = JSON.stringify({ version: 1, source, repository, nodeMap, volumes, images });
+    await sim.clock.complete(node.disk.writeFileAtomic(planFile, Buffer.from(legacyPlan)), 1000);
     await start();
     expect(await firstSeen(60_000)).toEqual([undefined, "saved", "saved"]);
   }));
 
 test("an in-place restore keeps the pods of all namespaces stopped, even across a power cut", () =>
   simulate(1, async (sim) => {
-    const { node, run, wherry, containers, firstSeen, write, start, cutPower } = await runningShop(sim);
+    const { node, run, wherry, containers, firstSeen, write, start, cutPower } = await startShop(sim);
     const mount = { name: "part", mountPath: "/part", readOnly: true };
     const spec = {
       terminationGracePeriodSeconds: 1,
       containers: [{ name: "reader", image: "nginx:1", volumeMounts: [mount] }],
-      volumes: [{ name: "part", hostPath: { path: `${bind}/part` } }],
+      volumes: [{ name: "part", hostPath: { path: `${bindMountPath}/part` } }],
     };
     await wherry("create namespace other");
     await wherry(
@@ -233,7 +242,7 @@ test("an in-place restore keeps the pods of all namespaces stopped, even across 
     await write("live");
     const command = "restore /mnt/backups -n default --in-place";
     void runWherry(sim, node, command.split(" "), { killAfterMs: 60_000 });
-    for (let waited = 0; node.files.text(`${bind}/file`) === "live" && waited < 60_000; waited += 5)
+    for (let waited = 0; node.files.text(`${bindMountPath}/file`) === "live" && waited < 60_000; waited += 5)
       await sim.clock.advance(5);
     expect([containers(), containers("reader")]).toEqual([[], []]);
     cutPower();

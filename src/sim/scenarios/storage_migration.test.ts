@@ -18,14 +18,14 @@ import { startControlPlane } from "./control_plane.test_support.ts";
 
 const name = "boats.example.com";
 const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
-const versionsWith = (stored: string) =>
-  ["v1", "v2", "v3"].map((version) => ({ name: version, served: true, storage: version === stored, schema }));
+const versionsWith = (storageVersion: string) =>
+  ["v1", "v2", "v3"].map((version) => ({ name: version, served: true, storage: version === storageVersion, schema }));
 
 /**
  * Creates a CRD and three of its objects ("boats"), stored as v1, and then changes the CRD's storage version to v2. The
  * migration controller does not run until `lead` is called.
  */
-async function outdatedBoats(sim: Simulation) {
+async function setUpOutdatedBoats(sim: Simulation) {
   const plane = await startControlPlane(sim, { onlyApi: true });
   const { client, clock, kinds, complete, store, informers } = plane;
   const migrations = informers.of(storageVersionMigrationKind);
@@ -84,7 +84,7 @@ async function outdatedBoats(sim: Simulation) {
         return inner.send(call);
       };
       const leaderContext = {
-        client: new Client({ send, watch: (call, until) => inner.watch(call, until) }),
+        client: new Client({ send, watch: (call, watchSignal) => inner.watch(call, watchSignal) }),
         clock,
         random: sim.random.fork(),
         log: silentLog,
@@ -101,7 +101,7 @@ const isPatchOf = ({ verb, name: patched }: ApiCall, boat: string) => verb === "
 
 test("the next leader finishes an interrupted migration and trims the CRD's stored versions", () =>
   simulate(1, async (sim) => {
-    const { migrate, lead, reach, status, storedVersions, definition, clock } = await outdatedBoats(sim);
+    const { migrate, lead, reach, status, storedVersions, definition, clock } = await setUpOutdatedBoats(sim);
     expect(await storedVersions()).toEqual(["v1", "v1", "v1"]);
     const stop: () => void = lead((call) => {
       if (isPatchOf(call, "b")) stop();
@@ -118,7 +118,7 @@ test("the next leader finishes an interrupted migration and trims the CRD's stor
 
 test("a storage version that changes during a migration causes another pass", () =>
   simulate(1, async (sim) => {
-    const { migrate, lead, reach, storeAs, storedVersions, definition } = await outdatedBoats(sim);
+    const { migrate, lead, reach, storeAs, storedVersions, definition } = await setUpOutdatedBoats(sim);
     lead();
     await migrate();
     await reach("Running");
@@ -132,7 +132,7 @@ test.each([403, 503])(
   "an object that is rejected with %i fails the migration without trimming the stored versions",
   (code) =>
     simulate(1, async (sim) => {
-      const { migrate, lead, reach, status, definition } = await outdatedBoats(sim);
+      const { migrate, lead, reach, status, definition } = await setUpOutdatedBoats(sim);
       lead((call) => {
         if (isPatchOf(call, "b")) throw new StatusError(code, "Test", "the webhook objects");
       });
@@ -150,7 +150,7 @@ test.each([403, 503])(
 
 test("a migration of an unknown resource fails", () =>
   simulate(1, async (sim) => {
-    const { migrate, lead, reach, status } = await outdatedBoats(sim);
+    const { migrate, lead, reach, status } = await setUpOutdatedBoats(sim);
     lead();
     await migrate("ships");
     await reach("Failed");
@@ -159,7 +159,7 @@ test("a migration of an unknown resource fails", () =>
 
 test("deleting a migration clears the CRD's StorageMigrating condition", () =>
   simulate(1, async (sim) => {
-    const { migrate, lead, reach, definition, client, complete, clock } = await outdatedBoats(sim);
+    const { migrate, lead, reach, definition, client, complete, clock } = await setUpOutdatedBoats(sim);
     lead();
     await migrate();
     await reach("Running");

@@ -13,8 +13,8 @@ type Values = Readonly<Record<string, string>>;
 
 const values = fc.dictionary(fc.constantFrom("a", "b", "c", "d", "e"), fc.constantFrom("1", "2"));
 
-function expectedMerge(last: Values, next: Values, live: Values): Values {
-  const survivingEntries = Object.entries(live).filter(([key]) => !(key in last) || key in next);
+function expectedMerge(lastApplied: Values, next: Values, live: Values): Values {
+  const survivingEntries = Object.entries(live).filter(([key]) => !(key in lastApplied) || key in next);
   return { ...Object.fromEntries(survivingEntries), ...next };
 }
 
@@ -32,9 +32,9 @@ function valuesOf(pod: unknown): { readonly labels: Values; readonly env: Values
 test("a three-way merge matches the model and is idempotent", () => {
   fc.assert(
     fc.property(fc.tuple(values, values, values), fc.tuple(values, values, values), (labels, env) => {
-      const [last, next, live] = [0, 1, 2].map((at) => podOf(labels[at] ?? {}, env[at] ?? {}));
-      if (!last || !next || !live) throw new Error("three states are needed");
-      const patch = threeWayPatch(last, next, live, Pod);
+      const [lastApplied, next, live] = [0, 1, 2].map((at) => podOf(labels[at] ?? {}, env[at] ?? {}));
+      if (!lastApplied || !next || !live) throw new Error("three states are needed");
+      const patch = threeWayPatch(lastApplied, next, live, Pod);
       const merged = patch === undefined ? live : strategicMerge(Pod, live, patch);
       expect(valuesOf(merged)).toEqual({ labels: expectedMerge(...labels), env: expectedMerge(...env) });
       expect(threeWayPatch(next, next, merged, Pod)).toBeUndefined();

@@ -29,7 +29,7 @@ const claim = (name: string, storageClass = "local-path") => ({
   ...{ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name } },
   spec: claimSpec(storageClass),
 });
-const compose = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
+const composeLabels = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
 
 /** Returns a workload that mounts each named volume at /NAME. A name that starts with "srv" is a bind mount. */
 function workload(names: readonly string[], { kind = "Deployment", labels = {}, spec = {} } = {}) {
@@ -42,22 +42,22 @@ function workload(names: readonly string[], { kind = "Deployment", labels = {}, 
       ? { name, hostPath: { path: `/opt/shop/${name}`, type: "DirectoryOrCreate" } }
       : { name, persistentVolumeClaim: { claimName: name } },
   );
-  const isSet = kind === "StatefulSet";
-  const template = { metadata, spec: { containers, ...(!isSet && { volumes }), ...spec } };
+  const isStatefulSet = kind === "StatefulSet";
+  const template = { metadata, spec: { containers, ...(!isStatefulSet && { volumes }), ...spec } };
   const volumeClaimTemplates = names.map((name) => ({ metadata: { name }, spec: claimSpec("local-path") }));
   const selector = { matchLabels: metadata.labels };
   return {
     apiVersion: "apps/v1",
     kind,
     metadata,
-    spec: { selector, template, ...(isSet && { volumeClaimTemplates }) },
+    spec: { selector, template, ...(isStatefulSet && { volumeClaimTemplates }) },
   };
 }
 
 const dockerPath = (name: string) => `/var/lib/docker/volumes/${name}/_data`;
 
 /** Returns fake Docker volumes for the node. Every image declares the volume /image. */
-function dockerOf({ engine, files }: SimulatedNode): DockerVolumes {
+function fakeDockerVolumes({ engine, files }: SimulatedNode): DockerVolumes {
   const containers = () =>
     [...engine.containers].map(([id, { config, state }]) => ({
       id,
@@ -96,7 +96,7 @@ async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], has
   };
   for (const node of count === 1 || hasDocker ? nodes : []) {
     if (count > 1) node.cutPower();
-    if (hasDocker) node.dockerVolumes = dockerOf(node);
+    if (hasDocker) node.dockerVolumes = fakeDockerVolumes(node);
     await start(node);
   }
   // The workloads start on n1, and the last node is never stopped.
@@ -213,8 +213,8 @@ test("one volume of a group is not undeleted next to a newer one without --allow
     await wherry("delete pvc/data-db-0 pod/db-0 --wait=false");
     await clock.advance(45_000);
     await write("new");
-    const refused = await attempt("undelete pvc data-db-0 --replace");
-    expect(refused).toMatchObject({ code: 1, text: expect.stringMatching(/wal-db-0.*--allow-mixed/) });
+    const rejectedUndelete = await attempt("undelete pvc data-db-0 --replace");
+    expect(rejectedUndelete).toMatchObject({ code: 1, text: expect.stringMatching(/wal-db-0.*--allow-mixed/) });
     await wherry("undelete pvc data-db-0 --replace --allow-mixed");
     await until("the mix", () => seen().join() === "old,new");
   }));
@@ -243,9 +243,9 @@ test("an undeleted image volume replaces the running service's volume, and an un
     const { wherry, attempt, install, remove, write, sees, volumes, trash, complete } = await boot(sim, 1, {
       hasDocker: true,
     });
-    await install("old", workload([], { labels: compose }));
+    await install("old", workload([], { labels: composeLabels }));
     await remove();
-    await install("new", workload([], { labels: compose }));
+    await install("new", workload([], { labels: composeLabels }));
     const [deleted] = await trash();
     expect((await attempt(`undelete pvc ${deleted?.name}`)).text).toContain("add --replace");
     await wherry(`undelete pvc ${deleted?.name} --replace`);
@@ -257,7 +257,7 @@ test("an undeleted image volume replaces the running service's volume, and an un
 
     await wherry("delete deployment db");
     await sim.clock.advance(5000);
-    await install("saved", claim("data"), workload(["data", "srv"], { labels: compose }));
+    await install("saved", claim("data"), workload(["data", "srv"], { labels: composeLabels }));
     await wherry("backup now --to /mnt/backups --volumes");
     await write("later");
     await wherry("restore /mnt/backups -n default --in-place");
@@ -272,12 +272,12 @@ test("an undeleted image volume replaces the running service's volume, and an un
 test("a claim is not undeleted next to a newer bind mount without --allow-mixed", () =>
   simulate(1, async (sim) => {
     const { wherry, attempt, install, remove, until, seen } = await boot(sim, 1);
-    const project = [claim("data"), workload(["data", "srv"], { labels: compose })];
+    const project = [claim("data"), workload(["data", "srv"], { labels: composeLabels })];
     await install("old", ...project);
     await remove();
     await install("new", ...project);
-    const refused = await attempt("undelete pvc data --replace");
-    expect(refused).toMatchObject({ code: 1, text: expect.stringMatching(/shop\/srv.*--allow-mixed/) });
+    const rejectedUndelete = await attempt("undelete pvc data --replace");
+    expect(rejectedUndelete).toMatchObject({ code: 1, text: expect.stringMatching(/shop\/srv.*--allow-mixed/) });
     await wherry("undelete pvc data --replace --allow-mixed");
     await until("the mix", () => seen().join() === "old,new");
   }));
@@ -328,7 +328,12 @@ test("a move includes a workload's local, image and replicated volumes, or chang
   simulate(1, async (sim) => {
     const shop = await boot(sim, 3, { hasDocker: true });
     const { wherry, attempt, install, apply, sees, volumes, protectedOn, complete, clock } = shop;
-    await install("one", claim("data"), claim("wal", "replicated"), workload(["data", "wal"], { labels: compose }));
+    await install(
+      "one",
+      claim("data"),
+      claim("wal", "replicated"),
+      workload(["data", "wal"], { labels: composeLabels }),
+    );
     await protectedOn("n2");
     await wherry("taint node n3 dedicated=other:NoSchedule");
     expect(await attempt("volume move data --to n3")).toMatchObject({
@@ -353,7 +358,7 @@ test("a move includes a workload's local, image and replicated volumes, or chang
       await protectedOn(otherNode);
     }
 
-    await apply(workload(["data", "wal", "srv"], { labels: compose }));
+    await apply(workload(["data", "wal", "srv"], { labels: composeLabels }));
     await clock.advance(10_000);
     expect((await attempt(`volume move data --to ${otherNode}`)).text).toContain("bind mount /opt/shop/srv");
   }));
@@ -361,11 +366,11 @@ test("a move includes a workload's local, image and replicated volumes, or chang
 test("a move gathers a group's volumes from different nodes even if its workload has no pod", () =>
   simulate(1, async (sim) => {
     const { wherry, install, apply, write, sees, clock } = await boot(sim, 3);
-    const on = (nodeName: string) => ({ spec: { nodeSelector: { "kubernetes.io/hostname": nodeName } } });
+    const pinnedTo = (nodeName: string) => ({ spec: { nodeSelector: { "kubernetes.io/hostname": nodeName } } });
     await install("one", claim("data"), workload(["data"]));
     await wherry("delete deployment db");
     await clock.advance(5000);
-    await apply(claim("wal"), workload(["wal"], on("n2")));
+    await apply(claim("wal"), workload(["wal"], pinnedTo("n2")));
     await write("one");
     await wherry("delete deployment db");
     const both = workload(["data", "wal"]);
@@ -399,7 +404,7 @@ test("a deleted workload's volumes are undeleted all or none, even after a resta
   simulate(1, async (sim) => {
     const shop = await boot(sim, 1, { hasDocker: true });
     const { nodes, start, wherry, attempt, install, remove, apply, sees, volumes, trash, complete, clock } = shop;
-    const db = workload(["data", "wal"], { labels: compose });
+    const db = workload(["data", "wal"], { labels: composeLabels });
     await install("old", claim("data"), claim("wal"), db);
     await clock.advance(5000);
     await wherry("delete deployment db");
@@ -423,7 +428,7 @@ test("a deleted workload's volumes are undeleted all or none, even after a resta
     await wherry("undelete pvc data --allow-mixed");
   }));
 
-const pool = {
+const poolClass = {
   ...{ apiVersion: "storage.k8s.io/v1", kind: "StorageClass", metadata: { name: "pool" } },
   ...{ provisioner: "replicated.wherry.io", volumeBindingMode: "WaitForFirstConsumer" },
 };
@@ -432,12 +437,12 @@ const pool = {
  * The entries that each event removes from the data directory. If the kubelet's directory remains, Wherry can tell that
  * the host was a node before.
  */
-const losses = {
+const lostEntriesByEvent = {
   "the loss of the store": ["store", "pki", "cluster-uid"],
   "an uninstall": ["store", "pki", "cluster-uid", "kubelet", "trash.json"],
 };
 
-describe.each(Object.entries(losses))("after %s, a cluster restore on the same host", (_, lost) => {
+describe.each(Object.entries(lostEntriesByEvent))("after %s, a cluster restore on the same host", (_, lostEntries) => {
   type Shop = Awaited<ReturnType<typeof boot>>;
 
   /** Backs up the text "saved", runs `change`, and restores the cluster. */
@@ -451,7 +456,7 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
     await change(shop, objects);
     await complete(node.stop());
     node.engine.restart();
-    for (const name of lost)
+    for (const name of lostEntries)
       if (name === "kubelet") await complete(node.files.removeTree(`/var/lib/wherry/${name}`));
       else if (await complete(node.disk.exists(`/var/lib/wherry/${name}`)))
         await complete(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
@@ -470,7 +475,7 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
     await remove();
     await install("newer", ...objects);
   };
-  const undoRestore =
+  const restoreThenUndelete =
     (swaps: number): Change =>
     async ({ wherry, write, sees }) => {
       await write("changed");
@@ -482,11 +487,11 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
       }
       await write("newer");
     };
-  const local = [claim("data"), workload(["data"])];
+  const localWorkload = [claim("data"), workload(["data"])];
 
   test.each([
-    ["a replicated", [pool, claim("data", "pool"), workload(["data"])]],
-    ["an image", [workload([], { labels: compose })]],
+    ["a replicated", [poolClass, claim("data", "pool"), workload(["data"])]],
+    ["an image", [workload([], { labels: composeLabels })]],
   ])("waits for the user if %s volume was re-created", (kind, objects) =>
     simulate(1, async (sim) => {
       const shop = await boot(sim, 1, { hasDocker: kind === "an image" });
@@ -502,20 +507,20 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
   test.each([
     ["was re-created", recreate, "--volumes"],
     ["was re-created, and has no backup", recreate, "--no-volumes"],
-    ["was restored in place and undeleted", undoRestore(1), "--volumes"],
-    ["was restored in place and undeleted three times", undoRestore(3), "--volumes"],
+    ["was restored in place and undeleted", restoreThenUndelete(1), "--volumes"],
+    ["was restored in place and undeleted three times", restoreThenUndelete(3), "--volumes"],
   ])("names the newest directory of a claim that %s", (_, change, flag) =>
     simulate(1, async (sim) => {
       const shop = await boot(sim, 1);
       const [{ files }] = shop.nodes as [SimulatedNode];
-      await restoreAfter(sim, shop, local, change, flag);
+      await restoreAfter(sim, shop, localWorkload, change, flag);
       expect(shop.seen()).toEqual([]);
       const [hold] = (await shop.complete(shop.volumes())).map(holdOf);
-      const [, newer = "", own = ""] =
+      const [, newerDirectory = "", claimDirectory = ""] =
         /newer data in (\S+) on boat.* directory to (\S+) /.exec(hold?.reason ?? "") ?? [];
-      expect(files.text(`${newer}/file`)).toBe("newer");
-      await files.writeFile(`${own}/file`, Buffer.from("newer"), 0o644);
-      await files.removeTree(newer);
+      expect(files.text(`${newerDirectory}/file`)).toBe("newer");
+      await files.writeFile(`${claimDirectory}/file`, Buffer.from("newer"), 0o644);
+      await files.removeTree(newerDirectory);
       await shop.sees("newer");
     }),
   );
@@ -523,7 +528,7 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
   test.each([0, 2])("keeps the data of a claim that was restored in place and undeleted %d times", (swaps) =>
     simulate(1, async (sim) => {
       const shop = await boot(sim, 1);
-      await restoreAfter(sim, shop, local, undoRestore(swaps));
+      await restoreAfter(sim, shop, localWorkload, restoreThenUndelete(swaps));
       expect(shop.seen()).toEqual(["newer"]);
     }),
   );
@@ -533,7 +538,11 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
     (provisioner) =>
       simulate(1, async (sim) => {
         const shop = await boot(sim, 1);
-        const objects = [{ ...pool, provisioner, reclaimPolicy: "Retain" }, claim("data", "pool"), workload(["data"])];
+        const objects = [
+          { ...poolClass, provisioner, reclaimPolicy: "Retain" },
+          claim("data", "pool"),
+          workload(["data"]),
+        ];
         await restoreAfter(sim, shop, objects, async ({ wherry, install, clock }) => {
           await wherry("delete deployment/db pvc/data");
           await clock.advance(40_000);
@@ -550,7 +559,7 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
       const { nodes, complete, attempt, wherry, apply, write, remove, sees } = shop;
       const [{ files, hostDisk }] = nodes as [SimulatedNode];
       const trash = "/var/lib/wherry/storage/.trash";
-      await restoreAfter(sim, shop, local, async () => {
+      await restoreAfter(sim, shop, localWorkload, async () => {
         await write("deleted");
         await remove();
         await complete(hostDisk.rename(trash, `${trash}-unmounted`));
@@ -585,7 +594,7 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
         const { nodes, complete, clock, wherry, apply, write, remove, sees } = shop;
         const [{ files, hostDisk }] = nodes as [SimulatedNode];
         const trash = "/var/lib/wherry/storage/.trash";
-        await restoreAfter(sim, shop, local, async () => {
+        await restoreAfter(sim, shop, localWorkload, async () => {
           await write("first");
           await remove();
           await complete(hostDisk.rename(trash, `${trash}-unmounted`));
@@ -608,9 +617,9 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
       }),
   );
 
-  const image = [workload([], { labels: compose })];
+  const image = [workload([], { labels: composeLabels })];
   const elsewhere = [
-    { ...pool, provisioner: "rancher.io/local-path", parameters: { nodePath: "/mnt/disk" } },
+    { ...poolClass, provisioner: "rancher.io/local-path", parameters: { nodePath: "/mnt/disk" } },
     ...[claim("data", "pool"), workload(["data"])],
   ];
 
@@ -618,8 +627,8 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
     ["an image volume", image, "--volumes", 1],
     ["an image volume that was deleted twice", image, "--volumes", 2],
     ["a volume in a nodePath", elsewhere, "--volumes", 1],
-    ["a claim that was deleted twice", local, "--volumes", 2],
-    ["a claim that has no backup", local, "--no-volumes", 1],
+    ["a claim that was deleted twice", localWorkload, "--volumes", 2],
+    ["a claim that has no backup", localWorkload, "--no-volumes", 1],
   ])("warns about the deleted data of %s, and keeps it for an undelete", (_, objects, flag, deletions) =>
     simulate(1, async (sim) => {
       const shop = await boot(sim, 1, { hasDocker: objects === image });
@@ -641,11 +650,11 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
   );
 
   describe.each([
-    ["a local volume", local],
+    ["a local volume", localWorkload],
     ["two local volumes", [claim("data"), claim("wal"), workload(["data", "wal"])]],
-    ["a replicated volume", [pool, claim("data", "pool"), workload(["data"])]],
+    ["a replicated volume", [poolClass, claim("data", "pool"), workload(["data"])]],
   ])("with %s deleted after the backup", (_, objects) => {
-    async function restored(sim: Simulation) {
+    async function bootRestoredCluster(sim: Simulation) {
       const shop = await boot(sim, 1);
       await restoreAfter(sim, shop, objects, async ({ write, remove }) => {
         await write("deleted");
@@ -658,7 +667,7 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
 
     test("warns, and keeps the later data for an undelete", () =>
       simulate(1, async (sim) => {
-        const { trash, attempt, wherry, sees } = await restored(sim);
+        const { trash, attempt, wherry, sees } = await bootRestoredCluster(sim);
         expect(sim.trace.lines.join("\n")).toContain("the trash has later data");
         for (const { keptBecause } of await trash()) expect(keptBecause).toBeDefined();
         expect(await attempt("undelete pvc data")).toMatchObject({
@@ -671,7 +680,7 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
 
     test("undeletes each deletion's own data if the claim is deleted again", () =>
       simulate(1, async (sim) => {
-        const { write, remove, ids, wherry, apply, sees } = await restored(sim);
+        const { write, remove, ids, wherry, apply, sees } = await bootRestoredCluster(sim);
         await write("deleted again");
         await remove();
         const [second, first] = await ids();
@@ -684,7 +693,7 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
 
     test("purges only the chosen deletion if the claim is deleted again", () =>
       simulate(1, async (sim) => {
-        const { remove, ids, wherry, apply, sees } = await restored(sim);
+        const { remove, ids, wherry, apply, sees } = await bootRestoredCluster(sim);
         await remove();
         const [second, first] = await ids();
         await wherry(`volume purge --id ${second} --yes`);
@@ -698,12 +707,12 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
 test("undeleting a workload's retained claims skips its pod's ephemeral volume", () =>
   simulate(1, async (sim) => {
     const { wherry, install, apply, sees, volumes, complete, clock } = await boot(sim, 1);
-    const retained = { ...pool, provisioner: "rancher.io/local-path", reclaimPolicy: "Retain" };
+    const retainingClass = { ...poolClass, provisioner: "rancher.io/local-path", reclaimPolicy: "Retain" };
     const names = ["data", "wal"];
     const scratch = { name: "scratch", ephemeral: { volumeClaimTemplate: { spec: claimSpec("local-path") } } };
-    const named = names.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
-    const db = workload(names, { spec: { volumes: [...named, scratch] } });
-    await install("old", retained, claim("data", "pool"), claim("wal", "pool"), db);
+    const claimVolumes = names.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
+    const db = workload(names, { spec: { volumes: [...claimVolumes, scratch] } });
+    await install("old", retainingClass, claim("data", "pool"), claim("wal", "pool"), db);
     await clock.advance(5000);
     await wherry("delete deployment/db pvc/data pvc/wal");
     await clock.advance(40_000);
@@ -719,7 +728,7 @@ test.each(["configmaps", "persistentvolumes"])(
     simulate(1, async (sim) => {
       const { nodes, start, wherry, install, apply, sees, complete, clock } = await boot(sim, 1);
       const [node] = nodes as [SimulatedNode];
-      await install("saved", claim("data"), workload(["data", "srv"], { labels: compose }));
+      await install("saved", claim("data"), workload(["data", "srv"], { labels: composeLabels }));
       await clock.advance(5000);
       await wherry("backup now --to /mnt/backups --volumes");
       const webhook = {

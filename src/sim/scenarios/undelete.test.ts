@@ -66,7 +66,7 @@ async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
     await complete(each.server.ready);
   };
   const sharedNetwork = new SharedNetwork(sim);
-  const { first: node, flags: join } = await firstServer(sim, sharedNetwork, { flags });
+  const { first: node, flags: joinFlags } = await firstServer(sim, sharedNetwork, { flags });
   const { client } = node;
   const token = new TextDecoder().decode(await complete(node.disk.readFile("/var/lib/wherry/pki/admin.token"))).trim();
   const unused = undefined as never;
@@ -77,7 +77,7 @@ async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
   });
   for (let number = 2; number <= count; number++) {
     await start(
-      new SimulatedNode(sim, { name: `n${number}`, address: `192.0.2.${number}`, sharedNetwork, flags: join }),
+      new SimulatedNode(sim, { name: `n${number}`, address: `192.0.2.${number}`, sharedNetwork, flags: joinFlags }),
     );
   }
   const { nodes } = sharedNetwork;
@@ -177,9 +177,9 @@ test("a re-created claim is replaced only with --replace, which can be undone", 
     await complete(client.delete(persistentVolumeClaimKind, firstClaim));
     await complete(client.delete(podKind, { namespace, name: "db-0" }));
     await clock.advance(40_000);
-    const empty = await fileOf(0);
-    expect(empty.text).toBeUndefined();
-    await empty.write("new");
+    const newFile = await fileOf(0);
+    expect(newFile.text).toBeUndefined();
+    await newFile.write("new");
     expect(await undelete(firstClaim)).toContain("add --replace");
     expect((await complete(client.list(persistentVolumeKind))).items).toHaveLength(1);
     for (const text of ["old 0", "new"]) {
@@ -220,7 +220,7 @@ test("an undelete that is interrupted at any write is finished by repeating it",
     for (let allowedWrites = 0, isDone = false; !isDone; allowedWrites++) {
       await deleteNamespace();
       let writes = 0;
-      const interrupted = <T extends object>(target: T) =>
+      const withInterruption = <T extends object>(target: T) =>
         new Proxy(target, {
           get:
             (_, method: string) =>
@@ -231,8 +231,8 @@ test("an undelete that is interrupted at any write is finished by repeating it",
                 ? Promise.reject(new Error("interrupted"))
                 : Reflect.apply(Reflect.get(target, method) as () => unknown, target, args),
         });
-      const faulty = { ...context, client: interrupted(client), caller: interrupted(context.caller) };
-      isDone = await complete(undelete(faulty, shop).catch(() => false));
+      const faultyContext = { ...context, client: withInterruption(client), caller: withInterruption(context.caller) };
+      isDone = await complete(undelete(faultyContext, shop).catch(() => false));
       if (!isDone) expect(await finish(shop)).toBe(true);
       expect((await fileOf(0)).text).toBe("orders 0");
     }

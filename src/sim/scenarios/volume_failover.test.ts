@@ -33,7 +33,7 @@ import { Ledger, ledgerNamespace } from "../workloads/fleet/ledger.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
-const automatic = { failoverAfter: "30s" };
+const automaticFailover = { failoverAfter: "30s" };
 const manualFailover = {};
 
 /** Waits until the ledger's volume is replicated, and returns helpers for the scenario. */
@@ -116,9 +116,9 @@ function powerOff(node: SimulatedNode): void {
 /** Cuts the node's power right after the next call to this method of its storage pool. */
 function powerOffAfter(node: SimulatedNode, method: "snapshot" | "receive" | "clone" | "writeEpoch" | "retire"): void {
   const original = node.pool[method].bind(node.pool) as (...args: unknown[]) => Promise<never>;
-  const step = spyOn(node.pool, method).mockImplementation(async (...args: unknown[]) => {
+  const spy = spyOn(node.pool, method).mockImplementation(async (...args: unknown[]) => {
     const result = await original(...args);
-    step.mockRestore();
+    spy.mockRestore();
     powerOff(node);
     return result;
   });
@@ -135,7 +135,7 @@ function cutOff(node: SimulatedNode): void {
 test.each(["Succeeded", "Failed"])(
   "a pod that is terminating in phase %s when its node dies is replaced after the failover",
   (phase) =>
-    run(automatic, async ({ holder, standby, third, evict, until, writesOn }) => {
+    run(automaticFailover, async ({ holder, standby, third, evict, until, writesOn }) => {
       powerOff(holder);
       await until("deleted", () =>
         evict().then(
@@ -171,27 +171,30 @@ test("an idle volume writes nothing, and the age of its copy is known after the 
   }));
 
 test("a drain and a move lose no data and leave no stale copy", () =>
-  run(automatic, async ({ ledger, holder, standby, third, cordon, evict, writesOn, cluster, until, wait, record }) => {
-    await cordon(holder, true);
-    await wait(5000);
-    expect(record().epoch).toBe(1);
-    await evict();
-    expect(await writesOn(standby)).toBeLessThan(5000);
-    await cordon(holder, false);
-    await ledger.converge();
-    await switchOver(cluster, ledger.volume, third.name);
-    await ledger.converge();
-    await until("cleaned up", async () => (await holder.pool.volumes()).length === 0);
-    expect(ledger.losses).toEqual([]);
-    expect((await listCopies(cluster, undefined)).copies).toMatchObject([
-      { node: standby.name, kind: "copy" },
-      { node: third.name, kind: "data", epoch: 3 },
-    ]);
-  }));
+  run(
+    automaticFailover,
+    async ({ ledger, holder, standby, third, cordon, evict, writesOn, cluster, until, wait, record }) => {
+      await cordon(holder, true);
+      await wait(5000);
+      expect(record().epoch).toBe(1);
+      await evict();
+      expect(await writesOn(standby)).toBeLessThan(5000);
+      await cordon(holder, false);
+      await ledger.converge();
+      await switchOver(cluster, ledger.volume, third.name);
+      await ledger.converge();
+      await until("cleaned up", async () => (await holder.pool.volumes()).length === 0);
+      expect(ledger.losses).toEqual([]);
+      expect((await listCopies(cluster, undefined)).copies).toMatchObject([
+        { node: standby.name, kind: "copy" },
+        { node: third.name, kind: "data", epoch: 3 },
+      ]);
+    },
+  ));
 
 for (const [fault, inject] of Object.entries({ "loses power": powerOff, "is cut off": cutOff }))
   test(`if the holder ${fault}, the standby takes over within 45 s and the holder's data is kept`, () =>
-    run(automatic, async ({ ledger, holder, standby, writesOn, wait, cluster }) => {
+    run(automaticFailover, async ({ ledger, holder, standby, writesOn, wait, cluster }) => {
       inject(holder);
       expect(await writesOn(standby)).toBeWithin(30_000, 45_000);
       await wait(2000);
@@ -208,7 +211,7 @@ test("a user promotes the copy, returns to the former holder's data, and deletes
   run(manualFailover, async ({ ledger, holder, standby, promote, writesOn, wait, cluster }) => {
     ledger.isManual = true;
     expect(await promote().catch((error) => error.message)).toContain("wherry volume move");
-    const before = ledger.text;
+    const textBefore = ledger.text;
     powerOff(holder);
     await wait(70_000);
     expect(ledger.writers()).toEqual([]);
@@ -216,18 +219,19 @@ test("a user promotes the copy, returns to the former holder's data, and deletes
     await writesOn(standby);
     await holder.start();
     await ledger.converge();
-    const kept = async () => (await listCopies(cluster, ledger.volume)).copies.filter(({ kind }) => kind === "kept");
-    const snapshot = (await kept())[0]?.snapshot ?? "";
+    const keptCopies = async () =>
+      (await listCopies(cluster, ledger.volume)).copies.filter(({ kind }) => kind === "kept");
+    const snapshot = (await keptCopies())[0]?.snapshot ?? "";
     await promote({ to: holder.name, snapshot });
     await ledger.converge();
-    expect(holder.pool.read(ledger.volume)?.ledger).toStartWith(before);
+    expect(holder.pool.read(ledger.volume)?.ledger).toStartWith(textBefore);
     await cluster.caller.call(holder.name, deleteCopy, { volume: ledger.volume, snapshot });
-    expect((await kept()).map(({ node }) => node)).toContain(standby.name);
-    expect((await kept()).map(({ node }) => node)).not.toContain(holder.name);
+    expect((await keptCopies()).map(({ node }) => node)).toContain(standby.name);
+    expect((await keptCopies()).map(({ node }) => node)).not.toContain(holder.name);
   }));
 
 test("a volume that cannot be copied becomes Behind and does not fail over", () =>
-  run(automatic, async ({ ledger, holder, standby, until, record, wait }) => {
+  run(automaticFailover, async ({ ledger, holder, standby, until, record, wait }) => {
     const expectBehind = async (reason: string) => {
       await until("Behind", () => record().state === "Behind");
       expect(record().reason).toContain(reason);
@@ -256,10 +260,10 @@ test("if the store names a former holder, no pod starts until a user chooses a c
   run(
     manualFailover,
     async ({ ledger, holder, standby, cluster, record, until, evict, wait, promote, writesOn, sim }) => {
-      const old = record();
+      const oldRecord = record();
       await switchOver(cluster, ledger.volume, standby.name);
       await ledger.converge();
-      await changeRecord(cluster.client, ledger.volume, sim.clock.now(), () => old);
+      await changeRecord(cluster.client, ledger.volume, sim.clock.now(), () => oldRecord);
       await until("in conflict", () => record().state === "Conflict");
       await evict();
       await wait(20_000);
@@ -315,7 +319,7 @@ test("a power cut of either node at each step of a drain loses nothing", () =>
   }));
 
 test("a power cut at any step of a failover loses no additional data", () =>
-  run(automatic, async ({ ledger, holder, standby, until, writesOn, wait, cluster }) => {
+  run(automaticFailover, async ({ ledger, holder, standby, until, writesOn, wait, cluster }) => {
     const restartAfter = async (node: SimulatedNode, method: "clone" | "writeEpoch" | "retire") => {
       powerOffAfter(node, method);
       // Ignore a failed start, because the power may be cut before the node is ready.
@@ -347,9 +351,9 @@ test("a standby that misses a deletion moves its copy to the trash, where it exp
       await until("in the trash", async () => (await holder.pool.volumes()).length === 0);
       await standby.start();
       await until("moved", async () => (await standby.pool.volumes()).length === 0);
-      const trashed = () => standby.files.list(`${standby.pool.root}/.trash`);
-      expect(await trashed()).toEqual([expect.stringContaining(ledger.volume)]);
-      await until("removed", async () => (await trashed()).length === 0, 600_000);
+      const listTrash = () => standby.files.list(`${standby.pool.root}/.trash`);
+      expect(await listTrash()).toEqual([expect.stringContaining(ledger.volume)]);
+      await until("removed", async () => (await listTrash()).length === 0, 600_000);
     },
     1,
     ["--trash-retention", "2m"],
@@ -357,7 +361,7 @@ test("a standby that misses a deletion moves its copy to the trash, where it exp
 
 test("the ledger survives random faults and moves", () =>
   run(
-    automatic,
+    automaticFailover,
     async ({ sim, nodes, ledger, cluster, wait }) => {
       const faults = new FleetFaults(sim, nodes);
       void faults.supervise(sim.signal);
@@ -378,19 +382,19 @@ test("the ledger survives random faults and moves", () =>
   ));
 
 test("the checks notice a guard that does not freeze, and a former holder that discards its data", async () => {
-  const withoutFence = run(automatic, async ({ holder, standby, writesOn, wait }) => {
+  const runWithoutFreeze = run(automaticFailover, async ({ holder, standby, writesOn, wait }) => {
     spyOn(holder.engine.frozenPods, "has").mockReturnValue(false);
     cutOff(holder);
     await writesOn(standby);
     await wait(2000);
   });
-  expect(await withoutFence.catch((error) => error.cause.message)).toContain("two writers");
-  const discarding = run(automatic, async ({ holder, standby, writesOn, ledger }) => {
+  expect(await runWithoutFreeze.catch((error) => error.cause.message)).toContain("two writers");
+  const runThatDiscardsData = run(automaticFailover, async ({ holder, standby, writesOn, ledger }) => {
     spyOn(holder.pool, "retire").mockImplementation((volume) => holder.files.removeTree(holder.pool.dataPath(volume)));
     powerOff(holder);
     await writesOn(standby);
     await holder.start();
     await ledger.converge();
   });
-  expect(await discarding.catch((error) => error.cause.message)).toContain("destroyed entries");
+  expect(await runThatDiscardsData.catch((error) => error.cause.message)).toContain("destroyed entries");
 });

@@ -18,7 +18,7 @@ import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { readTree, writeTree } from "../devices/file_trees.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";
-import { automatic, powerOff, run } from "./database.test_support.ts";
+import { automaticFailover, powerOff, run } from "./database.test_support.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
@@ -35,7 +35,7 @@ function saveDisk({ files, pool }: SimulatedNode): () => void {
 
 test("a failover during a copy uses the last complete copy and cancels a pending rollback", () =>
   run(
-    automatic,
+    automaticFailover,
     async ({ holder, standby, third, names, counters, until, runsOn, wait, volumes, sim, wherry, kept }) => {
       // Delay the second snapshot, so that the pod would write between the two unless it is frozen.
       const snapshot = holder.pool.snapshot.bind(holder.pool);
@@ -79,7 +79,7 @@ test("a move takes both volumes along, and a drain avoids a standby with a taint
   }));
 
 /** Adds two apps to the holder. Each has one volume, and only one of them fits on the standby. */
-async function addRivals({ holder, standby, third, patchNode, until, records }: Scene) {
+async function addCompetingApps({ holder, standby, third, patchNode, until, records }: Scene) {
   const { client } = third;
   const namespace = "rivals";
   await client.create(namespaceKind, { metadata: { name: namespace } });
@@ -115,19 +115,19 @@ async function addRivals({ holder, standby, third, patchNode, until, records }: 
 test("a drain spreads workloads over different servers if they do not all fit on their standby", () =>
   run({}, async (scene) => {
     const { holder, standby, third, wherry, until } = scene;
-    const running = await addRivals(scene);
+    const nodesOfMovedApps = await addCompetingApps(scene);
     expect(await wherry("drain", holder.name, "--ignore-daemonsets")).toMatchObject({ code: 0 });
-    await until("running", async () => (await running()).length === 2);
-    expect(await running()).toEqual([standby.name, third.name]);
+    await until("running", async () => (await nodesOfMovedApps()).length === 2);
+    expect(await nodesOfMovedApps()).toEqual([standby.name, third.name]);
   }));
 
 test("a failover promotes only as many workloads as fit on the standby", () =>
-  run(automatic, async (scene) => {
+  run(automaticFailover, async (scene) => {
     const { holder, until, records, wait, wherry } = scene;
-    const running = await addRivals(scene);
+    const nodesOfMovedApps = await addCompetingApps(scene);
     await until("armed", async () => (await records()).every(({ armed }) => armed));
     powerOff(holder);
-    await until("running", async () => (await running()).length === 1);
+    await until("running", async () => (await nodesOfMovedApps()).length === 1);
     await wait(10_000);
     const stillOnHolder = (await records()).filter((record) => record.holder === holder.name);
     expect(stillOnHolder).toMatchObject([{ failoverBlocked: expect.stringContaining("Insufficient cpu") }]);
@@ -174,7 +174,7 @@ test("a holder that returns with an older disk causes a conflict in which no dat
       await wait(21_000);
       powerOff(holder);
       restoreDisk();
-      const [older = 0] = counters(holder);
+      const [restoredCounter = 0] = counters(holder);
       await holder.start();
       await untilAll("in conflict", ({ state }) => state === "Conflict");
       const promoted = await wherry("volume", "promote", "data", "--to", chosen.name, "--yes");
@@ -182,17 +182,17 @@ test("a holder that returns with an older disk causes a conflict in which no dat
       expect(promoted.stdout).toContain("newer than the data on the holder");
       await runsOn(chosen);
       await untilProtected();
-      if (chosen === standby) expect(counters(standby)[0]).toBeGreaterThan(older + 30);
+      if (chosen === standby) expect(counters(standby)[0]).toBeGreaterThan(restoredCounter + 30);
       const other = chosen === holder ? standby : holder;
       await until("kept", async () => (await kept(other)).length > 0);
       await wait(11_000);
       const [first, second] = counters(other, (await kept(other)).at(-1));
-      expect([first, (first ?? 0) > older + 30]).toEqual([second, other === standby]);
+      expect([first, (first ?? 0) > restoredCounter + 30]).toEqual([second, other === standby]);
     }
   }));
 
 test("a restarted holder enables failover only after a fresh copy, and an idle group fails over to a restarted standby", () =>
-  run(automatic, async ({ holder, standby, wait, records, untilProtected, untilAll, state, runsOn }) => {
+  run(automaticFailover, async ({ holder, standby, wait, records, untilProtected, untilAll, state, runsOn }) => {
     await holder.stop();
     await wait(30_000);
     const receive = spyOn(standby.pool, "receive").mockRejectedValue(new Error("the network is slow"));
@@ -213,7 +213,7 @@ test("a restarted holder enables failover only after a fresh copy, and an idle g
   }));
 
 test("promoting an outdated standby is manual, and needs --allow-mixed if its copies differ in age", () =>
-  run(automatic, async ({ holder, standby, names, wait, untilAll, wherry, records, patchNode }) => {
+  run(automaticFailover, async ({ holder, standby, names, wait, untilAll, wherry, records, patchNode }) => {
     const restoreDisk = saveDisk(standby);
     await wait(50_000);
     powerOff(holder);

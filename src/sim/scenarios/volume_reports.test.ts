@@ -7,7 +7,7 @@ import { changeRecord } from "../../additions/volumes/replication/change_record.
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
-import { automatic, powerOff, run } from "./database.test_support.ts";
+import { automaticFailover, powerOff, run } from "./database.test_support.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
@@ -45,30 +45,30 @@ test("a drain evicts nothing unless the volumes can follow, and a rollback waits
   run({}, async ({ holder, standby, third, names, state, counters, wherry, patchNode, until, untilAll }) => {
     const podName = async () => (await wherry("get", "pods", "-o", "name")).stdout;
     const before = await podName();
-    const drain = async (cause: string) => {
+    const expectDrainRejected = async (cause: string) => {
       const result = await wherry("drain", holder.name, "--ignore-daemonsets");
       expect(result).toMatchObject({ code: 1, stderr: expect.stringContaining(cause) });
       expect(await podName()).toBe(before);
       await wherry("uncordon", holder.name);
     };
-    const nested = spyOn(holder.pool, "nestedSubvolumes").mockResolvedValue(["sub"]);
-    await drain("is a btrfs subvolume");
-    nested.mockRestore();
+    const nestedSubvolumesSpy = spyOn(holder.pool, "nestedSubvolumes").mockResolvedValue(["sub"]);
+    await expectDrainRejected("is a btrfs subvolume");
+    nestedSubvolumesSpy.mockRestore();
     for (const node of [standby, third]) await patchNode(node, { taints: [{ key: "reserved", effect: "NoSchedule" }] });
-    await drain("untolerated taint");
+    await expectDrainRejected("untolerated taint");
     await untilAll("protected", (record) => record.state === "Protected");
 
     await wherry("volume", "snapshot", "create", "data", "good");
     state.isIdle = true;
     for (const name of names) holder.pool.write(name, "counter", "9999", { sync: true });
-    const copied = async () => counters(standby, (await standby.pool.snapshots(names[0] ?? "")).at(-1)?.name);
-    await until("copied", async () => (await copied())[0] === 9999);
+    const standbyCounters = async () => counters(standby, (await standby.pool.snapshots(names[0] ?? "")).at(-1)?.name);
+    await until("copied", async () => (await standbyCounters())[0] === 9999);
     expect(await wherry("volume", "rollback", "data", "good")).toMatchObject({ code: 0, stderr: "" });
-    expect(await copied()).toEqual(counters(holder));
+    expect(await standbyCounters()).toEqual(counters(holder));
   }));
 
 test("status does not promise a failover unless it is enabled for all of a pod's volumes", () =>
-  run(automatic, async ({ holder, standby, third, names, wherry, wait, patchNode, untilAll }) => {
+  run(automaticFailover, async ({ holder, standby, third, names, wherry, wait, patchNode, untilAll }) => {
     powerOff(holder);
     await wait(1000);
     await changeRecord(third.client, names[1] ?? "", 0, (record) => ({ ...record, armed: false }));
@@ -86,9 +86,9 @@ test("a drain evicts a pod without moving its volume if every other server has a
   run({}, async ({ holder, standby, third, wherry, until, records, runsOn }) => {
     const [namespace, name, labels] = ["queue", "q", { app: "q" }];
     await third.client.create(namespaceKind, { metadata: { name: namespace } });
-    const apart = [{ topologyKey: "kubernetes.io/hostname", labelSelector: { matchLabels: labels } }];
+    const antiAffinityTerms = [{ topologyKey: "kubernetes.io/hostname", labelSelector: { matchLabels: labels } }];
     const spec = {
-      affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: apart } },
+      affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: antiAffinityTerms } },
       containers: [{ name, image: "nginx:1", volumeMounts: [{ name, mountPath: "/q" }] }],
     };
     const size = { requests: { storage: "1Gi" } };
@@ -107,27 +107,27 @@ test("a drain evicts a pod without moving its volume if every other server has a
       async () => (await third.client.get(statefulSetKind, { namespace, name })).status.readyReplicas === 3,
     );
     await until("protected", async () => (await records()).every(({ state }) => state === "Protected"));
-    const drained = await wherry("drain", holder.name, "--ignore-daemonsets");
-    expect(drained).toMatchObject({ code: 0, stderr: expect.stringMatching(/queue\/q-q-\d stays on/) });
+    const drainResult = await wherry("drain", holder.name, "--ignore-daemonsets");
+    expect(drainResult).toMatchObject({ code: 0, stderr: expect.stringMatching(/queue\/q-q-\d stays on/) });
     await runsOn(standby);
     // A second drain fails, because one of the other replicas is now down.
     expect(await wherry("drain", standby.name, "--ignore-daemonsets")).toMatchObject({ code: 1 });
   }));
 
 test("an in-place restore succeeds only after the standby has the restored data", () =>
-  run(automatic, async ({ holder, standby, names, state, counters, wherry, until, untilProtected }) => {
+  run(automaticFailover, async ({ holder, standby, names, state, counters, wherry, until, untilProtected }) => {
     state.isIdle = true;
     expect(await wherry("backup", "now", "--to", "/mnt/backups", "--volumes")).toMatchObject({ code: 0 });
-    const copied = async () => counters(standby, (await standby.pool.snapshots(names[0] ?? "")).at(-1)?.name);
+    const standbyCounters = async () => counters(standby, (await standby.pool.snapshots(names[0] ?? "")).at(-1)?.name);
     const restore = async (beforeRestore = () => {}) => {
       for (const name of names) holder.pool.write(name, "counter", "9999", { sync: true });
-      await until("copied", async () => (await copied()).every((counter) => counter === 9999));
+      await until("copied", async () => (await standbyCounters()).every((counter) => counter === 9999));
       await untilProtected();
       beforeRestore();
       return wherry("restore", "/mnt/backups", "-n", "default", "--volume", "data", "--in-place");
     };
     expect(await restore()).toMatchObject({ code: 0 });
-    expect(await copied()).toEqual(counters(holder));
+    expect(await standbyCounters()).toEqual(counters(holder));
     const failOnSend = () =>
       void spyOn(holder.pool, "send").mockImplementation(() => {
         powerOff(holder);

@@ -137,25 +137,27 @@ describe("a claim", () => {
       await createClaim("external", "1Gi", { storageClassName: "outside" });
       await createClaim("greedy", "1Gi", { volumeName: "tiny" });
       await settle();
-      const last = async (name: string) => (await events(name)).at(-1);
-      expect(await last("plain")).toBe(
+      const lastEvent = async (name: string) => (await events(name)).at(-1);
+      expect(await lastEvent("plain")).toBe(
         "Normal FailedBinding: no persistent volumes available for this claim and no storage class is set",
       );
-      expect(await last("lost")).toBe('Warning ProvisioningFailed: storageclass.storage.k8s.io "nowhere" not found');
-      expect(await last("static")).toBe(
+      expect(await lastEvent("lost")).toBe(
+        'Warning ProvisioningFailed: storageclass.storage.k8s.io "nowhere" not found',
+      );
+      expect(await lastEvent("static")).toBe(
         "Warning ProvisioningFailed: no volume plugin matched name: kubernetes.io/no-provisioner",
       );
-      expect(await last("waits")).toBe(
+      expect(await lastEvent("waits")).toBe(
         "Normal WaitForFirstConsumer: waiting for first consumer to be created before binding",
       );
-      expect(await last("external")).toStartWith(
+      expect(await lastEvent("external")).toStartWith(
         "Normal ExternalProvisioning: Waiting for a volume to be created either by the external provisioner 'example.com/disks'",
       );
       expect((await claim("external")).metadata.annotations).toEqual({
         "volume.beta.kubernetes.io/storage-provisioner": "example.com/disks",
         "volume.kubernetes.io/storage-provisioner": "example.com/disks",
       });
-      expect(await last("greedy")).toBe(
+      expect(await lastEvent("greedy")).toBe(
         'Warning VolumeMismatch: Cannot bind to requested volume "tiny": requested PV is too small',
       );
     });
@@ -185,8 +187,10 @@ describe("a claim", () => {
       await complete(client.delete(persistentVolumeKind, { name: "pv" }));
       await settle();
       // A finalizer protects a bound volume, so remove it.
-      const merge = "application/merge-patch+json";
-      await complete(client.patch(persistentVolumeKind, { name: "pv" }, merge, { metadata: { finalizers: null } }));
+      const mergePatchType = "application/merge-patch+json";
+      await complete(
+        client.patch(persistentVolumeKind, { name: "pv" }, mergePatchType, { metadata: { finalizers: null } }),
+      );
       await settle();
       expect((await claim("data")).status).toEqual({ phase: "Lost" });
       expect(await events("data")).toContain(

@@ -23,12 +23,12 @@ export interface SequenceResult {
 
 export class ViolationList<Name extends string> {
   step = 0;
-  readonly #reportsOnly: readonly Name[];
+  readonly #nonFatalInvariants: readonly Name[];
   #found: FoundViolation<Name>[] = [];
 
   /** Violations of `nonFatalInvariants` are reported, but do not stop the sequence. */
-  constructor(reportsOnly: readonly Name[]) {
-    this.#reportsOnly = reportsOnly;
+  constructor(nonFatalInvariants: readonly Name[]) {
+    this.#nonFatalInvariants = nonFatalInvariants;
   }
 
   get found(): readonly FoundViolation<Name>[] {
@@ -36,7 +36,7 @@ export class ViolationList<Name extends string> {
   }
 
   get isFatal(): boolean {
-    return this.#found.some(({ name }) => !this.#reportsOnly.includes(name));
+    return this.#found.some(({ name }) => !this.#nonFatalInvariants.includes(name));
   }
 
   /** Records a violation, unless one of the same invariant is already recorded. */
@@ -58,9 +58,9 @@ export async function shrink<Plan extends SequencePlan>(
 ): Promise<Plan> {
   let shortest = plan;
   for (let index = plan.operations.length - 1; index >= 0; index--) {
-    const shorter = { ...shortest, operations: shortest.operations.toSpliced(index, 1) };
-    const { violations } = (await run(shorter)).value;
-    if (violations.some((each) => each.name === name)) shortest = shorter;
+    const candidate = { ...shortest, operations: shortest.operations.toSpliced(index, 1) };
+    const { violations } = (await run(candidate)).value;
+    if (violations.some((each) => each.name === name)) shortest = candidate;
   }
   return shortest;
 }

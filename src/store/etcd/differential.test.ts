@@ -18,18 +18,18 @@ import { EtcdPool, realEffects } from "./etcd.test_support.ts";
 
 setDefaultTimeout(30_000);
 
-const supply = new EtcdPool();
-afterAll(() => supply.dispose());
+const etcdPool = new EtcdPool();
+afterAll(() => etcdPool.dispose());
 const cleanups: (() => Promise<void>)[] = [];
 afterEach(async () => {
-  for (const end of cleanups.splice(0).reverse()) await end();
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const everyKey = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 
 /** Generates random requests over a few keys, so that they conflict. */
-class Requests {
+class RequestGenerator {
   readonly #random: SeededRandom;
   /** The stores' approximate current revision. */
   revision = 1;
@@ -152,10 +152,10 @@ function normalize(value: unknown): unknown {
   if (typeof value === "bigint") return `${value}n`;
   if (Array.isArray(value)) return value.map(normalize);
   if (typeof value !== "object" || value === null) return value;
-  const entries = Object.entries(value).filter(([name, member]) => {
+  const entries = Object.entries(value).filter(([name, field]) => {
     // Ignore a transaction response's revision, which is redundant in nested transactions.
     if (name === "revision" && "succeeded" in value) return false;
-    return member !== undefined;
+    return field !== undefined;
   });
   // Compare only the public fields, because the embedded store's key-value objects also have internal ones.
   if (value.constructor !== Object && "key" in value && "modRevision" in value) {
@@ -167,7 +167,7 @@ function normalize(value: unknown): unknown {
     );
     return normalize(kv);
   }
-  return Object.fromEntries(entries.map(([name, member]) => [name, normalize(member)]));
+  return Object.fromEntries(entries.map(([name, field]) => [name, normalize(field)]));
 }
 
 async function history(store: Store, startRevision: number, upTo: number): Promise<unknown[]> {
@@ -193,7 +193,7 @@ for (const seed of [1, 2, 3])
   test.skipIf(Bun.which("etcd") === null)(
     `random requests get the same responses as from etcd, seed ${seed} (needs etcd)`,
     async () => {
-      const etcd = await supply.take();
+      const etcd = await etcdPool.take();
       cleanups.push(() => etcd.dispose());
       const random = new SeededRandom(seed);
       const disk = new SimulatedDisk({ random });
@@ -207,16 +207,16 @@ for (const seed of [1, 2, 3])
         compaction: "off",
       });
       cleanups.push(() => embeddedStore.close());
-      const requests = new Requests(seed);
-      let compacted = 0;
-      let rejected = 0;
+      const requests = new RequestGenerator(seed);
+      let compactRevision = 0;
+      let rejectedCount = 0;
       const runOnBoth = async (context: unknown, work: (store: Store) => Promise<unknown>) => {
-        const [a, b] = [await outcome(work(etcdStore)), await outcome(work(embeddedStore))];
-        expect({ what: context, answer: b }).toEqual({ what: context, answer: a });
-        if (typeof a === "string") rejected++;
+        const [etcdOutcome, embeddedOutcome] = [await outcome(work(etcdStore)), await outcome(work(embeddedStore))];
+        expect({ what: context, answer: embeddedOutcome }).toEqual({ what: context, answer: etcdOutcome });
+        if (typeof etcdOutcome === "string") rejectedCount++;
         requests.revision = embeddedStore.status().revision;
         expect(etcdStore.status().revision).toBeLessThanOrEqual(requests.revision);
-        return a;
+        return etcdOutcome;
       };
       for (let step = 0; step < 600; step++) {
         const kind = requests.randomBelow(20);
@@ -242,19 +242,19 @@ for (const seed of [1, 2, 3])
         } else if (requests.randomBelow(4) === 0) {
           const revision = Math.max(1, requests.recentRevision() - 3);
           if ((await runOnBoth({ step, compact: revision }, (store) => store.compact(revision))) === undefined)
-            compacted = Math.max(compacted, revision);
+            compactRevision = Math.max(compactRevision, revision);
         }
       }
       // Check that the generator produced enough failures and enough successful writes.
-      expect(rejected).toBeGreaterThan(30);
+      expect(rejectedCount).toBeGreaterThan(30);
       expect(requests.revision).toBeGreaterThan(80);
-      const from = compacted + 1;
-      const last = {
-        ...new Requests(0).txn(),
+      const from = compactRevision + 1;
+      const finalTxn = {
+        ...new RequestGenerator(0).txn(),
         compare: [],
         success: [{ type: "put", key: bytes("z"), value: bytes("") }],
       } as const;
-      const [{ revision }] = [await etcdStore.txn(last), await embeddedStore.txn(last)];
+      const [{ revision }] = [await etcdStore.txn(finalTxn), await embeddedStore.txn(finalTxn)];
       expect(await history(embeddedStore, from, revision)).toEqual(await history(etcdStore, from, revision));
     },
   );

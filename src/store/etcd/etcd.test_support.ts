@@ -25,15 +25,15 @@ export class RealEtcd {
   #process: ChildProcess | undefined;
   #log = "";
 
-  readonly #peer: string;
+  readonly #peerUrl: string;
   /** The names and peer URLs of all members, in the format of --initial-cluster. */
-  #cluster: string;
+  #initialCluster: string;
 
   private constructor(ports: readonly [number, number], tls: EtcdTls | undefined, flags: readonly string[]) {
     this.directory = mkdtempSync(join(tmpdir(), "wherry-etcd-"));
     this.port = ports[0];
-    this.#peer = `http://127.0.0.1:${ports[1]}`;
-    this.#cluster = `m${this.port}=${this.#peer}`;
+    this.#peerUrl = `http://127.0.0.1:${ports[1]}`;
+    this.#initialCluster = `m${this.port}=${this.#peerUrl}`;
     this.#tls = tls;
     this.#flags = flags;
   }
@@ -52,8 +52,8 @@ export class RealEtcd {
   static async startCluster(size: number): Promise<RealEtcd[]> {
     const members: RealEtcd[] = [];
     for (let at = 0; at < size; at++) members.push(new RealEtcd([await freePort(), await freePort()], undefined, []));
-    const cluster = members.map((member) => member.#cluster).join(",");
-    for (const member of members) member.#cluster = cluster;
+    const cluster = members.map((member) => member.#initialCluster).join(",");
+    for (const member of members) member.#initialCluster = cluster;
     try {
       await Promise.all(members.map((member) => member.launch()));
     } catch (error) {
@@ -75,9 +75,9 @@ export class RealEtcd {
       ["--data-dir", join(this.directory, "data")],
       ["--listen-client-urls", this.url],
       ["--advertise-client-urls", this.url],
-      ["--listen-peer-urls", this.#peer],
-      ["--initial-advertise-peer-urls", this.#peer],
-      ["--initial-cluster", this.#cluster],
+      ["--listen-peer-urls", this.#peerUrl],
+      ["--initial-advertise-peer-urls", this.#peerUrl],
+      ["--initial-cluster", this.#initialCluster],
       ["--heartbeat-interval", "20", "--election-timeout", "200"],
       tls === undefined
         ? []
@@ -158,7 +158,7 @@ export class EtcdPool {
 }
 
 /** Puts a key through a separate client, and returns the revision. */
-export async function putFromElsewhere(etcd: RealEtcd, key: string, value: string): Promise<number> {
+export async function putWithSeparateClient(etcd: RealEtcd, key: string, value: string): Promise<number> {
   const channel = openChannel({ endpoints: [etcd.url], log: silentLog, clock: realClock });
   try {
     const encoder = new TextEncoder();

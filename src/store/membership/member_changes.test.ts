@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { StoreCluster } from "../../sim/store_cluster.ts";
 import type { StoreError } from "../store.ts";
-import { bytes, get, idOf, membersOf, put } from "./members.test_support.ts";
+import { bytes, createCluster, get, idOf, put } from "./members.test_support.ts";
 
 setDefaultTimeout(60_000);
 
@@ -14,7 +14,7 @@ describe("membership changes", () => {
 
   test("a promotion survives a power cut, so two of three members can form a quorum", async () => {
     for (let seed = 1; seed <= 5; seed++) {
-      cluster = await membersOf(3, seed);
+      cluster = await createCluster(3, seed);
       await cluster.until(
         () => cluster?.machines.every(({ store }) => store.members().every(({ role }) => role === "voter")) ?? false,
       );
@@ -32,33 +32,33 @@ describe("membership changes", () => {
 
   test("a follower that removes itself gets a response", async () => {
     for (let seed = 1; seed <= 7; seed++) {
-      cluster = await membersOf(3, seed);
+      cluster = await createCluster(3, seed);
       const leader = cluster.leader();
       const [removedMember] = cluster.followers();
       if (removedMember === undefined) throw new Error("there are followers");
-      const from = cluster.clock.monotonicMs();
+      const startMs = cluster.clock.monotonicMs();
       await cluster.wait(removedMember.store.memberRemove(removedMember.store.status().memberId));
-      expect(cluster.clock.monotonicMs() - from).toBeLessThan(2000);
+      expect(cluster.clock.monotonicMs() - startMs).toBeLessThan(2000);
       expect(leader.store.members().map(({ name }) => name)).not.toContain(removedMember.name);
       await cluster.close();
     }
   });
 
   test("a single-member cluster restarts after rejecting the removal of its only member", async () => {
-    cluster = await membersOf(1);
-    const [only] = cluster.machines;
-    if (only === undefined) throw new Error("there is one");
-    const rejected = only.store.memberRemove(only.store.status().memberId).catch((error) => error.code);
+    cluster = await createCluster(1);
+    const [onlyMember] = cluster.machines;
+    if (onlyMember === undefined) throw new Error("there is one");
+    const rejected = onlyMember.store.memberRemove(onlyMember.store.status().memberId).catch((error) => error.code);
     expect(await cluster.wait(rejected)).toBe("InvalidArgument");
-    await cluster.wait(put(only.store, "a", "1"));
-    await cluster.wait(put(only.store, "a", "2"));
-    only.kill();
-    await cluster.wait(only.start());
-    expect(await cluster.wait(get(only.store, "a"))).toBe("2");
+    await cluster.wait(put(onlyMember.store, "a", "1"));
+    await cluster.wait(put(onlyMember.store, "a", "2"));
+    onlyMember.kill();
+    await cluster.wait(onlyMember.start());
+    expect(await cluster.wait(get(onlyMember.store, "a"))).toBe("2");
   });
 
   test("the last member restarts alone after the other member is removed", async () => {
-    cluster = await membersOf(2);
+    cluster = await createCluster(2);
     const leader = cluster.leader();
     const [other] = cluster.followers();
     if (other === undefined) throw new Error("there are two");
@@ -72,7 +72,7 @@ describe("membership changes", () => {
   });
 
   test("a newly elected leader can remove its dead predecessor", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const removedMember = cluster.leader();
     const [next] = cluster.followers();
     if (next === undefined) throw new Error("there are followers");
@@ -84,7 +84,7 @@ describe("membership changes", () => {
 
   for (const howRemoved of ["by itself", "by another member", "while it was offline"])
     test(`a member that was removed ${howRemoved} detects it, even after a restart`, async () => {
-      cluster = await membersOf(3);
+      cluster = await createCluster(3);
       const leader = cluster.leader();
       const [removedMember, other] = cluster.followers();
       if (removedMember === undefined || other === undefined) throw new Error("there are two followers");
@@ -121,7 +121,7 @@ describe("membership changes", () => {
     ["a snapshot", 2000],
   ] as const)
     test(`a joining member never considers itself removed while replaying ${catchUpSource} from before it joined`, async () => {
-      cluster = await membersOf(2, 1, { snapshotBytes });
+      cluster = await createCluster(2, 1, { snapshotBytes });
       const { store } = cluster.leader();
       for (let at = 0; at < 100; at++) await cluster.wait(put(store, `k${at}`, "x".repeat(20_000)));
       const newcomer = await cluster.machine();
@@ -137,13 +137,13 @@ describe("membership changes", () => {
     });
 
   test("a member rejoins if the cluster re-adds its key under a new ID", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const old = cluster.leader();
-    const [entryMember] = cluster.followers();
-    if (entryMember === undefined) throw new Error("there are followers");
+    const [follower] = cluster.followers();
+    if (follower === undefined) throw new Error("there are followers");
     const { publicKeySha256: publicKey } = old.identity;
     const member = { name: old.name, publicKey, peerAddresses: [old.peerAddress], clientUrls: [] };
-    await cluster.wait(entryMember.store.memberAdd({ ...member, role: "learner" }));
+    await cluster.wait(follower.store.memberAdd({ ...member, role: "learner" }));
     await cluster.until(() => {
       if (old.isUp) expect(old.store.wasRemoved()).toBe(false);
       return old.failure !== undefined;
@@ -153,7 +153,7 @@ describe("membership changes", () => {
 
   test('a follower\'s self-removal does not fail with "no such member" if the leader crashes', async () => {
     for (let seed = 1; seed <= 10; seed++) {
-      cluster = await membersOf(3, seed);
+      cluster = await createCluster(3, seed);
       const leader = cluster.leader();
       const [follower] = cluster.followers();
       if (follower === undefined) throw new Error("there are followers");
@@ -174,7 +174,7 @@ describe("membership changes", () => {
   });
 
   test("removing an unknown member fails", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const [follower] = cluster.followers();
     const rejected = follower?.store.memberRemove(77n).catch(String);
     expect(await cluster.wait(rejected ?? Promise.resolve())).toMatch(
@@ -183,7 +183,7 @@ describe("membership changes", () => {
   });
 
   test("a member is removed, and a new one replaces it", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const leader = cluster.leader();
     const [removedMember] = cluster.followers();
     if (removedMember === undefined) throw new Error("there are followers");
@@ -197,7 +197,7 @@ describe("membership changes", () => {
   });
 
   test("an unresponsive learner is not promoted, because the cluster would lose quorum", async () => {
-    cluster = await membersOf(1);
+    cluster = await createCluster(1);
     const { store } = cluster.leader();
     const newMachine = await cluster.machine();
     const { publicKeySha256: publicKey } = newMachine.identity;
@@ -224,7 +224,7 @@ describe("membership changes", () => {
   });
 
   test("a restarted member accepts a leader that joined during its downtime", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const leader = cluster.leader();
     const [offline] = cluster.followers();
     if (offline === undefined) throw new Error("there are followers");
@@ -239,7 +239,7 @@ describe("membership changes", () => {
   });
 
   test("a removal is rejected if too few remaining members respond, even if they are connected", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const leader = cluster.leader();
     const [silent, removedMember] = cluster.followers();
     if (silent === undefined || removedMember === undefined) throw new Error("there are two followers");

@@ -14,7 +14,7 @@ const maxLagEntries = 1000;
  * How long to retry a rejected membership change. Slightly longer than an election timeout, because the leader contacts
  * a witness (a voter without data) only once per election timeout.
  */
-const responseTimeoutMs = 2000;
+const retryTimeoutMs = 2000;
 
 export interface MemberChangesOptions {
   readonly replica: Replica;
@@ -54,27 +54,27 @@ export class MemberChanges {
     const { members } = this.#replica.state;
     const existing = members.byPublicKey(member.publicKey);
     if (existing !== undefined) return this.#addAgain(existing, member);
-    const added = { ...member, id: randomId(this.#options.random) };
+    const newMember = { ...member, id: randomId(this.#options.random) };
     try {
-      await this.#replica.propose({ type: "memberAdd", member: added });
+      await this.#replica.propose({ type: "memberAdd", member: newMember });
     } catch (error) {
       // A concurrent request may have added the same key.
       const concurrentlyAdded = members.byPublicKey(member.publicKey);
       if (concurrentlyAdded === undefined) throw error;
       return this.#addAgain(concurrentlyAdded, member);
     }
-    return added;
+    return newMember;
   }
 
   #addAgain(existing: Member, member: NewMember): Promise<Member> {
-    return existing.role === "witness" ? this.#changeWitness(existing, member) : this.#replace(existing, member);
+    return existing.role === "witness" ? this.#replaceWitness(existing, member) : this.#replace(existing, member);
   }
 
   /**
    * Replaces a witness in two steps: remove, then add. A single step would be unsafe, because the old witness may still
    * be running, and an old and a new majority might not overlap. If the second step fails, the caller retries.
    */
-  async #changeWitness(old: Member, member: NewMember): Promise<Member> {
+  async #replaceWitness(old: Member, member: NewMember): Promise<Member> {
     if (member.role !== "witness")
       throw new StoreError(
         "InvalidArgument",
@@ -111,7 +111,7 @@ export class MemberChanges {
   }
 
   #remove(id: bigint): Promise<void> {
-    return this.#proposeWithRetry({ type: "memberRemove", id }, () => this.#isOneOfSeveral(id));
+    return this.#proposeWithRetry({ type: "memberRemove", id }, () => this.#isOneOfSeveralMembers(id));
   }
 
   /**
@@ -121,7 +121,7 @@ export class MemberChanges {
    */
   async #proposeWithRetry(command: Command, shouldRetry: () => boolean): Promise<void> {
     const { clock } = this.#options;
-    const deadlineMs = clock.monotonicMs() + responseTimeoutMs;
+    const deadlineMs = clock.monotonicMs() + retryTimeoutMs;
     while (true) {
       try {
         await this.#replica.propose(command);
@@ -134,7 +134,7 @@ export class MemberChanges {
     }
   }
 
-  #isOneOfSeveral(id: bigint): boolean {
+  #isOneOfSeveralMembers(id: bigint): boolean {
     const members = this.#replica.state.members.list();
     return members.length > 1 && members.some((member) => member.id === id);
   }
@@ -153,10 +153,11 @@ export class MemberChanges {
   async #update(current: Member, { name, peerAddresses, clientUrls }: MemberDetails): Promise<void> {
     const { guardRename = (_renamed, write) => write() } = this.#options;
     const write = async (member: Member) => void (await this.#replica.propose({ type: "memberUpdate", member }));
-    const moved = { ...current, peerAddresses, clientUrls: urlsOf(current, clientUrls) };
+    const withNewAddresses = { ...current, peerAddresses, clientUrls: urlsOf(current, clientUrls) };
     const addressesOf = (member: Member) => JSON.stringify([member.peerAddresses, member.clientUrls]);
-    if (addressesOf(moved) !== addressesOf(current)) await write(moved);
-    if (name !== current.name) await guardRename({ ...moved, name }, () => write({ ...moved, name }));
+    if (addressesOf(withNewAddresses) !== addressesOf(current)) await write(withNewAddresses);
+    if (name !== current.name)
+      await guardRename({ ...withNewAddresses, name }, () => write({ ...withNewAddresses, name }));
   }
 
   // Leader-only requests
@@ -236,12 +237,12 @@ export class MemberChanges {
       const remainingVoters = state.members.list().filter(({ id, role }) => id !== command.id && role !== "learner");
       // Removing the last voter is rejected when the entry is applied.
       if (remainingVoters.length === 0) return;
-      const alive = remainingVoters.filter(({ id }) => raft.isResponsive(id));
-      if (alive.length < Math.floor(remainingVoters.length / 2) + 1)
+      const responsiveVoters = remainingVoters.filter(({ id }) => raft.isResponsive(id));
+      if (responsiveVoters.length < Math.floor(remainingVoters.length / 2) + 1)
         throw new StoreError(
           // A rejoining member retries on Unavailable.
           command.type === "memberReplace" ? "Unavailable" : "InvalidArgument",
-          `Cannot remove member ${state.members.nameOf(command.id)}: only ${alive.length} of the ${remainingVoters.length} remaining members can be reached, which is not a quorum. Start the others first`,
+          `Cannot remove member ${state.members.nameOf(command.id)}: only ${responsiveVoters.length} of the ${remainingVoters.length} remaining members can be reached, which is not a quorum. Start the others first`,
         );
       // In a cluster with a witness, the member to remove may be the only one with up-to-date data. Removing it would
       // block writes until another member caught up.

@@ -6,30 +6,30 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { StoreCluster, StoreMachine } from "../../sim/store_cluster.ts";
 import { containsStore } from "../recovery/recovery.ts";
 import { StoreError } from "../store.ts";
-import { membersOf } from "./members.test_support.ts";
+import { createCluster } from "./members.test_support.ts";
 import { readMembersFile } from "./members_file.ts";
 
 setDefaultTimeout(300_000);
 
 const directory = "/store";
 const bytes = (text: string) => new TextEncoder().encode(text);
-const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
+const allKeys = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 
 const put = ({ store }: StoreMachine, key: string, size = 400) =>
   store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes("v".repeat(size)) }], failure: [] });
 
-const keys = 50;
+const keyCount = 50;
 
 /** Makes `count` writes, cycling through the keys. */
 async function fill(cluster: StoreCluster, writer: StoreMachine, count: number, size = 400): Promise<void> {
   for (let at = 0; at < count; at += 10)
     await cluster.wait(
-      Promise.all(Array.from({ length: 10 }, (_, more) => put(writer, `k${(at + more) % keys}`, size))),
+      Promise.all(Array.from({ length: 10 }, (_, offset) => put(writer, `k${(at + offset) % keyCount}`, size))),
     );
 }
 
 const clusterOf = (count: number, seed: number, segmentBytes = 8192) =>
-  membersOf(count, seed, { snapshotBytes: 5000, segmentBytes, compaction: "off" });
+  createCluster(count, seed, { snapshotBytes: 5000, segmentBytes, compaction: "off" });
 
 const roles = ({ store }: StoreMachine) => store.members().map(({ role }) => role);
 
@@ -47,7 +47,7 @@ async function startAndCatchUp(
     const { memberId } = machine.store.status();
     const own = machine.store.members().find(({ id }) => id === memberId);
     if (own?.role === "learner") await machine.store.memberPromote(memberId);
-    await machine.store.range(everything);
+    await machine.store.range(allKeys);
     await Promise.all(Array.from({ length: 20 }, (_, at) => put(machine, `new${at}`)));
     done = true;
   };
@@ -93,7 +93,7 @@ async function checkHealthy(cluster: StoreCluster, machine: StoreMachine): Promi
   const { count, revision } = await cluster.wait(
     machine.store.range({ key: bytes("k"), end: bytes("l"), countOnly: true }),
   );
-  expect(count).toBe(keys);
+  expect(count).toBe(keyCount);
   await cluster.until(() => cluster.machines.every(({ store }) => store.status().revision >= revision));
   const hashes = await cluster.wait(Promise.all(cluster.machines.map(({ store }) => store.hashKv(revision))));
   expect(new Set(hashes.map(({ hash }) => hash)).size).toBe(1);
@@ -104,7 +104,7 @@ async function checkHealthy(cluster: StoreCluster, machine: StoreMachine): Promi
 }
 
 /** Runs a scenario with a power cut at each disk operation in turn. Returns the number of operations. */
-async function atEveryOperation(runScenario: (cut: number) => Promise<boolean>): Promise<number> {
+async function cutPowerAtEveryOperation(runScenario: (cut: number) => Promise<boolean>): Promise<number> {
   for (let cut = 1; cut < 1000; cut++) {
     try {
       if (await runScenario(cut)) return cut - 1;
@@ -118,9 +118,9 @@ async function atEveryOperation(runScenario: (cut: number) => Promise<boolean>):
 describe("A power cut at any disk operation", () => {
   test("does not prevent a new member from joining the cluster", async () => {
     let [withoutStoreCount, withStoreCount] = [0, 0];
-    const operations = await atEveryOperation(async (cut) => {
+    const operations = await cutPowerAtEveryOperation(async (cut) => {
       const cluster = await clusterOf(2, cut);
-      await fill(cluster, cluster.leader(), keys);
+      await fill(cluster, cluster.leader(), keyCount);
       const machine = await cluster.machine();
       machine.disk.cutPowerAt = cut;
       const completed = await startAndCatchUp(cluster, machine, () => join(cluster, machine));
@@ -140,20 +140,20 @@ describe("A power cut at any disk operation", () => {
   });
 
   test("does not prevent a member from installing a peer's snapshot", async () => {
-    let partial = 0;
-    const operations = await atEveryOperation(async (cut) => {
+    let partialSnapshotCount = 0;
+    const operations = await cutPowerAtEveryOperation(async (cut) => {
       const cluster = await clusterOf(3, cut, 64 * 1024);
-      await fill(cluster, cluster.leader(), keys, 6000);
+      await fill(cluster, cluster.leader(), keyCount, 6000);
       const [machine] = cluster.followers();
       if (machine === undefined) throw new Error("there are followers");
       await cluster.wait(machine.stop());
-      await fill(cluster, cluster.leader(), 4 * keys, 6000);
+      await fill(cluster, cluster.leader(), 4 * keyCount, 6000);
       machine.disk.operations = 0;
       machine.disk.cutPowerAt = cut;
       const completed = await startAndCatchUp(cluster, machine, () => machine.start());
       if (!completed) {
         machine.disk.restore();
-        if ((await machine.disk.list(directory)).some((name) => name.startsWith("incoming-"))) partial++;
+        if ((await machine.disk.list(directory)).some((name) => name.startsWith("incoming-"))) partialSnapshotCount++;
         await restart(cluster, machine);
       }
       await checkHealthy(cluster, machine);
@@ -161,13 +161,13 @@ describe("A power cut at any disk operation", () => {
       return completed;
     });
     expect(operations).toBeGreaterThan(15);
-    expect(partial).toBeGreaterThan(1);
+    expect(partialSnapshotCount).toBeGreaterThan(1);
   });
 
   test("does not prevent a corrupt member from rejoining the same cluster", async () => {
-    const operations = await atEveryOperation(async (cut) => {
+    const operations = await cutPowerAtEveryOperation(async (cut) => {
       const cluster = await clusterOf(3, cut);
-      await fill(cluster, cluster.leader(), keys);
+      await fill(cluster, cluster.leader(), keyCount);
       const [machine] = cluster.followers();
       if (machine === undefined) throw new Error("there are followers");
       await cluster.wait(machine.stop());
@@ -211,7 +211,7 @@ describe("Bit rot in members.json", () => {
     const path = `${directory}/members.json`;
     for (let offset = 0; ; offset += 23) {
       const cluster = await clusterOf(3, offset + 1);
-      await fill(cluster, cluster.leader(), keys);
+      await fill(cluster, cluster.leader(), keyCount);
       const [machine] = cluster.followers();
       if (machine === undefined) throw new Error("there are followers");
       const { clusterId } = machine.store.status();
@@ -226,25 +226,25 @@ describe("Bit rot in members.json", () => {
       // The start may have rewritten the file, so flip the bit again.
       machine.disk.flipBit(path, offset, offset % 8);
       await damageLog(machine);
-      let end: unknown = "waits";
+      let startOutcome: unknown = "waits";
       machine.start().then(
         () => {
-          end = "is back";
+          startOutcome = "is back";
         },
         (error: unknown) => {
-          end = error;
+          startOutcome = error;
         },
       );
       await cluster.clock.advance(5000);
-      if (end === "is back") {
+      if (startOutcome === "is back") {
         rejoinedCount++;
         expect(machine.store.status().clusterId).toBe(clusterId);
         await cluster.wait(machine.store.ready);
-        expect((await cluster.wait(machine.store.range(everything))).count).toBeGreaterThanOrEqual(keys);
-      } else if (end === "waits") waitingCount++;
+        expect((await cluster.wait(machine.store.range(allKeys))).count).toBeGreaterThanOrEqual(keyCount);
+      } else if (startOutcome === "waits") waitingCount++;
       else {
-        if (!(end instanceof StoreError)) throw end;
-        expect(end.code).toBe("Corrupt");
+        if (!(startOutcome instanceof StoreError)) throw startOutcome;
+        expect(startOutcome.code).toBe("Corrupt");
         failedCount++;
       }
       await cluster.close();

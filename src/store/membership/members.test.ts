@@ -8,7 +8,7 @@ import { StoreCluster } from "../../sim/store_cluster.ts";
 import { silentLog } from "../log.test_support.ts";
 import { decodeFrame } from "../replication/peer_message.ts";
 import type { StoreError } from "../store.ts";
-import { bytes, get, idOf, membersOf, put } from "./members.test_support.ts";
+import { bytes, createCluster, get, idOf, put } from "./members.test_support.ts";
 
 setDefaultTimeout(60_000);
 
@@ -20,7 +20,7 @@ describe("a multi-member store", () => {
   });
 
   test("a write through any of three members is visible on all of them", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const [first, second, third] = cluster.machines;
     if (!first || !second || !third) throw new Error("three machines are expected");
     await cluster.wait(put(first.store, "a", "1"));
@@ -33,7 +33,7 @@ describe("a multi-member store", () => {
   });
 
   test("writes continue after the leader is killed", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const leader = cluster.leader();
     await cluster.wait(put(leader.store, "a", "1"));
     leader.kill();
@@ -50,21 +50,21 @@ describe("a multi-member store", () => {
         ["kill", 1000],
         ["cutPower", 7000],
       ] as const) {
-        cluster = await membersOf(3, seed);
+        cluster = await createCluster(3, seed);
         await cluster.clock.advance(2000);
         const leader = cluster.leader();
         const other = cluster.followers()[0];
         if (other === undefined) throw new Error("there are followers");
-        const from = cluster.clock.monotonicMs();
+        const startMs = cluster.clock.monotonicMs();
         leader[fault]();
         await cluster.wait(put(other.store, "a", "2"));
-        expect(cluster.clock.monotonicMs() - from).toBeLessThan(limitMs);
+        expect(cluster.clock.monotonicMs() - startMs).toBeLessThan(limitMs);
         await cluster.close();
       }
   });
 
   test("requests fail immediately once there has been no leader for longer than an election takes", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const { clock } = cluster;
     const [survivor, ...others] = cluster.machines;
     if (survivor === undefined) throw new Error("there are three");
@@ -72,13 +72,13 @@ describe("a multi-member store", () => {
     await clock.advance(3000);
     const pendingWrite = put(survivor.store, "a", "1");
     await clock.advance(5000);
-    const from = clock.monotonicMs();
+    const startMs = clock.monotonicMs();
     const { store } = survivor;
     for (const request of [() => put(store, "b", "1"), () => get(store, "a"), () => store.leaseKeepAlive(1n)])
       await expect(cluster.wait<unknown>(request())).rejects.toThrow(
         /^There has been no leader for \d s, .*: 1 of 3 voting members is reachable, and quorum requires 2. Unreachable: (n\d \(8 s\)(, )?){2}\. .*--recover majority/,
       );
-    expect(clock.monotonicMs()).toBe(from);
+    expect(clock.monotonicMs()).toBe(startMs);
     expect(await cluster.wait(get(store, "a", true))).toBeUndefined();
 
     for (const other of others) await cluster.wait(other.start());
@@ -121,7 +121,7 @@ describe("a multi-member store", () => {
 
   test("a restarted follower syncs page-cached entries to disk before acknowledging them", async () => {
     for (let seed = 1; seed <= 6; seed++) {
-      cluster = await membersOf(3, seed, { snapshotBytes: 2000 });
+      cluster = await createCluster(3, seed, { snapshotBytes: 2000 });
       const leader = cluster.leader();
       const [follower, offline] = cluster.followers();
       if (follower === undefined || offline === undefined) throw new Error("there are followers");
@@ -149,7 +149,7 @@ describe("a multi-member store", () => {
 
   test("a forwarded write is applied exactly once if the leader crashes", async () => {
     for (let seed = 1; seed <= 10; seed++) {
-      cluster = await membersOf(3, seed);
+      cluster = await createCluster(3, seed);
       const leader = cluster.leader();
       const follower = cluster.followers()[0];
       if (follower === undefined) throw new Error("there are followers");
@@ -166,7 +166,7 @@ describe("a multi-member store", () => {
   });
 
   test("forwarded writes succeed even if their total size exceeds the leader's free log space", async () => {
-    cluster = await membersOf(3, 1, { segmentBytes: 8192 });
+    cluster = await createCluster(3, 1, { segmentBytes: 8192 });
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error("there are followers");
     const { store } = follower;
@@ -175,15 +175,16 @@ describe("a multi-member store", () => {
   });
 
   test("a delayed write rejection from before a follower's restart does not fail its new writes", async () => {
-    const held: (() => void)[] = [];
-    let isHeld = true;
+    const delayedRejections: (() => void)[] = [];
+    let isDelaying = true;
     const delayRejections = (link: PeerLink): PeerLink => ({
       open: async (options, handler) => {
         const network = await link.open(options, {
           ...handler,
           admits: (key) => handler.admits(key),
           received(from, frame) {
-            if (decodeFrame(frame).kind === "proposals" && !isHeld) for (const send of held.splice(0)) send();
+            if (decodeFrame(frame).kind === "proposals" && !isDelaying)
+              for (const send of delayedRejections.splice(0)) send();
             handler.received(from, frame);
           },
         });
@@ -193,8 +194,8 @@ describe("a multi-member store", () => {
           },
           setPeers: (peers) => network.setPeers(peers),
           send(to, frame) {
-            if (!isHeld || decodeFrame(frame).kind !== "proposalRefused") return network.send(to, frame);
-            held.push(() => network.send(to, frame));
+            if (!isDelaying || decodeFrame(frame).kind !== "proposalRefused") return network.send(to, frame);
+            delayedRejections.push(() => network.send(to, frame));
             return true;
           },
           queuedBytes: (to) => network.queuedBytes(to),
@@ -213,7 +214,7 @@ describe("a multi-member store", () => {
     const { term } = leader.store.status();
     leader.disk.capacityBytes = leader.disk.usedBytes();
     for (let at = 0; at < 40; at++) put(follower.store, "a", "v".repeat(1000)).catch(() => undefined);
-    await cluster.until(() => held.length >= 10);
+    await cluster.until(() => delayedRejections.length >= 10);
     follower.kill();
     leader.disk.capacityBytes = Number.POSITIVE_INFINITY;
     await cluster.wait(follower.start());
@@ -222,24 +223,25 @@ describe("a multi-member store", () => {
     await cluster.clock.advance(10_000);
     await cluster.wait(put(leader.store, "a", "v".repeat(1000)));
 
-    isHeld = false;
+    isDelaying = false;
     const { revision } = leader.store.status();
     await cluster.wait(Promise.all(Array.from({ length: 40 }, (_, at) => put(follower.store, `k${at}`, "1"))));
-    expect(held).toEqual([]);
+    expect(delayedRejections).toEqual([]);
     expect(leader.store.status()).toMatchObject({ term, revision: revision + 40 });
   });
 
   test("resends a write that was lost when the connection to the leader dropped", async () => {
-    let isLost = false;
+    let isDroppingProposals = false;
     const dropProposals = (link: PeerLink): PeerLink => ({
-      open: async (opening, handler) => {
-        const network = await link.open(opening, handler);
+      open: async (linkOptions, handler) => {
+        const network = await link.open(linkOptions, handler);
         return {
           get port() {
             return network.port;
           },
           setPeers: (peers) => network.setPeers(peers),
-          send: (to, frame) => (isLost && decodeFrame(frame).kind === "proposals") || network.send(to, frame),
+          send: (to, frame) =>
+            (isDroppingProposals && decodeFrame(frame).kind === "proposals") || network.send(to, frame),
           queuedBytes: (to) => network.queuedBytes(to),
           status: () => network.status(),
           close: () => network.close(),
@@ -253,11 +255,11 @@ describe("a multi-member store", () => {
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error("there are followers");
     const { term } = follower.store.status();
-    isLost = true;
+    isDroppingProposals = true;
     const write = put(follower.store, "a", "1");
     await cluster.clock.advance(5);
     cluster.network.reset(follower.name);
-    isLost = false;
+    isDroppingProposals = false;
     await cluster.wait(write, 1000);
     expect(follower.store.status()).toMatchObject({ term, revision: 2 });
   });
@@ -266,20 +268,20 @@ describe("a multi-member store", () => {
     let blockedKey: string | undefined;
     let sendAgain: (() => void) | undefined;
     /** Allows a forwarded proposal to be replayed, and drops log entries (but not heartbeats) for one member. */
-    const wrapped = (link: PeerLink): PeerLink => ({
-      open: async (opening, handler) => {
-        const network = await link.open(opening, handler);
+    const interceptFrames = (link: PeerLink): PeerLink => ({
+      open: async (linkOptions, handler) => {
+        const network = await link.open(linkOptions, handler);
         return {
           get port() {
             return network.port;
           },
           setPeers: (peers) => network.setPeers(peers),
-          send(to, sent) {
-            const frame = decodeFrame(sent);
-            if (frame.kind === "proposals") sendAgain = () => void network.send(to, sent);
+          send(to, frameBytes) {
+            const frame = decodeFrame(frameBytes);
+            if (frame.kind === "proposals") sendAgain = () => void network.send(to, frameBytes);
             const message = frame.kind === "raft" ? frame.message : undefined;
             const hasEntries = message?.type === "appendEntries" && message.entries.length > 0;
-            return (hasEntries && to === blockedKey) || network.send(to, sent);
+            return (hasEntries && to === blockedKey) || network.send(to, frameBytes);
           },
           queuedBytes: (to) => network.queuedBytes(to),
           status: () => network.status(),
@@ -289,26 +291,26 @@ describe("a multi-member store", () => {
     });
     const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
     cluster = await new StoreCluster(options).bootstrap(3, (machine) => {
-      machine.wrapLink = wrapped;
+      machine.wrapLink = interceptFrames;
     });
-    const before = cluster.leader();
-    const [follower, after] = cluster.followers();
-    if (follower === undefined || after === undefined) throw new Error("there are followers");
+    const oldLeader = cluster.leader();
+    const [follower, newLeader] = cluster.followers();
+    if (follower === undefined || newLeader === undefined) throw new Error("there are followers");
     blockedKey = follower.identity.publicKeySha256;
     const write = put(follower.store, "a", "1");
-    await cluster.until(() => before.store.status().revision === 2);
-    await cluster.wait(before.store.moveLeader(after.store.status().memberId));
-    await cluster.until(() => follower.store.status().leaderId === after.store.status().memberId);
+    await cluster.until(() => oldLeader.store.status().revision === 2);
+    await cluster.wait(oldLeader.store.moveLeader(newLeader.store.status().memberId));
+    await cluster.until(() => follower.store.status().leaderId === newLeader.store.status().memberId);
     sendAgain?.();
     await cluster.clock.advance(100);
     blockedKey = undefined;
     await cluster.wait(write);
     await cluster.wait(put(follower.store, "b", "1"));
-    expect(after.store.status().revision).toBe(3);
+    expect(newLeader.store.status().revision).toBe(3);
   });
 
   test("the first member accepts a new learner even if it crashes before its next snapshot", async () => {
-    cluster = await membersOf(1);
+    cluster = await createCluster(1);
     const [first] = cluster.machines;
     if (first === undefined) throw new Error("there is one");
     const newcomer = await cluster.machine();
@@ -332,15 +334,15 @@ describe("a multi-member store", () => {
   });
 
   test("a leader serves reads locally under its leader lease, but not after it was paused", async () => {
-    cluster = await membersOf(3, 1, { reads: "lease", requestTimeoutMs: 5000 });
+    cluster = await createCluster(3, 1, { reads: "lease", requestTimeoutMs: 5000 });
     await cluster.clock.advance(3000);
     const { clock } = cluster;
     const leader = cluster.leader();
     await cluster.wait(put(leader.store, "a", "1"));
     const timedRead = async () => {
-      const from = clock.monotonicMs();
+      const startMs = clock.monotonicMs();
       const value = await cluster?.wait(Promise.race([get(leader.store, "a"), sleep(clock, 500).then(() => "none")]));
-      return [value, Math.round(clock.monotonicMs() - from)];
+      return [value, Math.round(clock.monotonicMs() - startMs)];
     };
     expect(await timedRead()).toEqual(["1", 0]);
     for (const fault of ["pause", "suspend"] as const) {
@@ -355,19 +357,19 @@ describe("a multi-member store", () => {
       await clock.advance(2000);
       expect(await timedRead()).toEqual(["1", 0]);
     }
-    const quorum = await membersOf(3);
-    const from = quorum.clock.monotonicMs();
-    await quorum.wait(get(quorum.leader().store, "a"));
-    expect(quorum.clock.monotonicMs() - from).toBeGreaterThan(0);
-    await quorum.close();
+    const quorumReadCluster = await createCluster(3);
+    const startMs = quorumReadCluster.clock.monotonicMs();
+    await quorumReadCluster.wait(get(quorumReadCluster.leader().store, "a"));
+    expect(quorumReadCluster.clock.monotonicMs() - startMs).toBeGreaterThan(0);
+    await quorumReadCluster.close();
   });
 
   test("without a quorum, writes and linearizable reads fail", async () => {
-    cluster = await membersOf(3, 1, { requestTimeoutMs: 5000 });
+    cluster = await createCluster(3, 1, { requestTimeoutMs: 5000 });
     const leader = cluster.leader();
     await cluster.wait(put(leader.store, "a", "1"));
     for (const follower of cluster.followers()) follower.kill();
-    const failed = async (promise: Promise<unknown>) => {
+    const errorMessageOf = async (promise: Promise<unknown>) => {
       const error = await cluster?.wait(
         promise.then(
           () => undefined,
@@ -376,13 +378,13 @@ describe("a multi-member store", () => {
       );
       return error instanceof Error ? error.message : "it went well";
     };
-    expect(await failed(put(leader.store, "a", "2"))).toContain("unknown");
-    expect(await failed(get(leader.store, "a"))).toContain("try again");
+    expect(await errorMessageOf(put(leader.store, "a", "2"))).toContain("unknown");
+    expect(await errorMessageOf(get(leader.store, "a"))).toContain("try again");
     expect(await get(leader.store, "a", true)).toBe("1");
   });
 
   test("watchers miss no events when a partitioned member catches up from a snapshot", async () => {
-    cluster = await membersOf(3, 1, { snapshotBytes: 50_000, compaction: "off" });
+    cluster = await createCluster(3, 1, { snapshotBytes: 50_000, compaction: "off" });
     const leader = cluster.leader();
     const [offline] = cluster.followers();
     if (offline === undefined) throw new Error("there are followers");
@@ -396,7 +398,7 @@ describe("a multi-member store", () => {
     const value = "x".repeat(1000);
     for (let at = 0; at < 11_000; at += 100)
       await cluster.wait(
-        Promise.all(Array.from({ length: 100 }, (_, more) => put(leader.store, `k${(at + more) % 500}`, value))),
+        Promise.all(Array.from({ length: 100 }, (_, offset) => put(leader.store, `k${(at + offset) % 500}`, value))),
       );
     cluster.network.heal();
     const target = leader.store.status().revision;
@@ -424,17 +426,17 @@ describe("a multi-member store", () => {
     // Delay the first of the two snapshots that the member writes after its state shrinks.
     const { disk } = offline;
     const { open } = disk;
-    const slow = Promise.withResolvers<void>();
+    const snapshotGate = Promise.withResolvers<void>();
     let isWritingSnapshot = false;
     disk.open = async (path, options) => {
       if (path.endsWith("/snapshot.tmp")) {
         isWritingSnapshot = true;
-        await slow.promise;
+        await snapshotGate.promise;
       }
       return open.call(disk, path, options);
     };
-    const all = { type: "deleteRange", key: Uint8Array.of(0), end: Uint8Array.of(0) } as const;
-    const { revision } = await cluster.wait(leader.store.txn({ compare: [], success: [all], failure: [] }));
+    const deleteAll = { type: "deleteRange", key: Uint8Array.of(0), end: Uint8Array.of(0) } as const;
+    const { revision } = await cluster.wait(leader.store.txn({ compare: [], success: [deleteAll], failure: [] }));
     await cluster.wait(put(leader.store, "a", "1"));
     await cluster.wait(leader.store.compact(revision + 1));
     await cluster.until(() => isWritingSnapshot);
@@ -446,14 +448,14 @@ describe("a multi-member store", () => {
       await cluster.wait(leader.store.compact(written.revision));
     }
     cluster.network.heal();
-    const arrived = async () => (await disk.list("/store")).some((name) => name.startsWith("incoming"));
-    for (let attempt = 0; !(await arrived()); attempt++) {
+    const hasSnapshotArrived = async () => (await disk.list("/store")).some((name) => name.startsWith("incoming"));
+    for (let attempt = 0; !(await hasSnapshotArrived()); attempt++) {
       expect(attempt).toBeLessThan(600);
       await cluster.clock.advance(100);
     }
     await cluster.clock.advance(1000);
     disk.syncMs = [1000, 1000];
-    slow.resolve();
+    snapshotGate.resolve();
     await cluster.clock.advance(10_000);
     offline.kill();
     disk.syncMs = [0, 0];
@@ -463,19 +465,19 @@ describe("a multi-member store", () => {
   });
 
   test("a member with a damaged log rejoins with a new ID, and its old files are kept", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const leader = cluster.leader();
     const [broken] = cluster.followers();
     if (broken === undefined) throw new Error("there are followers");
     for (let at = 0; at < 50; at++) await cluster.wait(put(leader.store, `k${at}`, "x".repeat(100)));
-    const before = broken.store.status().memberId;
+    const oldMemberId = broken.store.status().memberId;
     await cluster.wait(broken.stop());
     for (const bit of [1, 2, 3]) broken.disk.flipBit("/store/wal/000000000001.wal", 2000, bit);
     await cluster.wait(put(leader.store, "later", "1"));
     await cluster.wait(broken.start());
     await cluster.wait(broken.store.ready);
     const { memberId } = broken.store.status();
-    expect(memberId).not.toBe(before);
+    expect(memberId).not.toBe(oldMemberId);
     expect(
       leader.store
         .members()
@@ -491,47 +493,47 @@ describe("a multi-member store", () => {
 
   test("a member rejoins with a new ID after its disk is rolled back", async () => {
     for (let seed = 1; seed <= 6; seed++) {
-      cluster = await membersOf(3, seed, seed % 2 === 0 ? { snapshotBytes: 2000 } : {});
+      cluster = await createCluster(3, seed, seed % 2 === 0 ? { snapshotBytes: 2000 } : {});
       const leader = cluster.leader();
-      const [old, other] = cluster.followers();
-      if (old === undefined || other === undefined) throw new Error("there are followers");
+      const [rolledBack, other] = cluster.followers();
+      if (rolledBack === undefined || other === undefined) throw new Error("there are followers");
       for (let at = 0; at < 20; at++) await cluster.wait(put(leader.store, `k${at}`, "x".repeat(100)));
-      const image = old.disk.copy(new SeededRandom(seed));
+      const image = rolledBack.disk.copy(new SeededRandom(seed));
       for (let at = 0; at < 40; at++) await cluster.wait(put(leader.store, `k${at}`, "y".repeat(100)));
-      const before = old.store.status().memberId;
+      const oldMemberId = rolledBack.store.status().memberId;
       // The last write is only on the leader's disk and on the disk that is rolled back.
       other.pause();
       await cluster.wait(put(leader.store, "last", "1"));
-      old.kill();
-      old.disk.restoreFrom(image);
-      await cluster.wait(old.start());
-      await cluster.until(() => old.failure !== undefined);
-      expect(old.failure?.message).toMatch("disk has lost writes that it had acknowledged");
+      rolledBack.kill();
+      rolledBack.disk.restoreFrom(image);
+      await cluster.wait(rolledBack.start());
+      await cluster.until(() => rolledBack.failure !== undefined);
+      expect(rolledBack.failure?.message).toMatch("disk has lost writes that it had acknowledged");
       // The old ID must not help to elect a member that lacks the last write.
       leader.kill();
       other.resume();
-      void old.start();
+      void rolledBack.start();
       await cluster.clock.advance(20_000);
-      expect([old.isUp, other.store.status().leaderId]).toEqual([false, 0n]);
+      expect([rolledBack.isUp, other.store.status().leaderId]).toEqual([false, 0n]);
 
       await cluster.wait(leader.start());
-      await cluster.until(() => old.isUp);
-      await cluster.wait(old.store.ready);
-      const { memberId } = old.store.status();
-      expect(memberId).not.toBe(before);
-      expect(old.store.members().find(({ id }) => id === memberId)?.role).toBe("learner");
-      await cluster.wait(old.store.memberPromote(memberId));
-      expect(await cluster.wait(get(old.store, "last"))).toBe("1");
-      expect(await cluster.wait(get(old.store, "k39"))).toBe("y".repeat(100));
+      await cluster.until(() => rolledBack.isUp);
+      await cluster.wait(rolledBack.store.ready);
+      const { memberId } = rolledBack.store.status();
+      expect(memberId).not.toBe(oldMemberId);
+      expect(rolledBack.store.members().find(({ id }) => id === memberId)?.role).toBe("learner");
+      await cluster.wait(rolledBack.store.memberPromote(memberId));
+      expect(await cluster.wait(get(rolledBack.store, "last"))).toBe("1");
+      expect(await cluster.wait(get(rolledBack.store, "k39"))).toBe("y".repeat(100));
       await cluster.close();
     }
   });
 
   test("a leader transfers leadership when its disk is full", async () => {
     for (let seed = 1; seed <= 4; seed++) {
-      cluster = await membersOf(3, seed, { segmentBytes: 8192 });
-      const full = cluster.leader();
-      full.disk.capacityBytes = full.disk.usedBytes();
+      cluster = await createCluster(3, seed, { segmentBytes: 8192 });
+      const fullLeader = cluster.leader();
+      fullLeader.disk.capacityBytes = fullLeader.disk.usedBytes();
       const [other] = cluster.followers();
       if (other === undefined) throw new Error("there are followers");
       const errors: string[] = [];
@@ -539,38 +541,38 @@ describe("a multi-member store", () => {
       await cluster.wait(
         Promise.all(Array.from({ length: 40 }, () => put(other.store, "a", "v".repeat(1000)).catch(recordError))),
       );
-      expect(errors[0]).toStartWith(`The disk of member ${full.name} is full`);
-      await cluster.until(() => !full.store.status().isLeader, 5000);
+      expect(errors[0]).toStartWith(`The disk of member ${fullLeader.name} is full`);
+      await cluster.until(() => !fullLeader.store.status().isLeader, 5000);
       await cluster.clock.advance(3000);
       for (let at = 0; at < 20; at++) await cluster.wait(put(other.store, `k${at}`, "v".repeat(1000)));
-      expect(cluster.leader()).not.toBe(full);
-      full.disk.capacityBytes = Number.POSITIVE_INFINITY;
+      expect(cluster.leader()).not.toBe(fullLeader);
+      fullLeader.disk.capacityBytes = Number.POSITIVE_INFINITY;
       await cluster.clock.advance(5000);
-      expect(await cluster.wait(get(full.store, "k19"))).toBe("v".repeat(1000));
+      expect(await cluster.wait(get(fullLeader.store, "k19"))).toBe("v".repeat(1000));
       await cluster.close();
     }
   });
 
   test("rejects writes immediately if a majority of the members have full disks", async () => {
-    cluster = await membersOf(3, 1, { segmentBytes: 8192 });
+    cluster = await createCluster(3, 1, { segmentBytes: 8192 });
     const { clock, machines } = cluster;
     const leader = cluster.leader();
     const [firstFollower, secondFollower] = cluster.followers();
     if (firstFollower === undefined || secondFollower === undefined) throw new Error("there are followers");
     const write = (at: number) => put(leader.store, "a", `${at}`.padEnd(1000)).then(String, String);
-    const full = () => machines.map(({ store }) => [...store.fullDisks().keys()].sort());
+    const fullDisksByMember = () => machines.map(({ store }) => [...store.fullDisks().keys()].sort());
     firstFollower.disk.capacityBytes = firstFollower.disk.usedBytes();
     for (let at = 0; at < 40; at++) await cluster.wait(write(at));
     await clock.advance(500);
-    expect(full()).toEqual(machines.map(() => [firstFollower.store.status().memberId]));
+    expect(fullDisksByMember()).toEqual(machines.map(() => [firstFollower.store.status().memberId]));
 
     secondFollower.disk.capacityBytes = secondFollower.disk.usedBytes();
     const pendingWrites = Array.from({ length: 40 }, (_, at) => write(at));
-    const from = clock.monotonicMs();
+    const startMs = clock.monotonicMs();
     expect((await cluster.wait(Promise.all(pendingWrites))).at(-1)).toMatch(/The disks of members .* are full/);
-    expect(clock.monotonicMs() - from).toBeLessThan(3000);
+    expect(clock.monotonicMs() - startMs).toBeLessThan(3000);
     const ids = [firstFollower, secondFollower].map(({ store }) => store.status().memberId).sort();
-    expect(full()).toEqual(machines.map(() => ids));
+    expect(fullDisksByMember()).toEqual(machines.map(() => ids));
     expect(await cluster.wait(write(0))).toMatch(
       new RegExp(`${firstFollower.name} .*${secondFollower.name}|${secondFollower.name} .*${firstFollower.name}`),
     );
@@ -579,30 +581,30 @@ describe("a multi-member store", () => {
 
     for (const { disk } of [firstFollower, secondFollower]) disk.capacityBytes = Number.POSITIVE_INFINITY;
     await clock.advance(3000);
-    expect(full()).toEqual(machines.map(() => []));
+    expect(fullDisksByMember()).toEqual(machines.map(() => []));
     await cluster.wait(put(leader.store, "a", "1"));
     for (const { store } of machines) expect(await cluster.wait(get(store, "a"))).toBe("1");
   });
 
   test("a follower with a full disk rejects requests until space is freed", async () => {
-    cluster = await membersOf(3, 1, { segmentBytes: 8192 });
+    cluster = await createCluster(3, 1, { segmentBytes: 8192 });
     const { clock } = cluster;
     const leader = cluster.leader();
-    const [full] = cluster.followers();
-    if (full === undefined) throw new Error("there are followers");
-    full.disk.capacityBytes = full.disk.usedBytes();
+    const [fullFollower] = cluster.followers();
+    if (fullFollower === undefined) throw new Error("there are followers");
+    fullFollower.disk.capacityBytes = fullFollower.disk.usedBytes();
     for (let at = 0; at < 40; at++) await cluster.wait(put(leader.store, "a", `${at}`.padEnd(1000)));
-    const from = clock.monotonicMs();
-    for (const request of [() => put(full.store, "b", "1"), () => get(full.store, "a")])
-      await expect(cluster.wait<unknown>(request())).rejects.toThrow(`The disk of member ${full.name} is full`);
-    expect(clock.monotonicMs()).toBe(from);
-    full.disk.capacityBytes = Number.POSITIVE_INFINITY;
+    const startMs = clock.monotonicMs();
+    for (const request of [() => put(fullFollower.store, "b", "1"), () => get(fullFollower.store, "a")])
+      await expect(cluster.wait<unknown>(request())).rejects.toThrow(`The disk of member ${fullFollower.name} is full`);
+    expect(clock.monotonicMs()).toBe(startMs);
+    fullFollower.disk.capacityBytes = Number.POSITIVE_INFINITY;
     await clock.advance(5000);
-    expect(await cluster.wait(get(full.store, "a"))).toBe("39".padEnd(1000));
+    expect(await cluster.wait(get(fullFollower.store, "a"))).toBe("39".padEnd(1000));
   });
 
   test("a damaged member rejoins once the other members have elected a leader", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const [first, second, third] = cluster.machines;
     if (!first || !second || !third) throw new Error("three machines are expected");
     for (let at = 0; at < 50; at++) await cluster.wait(put(first.store, `k${at}`, "x".repeat(100)));
@@ -618,21 +620,21 @@ describe("a multi-member store", () => {
   });
 
   test("a member gets a new ID if it rejoins with the same key but no data", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const leader = cluster.leader();
     const [wiped] = cluster.followers();
     if (wiped === undefined) throw new Error("there are followers");
-    const before = wiped.store.status().memberId;
+    const oldMemberId = wiped.store.status().memberId;
     await cluster.wait(wiped.stop());
     for (const directory of ["/store", "/store/wal"])
       for (const name of await wiped.disk.list(directory)) await wiped.disk.remove(`${directory}/${name}`);
     await cluster.join(wiped);
-    expect(wiped.store.status().memberId).not.toBe(before);
+    expect(wiped.store.status().memberId).not.toBe(oldMemberId);
     expect(leader.store.members().length).toBe(3);
   });
 
   test("a leadership transfer can be requested through any member", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const [target, requester] = cluster.followers();
     if (target === undefined || requester === undefined) throw new Error("there are followers");
     await cluster.wait(requester.store.moveLeader(idOf(requester.store, target.name)));
@@ -641,7 +643,7 @@ describe("a multi-member store", () => {
 
   test("leadership is not transferred to an unresponsive member, and writes continue", async () => {
     for (const fault of ["kill", "pause"] as const) {
-      cluster = await membersOf(3);
+      cluster = await createCluster(3);
       const leader = cluster.leader();
       const [target, requester] = cluster.followers();
       if (target === undefined || requester === undefined) throw new Error("there are followers");
@@ -664,7 +666,7 @@ describe("a multi-member store", () => {
   });
 
   test("a cleared NOSPACE alarm is raised again until the store is below its quota", async () => {
-    cluster = await membersOf(3, 1, { quotaBytes: 20_000, compaction: "off" });
+    cluster = await createCluster(3, 1, { quotaBytes: 20_000, compaction: "off" });
     const leader = cluster.leader();
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error("there are followers");
@@ -693,7 +695,7 @@ describe("a multi-member store", () => {
   });
 
   test("a partitioned leader cannot expire a lease that its successor has renewed", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const leader = cluster.leader();
     const others = cluster.followers();
     const [other] = others;
@@ -715,7 +717,7 @@ describe("a multi-member store", () => {
 
   test("a leader does not expire leases by its own clock after a long pause", async () => {
     for (let seed = 1; seed <= 5; seed++) {
-      cluster = await membersOf(3, seed);
+      cluster = await createCluster(3, seed);
       const leader = cluster.leader();
       const [other] = cluster.followers();
       if (other === undefined) throw new Error("there are followers");
@@ -735,7 +737,7 @@ describe("a multi-member store", () => {
   });
 
   test("leases can be renewed through followers, and expire without renewal", async () => {
-    cluster = await membersOf(3);
+    cluster = await createCluster(3);
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error("there are followers");
     const { id } = await cluster.wait(follower.store.leaseGrant(5));

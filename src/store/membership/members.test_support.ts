@@ -7,7 +7,7 @@ import type { Store } from "../store.ts";
 import type { WitnessRegisters } from "../witness/register.ts";
 
 /** Creates a cluster of `count` voting members. */
-export function membersOf(
+export function createCluster(
   count: number,
   seed = 1,
   store: Partial<EmbeddedStoreOptions> = {},

@@ -19,10 +19,10 @@ const roles = ["voter", "learner", "witness"] as const;
 export class Members {
   #members = new Map<bigint, Member>();
   /** A counter that increases with each change. */
-  changes = 0;
+  changeCount = 0;
 
   restore(members: readonly Member[]): void {
-    this.changes++;
+    this.changeCount++;
     this.#members = new Map(members.map((member) => [member.id, member]));
   }
 
@@ -57,8 +57,8 @@ export class Members {
     };
   }
 
-  /** Returns a copy with `changes` applied. Invalid changes are skipped. */
-  after(changes: readonly MemberChange[]): Members {
+  /** Returns a copy with `changeCount` applied. Invalid changes are skipped. */
+  withChanges(changes: readonly MemberChange[]): Members {
     const members = new Members();
     members.restore(this.list());
     for (const change of changes) {
@@ -73,7 +73,7 @@ export class Members {
 
   /** Applies a change. If the change is invalid for the current members, throws InvalidArgument and changes nothing. */
   apply(change: MemberChange): void {
-    this.changes++;
+    this.changeCount++;
     switch (change.type) {
       case "memberAdd":
         if (this.#members.has(change.member.id) || this.byPublicKey(change.member.publicKey) !== undefined)

@@ -78,20 +78,20 @@ export class RejoinRequiredError extends StoreError {
   }
 }
 
-const markPath = (directory: string) => `${directory}/place-lost`;
+const rejoinMarkerPath = (directory: string) => `${directory}/place-lost`;
 
 /** Records that this member's ID is no longer valid, so that it rejoins at the next start. */
 export function markRejoinRequired(disk: Disk, directory: string): Promise<void> {
-  return disk.writeFileAtomic(markPath(directory), new Uint8Array(0));
+  return disk.writeFileAtomic(rejoinMarkerPath(directory), new Uint8Array(0));
 }
 
 export function isRejoinRequired(disk: Disk, directory: string): Promise<boolean> {
-  return disk.exists(markPath(directory));
+  return disk.exists(rejoinMarkerPath(directory));
 }
 
 /** Removes the marker after the member has rejoined. */
 export async function clearRejoinRequired(disk: Disk, directory: string): Promise<void> {
   if (!(await isRejoinRequired(disk, directory))) return;
-  await disk.remove(markPath(directory));
+  await disk.remove(rejoinMarkerPath(directory));
   await disk.syncDirectory(directory);
 }

@@ -60,14 +60,14 @@ export class PeerDiscovery {
   /** The member list from joining or from members.json. Used until the state has caught up. */
   #hints: readonly Member[] = [];
   /** The newest member list received from a peer. Used while its index is ahead of the applied index. */
-  #received: { readonly members: readonly Member[]; readonly index: number } = { members: [], index: 0 };
+  #newestPeerList: { readonly members: readonly Member[]; readonly index: number } = { members: [], index: 0 };
   #isCaughtUp = false;
   /** The witness to which member lists are sent. Kept briefly after its removal. */
   #witness: Member | undefined;
   /** The member list before the last change. */
   #previousMembers: readonly Member[] = [];
   /** The members that were just removed. They stay connected for `removalGraceMs`. */
-  #leaving: readonly Member[] = [];
+  #recentlyRemoved: readonly Member[] = [];
   #saving: Promise<void> = Promise.resolve();
 
   constructor(options: PeerDiscoveryOptions) {
@@ -135,13 +135,13 @@ export class PeerDiscovery {
    */
   #knownMembers(): readonly Member[] {
     const { members, index } = this.#options.state();
-    const receivedMembers = this.#received.index > index ? this.#received.members : [];
+    const receivedMembers = this.#newestPeerList.index > index ? this.#newestPeerList.members : [];
     const keys = new Set(members.map(({ publicKey }) => publicKey));
     const ids = new Set(members.map(({ id }) => id));
     const others = [
       ...this.#hints,
       ...receivedMembers,
-      ...this.#leaving,
+      ...this.#recentlyRemoved,
       ...(this.#witness === undefined ? [] : [this.#witness]),
     ];
     return [...members, ...others.filter(({ id, publicKey }) => !ids.has(id) && !keys.has(publicKey))];
@@ -181,8 +181,8 @@ export class PeerDiscovery {
 
   /** Handles a member list from a peer. */
   receive(members: readonly Member[], index: number): void {
-    if (index <= Math.max(this.#received.index, this.#options.state().index)) return;
-    this.#received = { members, index };
+    if (index <= Math.max(this.#newestPeerList.index, this.#options.state().index)) return;
+    this.#newestPeerList = { members, index };
     this.#peers?.setMembers(this.#knownMembers());
   }
 
@@ -195,9 +195,9 @@ export class PeerDiscovery {
     );
     this.#previousMembers = members;
     if (leaving.length === 0) return;
-    this.#leaving = [...this.#leaving, ...leaving];
+    this.#recentlyRemoved = [...this.#recentlyRemoved, ...leaving];
     clock.schedule(removalGraceMs, () => {
-      this.#leaving = this.#leaving.filter((member) => !leaving.includes(member));
+      this.#recentlyRemoved = this.#recentlyRemoved.filter((member) => !leaving.includes(member));
       if (!isStopped()) this.#peers?.setMembers(this.#knownMembers());
     });
   }

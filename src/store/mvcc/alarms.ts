@@ -22,29 +22,29 @@ export type AlarmChange = Alarm & { readonly type: "alarm"; readonly raised: boo
  * settings. The leader raises and clears alarms (`quotaChanges`), and clients can clear them.
  */
 export class Alarms {
-  #raised: Alarm[] = [];
+  #active: Alarm[] = [];
 
   restore(alarms: readonly Alarm[]): void {
-    this.#raised = [...alarms];
+    this.#active = [...alarms];
   }
 
   /** Returns the active alarms, oldest first. */
   list(): readonly Alarm[] {
-    return [...this.#raised];
+    return [...this.#active];
   }
 
   /** Whether any alarm is active. */
   get any(): boolean {
-    return this.#raised.length > 0;
+    return this.#active.length > 0;
   }
 
   has(kind: Alarm["alarm"]): boolean {
-    return this.any && this.#raised.some(({ alarm }) => alarm === kind);
+    return this.any && this.#active.some(({ alarm }) => alarm === kind);
   }
 
   apply({ raised, alarm, member }: AlarmChange): void {
-    this.#raised = this.#raised.filter((other) => other.alarm !== alarm || other.member !== member);
-    if (raised) this.#raised.push({ alarm, member });
+    this.#active = this.#active.filter((other) => other.alarm !== alarm || other.member !== member);
+    if (raised) this.#active.push({ alarm, member });
   }
 
   /**
@@ -52,14 +52,14 @@ export class Alarms {
    * consistency check raises a new alarm.
    */
   onMemberRemoved(id: bigint): void {
-    this.#raised = this.#raised.filter(
+    this.#active = this.#active.filter(
       ({ alarm, member }) => alarm !== "CORRUPT" || (member !== id && member !== anyMember),
     );
   }
 
   /** Throws if an alarm forbids the request. NOSPACE still allows deletions, compactions and lease revocations. */
   check(addsData: boolean): void {
-    const corruptAlarm = this.#raised.find(({ alarm }) => alarm === "CORRUPT");
+    const corruptAlarm = this.#active.find(({ alarm }) => alarm === "CORRUPT");
     if (corruptAlarm !== undefined) throw new StoreError("Corrupt", corruptionMessage(corruptAlarm.member));
     if (addsData && this.has("NOSPACE"))
       throw new StoreError(
@@ -80,7 +80,7 @@ function corruptionMessage(member: bigint): string {
 /**
  * The fraction of the quota below which NOSPACE is cleared. The margin keeps the alarm from flapping near the limit.
  */
-const clearedBelow = 0.95;
+const clearThreshold = 0.95;
 
 /** Returns the NOSPACE alarm changes that the leader should propose, if any. Called after each apply. */
 export function quotaChanges(
@@ -91,6 +91,6 @@ export function quotaChanges(
   const active = alarms.list().filter(({ alarm }) => alarm === "NOSPACE");
   if (bytesInUse > quotaBytes)
     return active.length > 0 ? [] : [{ type: "alarm", raised: true, alarm: "NOSPACE", member }];
-  if (bytesInUse > quotaBytes * clearedBelow) return [];
+  if (bytesInUse > quotaBytes * clearThreshold) return [];
   return active.map((alarm) => ({ ...alarm, type: "alarm", raised: false }));
 }

@@ -26,10 +26,10 @@ export class AutoCompaction {
   readonly #samples: { readonly atMs: number; readonly revision: number }[] = [];
 
   /** When `due` last returned a revision. */
-  #dueAtMs = Number.NEGATIVE_INFINITY;
+  #lastCompactionMs = Number.NEGATIVE_INFINITY;
 
   /** The time and revision of the previous call. Nothing was written between that call and the current one. */
-  #last: { readonly atMs: number; readonly revision: number } | undefined;
+  #previousCall: { readonly atMs: number; readonly revision: number } | undefined;
 
   constructor(clock: Clock, policy: CompactionPolicy) {
     this.#clock = clock;
@@ -44,11 +44,12 @@ export class AutoCompaction {
     if (maxRevisions > 0 && revision - compactRevision > maxRevisions * 1.1) target = revision - maxRevisions;
     if (maxAgeMs > 0) {
       const now = this.#clock.monotonicMs();
-      const step = maxAgeMs / 10;
-      if (this.#last !== undefined && now - this.#last.atMs >= step) this.#samples.push(this.#last);
+      const sampleIntervalMs = maxAgeMs / 10;
+      if (this.#previousCall !== undefined && now - this.#previousCall.atMs >= sampleIntervalMs)
+        this.#samples.push(this.#previousCall);
       const newest = this.#samples[this.#samples.length - 1];
-      if (newest === undefined || now - newest.atMs >= step) this.#samples.push({ atMs: now, revision });
-      this.#last = { atMs: now, revision };
+      if (newest === undefined || now - newest.atMs >= sampleIntervalMs) this.#samples.push({ atMs: now, revision });
+      this.#previousCall = { atMs: now, revision };
       while (this.#samples.length > 1 && now - (this.#samples[1]?.atMs ?? now) >= maxAgeMs) this.#samples.shift();
       const oldest = this.#samples[0];
       if (oldest !== undefined && now - oldest.atMs >= maxAgeMs) target = Math.max(target, oldest.revision);
@@ -56,9 +57,12 @@ export class AutoCompaction {
     if (target <= compactRevision || target > revision) return undefined;
     const now = this.#clock.monotonicMs();
     // Postpone small compactions. Otherwise they would account for most of an idle cluster's writes.
-    if (target - compactRevision < maxRevisions / 100 && now - this.#dueAtMs < maxAgeMs * smallBacklogAgeFactor)
+    if (
+      target - compactRevision < maxRevisions / 100 &&
+      now - this.#lastCompactionMs < maxAgeMs * smallBacklogAgeFactor
+    )
       return undefined;
-    this.#dueAtMs = now;
+    this.#lastCompactionMs = now;
     return target;
   }
 }

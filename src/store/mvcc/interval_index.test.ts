@@ -11,14 +11,14 @@ test("finds the intervals containing a key after any sequence of additions and r
       const model = new Map<string, { low: string; high: string }>();
       for (const { low, high, remove, key } of steps) {
         const id = `${low} ${high}`;
-        const present = model.get(id);
-        if (present === undefined) {
+        const existing = model.get(id);
+        if (existing === undefined) {
           const item = { low, high };
           model.set(id, item);
           index.add(item);
         } else if (remove) {
           model.delete(id);
-          index.remove(present);
+          index.remove(existing);
         }
         const found: { low: string; high: string }[] = [];
         index.collectContaining(key, found);

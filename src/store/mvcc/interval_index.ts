@@ -10,14 +10,14 @@ interface Node<T extends Interval> {
   left: Node<T> | undefined;
   right: Node<T> | undefined;
   /** The largest upper bound (`high`) of any interval in this subtree. */
-  reach: string;
+  maxHigh: string;
 }
 
-function updateReach<T extends Interval>(node: Node<T>): Node<T> {
-  let reach = node.item.high;
-  if (node.left !== undefined && node.left.reach > reach) reach = node.left.reach;
-  if (node.right !== undefined && node.right.reach > reach) reach = node.right.reach;
-  node.reach = reach;
+function updateMaxHigh<T extends Interval>(node: Node<T>): Node<T> {
+  let maxHigh = node.item.high;
+  if (node.left !== undefined && node.left.maxHigh > maxHigh) maxHigh = node.left.maxHigh;
+  if (node.right !== undefined && node.right.maxHigh > maxHigh) maxHigh = node.right.maxHigh;
+  node.maxHigh = maxHigh;
   return node;
 }
 
@@ -55,7 +55,7 @@ export class IntervalIndex<T extends Interval> {
       priority: this.#nextPriority(),
       left: undefined,
       right: undefined,
-      reach: item.high,
+      maxHigh: item.high,
     };
     this.#root = this.#insert(this.#root, node);
     this.#size++;
@@ -65,11 +65,11 @@ export class IntervalIndex<T extends Interval> {
     if (subtree === undefined) return node;
     if (node.priority > subtree.priority) {
       [node.left, node.right] = this.#split(subtree, node.item);
-      return updateReach(node);
+      return updateMaxHigh(node);
     }
     if (isBefore(node.item, subtree.item)) subtree.left = this.#insert(subtree.left, node);
     else subtree.right = this.#insert(subtree.right, node);
-    return updateReach(subtree);
+    return updateMaxHigh(subtree);
   }
 
   /** Splits a subtree into the intervals before `bound` and the rest. */
@@ -78,11 +78,11 @@ export class IntervalIndex<T extends Interval> {
     if (isBefore(subtree.item, bound)) {
       const [left, right] = this.#split(subtree.right, bound);
       subtree.right = left;
-      return [updateReach(subtree), right];
+      return [updateMaxHigh(subtree), right];
     }
     const [left, right] = this.#split(subtree.left, bound);
     subtree.left = right;
-    return [left, updateReach(subtree)];
+    return [left, updateMaxHigh(subtree)];
   }
 
   remove(item: T): void {
@@ -97,7 +97,7 @@ export class IntervalIndex<T extends Interval> {
     }
     if (isBefore(item, subtree.item)) subtree.left = this.#removeFrom(subtree.left, item);
     else subtree.right = this.#removeFrom(subtree.right, item);
-    return updateReach(subtree);
+    return updateMaxHigh(subtree);
   }
 
   #merge(left: Node<T> | undefined, right: Node<T> | undefined): Node<T> | undefined {
@@ -105,22 +105,22 @@ export class IntervalIndex<T extends Interval> {
     if (right === undefined) return left;
     if (left.priority > right.priority) {
       left.right = this.#merge(left.right, right);
-      return updateReach(left);
+      return updateMaxHigh(left);
     }
     right.left = this.#merge(left, right.left);
-    return updateReach(right);
+    return updateMaxHigh(right);
   }
 
   /** Appends the intervals that contain the key to `into`, in sorted order. */
-  collectContaining(name: string, into: T[]): void {
-    collect(this.#root, name, into);
+  collectContaining(key: string, into: T[]): void {
+    collect(this.#root, key, into);
   }
 }
 
-function collect<T extends Interval>(subtree: Node<T> | undefined, name: string, into: T[]): void {
-  if (subtree === undefined || subtree.reach <= name) return;
-  collect(subtree.left, name, into);
-  if (subtree.item.low > name) return;
-  if (name < subtree.item.high) into.push(subtree.item);
-  collect(subtree.right, name, into);
+function collect<T extends Interval>(subtree: Node<T> | undefined, key: string, into: T[]): void {
+  if (subtree === undefined || subtree.maxHigh <= key) return;
+  collect(subtree.left, key, into);
+  if (subtree.item.low > key) return;
+  if (key < subtree.item.high) into.push(subtree.item);
+  collect(subtree.right, key, into);
 }

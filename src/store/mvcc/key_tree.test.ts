@@ -53,15 +53,15 @@ describe("KeyTree", () => {
         fc.integer({ min: 1, max: 9 }),
         name,
         name,
-        (all, removals, a, b) => {
+        (changes, removalThreshold, a, b) => {
           const pair = new TreeWithModel();
-          all.forEach(({ name, live, remove }, number) => {
-            if (remove < removals) pair.remove(name);
+          changes.forEach(({ name, live, remove }, number) => {
+            if (remove < removalThreshold) pair.remove(name);
             else pair.put(name, { number, live });
           });
           pair.check("", maxKey);
           pair.check(a, b);
-          for (const { name } of all) expect(pair.tree.get(name)).toBe(pair.model.get(name));
+          for (const { name } of changes) expect(pair.tree.get(name)).toBe(pair.model.get(name));
         },
       ),
       { numRuns: 60 },

@@ -46,7 +46,7 @@ function slotOf(names: readonly string[], name: string): number {
   return low - 1;
 }
 
-function required<T>(value: T | undefined): T {
+function assertDefined<T>(value: T | undefined): T {
   if (value === undefined) throw new Error("A node of the tree has a gap");
   return value;
 }
@@ -75,7 +75,7 @@ export class KeyTree<V> {
   /** Bulk-loads an empty tree. The names must be sorted. */
   fill(names: readonly string[], values: readonly V[]): void {
     let nodes: Node<V>[] = [];
-    let lowest: string[] = [];
+    let lowerBounds: string[] = [];
     for (let at = 0; at < names.length; at += targetFill) {
       const part = values.slice(at, at + targetFill);
       nodes.push({
@@ -84,18 +84,18 @@ export class KeyTree<V> {
         live: this.#countLive(part),
         children: undefined,
       });
-      lowest.push(names[at] ?? "");
+      lowerBounds.push(names[at] ?? "");
     }
     while (nodes.length > 1) {
       const parents: Node<V>[] = [];
-      const parentLowest: string[] = [];
+      const parentLowerBounds: string[] = [];
       for (let at = 0; at < nodes.length; at += targetFill) {
         const children = nodes.slice(at, at + targetFill);
-        parents.push({ names: lowest.slice(at, at + targetFill), children, live: sumLive(children) });
-        parentLowest.push(lowest[at] ?? "");
+        parents.push({ names: lowerBounds.slice(at, at + targetFill), children, live: sumLive(children) });
+        parentLowerBounds.push(lowerBounds[at] ?? "");
       }
       nodes = parents;
-      lowest = parentLowest;
+      lowerBounds = parentLowerBounds;
     }
     this.#root = nodes[0] ?? this.#root;
     this.#size = names.length;
@@ -118,7 +118,7 @@ export class KeyTree<V> {
 
   get(name: string): V | undefined {
     let node = this.#root;
-    while (node.children !== undefined) node = required(node.children[slotOf(node.names, name)]);
+    while (node.children !== undefined) node = assertDefined(node.children[slotOf(node.names, name)]);
     const at = lowerBound(node.names, name);
     return node.names[at] === name ? node.values[at] : undefined;
   }
@@ -132,7 +132,7 @@ export class KeyTree<V> {
       this.#path[depth] = node;
       this.#slots[depth] = slot;
       depth++;
-      node = required(node.children[slot]);
+      node = assertDefined(node.children[slot]);
     }
     this.#depth = depth;
     this.#leaf = node;
@@ -143,7 +143,7 @@ export class KeyTree<V> {
 
   /** Sets the value of `name`, which must be the name last passed to `locate`. */
   setLocated(name: string, value: V): void {
-    const leaf = required(this.#leaf);
+    const leaf = assertDefined(this.#leaf);
     const before = this.#found ? leaf.values[this.#at] : undefined;
     const change = (this.#isLive(value) ? 1 : 0) - (before !== undefined && this.#isLive(before) ? 1 : 0);
     if (change !== 0) this.#adjustLiveCounts(leaf, change);
@@ -160,7 +160,7 @@ export class KeyTree<V> {
 
   /** Removes the name last passed to `locate`, if it exists. */
   remove(): void {
-    const leaf = required(this.#leaf);
+    const leaf = assertDefined(this.#leaf);
     if (!this.#found) return;
     const [removed] = leaf.values.splice(this.#at, 1);
     leaf.names.splice(this.#at, 1);
@@ -172,7 +172,7 @@ export class KeyTree<V> {
 
   #adjustLiveCounts(leaf: Leaf<V>, change: number): void {
     leaf.live += change;
-    for (let depth = 0; depth < this.#depth; depth++) required(this.#path[depth]).live += change;
+    for (let depth = 0; depth < this.#depth; depth++) assertDefined(this.#path[depth]).live += change;
   }
 
   /**
@@ -190,31 +190,31 @@ export class KeyTree<V> {
 
   /** Inserts `right` after `left`, and splits ancestors that overflow. */
   #insertNode(left: Node<V>, right: Node<V>, append: boolean): void {
-    let before = left;
-    let added = right;
-    let lowest = right.names[0] ?? "";
+    let leftNode = left;
+    let rightNode = right;
+    let separator = right.names[0] ?? "";
     for (let depth = this.#depth - 1; depth >= 0; depth--) {
-      const branch = required(this.#path[depth]);
+      const branch = assertDefined(this.#path[depth]);
       const slot = (this.#slots[depth] ?? 0) + 1;
-      branch.names.splice(slot, 0, lowest);
-      branch.children.splice(slot, 0, added);
+      branch.names.splice(slot, 0, separator);
+      branch.children.splice(slot, 0, rightNode);
       if (branch.names.length <= maxNodeKeys) return;
       const middle = append ? maxNodeKeys - 2 : maxNodeKeys >> 1;
-      lowest = branch.names[middle] ?? "";
+      separator = branch.names[middle] ?? "";
       const names = branch.names.splice(middle);
       const children = branch.children.splice(middle);
-      before = branch;
-      added = { names, children, live: sumLive(children) };
-      branch.live -= added.live;
+      leftNode = branch;
+      rightNode = { names, children, live: sumLive(children) };
+      branch.live -= rightNode.live;
     }
-    this.#root = { names: ["", lowest], children: [before, added], live: before.live + added.live };
+    this.#root = { names: ["", separator], children: [leftNode, rightNode], live: leftNode.live + rightNode.live };
   }
 
   /** Merges sparse nodes with a sibling and removes empty nodes, from the leaf upwards. */
   #shrink(leaf: Leaf<V>): void {
     let node: Node<V> = leaf;
     for (let depth = this.#depth - 1; depth >= 0 && node.names.length < minFill; depth--) {
-      const branch = required(this.#path[depth]);
+      const branch = assertDefined(this.#path[depth]);
       const slot = this.#slots[depth] ?? 0;
       const left = branch.children[slot - 1];
       const right = branch.children[slot + 1];
@@ -244,19 +244,19 @@ export class KeyTree<V> {
 
   /** Counts the live values in [low, high). */
   countLive(low: string, high: string): number {
-    return low < high ? this.#liveBelow(high) - this.#liveBelow(low) : 0;
+    return low < high ? this.#countLiveBelow(high) - this.#countLiveBelow(low) : 0;
   }
 
-  #liveBelow(name: string): number {
+  #countLiveBelow(name: string): number {
     let node = this.#root;
     let live = 0;
     while (node.children !== undefined) {
       const slot = slotOf(node.names, name);
-      for (let at = 0; at < slot; at++) live += required(node.children[at]).live;
-      node = required(node.children[slot]);
+      for (let at = 0; at < slot; at++) live += assertDefined(node.children[at]).live;
+      node = assertDefined(node.children[slot]);
     }
     const end = lowerBound(node.names, name);
-    for (let at = 0; at < end; at++) if (this.#isLive(required(node.values[at]))) live++;
+    for (let at = 0; at < end; at++) if (this.#isLive(assertDefined(node.values[at]))) live++;
     return live;
   }
 }
@@ -288,12 +288,12 @@ function scanNode<V>(
   if (node.children !== undefined) {
     for (let slot = slotOf(node.names, low); slot < node.children.length; slot++) {
       if (slot > 0 && (node.names[slot] ?? "") >= high) return false;
-      if (!scanNode(required(node.children[slot]), low, high, visit)) return false;
+      if (!scanNode(assertDefined(node.children[slot]), low, high, visit)) return false;
     }
     return true;
   }
   const end = lowerBound(node.names, high);
   for (let at = lowerBound(node.names, low); at < end; at++)
-    if (visit(required(node.values[at]), node.names[at] ?? "") === false) return false;
+    if (visit(assertDefined(node.values[at]), node.names[at] ?? "") === false) return false;
   return end === node.names.length;
 }

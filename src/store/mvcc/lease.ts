@@ -38,7 +38,7 @@ export interface LeaseProposals {
  * A lease is checkpointed only if it has at least this much time left. The checkpoint is written once half of that time
  * has passed. The threshold is high so that an idle store rarely writes.
  */
-const checkpointFromSeconds = 600;
+const minCheckpointSeconds = 600;
 const retryMs = 1000;
 /**
  * The minimum interval between expiry checks. Together with `maxRevocationsPerCheck`, it limits revocations to about
@@ -59,7 +59,7 @@ export class Leases implements LeaseLookup {
   readonly #proposals: LeaseProposals;
   readonly #leases = new Map<bigint, Lease>();
   #isLeader = false;
-  readonly #due = new DeadlineHeap<Lease>();
+  readonly #checkHeap = new DeadlineHeap<Lease>();
   #timer: Timer | undefined;
   #wakesAtMs = Number.POSITIVE_INFINITY;
   #lastCheckMs = Number.NEGATIVE_INFINITY;
@@ -102,7 +102,7 @@ export class Leases implements LeaseLookup {
     leases: readonly { readonly id: bigint; readonly ttlSeconds: number; readonly remainingSeconds: number }[],
   ): void {
     this.#leases.clear();
-    this.#due.clear();
+    this.#checkHeap.clear();
     for (const { id, ttlSeconds, remainingSeconds } of leases) this.grant(id, ttlSeconds, remainingSeconds);
   }
 
@@ -136,7 +136,7 @@ export class Leases implements LeaseLookup {
   /** Stops the timers when this member loses leadership or shuts down. */
   demote(): void {
     this.#isLeader = false;
-    this.#due.clear();
+    this.#checkHeap.clear();
     for (const lease of this.#leases.values()) lease.checkAtMs = Number.POSITIVE_INFINITY;
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -155,7 +155,7 @@ export class Leases implements LeaseLookup {
   #scheduleCheckpoint(lease: Lease, now: number): void {
     const remainingMs = lease.expiresAtMs - now;
     lease.checkpointAtMs =
-      remainingMs >= checkpointFromSeconds * 1000 ? now + remainingMs / 2 : Number.POSITIVE_INFINITY;
+      remainingMs >= minCheckpointSeconds * 1000 ? now + remainingMs / 2 : Number.POSITIVE_INFINITY;
     this.#scheduleCheck(lease, Math.min(lease.expiresAtMs, lease.checkpointAtMs));
   }
 
@@ -166,13 +166,13 @@ export class Leases implements LeaseLookup {
   #scheduleCheck(lease: Lease, atMs: number): void {
     if (!this.#isLeader || atMs >= lease.checkAtMs) return;
     lease.checkAtMs = atMs;
-    this.#due.add(atMs, lease);
+    this.#checkHeap.add(atMs, lease);
     this.#armTimer();
   }
 
   #armTimer(): void {
-    const atMs = Math.max(this.#due.nextMs, this.#lastCheckMs + minCheckIntervalMs);
-    if (!this.#isLeader || atMs >= this.#wakesAtMs || this.#due.size === 0) return;
+    const atMs = Math.max(this.#checkHeap.nextMs, this.#lastCheckMs + minCheckIntervalMs);
+    if (!this.#isLeader || atMs >= this.#wakesAtMs || this.#checkHeap.size === 0) return;
     this.#timer?.cancel();
     this.#wakesAtMs = atMs;
     const delayMs = Math.max(0, atMs - this.#clock.monotonicMs());
@@ -189,7 +189,7 @@ export class Leases implements LeaseLookup {
     const checkpoints: { id: bigint; remainingSeconds: number }[] = [];
     let revocations = 0;
     while (revocations < maxRevocationsPerCheck && checkpoints.length < maxCheckpointsPerCheck) {
-      const lease = this.#due.take(now);
+      const lease = this.#checkHeap.take(now);
       if (lease === undefined) break;
       if (this.#leases.get(lease.id) !== lease) continue;
       // This heap entry is stale, because the lease has been rescheduled.
@@ -233,7 +233,7 @@ export class Leases implements LeaseLookup {
     lease.expiresAtMs = now + lease.ttlSeconds * 1000;
     this.#scheduleCheckpoint(lease, now);
     if (lease.remainingSeconds > 0 || lease.checkpointing !== undefined) {
-      lease.resetting ??= this.#reset(lease).finally(() => {
+      lease.resetting ??= this.#clearCheckpoint(lease).finally(() => {
         lease.resetting = undefined;
       });
       await lease.resetting;
@@ -242,7 +242,7 @@ export class Leases implements LeaseLookup {
   }
 
   /** Clears the checkpoint. Waits for any checkpoint in flight, which must reach the log first. */
-  async #reset(lease: Lease): Promise<void> {
+  async #clearCheckpoint(lease: Lease): Promise<void> {
     const { checkpointing } = lease;
     await checkpointing;
     await this.#proposals.checkpoint([{ id: lease.id, remainingSeconds: 0 }]);

@@ -118,7 +118,7 @@ export class Mvcc {
   /** The changes of the transaction in progress. */
   #changes: Version[] = [];
   /** The number of frozen views. They follow `previous` links, so compaction frees nothing until all are released. */
-  #readers = 0;
+  #frozenViewCount = 0;
   #isFreeingPending = false;
 
   /** The key's current version, including uncommitted changes. Undefined if the key does not exist. */
@@ -148,45 +148,46 @@ export class Mvcc {
   }
 
   range(request: RangeRequest): RangeResponse {
-    const requested = request.revision ?? 0;
-    if (requested > 0) this.checkRevision(requested);
+    const requestedRevision = request.revision ?? 0;
+    if (requestedRevision > 0) this.checkRevision(requestedRevision);
     const current = this.pendingRevision;
-    const at = requested > 0 ? requested : current;
+    const readRevision = requestedRevision > 0 ? requestedRevision : current;
     const limit = request.limit ?? 0;
-    const filtered =
+    const hasFilters =
       (request.minModRevision ?? 0) > 0 ||
       (request.maxModRevision ?? 0) > 0 ||
       (request.minCreateRevision ?? 0) > 0 ||
       (request.maxCreateRevision ?? 0) > 0;
-    const byKey = request.sort === undefined || (request.sort.by === "key" && request.sort.order === "ascend");
+    const isKeyOrder = request.sort === undefined || (request.sort.by === "key" && request.sort.order === "ascend");
     const span = spanOf(request);
-    const newest = at >= current;
-    if (request.countOnly) return { revision: current, kvs: [], count: this.#count(span, at, newest), more: false };
+    const readsLatest = readRevision >= current;
+    if (request.countOnly)
+      return { revision: current, kvs: [], count: this.#count(span, readRevision, readsLatest), more: false };
     // The scan can stop at the limit only if the result is unfiltered and in key order.
-    const maxResults = limit > 0 && byKey && !filtered ? limit : Number.POSITIVE_INFINITY;
+    const maxResults = limit > 0 && isKeyOrder && !hasFilters ? limit : Number.POSITIVE_INFINITY;
     let found: Version[] = [];
-    let complete = true;
+    let isComplete = true;
     this.walk(span, (head) => {
-      const version = newest ? (head.deleted ? undefined : head) : versionAt(head, at);
+      const version = readsLatest ? (head.deleted ? undefined : head) : versionAt(head, readRevision);
       if (version === undefined) return true;
-      complete = found.length < maxResults;
-      if (complete) found.push(version);
-      return complete;
+      isComplete = found.length < maxResults;
+      if (isComplete) found.push(version);
+      return isComplete;
     });
-    const count = complete ? found.length : this.#count(span, at, newest);
-    if (filtered) found = found.filter((version) => matchesRevisionFilters(request, version));
-    if (request.sort !== undefined && !byKey) found.sort(order(request.sort));
-    const more = !complete || (limit > 0 && found.length > limit);
+    const count = isComplete ? found.length : this.#count(span, readRevision, readsLatest);
+    if (hasFilters) found = found.filter((version) => matchesRevisionFilters(request, version));
+    if (request.sort !== undefined && !isKeyOrder) found.sort(comparatorFor(request.sort));
+    const more = !isComplete || (limit > 0 && found.length > limit);
     if (limit > 0 && found.length > limit) found.length = limit;
     return { revision: current, kvs: request.keysOnly ? found.map(withoutValue) : found, count, more };
   }
 
   /** Counts the keys in a span. The tree has counts for the current revision, but older revisions need a scan. */
-  #count(span: Span, at: number, newest: boolean): number {
-    if (newest && span.high !== undefined) return this.#heads.countLive(span.low, span.high);
+  #count(span: Span, readRevision: number, readsLatest: boolean): number {
+    if (readsLatest && span.high !== undefined) return this.#heads.countLive(span.low, span.high);
     let count = 0;
     this.walk(span, (head) => {
-      if ((newest ? (head.deleted ? undefined : head) : versionAt(head, at)) !== undefined) count++;
+      if ((readsLatest ? (head.deleted ? undefined : head) : versionAt(head, readRevision)) !== undefined) count++;
       return true;
     });
     return count;
@@ -203,14 +204,14 @@ export class Mvcc {
   /** Writes a new version of a key. Returns the previous version, or undefined if the key did not exist. */
   put(name: string, value: Uint8Array, lease: bigint): Version | undefined {
     const head = this.#heads.locate(name);
-    const before = head === undefined || head.deleted ? undefined : head;
+    const previous = head === undefined || head.deleted ? undefined : head;
     const revision = this.revision + 1;
     const version = new Version(
       head === undefined ? name : head.name,
       value,
-      before === undefined ? revision : before.createRevision,
+      previous === undefined ? revision : previous.createRevision,
       revision,
-      before === undefined ? 1 : before.version + 1,
+      previous === undefined ? 1 : previous.version + 1,
       lease,
       this.#changes.length,
       head,
@@ -218,7 +219,7 @@ export class Mvcc {
     this.#heads.setLocated(version.name, version);
     this.#changes.push(version);
     this.bytesInUse += sizeOf(version);
-    return before;
+    return previous;
   }
 
   /** Deletes the keys in the span, and returns their last versions in key order. */
@@ -254,13 +255,13 @@ export class Mvcc {
    */
   changesFrom(revision: number, visit: (version: Version) => boolean): number {
     let at = this.#historyIndex(revision);
-    let continues = true;
-    for (let last = 0; at < this.#history.length; at++) {
+    let wantsMore = true;
+    for (let lastRevision = 0; at < this.#history.length; at++) {
       const version = this.#history[at];
-      if (version === undefined) throw new Error(`The history has a gap after revision ${last}`);
-      if (!continues && version.modRevision !== last) return version.modRevision;
-      last = version.modRevision;
-      if (!visit(version)) continues = false;
+      if (version === undefined) throw new Error(`The history has a gap after revision ${lastRevision}`);
+      if (!wantsMore && version.modRevision !== lastRevision) return version.modRevision;
+      lastRevision = version.modRevision;
+      if (!visit(version)) wantsMore = false;
     }
     return this.revision + 1;
   }
@@ -295,7 +296,7 @@ export class Mvcc {
 
   /** Whether `freeCompacted` has compacted versions to free. */
   get hasGarbage(): boolean {
-    return this.#isFreeingPending && this.#readers === 0;
+    return this.#isFreeingPending && this.#frozenViewCount === 0;
   }
 
   /** Frees compacted versions, processing at most `limit` of them. */
@@ -339,22 +340,22 @@ export class Mvcc {
 
   /** Returns a point-in-time view for a snapshot or a hash. */
   freeze(): FrozenView {
-    this.#readers++;
+    this.#frozenViewCount++;
     let released = false;
     return {
       revision: this.revision,
       compactRevision: this.compactRevision,
-      heads: () => this.#chunks(),
+      heads: () => this.#iterateHeads(),
       release: () => {
         if (released) return;
         released = true;
-        this.#readers--;
+        this.#frozenViewCount--;
         this.freeCompacted(versionsFreedPerCall);
       },
     };
   }
 
-  *#chunks(): Generator<Version, void> {
+  *#iterateHeads(): Generator<Version, void> {
     let from = "";
     while (true) {
       const chunk: Version[] = [];
@@ -421,15 +422,15 @@ export function versionAt(head: Version, revision: number): Version | undefined 
 }
 
 function matchesRevisionFilters(request: RangeRequest, version: Version): boolean {
-  const within = (value: number, low: number | undefined, high: number | undefined) =>
+  const isWithin = (value: number, low: number | undefined, high: number | undefined) =>
     ((low ?? 0) <= 0 || value >= (low ?? 0)) && ((high ?? 0) <= 0 || value <= (high ?? 0));
   return (
-    within(version.modRevision, request.minModRevision, request.maxModRevision) &&
-    within(version.createRevision, request.minCreateRevision, request.maxCreateRevision)
+    isWithin(version.modRevision, request.minModRevision, request.maxModRevision) &&
+    isWithin(version.createRevision, request.minCreateRevision, request.maxCreateRevision)
   );
 }
 
-function order(sort: NonNullable<RangeRequest["sort"]>): (a: Version, b: Version) => number {
+function comparatorFor(sort: NonNullable<RangeRequest["sort"]>): (a: Version, b: Version) => number {
   const sign = sort.order === "ascend" ? 1 : -1;
   const compare = (a: Version, b: Version): number => {
     switch (sort.by) {

@@ -12,7 +12,7 @@ const versionCost = 500;
  * first. The result does not depend on how many compacted versions a member has freed so far, or on whether the member
  * started from a snapshot. Yields after hashing about `bytesPerSlice` bytes.
  */
-export function* hashFrozen(
+export function* hashFrozenView(
   frozen: FrozenView,
   { revision, compactRevision }: StatePoint,
   bytesPerSlice: number,

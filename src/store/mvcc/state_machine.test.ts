@@ -6,11 +6,11 @@ import { type Command, encodeProposal } from "../replication/command.ts";
 import { encodeSnapshot, SnapshotDecoder } from "../snapshot/format.ts";
 import { type Operation, StoreError } from "../store.ts";
 import { anyMember, quotaChanges } from "./alarms.ts";
-import { hashFrozen } from "./state_hash.ts";
+import { hashFrozenView } from "./state_hash.ts";
 import { StateMachine } from "./state_machine.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
-const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
+const allKeys = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 const conf = { ...noConf, voters: [1n] };
 
 const put = (key: string, value: string | Uint8Array, lease = 0n): Operation => ({
@@ -60,7 +60,7 @@ class TestStateMachine {
     const { mvcc } = this.state;
     const states = [];
     for (let at = Math.max(1, mvcc.compactRevision); at <= mvcc.revision; at++) {
-      const { kvs } = mvcc.range({ ...everything, revision: at });
+      const { kvs } = mvcc.range({ ...allKeys, revision: at });
       states.push(
         kvs.map(({ key, value, modRevision, version, lease }) => [`${key}`, `${value}`, modRevision, version, lease]),
       );
@@ -201,41 +201,44 @@ describe("A large compaction", () => {
     const { mvcc } = machine.state;
     for (let at = 0; at < 30_000; at++)
       machine.apply(at % 50 ? txn(put(`k${at % 100}`, "x".repeat(100))) : txn(remove(`k${at % 100}`)));
-    const before = mvcc.bytesInUse;
-    const newest = mvcc.range(everything).kvs.map(({ modRevision }) => modRevision);
+    const bytesBefore = mvcc.bytesInUse;
+    const modRevisions = mvcc.range(allKeys).kvs.map(({ modRevision }) => modRevision);
     machine.apply({ type: "compact", revision: mvcc.revision - 10 });
     expect(() => mvcc.checkRevision(mvcc.revision - 11)).toThrow("compacted");
     expect(mvcc.hasGarbage).toBe(true);
-    expect(mvcc.bytesInUse).toBeGreaterThan(before / 2);
-    const states = machine.contents();
-    expect(mvcc.range(everything).kvs.map(({ modRevision }) => modRevision)).toEqual(newest);
+    expect(mvcc.bytesInUse).toBeGreaterThan(bytesBefore / 2);
+    const contentsAfterFirst = machine.contents();
+    expect(mvcc.range(allKeys).kvs.map(({ modRevision }) => modRevision)).toEqual(modRevisions);
     // A second compaction may start before the first has finished.
     machine.apply(txn(put("k1", "again")));
     machine.apply({ type: "compact", revision: mvcc.revision - 10 });
-    const second = machine.contents();
+    const contentsAfterSecond = machine.contents();
     await machine.clock.advance(1);
     expect(mvcc.hasGarbage).toBe(false);
-    expect(machine.contents()).toEqual(second);
-    expect(second).toEqual([...(Array.isArray(states) ? states.slice(1) : []), expect.anything()]);
-    expect(mvcc.bytesInUse).toBeLessThan(before / 100);
-    const fresh = new TestStateMachine();
-    fresh.load(machine.snapshot());
-    expect(mvcc.bytesInUse).toBe(fresh.state.mvcc.bytesInUse);
+    expect(machine.contents()).toEqual(contentsAfterSecond);
+    expect(contentsAfterSecond).toEqual([
+      ...(Array.isArray(contentsAfterFirst) ? contentsAfterFirst.slice(1) : []),
+      expect.anything(),
+    ]);
+    expect(mvcc.bytesInUse).toBeLessThan(bytesBefore / 100);
+    const restoredMachine = new TestStateMachine();
+    restoredMachine.load(machine.snapshot());
+    expect(mvcc.bytesInUse).toBe(restoredMachine.state.mvcc.bytesInUse);
   });
 
   test("leaves only the live keys on the heap after many overwrites", async () => {
     const machine = new TestStateMachine();
-    const heap = () => {
+    const heapMb = () => {
       Bun.gc(true);
       return process.memoryUsage().heapUsed / 1e6;
     };
     for (let at = 0; at < 500; at++) machine.apply(txn(put(`k${at}`, new Uint8Array(1024))));
-    const before = heap();
+    const heapMbBefore = heapMb();
     for (let at = 0; at < 60_000; at++) machine.apply(txn(put(`k${at % 500}`, new Uint8Array(1024))));
-    expect(heap() - before).toBeGreaterThan(50);
+    expect(heapMb() - heapMbBefore).toBeGreaterThan(50);
     machine.apply({ type: "compact", revision: machine.state.mvcc.revision });
     await machine.clock.advance(1);
-    expect(heap() - before).toBeLessThan(5);
+    expect(heapMb() - heapMbBefore).toBeLessThan(5);
   });
 });
 
@@ -301,7 +304,7 @@ describe("Alarms", () => {
     const check = (bytesInUse: number, member = 1n) => {
       const changes = quotaChanges(machine.state.alarms, { bytesInUse, quotaBytes: 1000, member });
       for (const change of changes) machine.apply(change);
-      return changes.map(({ raised, member: by }) => `${raised ? "raise" : "clear"} ${by}`);
+      return changes.map(({ raised, member: memberId }) => `${raised ? "raise" : "clear"} ${memberId}`);
     };
     expect(check(1000)).toEqual([]);
     expect(check(1001)).toEqual(["raise 1"]);
@@ -325,7 +328,7 @@ describe("An entry", () => {
 
 describe("The hash of a large state", () => {
   test("is the same when computed incrementally", async () => {
-    const piece = 50_000;
+    const pieceBytes = 50_000;
     const states = {
       "many keys": Array.from({ length: 1000 }, (_, at) => put(`k${at}`, "x")),
       "large values": Array.from({ length: 40 }, (_, at) => put(`k${at}`, new Uint8Array(20_000))),
@@ -337,15 +340,15 @@ describe("The hash of a large state", () => {
       for (const operation of operations) machine.apply(txn(operation));
       const { mvcc } = machine.state;
       const { revision, compactRevision } = mvcc;
-      const hashing = hashFrozen(mvcc.freeze(), { revision, compactRevision }, piece);
+      const hashSteps = hashFrozenView(mvcc.freeze(), { revision, compactRevision }, pieceBytes);
       let pieces = 1;
-      for (let step = hashing.next(); ; step = hashing.next(), pieces++)
+      for (let step = hashSteps.next(); ; step = hashSteps.next(), pieces++)
         if (step.done) {
           expect(step.value.hash).toBe(await machine.hash());
           break;
         }
-      expect([name, pieces >= (operations.length * 400) / piece]).toEqual([name, true]);
-      expect([name, pieces >= mvcc.bytesInUse / 2 / piece]).toEqual([name, true]);
+      expect([name, pieces >= (operations.length * 400) / pieceBytes]).toEqual([name, true]);
+      expect([name, pieces >= mvcc.bytesInUse / 2 / pieceBytes]).toEqual([name, true]);
     }
   });
 });

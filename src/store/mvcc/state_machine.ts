@@ -9,7 +9,7 @@ import { StoreError, type TxnRequest, type TxnResponse } from "../store.ts";
 import { Alarms, anyMember } from "./alarms.ts";
 import { type LeaseProposals, Leases } from "./lease.ts";
 import { Mvcc, type Version } from "./mvcc.ts";
-import { hashFrozen } from "./state_hash.ts";
+import { hashFrozenView } from "./state_hash.ts";
 import { applyTxn, hasPut } from "./txn.ts";
 import { WatchHub } from "./watch_hub.ts";
 
@@ -53,7 +53,7 @@ export class StateMachine {
   appliedTerm = 0;
   readonly #clock: Clock;
   readonly #onFreed: () => void;
-  #freeing: Timer | undefined;
+  #freeTimer: Timer | undefined;
 
   /** `onFreed` is called after compaction has freed memory. */
   constructor(clock: Clock, proposals: LeaseProposals, onFreed: () => void = () => undefined) {
@@ -115,7 +115,7 @@ export class StateMachine {
     this.mvcc.checkRevision(Math.max(1, point.compactRevision));
     const frozen = this.mvcc.freeze();
     try {
-      const hashing = hashFrozen(frozen, point, bytesHashedPerTick);
+      const hashing = hashFrozenView(frozen, point, bytesHashedPerTick);
       while (true) {
         const step = hashing.next();
         if (step.done) return step.value;
@@ -130,8 +130,8 @@ export class StateMachine {
   /** Frees compacted versions in slices, so that a large compaction does not block requests. */
   #freeGarbage(): void {
     if (!this.mvcc.hasGarbage) return;
-    this.#freeing ??= this.#clock.schedule(0, () => {
-      this.#freeing = undefined;
+    this.#freeTimer ??= this.#clock.schedule(0, () => {
+      this.#freeTimer = undefined;
       this.mvcc.freeCompacted(versionsFreedPerTick);
       this.#onFreed();
       this.#freeGarbage();

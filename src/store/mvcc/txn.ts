@@ -85,14 +85,14 @@ interface ChangedKeys {
 function checkNoDuplicateKeys(operations: readonly Operation[]): ChangedKeys {
   const deletes = operations.flatMap((operation) => (operation.type === "deleteRange" ? [spanOf(operation)] : []));
   const puts = new Set<string>();
-  const duplicate = (name: string) =>
+  const duplicateKeyError = (name: string) =>
     new StoreError("DuplicateKey", `The key "${name}" is changed more than once in a transaction`);
   const isDeleted = (name: string) => deletes.some((span) => spanContains(span, name));
   for (const operation of operations) {
     if (operation.type !== "txn") continue;
     const branches = [checkNoDuplicateKeys(operation.request.success), checkNoDuplicateKeys(operation.request.failure)];
     for (const branch of branches)
-      for (const name of branch.puts) if (puts.has(name) || isDeleted(name)) throw duplicate(name);
+      for (const name of branch.puts) if (puts.has(name) || isDeleted(name)) throw duplicateKeyError(name);
     for (const branch of branches) {
       for (const name of branch.puts) puts.add(name);
       deletes.push(...branch.deletes);
@@ -101,7 +101,7 @@ function checkNoDuplicateKeys(operations: readonly Operation[]): ChangedKeys {
   for (const operation of operations) {
     if (operation.type !== "put") continue;
     const name = keyText(operation.key);
-    if (puts.has(name) || isDeleted(name)) throw duplicate(name);
+    if (puts.has(name) || isDeleted(name)) throw duplicateKeyError(name);
     puts.add(name);
   }
   return { puts, deletes };
@@ -124,9 +124,9 @@ export function hasPut(request: TxnRequest): boolean {
 }
 
 /** The branch chosen for a transaction and for each nested transaction in that branch. */
-interface Path {
+interface ChosenPath {
   readonly succeeded: boolean;
-  readonly nested: readonly (Path | undefined)[];
+  readonly nested: readonly (ChosenPath | undefined)[];
 }
 
 /**
@@ -136,11 +136,11 @@ interface Path {
  */
 export function applyTxn(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest): TxnResponse {
   const path = choosePath(mvcc, request);
-  check(mvcc, leases, request, path);
-  return execute(mvcc, leases, request, path);
+  checkChosenOperations(mvcc, leases, request, path);
+  return executeBranch(mvcc, leases, request, path);
 }
 
-function choosePath(mvcc: Mvcc, request: TxnRequest): Path {
+function choosePath(mvcc: Mvcc, request: TxnRequest): ChosenPath {
   const succeeded = request.compare.every((compare) => evaluateCompare(mvcc, compare));
   const operations = succeeded ? request.success : request.failure;
   const nested = operations.map((operation) =>
@@ -200,7 +200,7 @@ function matches(compare: Compare, version: Version | undefined): boolean {
  * Validates the chosen operations. Puts are checked before ranges, because etcd reports the put's error if both are
  * invalid.
  */
-function check(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest, path: Path): void {
+function checkChosenOperations(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest, path: ChosenPath): void {
   forEachChosen(request, path, (operation) => {
     if (operation.type === "put") checkPut(mvcc, leases, operation);
   });
@@ -209,7 +209,7 @@ function check(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest, path: Path)
   });
 }
 
-function forEachChosen(request: TxnRequest, path: Path, visit: (operation: Operation) => void): void {
+function forEachChosen(request: TxnRequest, path: ChosenPath, visit: (operation: Operation) => void): void {
   const operations = path.succeeded ? request.success : request.failure;
   operations.forEach((operation, at) => {
     const nested = path.nested[at];
@@ -232,13 +232,18 @@ function checkPut(mvcc: Mvcc, leases: LeaseLookup, put: Extract<Operation, { rea
     );
 }
 
-function execute(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest, path: Path): TxnResponse {
+function executeBranch(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest, path: ChosenPath): TxnResponse {
   const operations = path.succeeded ? request.success : request.failure;
-  const results = operations.map((operation, at) => perform(mvcc, leases, operation, path.nested[at]));
+  const results = operations.map((operation, at) => executeOperation(mvcc, leases, operation, path.nested[at]));
   return { revision: mvcc.pendingRevision, succeeded: path.succeeded, results };
 }
 
-function perform(mvcc: Mvcc, leases: LeaseLookup, operation: Operation, nested: Path | undefined): OperationResult {
+function executeOperation(
+  mvcc: Mvcc,
+  leases: LeaseLookup,
+  operation: Operation,
+  nested: ChosenPath | undefined,
+): OperationResult {
   switch (operation.type) {
     case "range":
       return { type: "range", ...mvcc.range(operation.request) };
@@ -247,10 +252,10 @@ function perform(mvcc: Mvcc, leases: LeaseLookup, operation: Operation, nested: 
       const existing = operation.ignoreValue || operation.ignoreLease ? mvcc.newest(name) : undefined;
       const value = operation.ignoreValue && existing !== undefined ? existing.value : operation.value;
       const lease = operation.ignoreLease && existing !== undefined ? existing.lease : (operation.lease ?? 0n);
-      const before = mvcc.put(name, value, lease);
-      const leaseBefore = before?.lease ?? 0n;
-      if (leaseBefore !== lease) leases.move(name, leaseBefore, lease);
-      return operation.previous && before !== undefined ? { type: "put", previous: before } : { type: "put" };
+      const previous = mvcc.put(name, value, lease);
+      const previousLease = previous?.lease ?? 0n;
+      if (previousLease !== lease) leases.move(name, previousLease, lease);
+      return operation.previous && previous !== undefined ? { type: "put", previous } : { type: "put" };
     }
     case "deleteRange": {
       const deletedVersions = mvcc.deleteRange(spanOf(operation));
@@ -263,6 +268,6 @@ function perform(mvcc: Mvcc, leases: LeaseLookup, operation: Operation, nested: 
     }
     case "txn":
       if (nested === undefined) throw new Error("A nested transaction has no chosen path");
-      return { type: "txn", ...execute(mvcc, leases, operation.request, nested) };
+      return { type: "txn", ...executeBranch(mvcc, leases, operation.request, nested) };
   }
 }

@@ -39,7 +39,7 @@ class TestHub {
   }
 }
 
-const microtasks = async () => {
+const flushMicrotasks = async () => {
   for (let at = 0; at < 10; at++) await Promise.resolve();
 };
 
@@ -51,7 +51,7 @@ describe("WatchHub", () => {
     const bc = hub.watch({ from: "b", to: "d" });
     const none = hub.watch({ from: "c", to: "a" });
     const one = hub.watch({ key: keyBytes("b"), end: new Uint8Array(0) });
-    await microtasks();
+    await flushMicrotasks();
     hub.put("a", "b", "c");
     hub.put("c");
     expect(all.seen).toEqual(["2 a,b,c", "3 c"]);
@@ -64,7 +64,7 @@ describe("WatchHub", () => {
   test("shares event arrays between watchers of the same range", async () => {
     const hub = new TestHub();
     const watchers = [hub.watch(), hub.watch(), hub.watch({ previous: true })];
-    await microtasks();
+    await flushMicrotasks();
     hub.put("a");
     hub.put("a");
     const [one, two, three] = watchers.map(({ batches }) => batches[1]);
@@ -76,51 +76,51 @@ describe("WatchHub", () => {
   test("replays a long history without gaps or duplicates while writes continue", async () => {
     const hub = new TestHub();
     for (let at = 0; at < 60_000; at++) hub.put(`k${at % 7}`);
-    const late = hub.watch({ startRevision: 2 });
-    const later = hub.watch({ startRevision: 30_000, from: "k1", to: "k3" });
-    late.watch.requestProgress();
-    const present = hub.watch();
-    await microtasks();
-    expect(late.seen.length).toBeGreaterThan(0);
-    expect(late.seen.length).toBeLessThan(30_000);
+    const fromStart = hub.watch({ startRevision: 2 });
+    const fromMiddle = hub.watch({ startRevision: 30_000, from: "k1", to: "k3" });
+    fromStart.watch.requestProgress();
+    const fromNow = hub.watch();
+    await flushMicrotasks();
+    expect(fromStart.seen.length).toBeGreaterThan(0);
+    expect(fromStart.seen.length).toBeLessThan(30_000);
     // Write a key each time the hub yields to the event loop during the replay.
     let writeCount = 0;
     const write = () => {
       hub.put(`k${writeCount++ % 7}`);
-      if (!late.seen.some((line) => line.startsWith("progress"))) hub.clock.schedule(0, write);
+      if (!fromStart.seen.some((line) => line.startsWith("progress"))) hub.clock.schedule(0, write);
     };
     hub.clock.schedule(0, write);
     await hub.clock.advance(1);
     expect(writeCount).toBeGreaterThan(2);
     hub.put("k1");
     const revision = hub.mvcc.revision;
-    const revisions = late.seen
+    const revisions = fromStart.seen
       .filter((line) => !line.startsWith("progress"))
       .map((line) => Number(line.split(" ")[0]));
     expect(revisions).toEqual(Array.from({ length: revision - 1 }, (_, at) => at + 2));
     // Progress is reported only after all earlier events.
-    const progressAt = late.seen.findIndex((line) => line.startsWith("progress"));
-    expect(late.seen[progressAt]).toBe(`progress ${late.seen[progressAt - 1]?.split(" ")[0]}`);
+    const progressAt = fromStart.seen.findIndex((line) => line.startsWith("progress"));
+    expect(fromStart.seen[progressAt]).toBe(`progress ${fromStart.seen[progressAt - 1]?.split(" ")[0]}`);
     const expected: string[] = [];
     hub.mvcc.changesFrom(30_000, ({ name, modRevision }) => {
       if (name >= "k1" && name < "k3") expected.push(`${modRevision} ${name}`);
       return true;
     });
-    expect(later.seen).toEqual(expected);
-    expect(present.seen.length).toBe(writeCount + 1);
+    expect(fromMiddle.seen).toEqual(expected);
+    expect(fromNow.seen.length).toBe(writeCount + 1);
   });
 
   test("ends a watch with Compacted if a compaction overtakes it", async () => {
     const hub = new TestHub();
     for (let at = 0; at < 60_000; at++) hub.put("k");
-    const late = hub.watch({ startRevision: 2 });
-    await microtasks();
+    const fromStart = hub.watch({ startRevision: 2 });
+    await flushMicrotasks();
     hub.mvcc.compact(59_000);
     await hub.clock.advance(10);
-    expect(late.ends.map(({ code, compactRevision }) => [code, compactRevision])).toEqual([["Compacted", 59_000]]);
-    const delivered = late.seen.length;
+    expect(fromStart.ends.map(({ code, compactRevision }) => [code, compactRevision])).toEqual([["Compacted", 59_000]]);
+    const delivered = fromStart.seen.length;
     hub.put("k");
-    expect(late.seen.length).toBe(delivered);
+    expect(fromStart.seen.length).toBe(delivered);
     expect(hub.hub.size).toBe(0);
   });
 
@@ -130,53 +130,56 @@ describe("WatchHub", () => {
     const watcher = hub.watch();
     const ahead = hub.watch({ startRevision: 9 });
     const behind = hub.watch({ startRevision: 3 });
-    await microtasks();
+    await flushMicrotasks();
     hub.put("a");
-    const newer = new Mvcc();
+    const restoredStore = new Mvcc();
     for (const name of ["a", "a", "b", "c", "d"]) {
-      newer.put(name, value, 0n);
-      newer.commit();
+      restoredStore.put(name, value, 0n);
+      restoredStore.commit();
     }
-    hub.mvcc = newer;
+    hub.mvcc = restoredStore;
     hub.hub.resume();
-    await microtasks();
+    await flushMicrotasks();
     expect(watcher.seen).toEqual(["3 a", "4 b", "5 c", "6 d"]);
     expect(behind.seen).toEqual(watcher.seen);
     expect(ahead.seen).toEqual([]);
     hub.put("e");
     expect(watcher.seen.at(-1)).toBe("7 e");
-    const compacted = new Mvcc();
+    const compactedStore = new Mvcc();
     for (let at = 0; at < 20; at++) {
-      compacted.put("a", value, 0n);
-      compacted.commit();
+      compactedStore.put("a", value, 0n);
+      compactedStore.commit();
     }
-    compacted.compact(15);
-    hub.mvcc = compacted;
+    compactedStore.compact(15);
+    hub.mvcc = compactedStore;
     hub.hub.resume();
-    await microtasks();
+    await flushMicrotasks();
     expect(watcher.ends.map(({ code }) => code)).toEqual(["Compacted"]);
     expect(ahead.ends.map(({ compactRevision }) => compactRevision)).toEqual([15]);
   });
 
   test("allows listeners to create and cancel watches", async () => {
     const hub = new TestHub();
-    const inner: string[] = [];
+    const nestedRevisions: string[] = [];
     const other = hub.watch();
     const first = hub.watch(
       {},
       {
         events: (revision) => {
           other.watch.cancel();
-          hub.watch({ startRevision: revision }, { events: (again) => inner.push(`${again}`) });
+          hub.watch(
+            { startRevision: revision },
+            { events: (nestedRevision) => nestedRevisions.push(`${nestedRevision}`) },
+          );
         },
       },
     );
-    await microtasks();
+    await flushMicrotasks();
     hub.put("a");
     first.watch.cancel();
-    await microtasks();
+    await flushMicrotasks();
     hub.put("b");
-    expect(inner).toEqual(["2", "3"]);
+    expect(nestedRevisions).toEqual(["2", "3"]);
     // This watcher was registered first, so it got the event before it was cancelled.
     expect(other.seen).toEqual(["2 a"]);
   });
@@ -188,7 +191,7 @@ describe("WatchHub", () => {
       const name = `ns${String(at).padStart(5, "0")}`;
       hub.watch({ from: `${name}/`, to: `${name}0` }, { events: () => calls++ });
     }
-    await microtasks();
+    await flushMicrotasks();
     for (let at = 0; at < 10_000; at++) hub.put(`ns${String(at).padStart(5, "0")}/pod`);
     expect(calls).toBe(10_000);
   });

@@ -47,7 +47,7 @@ export class WatchHub {
       requestProgress: () => {
         watcher.progressRequested = true;
         queueMicrotask(() => {
-          if (!this.#unsynced.has(watcher)) this.#progress(watcher);
+          if (!this.#unsynced.has(watcher)) this.#sendRequestedProgress(watcher);
         });
       },
       cancel: () => this.#cancel(watcher),
@@ -60,7 +60,7 @@ export class WatchHub {
     if (!this.#unsynced.delete(watcher)) this.#synced.remove(watcher);
   }
 
-  #progress(watcher: Watcher): void {
+  #sendRequestedProgress(watcher: Watcher): void {
     if (watcher.cancelled || !watcher.progressRequested) return;
     watcher.progressRequested = false;
     watcher.listener.progress?.(this.#mvcc().revision);
@@ -114,7 +114,7 @@ export class WatchHub {
   #markSynced(watcher: Watcher): void {
     this.#unsynced.delete(watcher);
     this.#synced.add(watcher);
-    this.#progress(watcher);
+    this.#sendRequestedProgress(watcher);
   }
 
   /** Delivers one tick's worth of history starting at `from`. Returns the first revision that was not delivered. */
@@ -192,8 +192,8 @@ function publishTo(
  * arrays, because most of them use the same options.
  */
 function deliver(group: WatcherGroup, revision: number, versions: readonly Version[], compactRevision: number): number {
-  let plain: readonly WatchEvent[] | undefined;
-  let withPrevious: readonly WatchEvent[] | undefined;
+  let eventsWithoutPrevious: readonly WatchEvent[] | undefined;
+  let eventsWithPrevious: readonly WatchEvent[] | undefined;
   let calls = 0;
   for (const watcher of group.watchers) {
     if (watcher.cancelled || revision < watcher.next) continue;
@@ -201,11 +201,11 @@ function deliver(group: WatcherGroup, revision: number, versions: readonly Versi
     const { filter, previous } = watcher.request;
     let events: readonly WatchEvent[];
     if (previous === true) {
-      withPrevious ??= versions.map((version) => eventOf(version, compactRevision));
-      events = withPrevious;
+      eventsWithPrevious ??= versions.map((version) => eventOf(version, compactRevision));
+      events = eventsWithPrevious;
     } else {
-      plain ??= versions.map((version) => ({ type: version.deleted ? "delete" : "put", kv: version }));
-      events = plain;
+      eventsWithoutPrevious ??= versions.map((version) => ({ type: version.deleted ? "delete" : "put", kv: version }));
+      events = eventsWithoutPrevious;
     }
     if (filter?.noPut || filter?.noDelete)
       events = events.filter(({ type }) => !(type === "put" ? filter.noPut : filter.noDelete));

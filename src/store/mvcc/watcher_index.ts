@@ -57,11 +57,11 @@ export class WatcherIndex {
   }
 
   /** The groups whose range contains this key. */
-  matching(name: string): readonly WatcherGroup[] {
+  matching(key: string): readonly WatcherGroup[] {
     const groups: WatcherGroup[] = [];
-    const group = this.#keys.get(name);
+    const group = this.#keys.get(key);
     if (group !== undefined) groups.push(group);
-    if (this.#index.size > 0) this.#index.collectContaining(name, groups);
+    if (this.#index.size > 0) this.#index.collectContaining(key, groups);
     return groups;
   }
 

@@ -8,9 +8,9 @@ import { type RangeResponse, type Store, StoreError } from "../store.ts";
 import { firstRecordOffset } from "../wal/format.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
-const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
+const allKeys = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 
-function open(disk: SimulatedDisk, more: { clock?: VirtualClock; onFailure?: (error: Error) => void } = {}) {
+function open(disk: SimulatedDisk, overrides: { clock?: VirtualClock; onFailure?: (error: Error) => void } = {}) {
   return openEmbeddedStore({
     disk,
     clock: new VirtualClock(),
@@ -19,7 +19,7 @@ function open(disk: SimulatedDisk, more: { clock?: VirtualClock; onFailure?: (er
     directory: "/data",
     segmentBytes: 8192,
     snapshotBytes: 4000,
-    ...more,
+    ...overrides,
   });
 }
 
@@ -50,7 +50,7 @@ async function createPopulatedStore(): Promise<{ disk: SimulatedDisk; content: R
   const almostZeros = new Uint8Array(1200);
   almostZeros[700] = 1;
   await put(store, "nearly", almostZeros);
-  const content = await store.range(everything);
+  const content = await store.range(allKeys);
   await store.close();
   return { disk, content };
 }
@@ -61,8 +61,8 @@ describe("Disk corruption", () => {
     const snapshots = ["/data/snapshot", "/data/snapshot.previous"];
     const paths = [...snapshots, ...(await disk.list("/data/wal")).map((name) => `/data/wal/${name}`)];
     expect(paths.length).toBeGreaterThanOrEqual(5);
-    let rejected = 0;
-    let harmless = 0;
+    let detectedCount = 0;
+    let harmlessCount = 0;
     for (const path of paths) {
       const file = await disk.readFile(path);
       for (let offset = 0; offset < file.length; offset++) {
@@ -70,20 +70,20 @@ describe("Disk corruption", () => {
         damaged.flipBit(path, offset, (offset * 5) % 8);
         try {
           const store = await open(damaged);
-          expect(await store.range(everything)).toEqual(content);
+          expect(await store.range(allKeys)).toEqual(content);
           await store.close();
-          harmless++;
+          harmlessCount++;
         } catch (error) {
           if (!(error instanceof StoreError)) throw new Error(`${path}, byte ${offset}: ${error}`, { cause: error });
           expect([path, offset, error.code]).toEqual([path, offset, "Corrupt"]);
           expect(error.message).toContain(path);
           expect(error.message).toMatch(/damaged at byte \d+: .*[Rr]estore/s);
-          rejected++;
+          detectedCount++;
         }
       }
     }
-    expect(rejected).toBeGreaterThan(3000);
-    expect(harmless).toBeGreaterThan(10);
+    expect(detectedCount).toBeGreaterThan(3000);
+    expect(harmlessCount).toBeGreaterThan(10);
   }, 240_000);
 
   test("is detected if a file is truncated at any point", async () => {
@@ -91,16 +91,20 @@ describe("Disk corruption", () => {
     const paths = ["/data/snapshot", ...(await disk.list("/data/wal")).map((name) => `/data/wal/${name}`)];
     for (const path of paths) {
       const { length } = await disk.readFile(path);
-      for (let cut = 0; cut < length; cut += length < 4000 ? 1 : 97) {
-        const damaged = disk.copy(new SeededRandom(cut));
+      for (let truncatedLength = 0; truncatedLength < length; truncatedLength += length < 4000 ? 1 : 97) {
+        const damaged = disk.copy(new SeededRandom(truncatedLength));
         const file = await damaged.open(path);
-        await file.truncate(cut);
+        await file.truncate(truncatedLength);
         await file.sync();
         const error = await open(damaged).then(
           () => undefined,
           (thrown: unknown) => thrown,
         );
-        expect([path, cut, error instanceof StoreError && error.code]).toEqual([path, cut, "Corrupt"]);
+        expect([path, truncatedLength, error instanceof StoreError && error.code]).toEqual([
+          path,
+          truncatedLength,
+          "Corrupt",
+        ]);
       }
     }
     expect(content.count).toBe(6);
@@ -159,7 +163,7 @@ describe("A full disk", () => {
     expect(rejectedNames.length).toBeGreaterThan(0);
     for (const result of concurrentWrites) if (result.status === "rejected") expect(result.reason.code).toBe("NoSpace");
     const keys = async (from: Store) =>
-      (await from.range({ ...everything, keysOnly: true })).kvs.map((kv) => new TextDecoder().decode(kv.key));
+      (await from.range({ ...allKeys, keysOnly: true })).kvs.map((kv) => new TextDecoder().decode(kv.key));
     expect(await keys(store)).toEqual(["first", ...names].sort());
 
     disk.capacityBytes = Number.POSITIVE_INFINITY;
@@ -215,12 +219,12 @@ describe("A full disk", () => {
       directory: "/data",
       quotaBytes: 5000,
     });
-    let rejected: StoreError | undefined;
-    for (let at = 0; at < 20 && rejected === undefined; at++)
+    let rejectionError: StoreError | undefined;
+    for (let at = 0; at < 20 && rejectionError === undefined; at++)
       await put(store, "k", bytes("v".repeat(1000))).catch((error: StoreError) => {
-        rejected = error;
+        rejectionError = error;
       });
-    expect(rejected?.code).toBe("NoSpace");
+    expect(rejectionError?.code).toBe("NoSpace");
     expect(store.status().alarm).toBe("NOSPACE");
     await store.txn({ compare: [], success: [{ type: "deleteRange", key: bytes("k") }], failure: [] });
     await store.compact(store.status().revision);
@@ -250,7 +254,7 @@ describe("A failed sync", () => {
     expect((await rejection(put(store, "b", bytes("1")))).code).toBe("Unavailable");
     expect(disk.syncs).toBe(syncs + 1);
     expect(failure?.message).toContain("Cannot write the log in /data/wal");
-    for (const request of [put(store, "c", bytes("1")), store.range(everything), store.compact(2), store.leaseGrant(5)])
+    for (const request of [put(store, "c", bytes("1")), store.range(allKeys), store.compact(2), store.leaseGrant(5)])
       expect((await rejection(request)).code).toBe("Unavailable");
     expect(store.status().isLeader).toBe(false);
     expect(disk.syncs).toBe(syncs + 1);

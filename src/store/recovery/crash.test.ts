@@ -37,12 +37,12 @@ interface History {
   revision: number;
 }
 
-const slots = 5;
+const slotCount = 5;
 
 async function write(store: Store, history: History, count: number): Promise<void> {
-  const one = async () => {
+  const writeOne = async () => {
     const number = history.next++;
-    const slot = number % slots;
+    const slot = number % slotCount;
     const tried = history.tried.get(slot) ?? new Set();
     history.tried.set(slot, tried.add(number));
     const value = bytes(`${number}:${"v".repeat((number * 37) % 700)}`);
@@ -58,14 +58,14 @@ async function write(store: Store, history: History, count: number): Promise<voi
     history.acknowledged.set(slot, Math.max(history.acknowledged.get(slot) ?? 0, number));
     history.revision = Math.max(history.revision, response.revision);
   };
-  for (let done = 0; done < count; done += 3) await Promise.all([one(), one(), one()]);
+  for (let done = 0; done < count; done += 3) await Promise.all([writeOne(), writeOne(), writeOne()]);
 }
 
 async function check(store: Store, history: History): Promise<void> {
   const { kvs, revision } = await store.range({ key: Uint8Array.of(0), end: Uint8Array.of(0) });
   expect(revision).toBeGreaterThanOrEqual(history.revision);
   const found = new Map(kvs.map((kv) => [text(kv.key), kv]));
-  for (let slot = 0; slot < slots; slot++) {
+  for (let slot = 0; slot < slotCount; slot++) {
     const a = found.get(`a${slot}`);
     const b = found.get(`b${slot}`);
     expect([slot, text(b?.value), b?.modRevision]).toEqual([slot, text(a?.value), a?.modRevision]);
@@ -77,7 +77,7 @@ async function check(store: Store, history: History): Promise<void> {
   }
 }
 
-const untilPowerCut = async (work: () => Promise<void>) => {
+const runUntilPowerCut = async (work: () => Promise<void>) => {
   try {
     await work();
   } catch (error) {
@@ -98,7 +98,7 @@ async function runWithCuts(seed: number, cuts: readonly number[], ignoresSyncs =
     disk.operations = 0;
     disk.cutPowerAt = cut;
     let store: Store | undefined;
-    await untilPowerCut(async () => {
+    await runUntilPowerCut(async () => {
       store = await open(disk, random);
       await check(store, history);
       await write(store, history, 24);
@@ -139,18 +139,18 @@ async function restartAndCheck(
  * Chooses which of `count` unsynced changes survive a power cut. Returns every combination if there are at most
  * `limit`. Otherwise returns a sample: none, all, one, all but one, prefixes, and some random sets.
  */
-function outcomes(count: number, limit: number, random: SeededRandom): ((change: number) => boolean)[] {
+function survivalCases(count: number, limit: number, random: SeededRandom): ((change: number) => boolean)[] {
   if (count < 20 && 2 ** count <= limit)
     return Array.from({ length: 2 ** count }, (_, mask) => (change: number) => ((mask >> change) & 1) === 1);
   const cases: ((change: number) => boolean)[] = [() => false, () => true];
   const step = Math.max(1, Math.ceil((count * 3) / (limit - 6)));
-  for (let one = 0; one < count; one += step)
+  for (let pivot = 0; pivot < count; pivot += step)
     cases.push(
-      (change) => change === one,
-      (change) => change !== one,
-      (change) => change <= one,
+      (change) => change === pivot,
+      (change) => change !== pivot,
+      (change) => change <= pivot,
     );
-  for (let more = 0; more < 4; more++) {
+  for (let sample = 0; sample < 4; sample++) {
     const kept = Array.from({ length: count }, () => random.fraction() < 0.5);
     cases.push((change) => kept[change] === true);
   }
@@ -163,24 +163,24 @@ describe("A power cut", () => {
     const disk = new SimulatedDisk({ random });
     const history: History = { next: 1, acknowledged: new Map(), tried: new Map(), revision: 1 };
     const images: { readonly image: SimulatedDisk; readonly history: History; readonly what: string }[] = [];
-    let boundaries = 0;
-    let exhaustive = 0;
+    let cutPointCount = 0;
+    let exhaustiveCount = 0;
     disk.beforeOperation = () => {
-      boundaries++;
+      cutPointCount++;
       const count = disk.unsyncedItemCount;
-      const cases = outcomes(count, 128, random);
-      if (cases.length === 2 ** count) exhaustive++;
+      const cases = survivalCases(count, 128, random);
+      if (cases.length === 2 ** count) exhaustiveCount++;
       cases.forEach((survives, at) => {
         const historyAtCut = {
           ...history,
           acknowledged: new Map(history.acknowledged),
           tried: new Map([...history.tried].map(([slot, tried]) => [slot, new Set(tried)])),
         };
-        const image = disk.imageAfterPowerCut(survives, new SeededRandom(boundaries));
+        const image = disk.imageAfterPowerCut(survives, new SeededRandom(cutPointCount));
         images.push({
           image,
           history: historyAtCut,
-          what: `before operation ${boundaries}, case ${at} of ${count} things`,
+          what: `before operation ${cutPointCount}, case ${at} of ${count} things`,
         });
       });
     };
@@ -188,9 +188,9 @@ describe("A power cut", () => {
     await write(store, history, 52);
     await store.close();
     disk.beforeOperation = undefined;
-    expect(boundaries).toBeGreaterThan(70);
+    expect(cutPointCount).toBeGreaterThan(70);
     // Usually so little is unsynced that every combination was tested.
-    expect(exhaustive / boundaries).toBeGreaterThan(0.7);
+    expect(exhaustiveCount / cutPointCount).toBeGreaterThan(0.7);
     for (const { image, history: historyAtCut, what: description } of images) {
       try {
         const reopened = await open(image, new SeededRandom(1));
@@ -233,7 +233,7 @@ describe("A power cut", () => {
       const first = await open(disk, random);
       await write(first, history, 3 * (1 + (seed % 5)));
       disk.failSyncs(1);
-      await untilPowerCut(() => write(first, history, 24));
+      await runUntilPowerCut(() => write(first, history, 24));
       await first.close().catch(() => undefined);
       disk.failSyncs(0);
       disk.killProcess();
@@ -258,7 +258,7 @@ describe("A power cut", () => {
         ] as const)
           await disk.rename(from, to);
         disk.cutPowerAt = disk.operations + cut;
-        await untilPowerCut(async () => write(await open(disk, random), history, 24));
+        await runUntilPowerCut(async () => write(await open(disk, random), history, 24));
         disk.cutPower();
         disk.restore();
         const last = await open(disk, random).catch((cause: unknown) => {
@@ -277,7 +277,7 @@ describe("A power cut", () => {
       const first = await open(disk, random);
       await write(first, history, 3 * (1 + (seed % 5)));
       disk.cutPowerAt = disk.operations + 1 + (seed % 3);
-      await untilPowerCut(() => write(first, history, 24));
+      await runUntilPowerCut(() => write(first, history, 24));
       disk.cutPower();
       await first.close().catch(() => undefined);
       disk.restore();
@@ -287,7 +287,7 @@ describe("A power cut", () => {
         disk.beforeOperation = () => {
           if (disk.operations === before + 1 + (seed % 5)) disk.killProcess();
         };
-      await untilPowerCut(async () => (await open(disk, random)).close());
+      await runUntilPowerCut(async () => (await open(disk, random)).close());
       disk.failSyncs(0);
       disk.beforeOperation = undefined;
       disk.killProcess();
@@ -296,14 +296,14 @@ describe("A power cut", () => {
   }, 120_000);
 
   test("causes detectable data loss on a disk that ignores syncs", async () => {
-    let caught = 0;
+    let detectedLosses = 0;
     for (let seed = 1; seed <= 20; seed++) {
       try {
         await runWithCuts(seed, [60, 60], true);
       } catch {
-        caught++;
+        detectedLosses++;
       }
     }
-    expect(caught).toBeGreaterThan(10);
+    expect(detectedLosses).toBeGreaterThan(10);
   });
 });

@@ -27,7 +27,7 @@ export async function createClusterFromState(
   const [clusterId, id] = [randomId(options.random), randomId(options.random)];
   const member: Member = { ...self, id, role: "voter" };
   const revision = state.revision + revisionsSkipped;
-  const initial: SnapshotState = {
+  const initialState: SnapshotState = {
     ...state,
     clusterId,
     memberId: id,
@@ -37,16 +37,16 @@ export async function createClusterFromState(
     compactRevision: revision,
     alarms: [],
   };
-  await fillStore(options, target, initial, heads, { term: state.term, vote: 0n });
+  await fillStore(options, target, initialState, heads, { term: state.term, vote: 0n });
   return { revision };
 }
 
 /** The result of `forceNewCluster`. */
 export interface ForcedClusterResult {
   /** The directory to which the old store was moved. */
-  readonly aside: string;
+  readonly oldStorePath: string;
   /** The former members that are not part of the new cluster. */
-  readonly left: readonly Member[];
+  readonly formerMembers: readonly Member[];
   /** The newest change on this member. Later writes that only the other members had are lost. */
   readonly newest: { readonly key: string; readonly revision: number; readonly value: Uint8Array } | undefined;
 }
@@ -66,8 +66,8 @@ export async function forceNewCluster(options: RecoveryOptions, self: FoundingMe
   });
   frozen.release();
   return {
-    aside: oldStorePath,
-    left: formerMembers,
+    oldStorePath,
+    formerMembers,
     newest: newest && { key: newest.name, revision: newest.modRevision, value: newest.value },
   };
 }

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { SeededRandom } from "../../sim/random.ts";
 import type { StoreCluster, StoreMachine } from "../../sim/store_cluster.ts";
-import { membersOf } from "../membership/members.test_support.ts";
+import { createCluster } from "../membership/members.test_support.ts";
 import type { Store } from "../store.ts";
 
 setDefaultTimeout(120_000);
@@ -21,16 +21,16 @@ describe("rolling back a disk loses no acknowledged write", () => {
 
   /** Stores the last write only on the leader and one follower, then rolls back the leader's disk. */
   async function rollBackLeader(seed: number, when: "before its election" | "in its term", how: "kill" | "power cut") {
-    cluster = await membersOf(3, seed);
+    cluster = await createCluster(3, seed);
     const { clock, machines } = cluster;
     const [rolledBack, survivor, lagging] = [...cluster.followers(), cluster.leader()];
     if (rolledBack === undefined || survivor === undefined || lagging === undefined) throw new Error("there are three");
-    const image = () => rolledBack.disk.copy(new SeededRandom(seed));
+    const takeDiskImage = () => rolledBack.disk.copy(new SeededRandom(seed));
     await cluster.wait(put(rolledBack.store, "a", "0"));
-    const imageBeforeElection = image();
+    const imageBeforeElection = takeDiskImage();
     await cluster.wait(rolledBack.store.moveLeader(rolledBack.store.status().memberId));
     await cluster.wait(put(rolledBack.store, "a", "1"));
-    const imageInTerm = image();
+    const imageInTerm = takeDiskImage();
     lagging.kill();
     for (let at = 0; at < 5; at++) await cluster.wait(put(rolledBack.store, "last", `${at}`));
     const crashed = how === "kill" ? [rolledBack] : [rolledBack, survivor];
@@ -38,10 +38,10 @@ describe("rolling back a disk loses no acknowledged write", () => {
     rolledBack.disk.restoreFrom(when === "in its term" ? imageInTerm : imageBeforeElection);
     // Restart any member that has stopped, as a service manager would.
     const start = (machine: StoreMachine) => void cluster?.restart(machine).catch(() => undefined);
-    const order = new SeededRandom(seed).chance(0.5)
+    const restartOrder = new SeededRandom(seed).chance(0.5)
       ? [rolledBack, lagging, survivor]
       : [lagging, rolledBack, survivor];
-    for (const machine of order) if (!machine.isRunning) start(machine);
+    for (const machine of restartOrder) if (!machine.isRunning) start(machine);
     const isHealthy = () => machines.every(({ isUp }) => isUp) && survivor.store.status().leaderId !== 0n;
     for (const endMs = clock.monotonicMs() + 60_000; clock.monotonicMs() < endMs; await clock.advance(200)) {
       for (const machine of machines) if (!machine.isRunning) start(machine);
@@ -62,7 +62,7 @@ describe("rolling back a disk loses no acknowledged write", () => {
       });
 
   test("a member gets a new ID if its disk is rolled back to before the third member joined", async () => {
-    cluster = await membersOf(2);
+    cluster = await createCluster(2);
     const leader = cluster.leader();
     const [rolledBack] = cluster.followers();
     if (rolledBack === undefined) throw new Error("there are two");
@@ -81,7 +81,7 @@ describe("rolling back a disk loses no acknowledged write", () => {
 
   test("in a two-member cluster, a rolled-back member is resent the missing data", async () => {
     for (const isLeader of [true, false]) {
-      cluster = await membersOf(2);
+      cluster = await createCluster(2);
       const [rolledBack, other] = isLeader ? cluster.machines : cluster.machines.toReversed();
       if (rolledBack === undefined || other === undefined) throw new Error("there are two");
       const image = rolledBack.disk.copy(new SeededRandom(1));

@@ -54,13 +54,13 @@ const expectedAfter = (count: number) => {
 };
 
 // The number of writes: enough to trigger two snapshots and leave some entries after the second.
-const writes = 77;
+const writeCount = 77;
 
 async function createPopulatedDisk(): Promise<SimulatedDisk> {
   const disk = new SimulatedDisk({ random: new SeededRandom(5) });
   const store = await open(disk);
-  for (let number = 1; number <= writes; number++) await put(store, number);
-  expect(await contents(store)).toEqual(expectedAfter(writes));
+  for (let number = 1; number <= writeCount; number++) await put(store, number);
+  expect(await contents(store)).toEqual(expectedAfter(writeCount));
   await store.close();
   return disk;
 }
@@ -92,35 +92,35 @@ describe("A damaged single-member store", () => {
     disk.flipBit(snapshotFiles[0], 500, 1);
     await expect(open(disk)).rejects.toThrow("damaged at byte");
     const store = await open(disk, "snapshot");
-    expect(await contents(store)).toEqual(expectedAfter(writes));
-    expect(store.status().revision).toBe(writes + 1);
+    expect(await contents(store)).toEqual(expectedAfter(writeCount));
+    expect(store.status().revision).toBe(writeCount + 1);
     expect(await disk.list("/data")).toEqual(["store", "store.damaged-1"]);
-    await put(store, writes + 1);
+    await put(store, writeCount + 1);
     await store.close();
     const reopened = await open(disk);
-    expect(await contents(reopened)).toEqual(expectedAfter(writes + 1));
+    expect(await contents(reopened)).toEqual(expectedAfter(writeCount + 1));
     await reopened.close();
   });
 
   test("recovers the log entries before the damage and reports the lost entries", async () => {
     const intact = await createPopulatedDisk();
     const { index } = (await readSnapshot(intact, directory))?.state ?? { index: 0 };
-    for (const damagedWrite of [writes, writes - 1, writes - 2]) {
+    for (const damagedWrite of [writeCount, writeCount - 1, writeCount - 2]) {
       const disk = intact.copy(new SeededRandom(1));
       await damageWrite(disk, damagedWrite);
       await expect(open(disk)).rejects.toThrow("damaged at byte");
       const { lost, lastIndex, revision, damaged } = await runRecovery(disk);
       expect(lastIndex).toBeGreaterThanOrEqual(index);
       // Each write is one entry.
-      const lastEntry = lastIndex + (writes - damagedWrite) + 1;
-      expect(lost).toEqual({ from: lastIndex + 1, through: damagedWrite === writes ? undefined : lastEntry });
+      const lastEntry = lastIndex + (writeCount - damagedWrite) + 1;
+      expect(lost).toEqual({ from: lastIndex + 1, through: damagedWrite === writeCount ? undefined : lastEntry });
       expect(revision).toBeGreaterThan(100_000_000);
       const store = await open(disk);
       expect(await contents(store)).toEqual(expectedAfter(damagedWrite - 1));
       // A watch from an older revision ends with Compacted.
       const endReasons: StoreError[] = [];
       store.watch(
-        { ...everything, startRevision: writes },
+        { ...everything, startRevision: writeCount },
         { events: () => undefined, ended: (end) => endReasons.push(end) },
       );
       for (let turn = 0; turn < 10; turn++) await Promise.resolve();
@@ -142,8 +142,8 @@ describe("A damaged single-member store", () => {
     disk.flipBit(oldest, firstRecordOffset + 36, 1);
     expect((await runRecovery(disk)).lost).toBeUndefined();
     const store = await open(disk);
-    expect(await contents(store)).toEqual(expectedAfter(writes));
-    expect(store.status().revision).toBe(writes + 1);
+    expect(await contents(store)).toEqual(expectedAfter(writeCount));
+    expect(store.status().revision).toBe(writeCount + 1);
     await store.close();
   });
 
@@ -153,9 +153,9 @@ describe("A damaged single-member store", () => {
     for (let run = 0; run < 3; run++) await (await open(disk)).close();
     const store = await open(disk);
     const { term } = store.status();
-    await put(store, writes + 1);
+    await put(store, writeCount + 1);
     await store.close();
-    await damageWrite(disk, writes);
+    await damageWrite(disk, writeCount);
     await runRecovery(disk);
     const reopened = await open(disk);
     expect(reopened.status().term).toBeGreaterThan(term);
@@ -204,7 +204,7 @@ describe("A damaged single-member store", () => {
   test("is recovered atomically if the power is cut during recovery", async () => {
     const intact = await createPopulatedDisk();
     const disk = intact.copy(new SeededRandom(1));
-    await damageWrite(disk, writes - 1);
+    await damageWrite(disk, writeCount - 1);
     const trial = disk.copy(new SeededRandom(2));
     await recoverFromSnapshot(optionsOf(trial));
     const { operations } = trial;
@@ -220,7 +220,7 @@ describe("A damaged single-member store", () => {
         const store = await open(interruptedDisk, "snapshot").catch((error: unknown) => {
           throw new Error(`cut at ${cut}, seed ${seed}`, { cause: error });
         });
-        expect([cut, seed, await contents(store)]).toEqual([cut, seed, expectedAfter(writes - 2)]);
+        expect([cut, seed, await contents(store)]).toEqual([cut, seed, expectedAfter(writeCount - 2)]);
         await store.close();
         const directories = await interruptedDisk.list("/data");
         expect([cut, seed, directories.includes("store.damaged-1")]).toEqual([cut, seed, true]);
@@ -238,7 +238,7 @@ describe("An intact store", () => {
     await completeRecovery(disk, directory);
     expect(disk.bytesWritten).toBe(before);
     const store = await open(disk, "snapshot");
-    expect(await contents(store)).toEqual(expectedAfter(writes));
+    expect(await contents(store)).toEqual(expectedAfter(writeCount));
     await store.close();
     expect(await disk.list("/data")).toEqual(["store"]);
     expect(await findDamage(new SimulatedDisk({ random: new SeededRandom(1) }), directory)).toEqual([]);

@@ -15,7 +15,7 @@ import {
   writeSnapshot,
 } from "../snapshot/snapshot.ts";
 import { StoreError } from "../store.ts";
-import { joinBatches, readSegments } from "../wal/recovery.ts";
+import { readSegments, replayBatches } from "../wal/recovery.ts";
 import { type Salvage, salvageLog } from "../wal/salvage.ts";
 import { Wal } from "../wal/wal.ts";
 
@@ -74,17 +74,17 @@ export async function findDamage(disk: Disk, directory: string): Promise<string[
     }
   };
   const newest = await readOrRecordDamage(() => readSnapshotFile(disk, snapshotPath(directory), { versions: "check" }));
-  const previous = () => readSnapshotFile(disk, previousSnapshotPath(directory), { versions: "check" });
-  const snapshot = newest ?? (await readOrRecordDamage(previous));
+  const readPrevious = () => readSnapshotFile(disk, previousSnapshotPath(directory), { versions: "check" });
+  const snapshot = newest ?? (await readOrRecordDamage(readPrevious));
   const path = walDirectory(directory);
   const logExists = await hasLog(disk, directory);
   if (logExists && snapshot === undefined && damage.length === 0)
     damage.push(`${directory} has a log but no snapshot: files are missing`);
   if (!logExists && snapshot !== undefined && snapshot.state.index > bootstrapIndex)
     damage.push(`${directory} has a snapshot but no log: files are missing`);
-  const log = logExists ? await readOrRecordDamage(() => readSegments(disk, path)) : undefined;
-  if (log !== undefined && snapshot !== undefined)
-    await readOrRecordDamage(async () => joinBatches(log.segments, snapshot.state, path));
+  const walContents = logExists ? await readOrRecordDamage(() => readSegments(disk, path)) : undefined;
+  if (walContents !== undefined && snapshot !== undefined)
+    await readOrRecordDamage(async () => replayBatches(walContents.segments, snapshot.state, path));
   return damage;
 }
 
@@ -92,10 +92,10 @@ export async function findDamage(disk: Disk, directory: string): Promise<string[
 async function setAside(disk: Disk, directory: string): Promise<string> {
   let number = 1;
   while (await disk.exists(`${directory}.damaged-${number}`)) number++;
-  const aside = `${directory}.damaged-${number}`;
-  await disk.rename(directory, aside);
+  const damagedPath = `${directory}.damaged-${number}`;
+  await disk.rename(directory, damagedPath);
   await disk.syncDirectory(parentOf(directory));
-  return aside;
+  return damagedPath;
 }
 
 /**
@@ -199,9 +199,9 @@ export async function replaceStore(
   await fill(target);
   await disk.syncDirectory(target);
   await disk.syncDirectory(parentOf(directory));
-  const damaged = await setAside(disk, directory);
+  const oldStorePath = await setAside(disk, directory);
   await completeRecovery(disk, directory);
-  return damaged;
+  return oldStorePath;
 }
 
 /** Finishes a `replaceStore` that was interrupted before its final rename. Call this before opening a store. */
@@ -235,7 +235,7 @@ async function readIntactLog(disk: Disk, path: string, snapshot: LoadedSnapshot)
     const { segments } = await readSegments(disk, path);
     const header = segments[0]?.header;
     if (header === undefined) return undefined;
-    const { hardState, entries } = joinBatches(segments, snapshot.state, path);
+    const { hardState, entries } = replayBatches(segments, snapshot.state, path);
     const { clusterId, memberId } = header;
     return { clusterId, memberId, hardState, entries, lastSeen: 0, endIsBroken: false };
   } catch (error) {

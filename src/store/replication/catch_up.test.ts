@@ -28,7 +28,7 @@ test("applying a large backlog yields to the event loop every 1,000 entries or 1
     store.txn({ compare: [], success: [{ type: "put", key: bytes(`k${at % 100}`), value }], failure: [] });
   const small = new Uint8Array(1);
   for (let at = 0; at < 100_000; at += 1000)
-    await clock.complete(Promise.all(Array.from({ length: 1000 }, (_, more) => put(at + more, small))), 1000);
+    await clock.complete(Promise.all(Array.from({ length: 1000 }, (_, offset) => put(at + offset, small))), 1000);
   const large = new Uint8Array(100_000);
   await clock.complete(Promise.all(Array.from({ length: 40 }, (_, at) => put(at, large))), 1000);
   const { revision } = store.status();

@@ -4,7 +4,7 @@ import { type AlarmChange, alarmKinds } from "../mvcc/alarms.ts";
 import type { Compare, KeyRange, Operation, RangeRequest, TxnRequest } from "../store.ts";
 
 /**
- * A state machine command in a log entry. The entry also has a `session` and a `number` (see `Proposal`), which let the
+ * A state machine command in a log entry. The entry also has a `session` and a `kindIndex` (see `Proposal`), which let the
  * proposing member match the result to its client's request. They do not affect the result.
  *
  * Encoding: u8 format version, u8 kind, u64 session, varint number, then fields that depend on the kind.
@@ -36,9 +36,9 @@ export interface Proposal {
 }
 
 /** The version of the entry encoding. Appending a new kind to `kinds` does not change it. */
-export const commandVersion = 1;
+export const commandFormatVersion = 1;
 /** The version of the set of entry kinds. It increases with each release that adds a kind. */
-export const commandsVersion = 1;
+export const commandSetVersion = 1;
 export type CommandKind = Command["type"];
 /** The version that introduced each kind. A kind is proposed only when all members support it (versions.ts). */
 export const commandSince: Readonly<Record<CommandKind, number>> = {
@@ -69,7 +69,7 @@ const kinds = [
 ] as const;
 const operations = ["range", "put", "deleteRange", "txn"] as const;
 const targets = ["version", "create", "mod", "value", "lease"] as const;
-const results = ["=", "!=", "<", ">"] as const;
+const compareOperators = ["=", "!=", "<", ">"] as const;
 const sortKeys = ["key", "version", "create", "mod", "value"] as const;
 
 const scratch = new ByteWriter(4096);
@@ -78,7 +78,7 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
   const writer = scratch;
   writer.reset();
   const { command } = proposal;
-  writer.u8(commandVersion);
+  writer.u8(commandFormatVersion);
   writer.u8(kinds.indexOf(command.type));
   writer.u64(proposal.session);
   writer.varint(proposal.number);
@@ -131,13 +131,15 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
 
 /** Returns the kind of an encoded proposal. Throws RangeError for a format or kind from a newer release. */
 export function kindOfProposal(bytes: Uint8Array): CommandKind {
-  const [version, number] = [bytes[0], bytes[1]];
-  if (version !== commandVersion)
-    throw new RangeError(`an entry has format version ${version}, but this release reads version ${commandVersion}`);
-  const kind = kinds[number ?? kinds.length];
+  const [version, kindIndex] = [bytes[0], bytes[1]];
+  if (version !== commandFormatVersion)
+    throw new RangeError(
+      `an entry has format version ${version}, but this release reads version ${commandFormatVersion}`,
+    );
+  const kind = kinds[kindIndex ?? kinds.length];
   if (kind === undefined)
     throw new RangeError(
-      `an entry is of kind ${number}, but this release knows only ${kinds.length} kinds: a newer release of Wherry wrote it, so run that release`,
+      `an entry is of kind ${kindIndex}, but this release knows only ${kinds.length} kinds: a newer release of Wherry wrote it, so run that release`,
     );
   return kind;
 }
@@ -193,34 +195,34 @@ function writeTxn(writer: ByteWriter, request: TxnRequest): void {
 
 function readTxn(reader: ByteReader): TxnRequest {
   const term = reader.varint();
-  const compare = list(reader, readCompare);
-  const success = list(reader, readOperation);
-  const failure = list(reader, readOperation);
+  const compare = readList(reader, readCompare);
+  const success = readList(reader, readOperation);
+  const failure = readList(reader, readOperation);
   return { compare, success, failure, ...(term > 0 ? { term } : {}) };
 }
 
-function list<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
+function readList<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
   const count = reader.varint();
   const items: T[] = [];
   for (let at = 0; at < count; at++) items.push(read(reader));
   return items;
 }
 
-function writeSpan(writer: ByteWriter, range: KeyRange): void {
+function writeKeyRange(writer: ByteWriter, range: KeyRange): void {
   writer.bytes(range.key);
   writer.u8(range.end === undefined ? 0 : 1);
   if (range.end !== undefined) writer.bytes(range.end);
 }
 
-function readSpan(reader: ByteReader): KeyRange {
+function readKeyRange(reader: ByteReader): KeyRange {
   const key = reader.bytes();
   return reader.u8() === 0 ? { key } : { key, end: reader.bytes() };
 }
 
 function writeCompare(writer: ByteWriter, compare: Compare): void {
   writer.u8(targets.indexOf(compare.target));
-  writer.u8(results.indexOf(compare.result));
-  writeSpan(writer, compare);
+  writer.u8(compareOperators.indexOf(compare.result));
+  writeKeyRange(writer, compare);
   if (compare.target === "value") writer.bytes(compare.operand);
   else if (compare.target === "lease") writer.u64(compare.operand);
   else writer.varint(compare.operand);
@@ -228,8 +230,8 @@ function writeCompare(writer: ByteWriter, compare: Compare): void {
 
 function readCompare(reader: ByteReader): Compare {
   const target = pick(targets, reader.u8());
-  const result = pick(results, reader.u8());
-  const span = readSpan(reader);
+  const result = pick(compareOperators, reader.u8());
+  const span = readKeyRange(reader);
   if (target === "value") return { ...span, result, target, operand: reader.bytes() };
   if (target === "lease") return { ...span, result, target, operand: reader.i64() };
   return { ...span, result, target, operand: reader.varint() };
@@ -258,7 +260,7 @@ function writeOperation(writer: ByteWriter, operation: Operation): void {
     }
     case "deleteRange":
       writer.u8(flag(operation.previous, 1));
-      writeSpan(writer, operation);
+      writeKeyRange(writer, operation);
       break;
     case "txn":
       writeTxn(writer, operation.request);
@@ -286,14 +288,14 @@ function readOperation(reader: ByteReader): Operation {
       };
     }
     case "deleteRange":
-      return { type, previous: reader.u8() !== 0, ...readSpan(reader) };
+      return { type, previous: reader.u8() !== 0, ...readKeyRange(reader) };
     case "txn":
       return { type, request: readTxn(reader) };
   }
 }
 
 function writeRange(writer: ByteWriter, request: RangeRequest): void {
-  writeSpan(writer, request);
+  writeKeyRange(writer, request);
   writer.u8(flag(request.keysOnly, 1) | flag(request.countOnly, 2) | flag(request.sort !== undefined, 4));
   writer.varint(request.revision ?? 0);
   writer.varint(request.limit ?? 0);
@@ -307,7 +309,7 @@ function writeRange(writer: ByteWriter, request: RangeRequest): void {
 }
 
 function readRange(reader: ByteReader): RangeRequest {
-  const span = readSpan(reader);
+  const span = readKeyRange(reader);
   const flags = reader.u8();
   const request = {
     ...span,

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, describe, expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import type { StoreCluster, StoreMachine } from "../../sim/store_cluster.ts";
-import { membersOf } from "../membership/members.test_support.ts";
+import { createCluster } from "../membership/members.test_support.ts";
 import { StateMachine } from "../mvcc/state_machine.ts";
 import { type Store, StoreError } from "../store.ts";
 import { corruptAlarmChanges, inconsistentMembers } from "./corruption_check.ts";
@@ -68,7 +68,7 @@ describe("the corruption check", () => {
   const allMembersReport = (alarm: string) => () => alarms()?.every((text) => text === alarm) ?? false;
 
   /** Attempts a write. Returns the StoreError's code and message, or "none" if there is no StoreError. */
-  async function writeError(store: Store): Promise<string> {
+  async function tryWrite(store: Store): Promise<string> {
     const error: unknown = await cluster?.wait(put(store, "a", "9").catch((thrown: unknown) => thrown));
     return error instanceof StoreError ? `${error.code}: ${error.message}` : "none";
   }
@@ -84,7 +84,7 @@ describe("the corruption check", () => {
   }
 
   async function startThreeMembers(): Promise<[StoreCluster, StoreMachine, StoreMachine, StoreMachine]> {
-    cluster = await membersOf(3, 1, { compareStatesMs: 10_000 });
+    cluster = await createCluster(3, 1, { compareStatesMs: 10_000 });
     for (let at = 0; at < 50; at++) await cluster.wait(put(cluster.leader().store, `k${at}`, "1"));
     const leader = cluster.leader();
     const [second, third] = cluster.followers();
@@ -100,19 +100,19 @@ describe("the corruption check", () => {
       await flipBit(victim, "k7");
       const { memberId } = victim.store.status();
       await testCluster.until(allMembersReport(`CORRUPT ${memberId}`), 30_000);
-      const text = await writeError(leader.store);
+      const text = await tryWrite(leader.store);
       expect(text).toStartWith("Corrupt: ");
       expect(text).toContain(`wherry member remove ${memberId.toString(16)}`);
-      expect(await writeError(victim.store)).toBe(text);
+      expect(await tryWrite(victim.store)).toBe(text);
 
       await testCluster.wait(
         followers[1]?.store.memberRemove(memberId) ?? Promise.reject(new Error("there are followers")),
       );
       victim.kill();
-      const fresh = await testCluster.machine();
+      const replacement = await testCluster.machine();
       testCluster.machines.splice(testCluster.machines.indexOf(victim), 1);
-      await testCluster.join(fresh);
-      expect(await writeError(testCluster.leader().store)).toBe("none");
+      await testCluster.join(replacement);
+      expect(await tryWrite(testCluster.leader().store)).toBe("none");
       const { revision } = testCluster.leader().store.status();
       await testCluster.clock.advance(30_000);
       expect(alarms()).toEqual(["", "", ""]);
@@ -132,7 +132,7 @@ describe("the corruption check", () => {
     await testCluster.wait(victim.start());
     await testCluster.wait(victim.store.ready);
     await testCluster.until(allMembersReport(""), 30_000);
-    expect(await writeError(victim.store)).toBe("none");
+    expect(await tryWrite(victim.store)).toBe("none");
   });
 
   test("identifies the faulty member only once a third member is available", async () => {
@@ -142,14 +142,14 @@ describe("the corruption check", () => {
     testCluster.machines.splice(testCluster.machines.indexOf(offline), 1);
     await flipBit(victim, "k7");
     await testCluster.until(allMembersReport("CORRUPT 0"), 30_000);
-    expect(await writeError(victim.store)).toContain("not known which member is wrong");
+    expect(await tryWrite(victim.store)).toContain("not known which member is wrong");
     testCluster.machines.push(offline);
     await testCluster.wait(offline.start());
     await testCluster.until(allMembersReport(`CORRUPT ${memberId}`), 60_000);
   });
 
   test("raises no false alarm for a member that lags, compacts later or started from a snapshot", async () => {
-    cluster = await membersOf(2, 1, { compareStatesMs: 300, snapshotBytes: 20_000 });
+    cluster = await createCluster(2, 1, { compareStatesMs: 300, snapshotBytes: 20_000 });
     cluster.network.slow("n1", "n2", [1, 400]);
     const leader = cluster.leader();
     const hashCount = countHashes();

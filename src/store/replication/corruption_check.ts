@@ -15,11 +15,11 @@ export interface StatePoint {
  * including those that did not respond. If the hashes differ and no hash has a majority, returns `anyMember`, which
  * means that the faulty member is unknown.
  */
-export function inconsistentMembers(hashes: ReadonlyMap<bigint, number>, members: number): bigint[] {
+export function inconsistentMembers(hashes: ReadonlyMap<bigint, number>, memberCount: number): bigint[] {
   const groups = new Map<number, bigint[]>();
   for (const [id, hash] of hashes) groups.set(hash, [...(groups.get(hash) ?? []), id]);
   if (groups.size < 2) return [];
-  const majority = [...groups.values()].find((group) => group.length * 2 > members);
+  const majority = [...groups.values()].find((group) => group.length * 2 > memberCount);
   return majority === undefined ? [anyMember] : [...hashes.keys()].filter((id) => !majority.includes(id));
 }
 
@@ -27,12 +27,12 @@ export function inconsistentMembers(hashes: ReadonlyMap<bigint, number>, members
 export function corruptAlarmChanges(
   active: readonly Alarm[],
   hashes: ReadonlyMap<bigint, number>,
-  members: number,
+  memberCount: number,
 ): AlarmChange[] {
-  const wrong = inconsistentMembers(hashes, members);
-  const raised = active.filter(({ alarm }) => alarm === "CORRUPT").map(({ member }) => member);
+  const inconsistentIds = inconsistentMembers(hashes, memberCount);
+  const alarmedIds = active.filter(({ alarm }) => alarm === "CORRUPT").map(({ member }) => member);
   const isConsistent = (member: bigint) =>
-    !wrong.includes(anyMember) && (member === anyMember ? hashes.size === members : hashes.has(member));
+    !inconsistentIds.includes(anyMember) && (member === anyMember ? hashes.size === memberCount : hashes.has(member));
   const change = (member: bigint, isRaised: boolean): AlarmChange => ({
     type: "alarm",
     raised: isRaised,
@@ -40,9 +40,9 @@ export function corruptAlarmChanges(
     member,
   });
   return [
-    ...wrong.filter((member) => !raised.includes(member)).map((member) => change(member, true)),
-    ...raised
-      .filter((member) => !wrong.includes(member) && isConsistent(member))
+    ...inconsistentIds.filter((member) => !alarmedIds.includes(member)).map((member) => change(member, true)),
+    ...alarmedIds
+      .filter((member) => !inconsistentIds.includes(member) && isConsistent(member))
       .map((member) => change(member, false)),
   ];
 }
@@ -103,8 +103,9 @@ export class CorruptionCheck {
       .catch((error: unknown) => log.debug("cannot compare the members' data", { error: describeError(error) }))
       .finally(() => {
         this.#inProgress = false;
-        const after = clock.monotonicMs();
-        if (this.#nextMs !== undefined) this.#nextMs = after + Math.max(everyMs, (after - now) / maxTimeFraction);
+        const finishedMs = clock.monotonicMs();
+        if (this.#nextMs !== undefined)
+          this.#nextMs = finishedMs + Math.max(everyMs, (finishedMs - now) / maxTimeFraction);
       });
   }
 
@@ -117,8 +118,8 @@ export class CorruptionCheck {
     await Promise.all(
       dataMemberIds().map(async (id) => {
         try {
-          const { hash: found } = await (id === memberId ? hash(point) : requestHash(id, point));
-          hashes.set(id, found);
+          const { hash: memberHash } = await (id === memberId ? hash(point) : requestHash(id, point));
+          hashes.set(id, memberHash);
         } catch (error) {
           log.debug("cannot compare a member's data", { member: idText(id), error: describeError(error) });
         }

@@ -34,8 +34,8 @@ export class FullDisks {
 
   /** Resends this member's status to a peer that has connected and may have missed it. */
   onPeerConnected(id: MemberId): void {
-    const own = this.#statuses.get(this.#self);
-    if (own !== undefined) this.#send(id, own);
+    const ownStatus = this.#statuses.get(this.#self);
+    if (ownStatus !== undefined) this.#send(id, ownStatus);
   }
 
   receive(from: MemberId, status: DiskStatus): void {

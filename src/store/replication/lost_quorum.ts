@@ -22,9 +22,9 @@ export function lostQuorumText(
   connections: readonly MemberConnection[],
   self: bigint,
 ): string {
-  const voting = members.filter(({ role }) => role !== "learner");
-  const needed = Math.floor(voting.length / 2) + 1;
-  const unreachable = voting.flatMap(({ id, name, role }) => {
+  const votingMembers = members.filter(({ role }) => role !== "learner");
+  const quorum = Math.floor(votingMembers.length / 2) + 1;
+  const unreachable = votingMembers.flatMap(({ id, name, role }) => {
     const connection = connections.find((other) => other.id === id);
     if (id === self || connection?.connected === true) return [];
     const { missing } = connection ?? {};
@@ -36,8 +36,8 @@ export function lostQuorumText(
     return [`${name || id.toString(16)}${notes.length === 0 ? "" : ` (${notes.join(", ")})`}`];
   });
   unreachable.sort();
-  const reached = voting.length - unreachable.length;
-  const summary = `${reached} of ${voting.length} voting members ${reached === 1 ? "is" : "are"} reachable, and quorum requires ${needed}`;
+  const reachableCount = votingMembers.length - unreachable.length;
+  const summary = `${reachableCount} of ${votingMembers.length} voting members ${reachableCount === 1 ? "is" : "are"} reachable, and quorum requires ${quorum}`;
   if (unreachable.length === 0) return `${summary}. A leader election is in progress`;
   return (
     `${summary}. Unreachable: ${unreachable.join(", ")}. The cluster recovers automatically when you start them or restore the network. ` +

@@ -15,27 +15,27 @@ const member = (id: bigint, role: Member["role"]): Member => ({
   publicKey: `key ${id}`,
   role,
 });
-const from = { from: 3n, to: 1n, term: 9 };
-const accepted = { reject: false, index: 5, hintIndex: 0, hintTerm: 0 };
+const envelope = { from: 3n, to: 1n, term: 9 };
+const acceptedFields = { reject: false, index: 5, hintIndex: 0, hintTerm: 0 };
 const entries = [{ type: "normal" as const, term: 9, index: 6, data: new Uint8Array([1]) }];
 const raft = (message: Message): PeerFrame => ({ kind: "raft", message });
 
 /** The frames that a witness may send (raft/witness.ts, witness/witness.ts). */
 const witnessFrames: readonly PeerFrame[] = [
-  raft({ ...from, type: "requestVoteResponse", reject: false, commit: 0, commitTerm: 0 }),
-  raft({ ...from, type: "requestPreVoteResponse", reject: false, commit: 0, commitTerm: 0 }),
-  raft({ ...from, type: "appendEntriesResponse", ...accepted }),
-  raft({ ...from, type: "heartbeatResponse", context: 4 }),
+  raft({ ...envelope, type: "requestVoteResponse", reject: false, commit: 0, commitTerm: 0 }),
+  raft({ ...envelope, type: "requestPreVoteResponse", reject: false, commit: 0, commitTerm: 0 }),
+  raft({ ...envelope, type: "appendEntriesResponse", ...acceptedFields }),
+  raft({ ...envelope, type: "heartbeatResponse", context: 4 }),
   { kind: "call", number: 1, call: { type: "update", member: member(3n, "witness") } },
   { kind: "call", number: 2, call: { type: "rejoin", member: member(3n, "witness") } },
 ];
 /** Frames that would let a witness write, read or act as the leader. */
 const privilegedFrames: readonly PeerFrame[] = [
-  raft({ ...from, type: "appendEntries", prevIndex: 5, prevTerm: 8, entries, commit: 6 }),
+  raft({ ...envelope, type: "appendEntries", prevIndex: 5, prevTerm: 8, entries, commit: 6 }),
   // Sent under a different ID, as if the witness had rejoined.
-  raft({ ...from, from: 77n, type: "appendEntries", prevIndex: 5, prevTerm: 8, entries, commit: 6 }),
-  raft({ ...from, type: "heartbeat", commit: 6, context: 0, lease: false }),
-  raft({ ...from, type: "timeoutNow" }),
+  raft({ ...envelope, from: 77n, type: "appendEntries", prevIndex: 5, prevTerm: 8, entries, commit: 6 }),
+  raft({ ...envelope, type: "heartbeat", commit: 6, context: 0, lease: false }),
+  raft({ ...envelope, type: "timeoutNow" }),
   { kind: "proposals", term: 9, session: 1n, proposals: [{ number: 1, change: false, data: new Uint8Array([1]) }] },
   { kind: "call", number: 3, call: { type: "leaseTimeToLive", id: 7n } },
   { kind: "call", number: 4, call: { type: "moveLeader", to: 2n } },
@@ -43,7 +43,7 @@ const privilegedFrames: readonly PeerFrame[] = [
   { kind: "snapshotProgress", index: 5, offset: 0, state: "more" },
 ];
 
-async function openPeers(members: readonly Member[], handled?: Promise<void>) {
+async function openPeers(members: readonly Member[], callGate?: Promise<void>) {
   let handler: PeerHandler | undefined;
   const sent: PeerFrame[] = [];
   const network: PeerNetwork = {
@@ -62,8 +62,8 @@ async function openPeers(members: readonly Member[], handled?: Promise<void>) {
     clock: new VirtualClock(),
     log: silentLog,
     link: {
-      async open(_options, opened) {
-        handler = opened;
+      async open(_options, peerHandler) {
+        handler = peerHandler;
         return network;
       },
     },
@@ -74,7 +74,7 @@ async function openPeers(members: readonly Member[], handled?: Promise<void>) {
       frame: (_id, { kind }) => delivered.push(kind),
       call: async (_key, { type }) => {
         delivered.push(type);
-        await handled;
+        await callGate;
         return { type: "done" };
       },
       lost: () => undefined,

@@ -71,12 +71,12 @@ export class Peers {
    */
   #witnesses: ReadonlySet<string> = new Set();
   readonly #pendingCalls = new Map<number, PendingCall>();
-  #nextCall = 1;
+  #nextCallNumber = 1;
   /**
    * The disconnected peers, by key. `sinceMs` is the time of the disconnection (monotonic clock), and `wasThere` is
    * whether the peer was ever connected.
    */
-  readonly #missing = new Map<string, { readonly sinceMs: number; readonly wasThere: boolean }>();
+  readonly #disconnectedPeers = new Map<string, { readonly sinceMs: number; readonly wasThere: boolean }>();
   /** How many times each peer has connected. */
   readonly #connectionCounts = new Map<string, number>();
 
@@ -138,8 +138,8 @@ export class Peers {
     for (const { id, publicKey } of others) {
       this.#keys.set(id, publicKey);
       this.#ids.set(publicKey, id);
-      if (!this.#connectionCounts.has(publicKey) && !this.#missing.has(publicKey))
-        this.#missing.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasThere: false });
+      if (!this.#connectionCounts.has(publicKey) && !this.#disconnectedPeers.has(publicKey))
+        this.#disconnectedPeers.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasThere: false });
     }
     this.#network.setPeers(
       others.map(({ publicKey, peerAddresses, name }) => ({ publicKey, addresses: peerAddresses, name })),
@@ -166,12 +166,15 @@ export class Peers {
     const connections = [...this.#keys].map(([id, key]) => {
       const found = status.find(({ publicKey }) => publicKey === key);
       const { connected = false, address, roundTripMs, hasOurKey, clone } = found ?? {};
-      const since = connected ? undefined : this.#missing.get(key);
-      const missing = since && { forMs: this.#clock.monotonicMs() - since.sinceMs, wasThere: since.wasThere };
+      const disconnection = connected ? undefined : this.#disconnectedPeers.get(key);
+      const missing = disconnection && {
+        forMs: this.#clock.monotonicMs() - disconnection.sinceMs,
+        wasThere: disconnection.wasThere,
+      };
       return { id, connected, address, roundTripMs, missing, ...(hasOurKey && { hasOurKey }), ...(clone && { clone }) };
     });
     if (this.#registerId === undefined) return connections;
-    const connected = this.#register?.isReached === true;
+    const connected = this.#register?.isReachable === true;
     return [...connections, { id: this.#registerId, connected, address: undefined, roundTripMs: undefined }];
   }
 
@@ -191,7 +194,7 @@ export class Peers {
 
   /** Sends a request to a member. Throws Unavailable on a timeout, in which case the outcome is unknown. */
   call(to: bigint, call: PeerRequest, timeoutMs: number): Promise<PeerResponse> {
-    const number = this.#nextCall++;
+    const number = this.#nextCallNumber++;
     const { promise, resolve, reject } = Promise.withResolvers<PeerResponse>();
     const timer = this.#clock.schedule(timeoutMs, () => {
       this.#pendingCalls.delete(number);
@@ -204,10 +207,10 @@ export class Peers {
   }
 
   #takePendingCall(number: number): PendingCall | undefined {
-    const waiting = this.#pendingCalls.get(number);
+    const pendingCall = this.#pendingCalls.get(number);
     this.#pendingCalls.delete(number);
-    waiting?.timer.cancel();
-    return waiting;
+    pendingCall?.timer.cancel();
+    return pendingCall;
   }
 
   received(from: string, bytes: Uint8Array): void {
@@ -259,7 +262,7 @@ export class Peers {
    * reused the call number.
    */
   async #dispatch(from: string, number: number, call: PeerRequest): Promise<void> {
-    const connection = this.#connectionCounts.get(from);
+    const connectionCount = this.#connectionCounts.get(from);
     let response: PeerResponse;
     try {
       response = await this.#inbox.call(from, call);
@@ -267,19 +270,19 @@ export class Peers {
       const cause = error instanceof StoreError ? error : new StoreError("Unavailable", describeError(error));
       response = { type: "error", error: cause };
     }
-    if (this.#connectionCounts.get(from) === connection)
+    if (this.#connectionCounts.get(from) === connectionCount)
       this.#network.send(from, encodeFrame({ kind: "answer", number, answer: response }));
   }
 
   connected(publicKey: string): void {
     this.#connectionCounts.set(publicKey, (this.#connectionCounts.get(publicKey) ?? 0) + 1);
-    this.#missing.delete(publicKey);
+    this.#disconnectedPeers.delete(publicKey);
     const id = this.#ids.get(publicKey);
     if (id !== undefined) this.#inbox.found(id);
   }
 
   disconnected(publicKey: string): void {
-    this.#missing.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasThere: true });
+    this.#disconnectedPeers.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasThere: true });
     const id = this.#ids.get(publicKey);
     if (id === undefined) return;
     for (const [number, { to }] of [...this.#pendingCalls])

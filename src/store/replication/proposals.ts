@@ -27,13 +27,13 @@ export interface Proposal {
  * and is safe to submit again. A leader change therefore delays a client but does not make the outcome uncertain.
  */
 export class Proposals {
-  readonly #all = new InFlightMap<Proposal>();
+  readonly #pending = new InFlightMap<Proposal>();
   readonly #unsubmitted = new Set<Proposal>();
   #lowestTerm = Number.POSITIVE_INFINITY;
   #nextOffer = 1;
 
   get size(): number {
-    return this.#all.size;
+    return this.#pending.size;
   }
 
   get hasUnsubmitted(): boolean {
@@ -41,7 +41,7 @@ export class Proposals {
   }
 
   add(proposal: Proposal): void {
-    this.#all.add(proposal.number, proposal);
+    this.#pending.add(proposal.number, proposal);
     if (proposal.term === 0) this.#unsubmitted.add(proposal);
     else this.#lowestTerm = Math.min(this.#lowestTerm, proposal.term);
   }
@@ -56,13 +56,13 @@ export class Proposals {
     return taken;
   }
 
-  submitted(proposal: Proposal, term: number): void {
+  markSubmitted(proposal: Proposal, term: number): void {
     proposal.term = term;
     this.#lowestTerm = Math.min(this.#lowestTerm, term);
   }
 
   /** Assigns new offer numbers to proposals that are about to be forwarded. */
-  offered(proposals: readonly Proposal[]): ForwardedProposal[] {
+  assignOffers(proposals: readonly Proposal[]): ForwardedProposal[] {
     return proposals.map((proposal) => {
       proposal.offer = this.#nextOffer++;
       return asOffered(proposal);
@@ -72,8 +72,8 @@ export class Proposals {
   /**
    * Requeues a proposal that is known not to have committed in `term`. Does nothing if it has been resubmitted since.
    */
-  returned(number: number, term = 0): void {
-    const proposal = this.#all.get(number);
+  requeue(number: number, term = 0): void {
+    const proposal = this.#pending.get(number);
     if (proposal === undefined || proposal.term !== term) return;
     proposal.term = 0;
     this.#unsubmitted.add(proposal);
@@ -81,7 +81,7 @@ export class Proposals {
 
   /** Fails a proposal that is known not to have committed in `term`. Does nothing if it has been resubmitted since. */
   rejected(number: number, error: StoreError, term = 0): void {
-    if (this.#all.get(number)?.term === term) this.#take(number)?.reject(error);
+    if (this.#pending.get(number)?.term === term) this.#take(number)?.reject(error);
   }
 
   /**
@@ -89,31 +89,31 @@ export class Proposals {
    * requeued otherwise.
    */
   onOfferRejected(offer: number, error: StoreError | undefined, term: number): void {
-    const proposal = this.#all.list().find((candidate) => candidate.offer === offer);
+    const proposal = this.#pending.list().find((candidate) => candidate.offer === offer);
     if (proposal === undefined) return;
-    if (error === undefined) this.returned(proposal.number, term);
+    if (error === undefined) this.requeue(proposal.number, term);
     else this.rejected(proposal.number, error, term);
   }
 
   /** The pending offers to the leader of `term`, for resending under the same numbers. */
   pendingOffers(term: number): ForwardedProposal[] {
-    return this.#all
+    return this.#pending
       .list()
       .filter((proposal) => proposal.term === term)
       .map(asOffered);
   }
 
-  applied(number: number, outcome: Outcome): void {
+  onApplied(number: number, outcome: Outcome): void {
     this.#take(number)?.resolve(outcome);
   }
 
   /** Called when an entry of `term` is applied. Requeues the pending proposals of earlier terms. */
-  termApplied(term: number): void {
+  onTermApplied(term: number): void {
     if (term <= this.#lowestTerm) return;
     this.#lowestTerm = Number.POSITIVE_INFINITY;
-    for (const proposal of this.#all.list()) {
+    for (const proposal of this.#pending.list()) {
       if (proposal.term === 0) continue;
-      if (proposal.term < term) this.returned(proposal.number, proposal.term);
+      if (proposal.term < term) this.requeue(proposal.number, proposal.term);
       else this.#lowestTerm = Math.min(this.#lowestTerm, proposal.term);
     }
   }
@@ -122,8 +122,8 @@ export class Proposals {
    * Fails the pending proposals submitted in `term` or earlier. Called when a peer's snapshot replaced those terms'
    * entries, which leaves the outcome of these proposals unknown.
    */
-  skipped(term: number): void {
-    for (const { number, term: submitted } of this.#all.list())
+  failSkippedTerms(term: number): void {
+    for (const { number, term: submitted } of this.#pending.list())
       if (submitted > 0 && submitted <= term)
         this.#take(number)?.reject(
           new StoreError("Unavailable", "This member fell behind: it is unknown whether the request was applied"),
@@ -131,7 +131,7 @@ export class Proposals {
   }
 
   expire(nowMs: number): void {
-    for (const { number, deadlineMs, term } of this.#all.list()) {
+    for (const { number, deadlineMs, term } of this.#pending.list()) {
       if (deadlineMs > nowMs) continue;
       const error =
         term === 0
@@ -142,7 +142,7 @@ export class Proposals {
   }
 
   rejectAll(reason: StoreError): void {
-    for (const { number, term } of this.#all.list())
+    for (const { number, term } of this.#pending.list())
       this.#take(number)?.reject(
         term === 0
           ? reason
@@ -153,9 +153,9 @@ export class Proposals {
   }
 
   #take(number: number): Proposal | undefined {
-    const proposal = this.#all.get(number);
+    const proposal = this.#pending.get(number);
     if (proposal === undefined) return undefined;
-    this.#all.delete(number);
+    this.#pending.delete(number);
     this.#unsubmitted.delete(proposal);
     return proposal;
   }
@@ -166,7 +166,7 @@ function asOffered({ offer = 0, change, data }: Proposal): ForwardedProposal {
 }
 
 /** How many offers a leader remembers per session. This is far more than can be in flight. */
-const rememberedOffers = 20_000;
+const maxRememberedOffers = 20_000;
 
 /** The rejection of an offer. Without an `error`, the proposal may be offered again under a new number. */
 export interface Rejection {
@@ -198,7 +198,7 @@ export class ProposalDeduplicator {
     const decision = offers.get(offer);
     if (decision !== undefined) return decision;
     offers.set(offer, "taken");
-    if (offers.size > rememberedOffers)
+    if (offers.size > maxRememberedOffers)
       for (const oldest of offers.keys()) {
         offers.delete(oldest);
         break;

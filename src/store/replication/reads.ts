@@ -2,7 +2,7 @@ import { InFlightMap } from "../../lib/in_flight_map.ts";
 import type { ReadState } from "../../raft/types.ts";
 import { StoreError } from "../store.ts";
 
-interface Read {
+interface ReadBatch {
   readonly context: number;
   readonly deadlineMs: number;
   readonly promise: Promise<void>;
@@ -16,10 +16,10 @@ interface Read {
 export class Reads {
   readonly #requestIndex: (context: number) => boolean;
   /** The batch that new reads join. */
-  #collecting: Read | undefined;
-  readonly #pending = new InFlightMap<Read>();
+  #openBatch: ReadBatch | undefined;
+  readonly #pending = new InFlightMap<ReadBatch>();
   /** Reads whose index is known but not applied yet. */
-  #confirmed: { readonly index: number; readonly read: Read }[] = [];
+  #confirmed: { readonly index: number; readonly read: ReadBatch }[] = [];
   #nextContext = 1;
 
   /** `requestIndex` sends a ReadIndex request to Raft. It returns false if there is no leader. */
@@ -29,18 +29,18 @@ export class Reads {
 
   /** Resolves when the state is at least as new as everything acknowledged before the call. */
   barrier(deadlineMs: number): Promise<void> {
-    if (this.#collecting === undefined) {
+    if (this.#openBatch === undefined) {
       const { promise, resolve, reject } = Promise.withResolvers<void>();
-      this.#collecting = { context: this.#nextContext++, deadlineMs, promise, resolve, reject, sentAtTick: undefined };
+      this.#openBatch = { context: this.#nextContext++, deadlineMs, promise, resolve, reject, sentAtTick: undefined };
     }
-    return this.#collecting.promise;
+    return this.#openBatch.promise;
   }
 
   /** Sends the current batch to Raft. */
   flush(tick: number): void {
-    const read = this.#collecting;
+    const read = this.#openBatch;
     if (read === undefined) return;
-    this.#collecting = undefined;
+    this.#openBatch = undefined;
     this.#pending.add(read.context, read);
     if (this.#requestIndex(read.context)) read.sentAtTick = tick;
   }
@@ -61,7 +61,7 @@ export class Reads {
         if (this.#requestIndex(read.context)) read.sentAtTick = tick;
       }
     }
-    const isLate = ({ read }: { readonly read: Read }) => read.deadlineMs <= nowMs;
+    const isLate = ({ read }: { readonly read: ReadBatch }) => read.deadlineMs <= nowMs;
     for (const { read } of this.#confirmed.filter(isLate))
       read.reject(
         new StoreError("Unavailable", "This member lags behind the others: try again, or use another server"),
@@ -69,7 +69,7 @@ export class Reads {
     this.#confirmed = this.#confirmed.filter((confirmed) => !isLate(confirmed));
   }
 
-  get waiting(): boolean {
+  get hasWaitingReads(): boolean {
     return this.#pending.size + this.#confirmed.length > 0;
   }
 
@@ -90,7 +90,7 @@ export class Reads {
     this.#pending.clear();
     for (const { read } of this.#confirmed) read.reject(reason);
     this.#confirmed = [];
-    this.#collecting?.reject(reason);
-    this.#collecting = undefined;
+    this.#openBatch?.reject(reason);
+    this.#openBatch = undefined;
   }
 }

@@ -63,7 +63,7 @@ const tickMs = 100;
  * The minimum gap between ticks that counts as a stall. After a stall (the process or host was suspended), earlier
  * responses from peers are stale.
  */
-const stalledMs = 5 * tickMs;
+const stallThresholdMs = 5 * tickMs;
 const raftLimits = {
   electionTicks: 15,
   heartbeatTicks: 2,
@@ -130,15 +130,15 @@ export class Replica {
   readonly #options: ReplicaOptions;
   readonly #log: Log;
   readonly #proposals = new Proposals();
-  readonly #forwarded = new ProposalDeduplicator();
+  readonly #deduplicator = new ProposalDeduplicator();
   readonly #reads: Reads;
   /** Set only if lease reads are enabled. */
   readonly #tickMonitor: TickMonitor | undefined;
-  readonly #snapshots: SnapshotTransfer;
+  readonly #snapshotTransfer: SnapshotTransfer;
   readonly #versions: PeerVersions;
   /** Distinguishes this process's proposals from those of earlier processes and other members. */
   readonly #session: bigint;
-  #nextNumber = 1;
+  #nextProposalNumber = 1;
   /** Whether a peer has reconnected since the pending forwarded proposals were last resent. */
   #hasReconnected = false;
   readonly #discovery: PeerDiscovery;
@@ -149,16 +149,16 @@ export class Replica {
   #isDiskFull = false;
   #lastHadSpaceAtMs: number;
   readonly #fullDisks: FullDisks;
-  #mayTransferFromMs = 0;
+  #nextTransferAtMs = 0;
   #ticker: Timer | undefined;
   #ticks = 0;
-  #tickedMs = 0;
-  #tickedWallMs = 0;
+  #lastTickMs = 0;
+  #lastTickWallMs = 0;
   #pumpScheduled = false;
-  #applyLater: Timer | undefined;
+  #applyTimer: Timer | undefined;
   #appendInFlight: Promise<void> | undefined;
   readonly #admission: Admission;
-  readonly #ownSnapshots: Snapshotter;
+  readonly #snapshotter: Snapshotter;
   #wasLeader = false;
   #knownLeader: MemberId = noMember;
   /** When the leader was lost, on the monotonic clock. */
@@ -180,7 +180,7 @@ export class Replica {
       checkAlive: () => this.checkAlive(),
       write: () => this.schedulePump(),
       appendInFlight: () => this.#appendInFlight,
-      fullDisk: () => this.#fullDiskMessage(),
+      describeFullDisk: () => this.#fullDiskMessage(),
     });
     this.#session = randomId(options.random);
     this.state = new StateMachine(
@@ -198,7 +198,7 @@ export class Replica {
     this.state.restore(snapshot.state, snapshot.versions);
     if (options.reads === "lease") this.#tickMonitor = new TickMonitor(options.clock, tickMs);
     this.#reads = new Reads((context) => {
-      this.#checkTime();
+      this.#dropLeaseIfTicksLag();
       return this.raft.readIndex(context);
     });
     const { index, term, conf } = snapshot.state;
@@ -214,15 +214,17 @@ export class Replica {
       ...raftLimits,
       reads: options.reads === "lease" ? "lease" : "readIndex",
       random: () => options.random.fraction(),
-      confAfter: (changes) =>
-        this.state.members.after(changes.map(({ data }) => decodeProposal(data).command).filter(isMemberChange)).conf(),
+      confAfter: (changeCount) =>
+        this.state.members
+          .withChanges(changeCount.map(({ data }) => decodeProposal(data).command).filter(isMemberChange))
+          .conf(),
     });
     if (index > 0) this.raft.snapshotMade({ index, term, conf });
     let logBytes = 0;
     for (const entry of contents.entries) logBytes += entry.data.length + entryOverhead;
     const { clusterId, memberId, state, wal, raft } = this;
     const onWritten = () => this.schedulePump();
-    this.#ownSnapshots = new Snapshotter(
+    this.#snapshotter = new Snapshotter(
       { ...options, clusterId, memberId, state, wal, raft, onWritten },
       snapshot,
       logBytes,
@@ -250,7 +252,7 @@ export class Replica {
       (to, frame) => this.peers?.sendFrame(to, frame) ?? false,
     );
     this.#fullDisks = new FullDisks(this.memberId, (to, frame) => this.peers?.sendFrame(to, frame) ?? false);
-    this.#snapshots = new SnapshotTransfer({
+    this.#snapshotTransfer = new SnapshotTransfer({
       disk: options.disk,
       log: options.log,
       directory: options.directory,
@@ -259,7 +261,7 @@ export class Replica {
         this.raft.reportSnapshot(to, delivered);
         this.schedulePump();
       },
-      onCorrupt: () => this.#ownSnapshots.begin(),
+      onCorrupt: () => this.#snapshotter.begin(),
       received: (message) => {
         this.raft.step(message);
         this.schedulePump();
@@ -270,7 +272,7 @@ export class Replica {
   /** Connects to the peers, if there are any. `members` is the member list to use until the state has caught up. */
   async start(members: readonly Member[]): Promise<void> {
     this.#discovery.setHints(members);
-    await this.#ownSnapshots.measurePrevious();
+    await this.#snapshotter.measurePrevious();
     if (!this.#isAlone) await this.openPeers();
     this.#pump();
   }
@@ -299,7 +301,7 @@ export class Replica {
 
   /** The size of the WAL and the snapshots. */
   get bytesOnDisk(): number {
-    return this.wal.bytesOnDisk + this.#ownSnapshots.bytesOnDisk;
+    return this.wal.bytesOnDisk + this.#snapshotter.bytesOnDisk;
   }
 
   get stopped(): StoreError | undefined {
@@ -372,12 +374,14 @@ export class Replica {
 
   /** Throws Unavailable if so many disks are full that nothing can commit. */
   #checkPeersSpace(): void {
-    const full = this.#fullDisks.votersBlockingQuorum(this.raft.conf);
-    if (full.length === 0) return;
-    const where = full.map((id) => `${this.state.members.nameOf(id)} (${this.#fullDisks.list().get(id)})`);
+    const fullMemberIds = this.#fullDisks.votersBlockingQuorum(this.raft.conf);
+    if (fullMemberIds.length === 0) return;
+    const memberDescriptions = fullMemberIds.map(
+      (id) => `${this.state.members.nameOf(id)} (${this.#fullDisks.list().get(id)})`,
+    );
     throw new StoreError(
       "Unavailable",
-      `The disks of members ${where.join(" and ")} are full, and too few members have free space for a quorum, so writes fail. Free up disk space there; writes then resume automatically`,
+      `The disks of members ${memberDescriptions.join(" and ")} are full, and too few members have free space for a quorum, so writes fail. Free up disk space there; writes then resume automatically`,
     );
   }
 
@@ -400,11 +404,11 @@ export class Replica {
     if (
       this.raft.role !== "leader" ||
       nowMs - this.#lastHadSpaceAtMs < fullDiskGraceMs ||
-      nowMs < this.#mayTransferFromMs
+      nowMs < this.#nextTransferAtMs
     )
       return;
     if (!this.raft.handOver()) return;
-    this.#mayTransferFromMs = nowMs + transferRetryMs;
+    this.#nextTransferAtMs = nowMs + transferRetryMs;
     this.#log.warn("the disk is full; transferring leadership to another member");
   }
 
@@ -430,7 +434,7 @@ export class Replica {
     this.checkHasLeader();
     this.#checkSpace();
     this.#checkPeersSpace();
-    const number = this.#nextNumber++;
+    const number = this.#nextProposalNumber++;
     const data = encodeProposal({ session: this.#session, number, command });
     const limit = Math.min(this.#options.maxRequestBytes, this.wal.maxEntryBytes - entryOverhead);
     if (data.length > limit)
@@ -439,9 +443,9 @@ export class Replica {
     if (this.raft.role === "leader" && !this.#admission.hasSpace(cost)) await this.#admission.makeSpace(cost);
     const { promise, resolve, reject } = Promise.withResolvers<Outcome>();
     const deadlineMs = this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs;
-    const change = isMemberChange(command);
-    const proposal: Proposal = { number, data, change, deadlineMs, term: 0, resolve, reject };
-    if (this.#offerToRaft(proposal.data, change)) proposal.term = this.raft.term;
+    const isMembershipChange = isMemberChange(command);
+    const proposal: Proposal = { number, data, change: isMembershipChange, deadlineMs, term: 0, resolve, reject };
+    if (this.#offerToRaft(proposal.data, isMembershipChange)) proposal.term = this.raft.term;
     this.#proposals.add(proposal);
     this.schedulePump();
     const outcome = await promise;
@@ -453,15 +457,15 @@ export class Replica {
    * Appends a proposal to the Raft log. Returns false if this member is not the leader or cannot append now. Throws if
    * a membership change is invalid.
    */
-  #offerToRaft(data: Uint8Array, change: boolean): boolean {
+  #offerToRaft(data: Uint8Array, isMembershipChange: boolean): boolean {
     if (this.raft.role !== "leader") return false;
     this.#versions.check(data, this.state.members.list(), this.memberId);
-    if (change) {
+    if (isMembershipChange) {
       // This may run after a stall, before the next tick has detected it.
-      if (!this.#isAlone) this.#checkStall();
+      if (!this.#isAlone) this.#dropLeaseIfStalled();
       this.#options.checkChange(decodeProposal(data).command);
     }
-    if (this.raft.propose(data, change ? "confChange" : "normal") !== "appended") return false;
+    if (this.raft.propose(data, isMembershipChange ? "confChange" : "normal") !== "appended") return false;
     this.#admission.reserve(data.length + entryOverhead);
     return true;
   }
@@ -485,14 +489,15 @@ export class Replica {
   /** Submits the queued proposals to Raft, or forwards them to the leader. */
   #submitProposals(): void {
     if (!this.#proposals.hasUnsubmitted) return;
-    const waiting = this.#proposals.takeUnsubmitted();
+    const unsubmittedProposals = this.#proposals.takeUnsubmitted();
     const { term, leader } = this.raft;
     if (this.raft.role === "leader") {
-      for (const proposal of waiting) {
+      for (const proposal of unsubmittedProposals) {
         const hasSpace = this.#admission.hasSpace(proposal.data.length + entryOverhead);
         try {
-          if (hasSpace && this.#offerToRaft(proposal.data, proposal.change)) this.#proposals.submitted(proposal, term);
-          else this.#proposals.returned(proposal.number);
+          if (hasSpace && this.#offerToRaft(proposal.data, proposal.change))
+            this.#proposals.markSubmitted(proposal, term);
+          else this.#proposals.requeue(proposal.number);
         } catch (error) {
           if (!(error instanceof StoreError)) throw error;
           this.#proposals.rejected(proposal.number, error);
@@ -500,21 +505,25 @@ export class Replica {
       }
       return;
     }
-    const known = leader !== noMember;
-    for (let at = 0; at < waiting.length; ) {
+    const hasLeader = leader !== noMember;
+    for (let at = 0; at < unsubmittedProposals.length; ) {
       const batch: Proposal[] = [];
-      for (let bytes = 0; at < waiting.length && (batch.length === 0 || bytes < raftLimits.maxMessageBytes); at++) {
-        const proposal = waiting[at];
+      for (
+        let bytes = 0;
+        at < unsubmittedProposals.length && (batch.length === 0 || bytes < raftLimits.maxMessageBytes);
+        at++
+      ) {
+        const proposal = unsubmittedProposals[at];
         if (proposal === undefined) break;
         batch.push(proposal);
         bytes += proposal.data.length;
       }
-      const proposals = this.#proposals.offered(batch);
+      const proposals = this.#proposals.assignOffers(batch);
       const frame = { kind: "proposals", term, session: this.#session, proposals } as const;
-      const sent = known && this.peers?.sendFrame(leader, frame) === true;
+      const sent = hasLeader && this.peers?.sendFrame(leader, frame) === true;
       for (const proposal of batch)
-        if (sent) this.#proposals.submitted(proposal, term);
-        else this.#proposals.returned(proposal.number);
+        if (sent) this.#proposals.markSubmitted(proposal, term);
+        else this.#proposals.requeue(proposal.number);
     }
   }
 
@@ -525,22 +534,22 @@ export class Replica {
   async #takeForwarded(from: MemberId, { term, session, proposals }: ForwardedProposals): Promise<void> {
     for (const { number, change, data } of proposals) {
       if (!this.#isLeaderIn(term)) break;
-      const known = this.#forwarded.take(session, term, number);
-      if (known === "taken") continue;
-      const rejection = known === "new" ? await this.#tryForwarded(term, change, data) : known;
+      const previousResult = this.#deduplicator.take(session, term, number);
+      if (previousResult === "taken") continue;
+      const rejection = previousResult === "new" ? await this.#tryForwarded(term, change, data) : previousResult;
       if (rejection === undefined) continue;
-      this.#forwarded.rejected(session, number, rejection);
+      this.#deduplicator.rejected(session, number, rejection);
       this.peers?.sendFrame(from, { kind: "proposalRefused", number, term, error: rejection.error, session });
     }
     this.schedulePump();
   }
 
   /** Tries to append a forwarded proposal. Returns the rejection, or undefined if the proposal was appended. */
-  async #tryForwarded(term: number, change: boolean, data: Uint8Array): Promise<Rejection | undefined> {
+  async #tryForwarded(term: number, isMembershipChange: boolean, data: Uint8Array): Promise<Rejection | undefined> {
     try {
       const cost = data.length + entryOverhead;
       if (!this.#admission.hasSpace(cost)) await this.#admission.makeSpace(cost);
-      return this.#isLeaderIn(term) && this.#offerToRaft(data, change) ? undefined : { error: undefined };
+      return this.#isLeaderIn(term) && this.#offerToRaft(data, isMembershipChange) ? undefined : { error: undefined };
     } catch (cause) {
       const error =
         cause instanceof StoreError ? cause : new StoreError("InvalidArgument", describeError(cause), { cause });
@@ -592,16 +601,16 @@ export class Replica {
       return;
     }
     try {
-      this.#checkTime();
+      this.#dropLeaseIfTicksLag();
       this.#resendOffers();
       this.#submitProposals();
       this.#reads.flush(this.#ticks);
-      while (this.#campaignIfAlone() || this.raft.hasReady(this.#applyLater === undefined)) {
-        this.#handle(this.raft.ready(this.#applyLater === undefined));
+      while (this.#campaignIfAlone() || this.raft.hasReady(this.#applyTimer === undefined)) {
+        this.#handleReady(this.raft.ready(this.#applyTimer === undefined));
         // Yield to the event loop between batches when there is a large backlog to apply.
         if (this.raft.canApply)
-          this.#applyLater ??= this.#options.clock.schedule(0, () => {
-            this.#applyLater = undefined;
+          this.#applyTimer ??= this.#options.clock.schedule(0, () => {
+            this.#applyTimer = undefined;
             this.#pump();
           });
       }
@@ -621,27 +630,27 @@ export class Replica {
     return this.#isAlone && this.raft.role === "follower" && this.raft.campaign();
   }
 
-  #handle(ready: Ready): void {
+  #handleReady(ready: Ready): void {
     for (const message of ready.messages) this.#send(message);
     for (const entry of ready.committedEntries) this.#apply(entry);
     const last = ready.committedEntries[ready.committedEntries.length - 1];
     if (last !== undefined) {
       // Retain at most twice the size of a snapshot. Beyond that, a snapshot is cheaper to send than the entries.
-      const bytes = Math.min(maxRetainedBytes, 2 * Math.max(this.#options.snapshotBytes, this.#ownSnapshots.lastBytes));
+      const bytes = Math.min(maxRetainedBytes, 2 * Math.max(this.#options.snapshotBytes, this.#snapshotter.lastBytes));
       if (this.#isAlone) this.raft.log.keepAtMost(0, 0);
       else this.raft.log.keepAtMost(maxRetainedEntries, bytes);
-      this.#proposals.termApplied(last.term);
+      this.#proposals.onTermApplied(last.term);
     }
     this.#reads.onReadStates(ready.readStates, this.state.appliedIndex);
-    if (ready.snapshot !== undefined) this.#appendInFlight = this.#install(ready);
+    if (ready.snapshot !== undefined) this.#appendInFlight = this.#installSnapshot(ready);
     else if (ready.hardState !== undefined) this.#appendInFlight = this.#append(ready, ready.hardState);
   }
 
   #apply(entry: Entry): void {
-    const { changes } = this.state.members;
+    const { changeCount } = this.state.members;
     const applied = this.state.apply(entry);
-    if (entry.type === "confChange" || this.state.members.changes !== changes) this.#membersChanged();
-    if (applied?.session === this.#session) this.#proposals.applied(applied.number, applied.outcome);
+    if (entry.type === "confChange" || this.state.members.changeCount !== changeCount) this.#membersChanged();
+    if (applied?.session === this.#session) this.#proposals.onApplied(applied.number, applied.outcome);
   }
 
   #membersChanged(): void {
@@ -663,23 +672,23 @@ export class Replica {
     if (this.stopped !== undefined) return;
     let bytes = 0;
     for (const entry of ready.entries) bytes += entry.data.length + entryOverhead;
-    this.#admission.wrote(bytes);
-    this.#ownSnapshots.logGrew(bytes);
+    this.#admission.release(bytes);
+    this.#snapshotter.logGrew(bytes);
     for (const message of ready.messagesAfterAppend) this.#send(message);
-    this.#checkTime();
+    this.#dropLeaseIfTicksLag();
     this.raft.advance();
-    if (this.raft.log.lastIndex === this.raft.log.stable) this.#admission.wroteAll();
+    if (this.raft.log.lastIndex === this.raft.log.stable) this.#admission.releaseAll();
     this.#pump();
     this.#admission.wake();
   }
 
   /** Replaces the state and log with a peer's snapshot: installs the file, then restarts the log after it. */
-  async #install(ready: Ready): Promise<void> {
+  async #installSnapshot(ready: Ready): Promise<void> {
     const { snapshot, hardState } = ready;
     if (snapshot === undefined || hardState === undefined) throw new Error("A snapshot must come with a hard state");
     try {
-      await this.#ownSnapshots.replace(async () => {
-        const loaded = await this.#snapshots.install(snapshot.index);
+      await this.#snapshotter.replace(async () => {
+        const loaded = await this.#snapshotTransfer.install(snapshot.index);
         await this.wal.append({ hardState, entries: [], restartAfter: snapshot.index });
         if (ready.entries.length > 0) await this.wal.append({ hardState, entries: ready.entries });
         if (this.stopped !== undefined) return undefined;
@@ -698,7 +707,7 @@ export class Replica {
       index: snapshot.index,
       revision: this.state.mvcc.revision,
     });
-    this.#proposals.skipped(snapshot.term);
+    this.#proposals.failSkippedTerms(snapshot.term);
     this.state.hub.resume();
     this.#membersChanged();
     for (const message of ready.messagesAfterAppend) this.#send(message);
@@ -712,7 +721,7 @@ export class Replica {
     // A member that lost data must send nothing. Otherwise a WAL write that was already in flight could still cause a
     // vote to be sent.
     if (this.raft.hasForgotten) return;
-    if (message.type === "installSnapshot") this.#snapshots.offer(message);
+    if (message.type === "installSnapshot") this.#snapshotTransfer.offer(message);
     else if (this.peers?.send(message) !== true) this.raft.reportUnreachable(message.to);
   }
 
@@ -744,7 +753,7 @@ export class Replica {
     // of joining and it may have voted since.
     const isVote = message.type === "requestVote" || message.type === "requestPreVote";
     if (isVote && this.raft.conf.voters.length === 0) return;
-    this.#checkTime();
+    this.#dropLeaseIfTicksLag();
     this.raft.step(message);
     this.schedulePump();
   }
@@ -769,7 +778,7 @@ export class Replica {
       case "snapshotOffer":
       case "snapshotChunk":
       case "snapshotProgress":
-        this.#snapshots.receive(from, this.memberId, frame);
+        this.#snapshotTransfer.receive(from, this.memberId, frame);
         return;
       case "members":
         this.#discovery.receive(frame.members, frame.index);
@@ -904,7 +913,7 @@ export class Replica {
 
   #onPeerDisconnected(id: MemberId): void {
     if (this.stopped !== undefined) return;
-    this.#snapshots.lost(id);
+    this.#snapshotTransfer.onDisconnected(id);
     this.#fullDisks.onPeerDisconnected(id);
     this.raft.leaderGone(id);
     this.raft.reportUnreachable(id);
@@ -925,7 +934,7 @@ export class Replica {
   }
 
   /** Drops the leader lease if ticks have fallen behind real time. Must run before Raft can serve a read (§6.4.1). */
-  #checkTime(): void {
+  #dropLeaseIfTicksLag(): void {
     if (this.#tickMonitor?.slipped() === true) this.raft.forgetLease();
   }
 
@@ -933,27 +942,27 @@ export class Replica {
    * Drops the leader lease if the process has stalled since the last tick. Checks both clocks, because the monotonic
    * clock stops while the host is suspended.
    */
-  #checkStall(): void {
+  #dropLeaseIfStalled(): void {
     const { clock } = this.#options;
-    const passedMs = Math.max(clock.monotonicMs() - this.#tickedMs, clock.now() - this.#tickedWallMs);
-    if (passedMs > stalledMs) this.raft.forgetLease();
+    const passedMs = Math.max(clock.monotonicMs() - this.#lastTickMs, clock.now() - this.#lastTickWallMs);
+    if (passedMs > stallThresholdMs) this.raft.forgetLease();
   }
 
   #tick(): void {
     this.#ticks++;
     const nowMs = this.#options.clock.monotonicMs();
     try {
-      this.#checkStall();
-      this.#tickedMs = nowMs;
-      this.#tickedWallMs = this.#options.clock.now();
+      this.#dropLeaseIfStalled();
+      this.#lastTickMs = nowMs;
+      this.#lastTickWallMs = this.#options.clock.now();
       if (this.#foreignIdSince !== undefined && this.#ticks - this.#foreignIdSince > foreignIdTicks)
         this.#stopAndRejoin("The other members know this member by a different ID, so it is rejoining the cluster");
       this.#stepDownIfDiskFull(nowMs);
       this.#reportDiskState();
       this.raft.tick();
       this.#tickMonitor?.ticked();
-      this.#snapshots.tick();
-      if (this.#reads.waiting) this.#reads.tick(this.#ticks, readRetryTicks, nowMs);
+      this.#snapshotTransfer.tick();
+      if (this.#reads.hasWaitingReads) this.#reads.tick(this.#ticks, readRetryTicks, nowMs);
       if (this.#proposals.size > 0) this.#proposals.expire(nowMs);
     } catch (error) {
       this.#fail(error);
@@ -972,7 +981,7 @@ export class Replica {
     }
     this.#reads.leaderFound(this.#ticks);
     // Queued requests can now be submitted.
-    if (this.#proposals.hasUnsubmitted || this.#reads.waiting) this.schedulePump();
+    if (this.#proposals.hasUnsubmitted || this.#reads.hasWaitingReads) this.schedulePump();
   }
 
   #trackOwnLeadership(): void {
@@ -988,7 +997,7 @@ export class Replica {
 
   #maintain(): void {
     this.#options.onApplied(this.#wasLeader);
-    this.#ownSnapshots.maintain();
+    this.#snapshotter.maintain();
   }
 
   // Shutdown
@@ -997,14 +1006,14 @@ export class Replica {
     if (this.#closed) return;
     this.#closed = true;
     this.#ticker?.cancel();
-    this.#applyLater?.cancel();
-    this.#endAll(new StoreError("Unavailable", "The store is closed"));
+    this.#applyTimer?.cancel();
+    this.#abortPendingWork(new StoreError("Unavailable", "The store is closed"));
     this.wal.abandon();
     await this.peers?.close();
     await this.#appendInFlight;
-    await this.#ownSnapshots.settled();
+    await this.#snapshotter.settled();
     await this.#discovery.saved();
-    await this.#snapshots.close();
+    await this.#snapshotTransfer.close();
     await this.wal.close();
   }
 
@@ -1016,13 +1025,13 @@ export class Replica {
         : new StoreError("Unavailable", `The store has stopped: ${describeError(error)}`, { cause: error });
     this.#log.error("the store has stopped", { error: describeError(error) });
     this.#ticker?.cancel();
-    this.#applyLater?.cancel();
-    this.#endAll(this.#failure);
+    this.#applyTimer?.cancel();
+    this.#abortPendingWork(this.#failure);
     void this.peers?.close();
     this.#options.onFailure?.(this.#failure);
   }
 
-  #endAll(reason: StoreError): void {
+  #abortPendingWork(reason: StoreError): void {
     this.state.leases.demote();
     this.#proposals.rejectAll(reason);
     this.#reads.rejectAll(reason);

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { StoreCluster, StoreMachine } from "../../sim/store_cluster.ts";
-import { membersOf } from "../membership/members.test_support.ts";
+import { createCluster } from "../membership/members.test_support.ts";
 import type { Store } from "../store.ts";
 
 setDefaultTimeout(60_000);
@@ -23,14 +23,14 @@ describe("leadership does not change", () => {
    */
   async function countWritesUnderFault(
     seed: number,
-    forMs: number,
+    durationMs: number,
     injectFault: (cluster: StoreCluster) => () => Promise<void>,
   ): Promise<number> {
-    cluster = await membersOf(3, seed);
+    cluster = await createCluster(3, seed);
     await cluster.clock.advance(3000);
     const leader = cluster.leader();
     const { term } = leader.store.status();
-    const untilMs = cluster.clock.monotonicMs() + forMs;
+    const untilMs = cluster.clock.monotonicMs() + durationMs;
     const step = injectFault(cluster);
     let writeCount = 0;
     while (cluster.clock.monotonicMs() < untilMs) {
@@ -44,18 +44,18 @@ describe("leadership does not change", () => {
   }
 
   /** Repeatedly pauses a member (SIGSTOP) for the given time, then lets it run for a second. */
-  const stalls =
-    (selectMachine: (cluster: StoreCluster) => StoreMachine, forMs = 1000) =>
+  const repeatedStall =
+    (selectMachine: (cluster: StoreCluster) => StoreMachine, stallMs = 1000) =>
     (testCluster: StoreCluster) => {
       const machine = selectMachine(testCluster);
       return async () => {
         machine.pause();
-        await testCluster.clock.advance(forMs);
+        await testCluster.clock.advance(stallMs);
         machine.resume();
         await testCluster.clock.advance(1000);
       };
     };
-  const follower = (testCluster: StoreCluster) => {
+  const firstFollower = (testCluster: StoreCluster) => {
     const [first] = testCluster.followers();
     if (first === undefined) throw new Error("there are followers");
     return first;
@@ -67,16 +67,16 @@ describe("leadership does not change", () => {
         await countWritesUnderFault(
           seed,
           20_000,
-          stalls((testCluster) => testCluster.leader()),
+          repeatedStall((testCluster) => testCluster.leader()),
         ),
       ).toBeGreaterThan(8);
   });
 
   test("when a follower's event loop stalls for one or ten seconds", async () => {
     for (let seed = 1; seed <= 5; seed++)
-      expect(await countWritesUnderFault(seed, 40_000, stalls(follower, 10_000))).toBeGreaterThan(2);
+      expect(await countWritesUnderFault(seed, 40_000, repeatedStall(firstFollower, 10_000))).toBeGreaterThan(2);
     for (let seed = 1; seed <= 10; seed++)
-      expect(await countWritesUnderFault(seed, 20_000, stalls(follower))).toBeGreaterThan(8);
+      expect(await countWritesUnderFault(seed, 20_000, repeatedStall(firstFollower))).toBeGreaterThan(8);
   });
 
   const slowDisk =
@@ -98,7 +98,7 @@ describe("leadership does not change", () => {
         await countWritesUnderFault(
           seed,
           3000,
-          slowDisk((testCluster) => [follower(testCluster)]),
+          slowDisk((testCluster) => [firstFollower(testCluster)]),
         ),
       ).toBeGreaterThan(500);
       expect(

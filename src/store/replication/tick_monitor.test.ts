@@ -78,7 +78,7 @@ describe("The tick monitor", () => {
       const { clock, monitor, tick } = setup();
       let ticks = 0;
       let sinceTick = 0;
-      const late = nextRandom() * 120;
+      const latenessMs = nextRandom() * 120;
       let heartbeats: { readonly ticks: number; readonly atMs: number }[] = [];
       for (let step = 0; step < 400; step++) {
         if (nextRandom() < 0.5 && sinceTick >= 100) {
@@ -86,7 +86,7 @@ describe("The tick monitor", () => {
           ticks++;
           sinceTick = 0;
         } else {
-          const ms = nextRandom() < 0.02 ? late * 3 : Math.min(nextRandom() * 60, 100 + late - sinceTick);
+          const ms = nextRandom() < 0.02 ? latenessMs * 3 : Math.min(nextRandom() * 60, 100 + latenessMs - sinceTick);
           clock.pass(Math.max(0, ms));
           sinceTick += Math.max(0, ms);
         }

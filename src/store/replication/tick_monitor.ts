@@ -11,15 +11,15 @@ export class TickMonitor {
   readonly #clock: Clock;
   readonly #tickMs: number;
   #ticks = 0;
-  #sinceMs: number;
-  #sinceWallMs: number;
+  #startMs: number;
+  #startWallMs: number;
   #lastTickMs: number;
 
   constructor(clock: Clock, tickMs: number) {
     this.#clock = clock;
     this.#tickMs = tickMs;
-    this.#sinceMs = this.#lastTickMs = clock.monotonicMs();
-    this.#sinceWallMs = clock.now();
+    this.#startMs = this.#lastTickMs = clock.monotonicMs();
+    this.#startWallMs = clock.now();
   }
 
   ticked(): void {
@@ -33,17 +33,17 @@ export class TickMonitor {
    */
   slipped(): boolean {
     const nowMs = this.#clock.monotonicMs();
-    const elapsedMs = nowMs - this.#sinceMs;
+    const elapsedMs = nowMs - this.#startMs;
     // Being up to one tick period late is normal, because the current tick has not finished yet.
     const lateMs = elapsedMs - this.#ticks * this.#tickMs;
-    const jumpedMs = this.#clock.now() - this.#sinceWallMs - elapsedMs;
+    const jumpedMs = this.#clock.now() - this.#startWallMs - elapsedMs;
     if (lateMs > -this.#tickMs / 10 && lateMs <= 2 * this.#tickMs && Math.abs(jumpedMs) <= this.#tickMs) return false;
     // Restart the measurement from the beginning of the current tick. Otherwise a heartbeat sent now could appear more
     // recent than it is.
     const sinceTickMs = Math.min(this.#tickMs, Math.max(0, nowMs - this.#lastTickMs));
     this.#ticks = 0;
-    this.#sinceMs = nowMs - sinceTickMs;
-    this.#sinceWallMs = this.#clock.now() - sinceTickMs;
+    this.#startMs = nowMs - sinceTickMs;
+    this.#startWallMs = this.#clock.now() - sinceTickMs;
     return true;
   }
 }

@@ -49,8 +49,8 @@ describe("Disk usage", () => {
       await store.txn({ compare: [], success: [{ type: "put", key: bytes(`k${at}`), value }], failure: [] });
     await clock.advance(100);
     expect(await snapshotBytes()).toBeGreaterThan(400_000);
-    const all: Operation = { type: "deleteRange", key: Uint8Array.of(0), end: Uint8Array.of(0) };
-    const { revision } = await store.txn({ compare: [], success: [all], failure: [] });
+    const deleteAll: Operation = { type: "deleteRange", key: Uint8Array.of(0), end: Uint8Array.of(0) };
+    const { revision } = await store.txn({ compare: [], success: [deleteAll], failure: [] });
     await put(store, "one");
     await store.compact(revision + 1);
     for (let at = 0; at < 3; at++) {
@@ -193,11 +193,11 @@ describe("History", () => {
         { key: Uint8Array.of(0), end: Uint8Array.of(0), startRevision: compactRevision },
         { events: (at, events) => watchedBatches.push(`${at} ${events.length}`), ended: () => {} },
       );
-      const plain = JSON.stringify(states, (name, field) =>
+      const statesJson = JSON.stringify(states, (name, field) =>
         typeof field === "bigint" ? String(field) : name === "previous" ? undefined : field,
       );
       await Promise.resolve();
-      contents.push([revision, compactRevision, plain, watchedBatches]);
+      contents.push([revision, compactRevision, statesJson, watchedBatches]);
       await store.close();
     }
     expect(contents[0]).toEqual(contents[1]);

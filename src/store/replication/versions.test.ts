@@ -4,7 +4,7 @@ import { SeededRandom } from "../../sim/random.ts";
 import { StoreCluster, type StoreMachine } from "../../sim/store_cluster.ts";
 import type { EmbeddedStoreOptions } from "../embedded_store.ts";
 import { silentLog } from "../log.test_support.ts";
-import { membersOf } from "../membership/members.test_support.ts";
+import { createCluster } from "../membership/members.test_support.ts";
 import { unknownMember } from "../membership/members.ts";
 import { type Store, StoreError } from "../store.ts";
 import { encodeProposal, kindOfProposal } from "./command.ts";
@@ -31,7 +31,7 @@ describe("a new entry kind", () => {
   async function startThreeMembers(): Promise<[StoreCluster, StoreMachine, StoreMachine, StoreMachine]> {
     if (newRelease === undefined) throw new Error("there are two versions");
     const options: Partial<EmbeddedStoreOptions> = { versions: newRelease, compaction: "off" };
-    cluster = await membersOf(3, 1, options);
+    cluster = await createCluster(3, 1, options);
     const leader = cluster.leader();
     const [second, third] = cluster.followers();
     if (second === undefined || third === undefined) throw new Error("there are followers");
@@ -39,7 +39,7 @@ describe("a new entry kind", () => {
     return [cluster, leader, second, third];
   }
 
-  async function startAs(
+  async function startWithVersions(
     testCluster: StoreCluster,
     machine: StoreMachine,
     versions: EntryVersions | undefined,
@@ -64,7 +64,7 @@ describe("a new entry kind", () => {
     const [testCluster, leader, second, third] = await startThreeMembers();
     expect(await tryCompact(testCluster, leader, 2)).toBe("done");
     third.kill();
-    await startAs(testCluster, third, oldRelease);
+    await startWithVersions(testCluster, third, oldRelease);
     const before = leader.store.status().appliedIndex;
     for (const machine of testCluster.machines) {
       const text = await tryCompact(testCluster, machine, 4);
@@ -74,7 +74,7 @@ describe("a new entry kind", () => {
     // Only the three writes were applied.
     expect(leader.store.status().appliedIndex).toBe(before + 3);
     third.kill();
-    await startAs(testCluster, third, newRelease);
+    await startWithVersions(testCluster, third, newRelease);
     expect(await tryCompact(testCluster, second, 4)).toBe("done");
   });
 
@@ -87,7 +87,7 @@ describe("a new entry kind", () => {
     await testCluster.clock.advance(5000);
     await testCluster.wait(leader.store.moveLeader(leader.store.status().memberId));
     expect(await tryCompact(testCluster, leader, 2)).toContain(`Member ${third.name} does not support`);
-    await startAs(testCluster, third, newRelease);
+    await startWithVersions(testCluster, third, newRelease);
     await testCluster.clock.advance(1000);
     expect(await tryCompact(testCluster, second, 2)).toBe("done");
   });
@@ -96,7 +96,7 @@ describe("a new entry kind", () => {
 test("a restarted member joins the quorum even if older peers ignore its recovery query", async () => {
   const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
   const cluster = await new StoreCluster(options).bootstrap(3, (machine) => {
-    const plain = machine.wrapLink;
+    const originalWrapLink = machine.wrapLink;
     machine.wrapLink = (link) => ({
       open: (network, handler) => {
         const understands = (frame: Uint8Array) => {
@@ -106,7 +106,7 @@ test("a restarted member joins the quorum even if older peers ignore its recover
         const received = (from: string, frame: Uint8Array) => {
           if (understands(frame)) handler.received(from, frame);
         };
-        return plain(link).open(network, { ...handler, admits: (key) => handler.admits(key), received });
+        return originalWrapLink(link).open(network, { ...handler, admits: (key) => handler.admits(key), received });
       },
     });
   });

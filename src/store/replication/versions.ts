@@ -2,7 +2,7 @@ import { describeError } from "../../env/log.ts";
 import type { MemberId } from "../../raft/types.ts";
 import type { Member } from "../cluster.ts";
 import { StoreError } from "../store.ts";
-import { type CommandKind, commandSince, commandsVersion, kindOfProposal } from "./command.ts";
+import { type CommandKind, commandSetVersion, commandSince, kindOfProposal } from "./command.ts";
 import type { PeerFrame } from "./peer_message.ts";
 
 /** The entry kinds that a release supports: those of its own version and all earlier ones. */
@@ -12,7 +12,7 @@ export interface EntryVersions {
   since(kind: CommandKind): number;
 }
 
-export const ownVersions: EntryVersions = { version: commandsVersion, since: (kind) => commandSince[kind] };
+export const ownVersions: EntryVersions = { version: commandSetVersion, since: (kind) => commandSince[kind] };
 
 /**
  * Supports rolling upgrades by tracking the versions that peers have reported since this member started. A new entry
@@ -20,12 +20,12 @@ export const ownVersions: EntryVersions = { version: commandsVersion, since: (ki
  * which may still run an old release.
  */
 export class PeerVersions {
-  readonly #own: EntryVersions;
+  readonly #ownVersions: EntryVersions;
   readonly #send: (to: MemberId, frame: PeerFrame) => boolean;
   readonly #reportedVersions = new Map<MemberId, number>();
 
   constructor(own: EntryVersions, send: (to: MemberId, frame: PeerFrame) => boolean) {
-    this.#own = own;
+    this.#ownVersions = own;
     this.#send = send;
   }
 
@@ -41,8 +41,8 @@ export class PeerVersions {
     if (asks) this.#sendVersion(from, false);
   }
 
-  #sendVersion(to: MemberId, asks: boolean): void {
-    this.#send(to, { kind: "version", version: this.#own.version, asks });
+  #sendVersion(to: MemberId, wantsReply: boolean): void {
+    this.#send(to, { kind: "version", version: this.#ownVersions.version, asks: wantsReply });
   }
 
   /** Called on the leader before it appends a proposal. Throws Unavailable if a data member may not support it. */
@@ -53,10 +53,10 @@ export class PeerVersions {
     } catch (cause) {
       throw new StoreError("InvalidArgument", `The leader does not understand the request: ${describeError(cause)}`);
     }
-    const since = this.#own.since(kind);
-    if (since <= 1) return;
+    const requiredVersion = this.#ownVersions.since(kind);
+    if (requiredVersion <= 1) return;
     for (const { id, name, role } of members) {
-      if (id === self || role === "witness" || (this.#reportedVersions.get(id) ?? 0) >= since) continue;
+      if (id === self || role === "witness" || (this.#reportedVersions.get(id) ?? 0) >= requiredVersion) continue;
       // Ask again, in case the member's report was lost.
       this.#sendVersion(id, true);
       throw new StoreError(

@@ -58,9 +58,9 @@ const formatVersion = 2;
 const oldestFormatVersion = 1;
 const magic = new Uint8Array([0x57, 0x48, 0x45, 0x52, 0x52, 0x59, 0x53, 0x4e]);
 export const snapshotHeaderBytes = 24;
-const oldHeaderBytes = 12;
+const v1HeaderBytes = 12;
 const frameHeaderBytes = 8;
-const frameBytes = 128 * 1024;
+const targetFrameBytes = 128 * 1024;
 /**
  * The largest frame length accepted when reading, so that a corrupt length cannot exhaust memory. A valid frame exceeds
  * the target size by at most one value.
@@ -83,43 +83,43 @@ export function encodeSnapshotHeader(memberId: bigint): Uint8Array {
  */
 export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>): Generator<Uint8Array, void> {
   yield encodeSnapshotHeader(state.memberId);
-  const writer = new ByteWriter(frameBytes + 4096);
+  const writer = new ByteWriter(targetFrameBytes + 4096);
   const hash = createHash("sha256");
-  let frame = 0;
-  const begin = () => {
+  let frameNumber = 0;
+  const beginFrame = () => {
     writer.reset();
     writer.fill(0, frameHeaderBytes);
   };
-  const end = (): Uint8Array => {
+  const endFrame = (): Uint8Array => {
     const bytes = writer.take();
     const view = new DataView(bytes.buffer);
     view.setUint32(0, bytes.length - frameHeaderBytes, true);
-    view.setUint32(4, frameChecksum(frame++, bytes), true);
+    view.setUint32(4, frameChecksum(frameNumber++, bytes), true);
     hash.update(bytes);
     return bytes;
   };
-  begin();
+  beginFrame();
   writeState(writer, state);
-  yield end();
+  yield endFrame();
   let count = 0;
-  begin();
+  beginFrame();
   for (const head of heads) {
-    let first = true;
+    let writesKey = true;
     for (const version of chainOf(head, state.revision, state.compactRevision)) {
-      writeVersion(writer, version, first);
+      writeVersion(writer, version, writesKey);
       count++;
       // Each frame starts with a full key, so that it can be decoded independently.
-      first = writer.length >= frameBytes;
-      if (!first) continue;
-      yield end();
-      begin();
+      writesKey = writer.length >= targetFrameBytes;
+      if (!writesKey) continue;
+      yield endFrame();
+      beginFrame();
     }
   }
-  if (writer.length > frameHeaderBytes) yield end();
-  begin();
+  if (writer.length > frameHeaderBytes) yield endFrame();
+  beginFrame();
   writer.varint(count);
   writer.raw(hash.copy().digest());
-  yield end();
+  yield endFrame();
 }
 
 /**
@@ -134,13 +134,13 @@ export class SnapshotDecoder {
   #partialFrame: Uint8Array = new Uint8Array(0);
   /** The file offset of `#partialFrame`. */
   #offset = 0;
-  #version = 0;
+  #formatVersion = 0;
   #memberId = 0n;
-  #frames = 0;
+  #frameCount = 0;
   /** The last complete frame. It is not decoded yet, because it is the trailer if the file ends here. */
-  #last: Uint8Array | undefined;
+  #lastFrame: Uint8Array | undefined;
   #state: SnapshotState | undefined;
-  #count = 0;
+  #versionCount = 0;
   readonly #versions: Version[] = [];
 
   constructor(path: string, options: { readonly versions: "keep" | "check" } = { versions: "keep" }) {
@@ -153,7 +153,7 @@ export class SnapshotDecoder {
     return this.#state;
   }
 
-  #corrupt(offset: number, problem: string): StoreError {
+  #corruptionError(offset: number, problem: string): StoreError {
     return new StoreError("Corrupt", `${this.#path} is damaged at byte ${offset}: ${problem}. ${corruptionAdvice}`);
   }
 
@@ -165,43 +165,44 @@ export class SnapshotDecoder {
       data.set(bytes, this.#partialFrame.length);
     }
     let at = this.#readHeader(data);
-    while (this.#version > 0 && data.length - at >= frameHeaderBytes) {
+    while (this.#formatVersion > 0 && data.length - at >= frameHeaderBytes) {
       const view = new DataView(data.buffer, data.byteOffset + at, frameHeaderBytes);
       const length = view.getUint32(0, true);
-      if (length > maxFrameBytes) throw this.#corrupt(this.#offset, "a frame has an invalid length");
+      if (length > maxFrameBytes) throw this.#corruptionError(this.#offset, "a frame has an invalid length");
       if (data.length - at < frameHeaderBytes + length) break;
       const frame = data.subarray(at, at + frameHeaderBytes + length);
-      if (frameChecksum(this.#frames, frame) !== view.getUint32(4, true))
-        throw this.#corrupt(this.#offset, "a frame has a wrong checksum");
-      if (this.#last !== undefined) this.#decodeFrame(this.#last);
-      this.#last = frame;
-      this.#frames++;
+      if (frameChecksum(this.#frameCount, frame) !== view.getUint32(4, true))
+        throw this.#corruptionError(this.#offset, "a frame has a wrong checksum");
+      if (this.#lastFrame !== undefined) this.#decodeFrame(this.#lastFrame);
+      this.#lastFrame = frame;
+      this.#frameCount++;
       at += frame.length;
       this.#offset += frame.length;
     }
     // Copy, so that the caller can reuse its buffer.
     this.#partialFrame = data.slice(at);
-    this.#last = this.#last?.slice();
+    this.#lastFrame = this.#lastFrame?.slice();
   }
 
   #readHeader(data: Uint8Array): number {
-    if (this.#version > 0 || data.length < oldHeaderBytes) return 0;
-    if (magic.some((byte, at) => data[at] !== byte)) throw this.#corrupt(0, "it does not start with a snapshot header");
+    if (this.#formatVersion > 0 || data.length < v1HeaderBytes) return 0;
+    if (magic.some((byte, at) => data[at] !== byte))
+      throw this.#corruptionError(0, "it does not start with a snapshot header");
     const view = new DataView(data.buffer, data.byteOffset, data.byteLength);
     const version = view.getUint32(8, true);
     if (version < oldestFormatVersion || version > formatVersion)
-      throw this.#corrupt(
+      throw this.#corruptionError(
         8,
         `its format is version ${version}, but this release reads only up to version ${formatVersion}: use the release that wrote it`,
       );
-    const length = version === 1 ? oldHeaderBytes : snapshotHeaderBytes;
+    const length = version === 1 ? v1HeaderBytes : snapshotHeaderBytes;
     if (data.length < length) return 0;
     if (version > 1) {
       if (view.getUint32(20, true) !== crc32(data.subarray(0, 20)))
-        throw this.#corrupt(0, "its header has a wrong checksum");
+        throw this.#corruptionError(0, "its header has a wrong checksum");
       this.#memberId = view.getBigUint64(12, true);
     }
-    this.#version = version;
+    this.#formatVersion = version;
     this.#offset = length;
     return length;
   }
@@ -211,10 +212,10 @@ export class SnapshotDecoder {
     this.#hash.update(frame);
     const reader = new ByteReader(frame, frameHeaderBytes);
     try {
-      if (this.#state === undefined) this.#state = readState(reader, this.#version, this.#memberId);
+      if (this.#state === undefined) this.#state = readState(reader, this.#formatVersion, this.#memberId);
       else if (this.#keepVersions) readVersions(reader, this.#versions);
     } catch (error) {
-      throw this.#corrupt(
+      throw this.#corruptionError(
         this.#offset - frame.length,
         `a frame cannot be read (${error instanceof Error ? error.message : String(error)})`,
       );
@@ -223,23 +224,29 @@ export class SnapshotDecoder {
 
   /** Call this at the end of the input. Throws Corrupt unless the snapshot is complete. */
   finish(): LoadedSnapshot {
-    const frame = this.#last;
+    const frame = this.#lastFrame;
     const state = this.#state;
     if (this.#partialFrame.length > 0 || frame === undefined || state === undefined)
-      throw this.#corrupt(this.#offset, "it is truncated, or a frame extends past the end of the file");
-    const trailer = this.#offset - frame.length;
+      throw this.#corruptionError(this.#offset, "it is truncated, or a frame extends past the end of the file");
+    const trailerOffset = this.#offset - frame.length;
     const reader = new ByteReader(frame, frameHeaderBytes);
-    this.#count = reader.varint();
+    this.#versionCount = reader.varint();
     const bytes = this.#offset;
     const digest = this.#hash.copy().digest();
-    if (this.#version > 1) {
-      const written = frame.subarray(frame.length - digestBytes);
-      if (reader.remaining !== digestBytes || compareBytes(digest, written) !== 0)
-        throw this.#corrupt(trailer, "its SHA-256 does not match its frames: frames are missing or were replaced");
+    if (this.#formatVersion > 1) {
+      const storedDigest = frame.subarray(frame.length - digestBytes);
+      if (reader.remaining !== digestBytes || compareBytes(digest, storedDigest) !== 0)
+        throw this.#corruptionError(
+          trailerOffset,
+          "its SHA-256 does not match its frames: frames are missing or were replaced",
+        );
     }
-    if (this.#keepVersions && this.#count !== this.#versions.length)
-      throw this.#corrupt(trailer, `it has ${this.#versions.length} versions, but ${this.#count} were written`);
-    return { state, versions: this.#versions, bytes, digest: this.#version > 1 ? digest.toString("hex") : "" };
+    if (this.#keepVersions && this.#versionCount !== this.#versions.length)
+      throw this.#corruptionError(
+        trailerOffset,
+        `it has ${this.#versions.length} versions, but ${this.#versionCount} were written`,
+      );
+    return { state, versions: this.#versions, bytes, digest: this.#formatVersion > 1 ? digest.toString("hex") : "" };
   }
 }
 

@@ -41,11 +41,11 @@ describe("A snapshot", () => {
 
   test("can be read in format version 1", async () => {
     const disk = await emptyDisk();
-    await disk.writeFileAtomic("/data/snapshot", Buffer.from(formatOne, "hex"));
+    await disk.writeFileAtomic("/data/snapshot", Buffer.from(version1SnapshotHex, "hex"));
     expect((await readSnapshot(disk, "/data"))?.state).toEqual(state);
   });
 });
 
 /** `state` encoded in format version 1. */
-const formatOne =
+const version1SnapshotHex =
   "574845525259534e0100000020000000e3beca550500000000000000070000000000000009020107000000000000000000030000010000001df722c600";

@@ -5,7 +5,7 @@ import { encodeSnapshot, type LoadedSnapshot, SnapshotDecoder, type SnapshotStat
 export type { LoadedSnapshot, SnapshotState } from "./format.ts";
 
 /** How much of a file is read at a time. */
-const readBytes = 256 * 1024;
+const readChunkBytes = 256 * 1024;
 
 export function snapshotPath(directory: string): string {
   return `${directory}/snapshot`;
@@ -108,10 +108,10 @@ export async function readSnapshotFile(
   }
   try {
     const decoder = new SnapshotDecoder(path, options);
-    for (let offset = 0; ; offset += readBytes) {
-      const bytes = await file.read(offset, readBytes);
+    for (let offset = 0; ; offset += readChunkBytes) {
+      const bytes = await file.read(offset, readChunkBytes);
       decoder.push(bytes);
-      if (bytes.length < readBytes) return decoder.finish();
+      if (bytes.length < readChunkBytes) return decoder.finish();
     }
   } finally {
     await file.close();

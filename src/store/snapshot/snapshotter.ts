@@ -39,11 +39,11 @@ export class Snapshotter {
   readonly #options: SnapshotterOptions;
   /** The log's growth since the last snapshot. */
   #logBytes: number;
-  #lastBytes: number;
-  #previousBytes = 0;
+  #lastSnapshotBytes: number;
+  #previousSnapshotBytes = 0;
   /** The size of the keys and values when the last snapshot was written. */
   #stateBytes: number;
-  #mayShrinkFromMs = 0;
+  #nextShrinkAttemptMs = 0;
   #lastIndex: number;
   #inProgress: Promise<void> | undefined;
   /** True while a peer's snapshot is being installed. */
@@ -53,22 +53,22 @@ export class Snapshotter {
   constructor(options: SnapshotterOptions, last: LoadedSnapshot, logBytes: number) {
     this.#options = options;
     this.#logBytes = logBytes;
-    this.#lastBytes = last.bytes;
+    this.#lastSnapshotBytes = last.bytes;
     this.#stateBytes = last.bytes;
     this.#lastIndex = last.state.index;
   }
 
   async measurePrevious(): Promise<void> {
-    this.#previousBytes = await previousSnapshotBytes(this.#options.disk, this.#options.directory);
+    this.#previousSnapshotBytes = await previousSnapshotBytes(this.#options.disk, this.#options.directory);
   }
 
   get bytesOnDisk(): number {
-    return this.#lastBytes + this.#previousBytes;
+    return this.#lastSnapshotBytes + this.#previousSnapshotBytes;
   }
 
   /** The size of the last snapshot. */
   get lastBytes(): number {
-    return this.#lastBytes;
+    return this.#lastSnapshotBytes;
   }
 
   logGrew(bytes: number): void {
@@ -100,7 +100,7 @@ export class Snapshotter {
       const installed = await install();
       if (installed === undefined) return;
       const { bytes, state } = installed;
-      this.#lastBytes = bytes;
+      this.#lastSnapshotBytes = bytes;
       this.#stateBytes = bytes;
       this.#lastIndex = state.index;
       this.#logBytes = 0;
@@ -116,7 +116,7 @@ export class Snapshotter {
 
   /** The log growth that triggers a snapshot: three times the last snapshot's size, or less for large snapshots. */
   get #threshold(): number {
-    const last = this.#lastBytes;
+    const last = this.#lastSnapshotBytes;
     return Math.max(this.#options.snapshotBytes, last + Math.min(2 * last, maxExtraLogBytes));
   }
 
@@ -126,10 +126,11 @@ export class Snapshotter {
    */
   get #hasShrunk(): boolean {
     const { clock, snapshotBytes, state } = this.#options;
-    if (clock.monotonicMs() < this.#mayShrinkFromMs) return false;
+    if (clock.monotonicMs() < this.#nextShrinkAttemptMs) return false;
     const isMuchSmaller = (now: number, before: number) => before > shrinkFactor * Math.max(now, snapshotBytes);
     return (
-      isMuchSmaller(state.mvcc.bytesInUse, this.#stateBytes) || isMuchSmaller(this.#lastBytes, this.#previousBytes)
+      isMuchSmaller(state.mvcc.bytesInUse, this.#stateBytes) ||
+      isMuchSmaller(this.#lastSnapshotBytes, this.#previousSnapshotBytes)
     );
   }
 
@@ -146,17 +147,17 @@ export class Snapshotter {
       const bytes = await writeSnapshot(disk, directory, state, frozen.heads());
       raft.snapshotMade({ index: state.index, term: state.term, conf });
       onWritten();
-      const before = this.#lastIndex;
-      this.#previousBytes = this.#lastBytes;
-      this.#lastBytes = bytes;
+      const previousIndex = this.#lastIndex;
+      this.#previousSnapshotBytes = this.#lastSnapshotBytes;
+      this.#lastSnapshotBytes = bytes;
       this.#lastIndex = state.index;
       // Keep the log since the previous snapshot, so that nothing is lost if the new one becomes corrupt.
-      await wal.release(before);
+      await wal.release(previousIndex);
     } catch (error) {
       // The old snapshot and the log are intact. Retry when the log has grown further.
       this.#logBytes += Math.floor(logBytes / 2);
       this.#stateBytes = previousStateBytes;
-      this.#mayShrinkFromMs = clock.monotonicMs() + shrinkRetryMs;
+      this.#nextShrinkAttemptMs = clock.monotonicMs() + shrinkRetryMs;
       log.error("cannot write a snapshot", { error: describeError(error) });
     } finally {
       frozen.release();

@@ -86,18 +86,18 @@ class Exchange {
   #forward(frame: PeerFrame, deliver: (frame: Frame) => void): boolean {
     if (frame.kind !== "snapshotOffer" && frame.kind !== "snapshotChunk" && frame.kind !== "snapshotProgress")
       throw new Error(`${frame.kind} is not about a snapshot`);
-    const arrived = this.intercept(frame);
-    if (arrived?.kind === "snapshotChunk") this.chunkBytes += arrived.bytes.length;
-    if (arrived !== undefined) deliver(arrived);
+    const interceptedFrame = this.intercept(frame);
+    if (interceptedFrame?.kind === "snapshotChunk") this.chunkBytes += interceptedFrame.bytes.length;
+    if (interceptedFrame !== undefined) deliver(interceptedFrame);
     return true;
   }
 
   /** Offers the snapshot, and retries after a rejection, until it arrives or the attempts run out. */
   async run(): Promise<void> {
     for (let attempt = 0; attempt < 5 && this.received === 0; attempt++) {
-      const reported = this.sent.length;
+      const earlierResultCount = this.sent.length;
       this.sending.offer(message);
-      await settle(() => this.received > 0 || this.sent.length > reported || this.target.isDown);
+      await settle(() => this.received > 0 || this.sent.length > earlierResultCount || this.target.isDown);
       if (this.target.isDown) return;
     }
   }
@@ -119,11 +119,11 @@ describe("A snapshot from a peer", () => {
   test("is installed intact after a power cut at any step of the transfer", async () => {
     const source = await senderDisk();
     const expected = await readSnapshot(source, directory);
-    const trial = await receiverDisk(1);
-    const uninterrupted = new Exchange(source, trial);
+    const baselineDisk = await receiverDisk(1);
+    const uninterrupted = new Exchange(source, baselineDisk);
     await uninterrupted.run();
     await uninterrupted.receiving.install(index);
-    const { operations } = trial;
+    const { operations } = baselineDisk;
     expect(operations).toBeGreaterThan(8);
     for (let cut = 1; cut <= operations; cut++) {
       for (let seed = 1; seed <= 8; seed++) {
@@ -222,14 +222,14 @@ describe("A snapshot from a peer", () => {
     expect(exchange.corruptReports).toBe(0);
     expect((await exchange.receiving.install(index)).versions.length).toBe(60);
 
-    const corrupt = source.copy(new SeededRandom(1));
-    corrupt.flipBit(`${directory}/snapshot`, 300_000, 1);
-    const other = new Exchange(corrupt, await receiverDisk(1));
-    await other.run();
-    expect(other.received).toBe(0);
-    expect(other.sent).toEqual([false, false, false, false, false]);
+    const corruptDisk = source.copy(new SeededRandom(1));
+    corruptDisk.flipBit(`${directory}/snapshot`, 300_000, 1);
+    const corruptExchange = new Exchange(corruptDisk, await receiverDisk(1));
+    await corruptExchange.run();
+    expect(corruptExchange.received).toBe(0);
+    expect(corruptExchange.sent).toEqual([false, false, false, false, false]);
     // The sender has detected that its own snapshot is corrupt.
-    expect(other.corruptReports).toBe(5);
-    await expect(other.receiving.install(index)).rejects.toThrow("no snapshot");
+    expect(corruptExchange.corruptReports).toBe(5);
+    await expect(corruptExchange.receiving.install(index)).rejects.toThrow("no snapshot");
   });
 });

@@ -64,7 +64,7 @@ export class SnapshotTransfer {
   readonly #outgoing = new Map<MemberId, Outgoing>();
   #incoming: Incoming | undefined;
   /** The verified snapshot that was passed to Raft. */
-  #arrived: { readonly path: string; readonly index: number; readonly loaded: LoadedSnapshot } | undefined;
+  #verifiedSnapshot: { readonly path: string; readonly index: number; readonly loaded: LoadedSnapshot } | undefined;
   /** Serializes the handling of frames, because it involves file I/O. */
   #work: Promise<void> = Promise.resolve();
   /** The last failure, so that a persistent failure is logged as a warning only once. */
@@ -140,7 +140,7 @@ export class SnapshotTransfer {
   }
 
   /** Fails the transfer to a disconnected member. Raft offers the snapshot again later. */
-  lost(id: MemberId): void {
+  onDisconnected(id: MemberId): void {
     if (this.#outgoing.has(id)) void this.#enqueue(() => this.#failOutgoing(id));
   }
 
@@ -197,8 +197,8 @@ export class SnapshotTransfer {
     const { disk, directory } = this.#options;
     const { index } = snapshot;
     const message: Install = { type: "installSnapshot", from, to: self, term, snapshot };
-    const arrived = this.#arrived;
-    if (arrived?.index === index && arrived.loaded.bytes === length) return this.#deliverToRaft(message);
+    const verified = this.#verifiedSnapshot;
+    if (verified?.index === index && verified.loaded.bytes === length) return this.#deliverToRaft(message);
     await this.#incoming?.file.close();
     this.#incoming = undefined;
     const name = `${incomingPrefix}${from}-${index}-${snapshot.term}-${length}`;
@@ -253,7 +253,7 @@ export class SnapshotTransfer {
       return;
     }
     this.#loggedFailure = "";
-    this.#arrived = { path, index, loaded };
+    this.#verifiedSnapshot = { path, index, loaded };
     this.#deliverToRaft(message);
   }
 
@@ -265,13 +265,13 @@ export class SnapshotTransfer {
 
   /** Durably replaces this member's snapshot with the one that Raft has accepted. */
   async install(index: number): Promise<LoadedSnapshot> {
-    const arrived = this.#arrived;
-    if (arrived?.index !== index) throw new Error(`There is no snapshot up to ${index} to install`);
+    const verified = this.#verifiedSnapshot;
+    if (verified?.index !== index) throw new Error(`There is no snapshot up to ${index} to install`);
     const { disk, directory } = this.#options;
-    await disk.rename(arrived.path, snapshotPath(directory));
+    await disk.rename(verified.path, snapshotPath(directory));
     await disk.syncDirectory(directory);
-    this.#arrived = undefined;
-    return arrived.loaded;
+    this.#verifiedSnapshot = undefined;
+    return verified.loaded;
   }
 
   async close(): Promise<void> {

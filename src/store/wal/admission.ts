@@ -10,7 +10,7 @@ export interface AdmissionOptions {
   /** The WAL append in flight, if any. */
   readonly appendInFlight: () => Promise<void> | undefined;
   /** Describes the full disk, for error messages. */
-  readonly fullDisk: () => string;
+  readonly describeFullDisk: () => string;
 }
 
 /** Reserves WAL space before a command is proposed, so that a full disk rejects a write before anything has changed. */
@@ -19,7 +19,7 @@ export class Admission {
   /** The total size of the proposals and entries that have reserved space but are not yet in the log. */
   #outstandingBytes = 0;
   /** The callbacks that wake the callers waiting for space. */
-  readonly #waiting: (() => void)[] = [];
+  readonly #waiters: (() => void)[] = [];
 
   constructor(options: AdmissionOptions) {
     this.#options = options;
@@ -40,7 +40,7 @@ export class Admission {
   }
 
   /** Releases reserved space, for example after its entries have been written. */
-  wrote(bytes: number): void {
+  release(bytes: number): void {
     this.#outstandingBytes = Math.max(0, this.#outstandingBytes - bytes);
   }
 
@@ -48,7 +48,7 @@ export class Admission {
    * Clears all reservations once nothing is pending. Entries that a new leader truncated are never written, so their
    * reservations would otherwise leak.
    */
-  wroteAll(): void {
+  releaseAll(): void {
     this.#outstandingBytes = 0;
   }
 
@@ -57,39 +57,39 @@ export class Admission {
     await this.#admit(cost);
     // Release the reservation, which only kept other callers from taking the space during the await. The store may have
     // stopped in the meantime.
-    this.wrote(cost);
+    this.release(cost);
     this.#options.checkAlive();
   }
 
   /** Waits for space and reserves it. */
   async #admit(cost: number): Promise<void> {
-    const { wal, checkAlive, write, appendInFlight, fullDisk } = this.#options;
+    const { wal, checkAlive, write, appendInFlight, describeFullDisk } = this.#options;
     while (true) {
       checkAlive();
-      const admission = wal.admits(this.#outstandingBytes + cost);
-      if (admission === "yes") {
+      const verdict = wal.admits(this.#outstandingBytes + cost);
+      if (verdict === "yes") {
         this.#outstandingBytes += cost;
         return;
       }
-      if (admission === "full")
+      if (verdict === "full")
         throw new StoreError(
           "NoSpace",
-          `${fullDisk()}: nothing was changed. Writes resume automatically when disk space is freed`,
+          `${describeFullDisk()}: nothing was changed. Writes resume automatically when disk space is freed`,
         );
       // The space may be held by entries that were proposed earlier in this tick and still have to be written.
       write();
       await new Promise<void>((resolve) => {
-        this.#waiting.push(resolve);
+        this.#waiters.push(resolve);
         // Space becomes available when the next segment is ready, or when the append in flight completes.
         void wal.prepared().then(() => this.wake());
       });
       // `prepared` may resolve while an append is still in flight, so wait for that append too.
-      const writing = appendInFlight();
-      if (writing !== undefined) await writing;
+      const append = appendInFlight();
+      if (append !== undefined) await append;
     }
   }
 
   wake(): void {
-    for (const wake of this.#waiting.splice(0)) wake();
+    for (const wake of this.#waiters.splice(0)) wake();
   }
 }

@@ -35,7 +35,7 @@ export function segmentPath(directory: string, number: number): string {
 }
 
 /** The error for damage that a power failure cannot explain. */
-function corrupt(path: string, offset: number, problem: string): StoreError {
+function corruptionError(path: string, offset: number, problem: string): StoreError {
   return new StoreError(
     "Corrupt",
     `${path} is damaged at byte ${offset}: ${problem}. A power failure cannot cause this; the disk or another process changed the file. ${corruptionAdvice}`,
@@ -71,35 +71,38 @@ export async function readSegments(
     const match = /^(\d{12})\.wal$/.exec(name);
     if (match?.[1] !== undefined) numbers.push(Number(match[1]));
   }
-  let from = numbers.length - 1;
-  while (from > 0 && numbers[from - 1] === (numbers[from] ?? 0) - 1) from--;
-  for (const number of numbers.slice(0, Math.max(0, from))) leftovers.push(segmentPath(directory, number));
+  let firstContiguousIndex = numbers.length - 1;
+  while (firstContiguousIndex > 0 && numbers[firstContiguousIndex - 1] === (numbers[firstContiguousIndex] ?? 0) - 1)
+    firstContiguousIndex--;
+  for (const number of numbers.slice(0, Math.max(0, firstContiguousIndex)))
+    leftovers.push(segmentPath(directory, number));
 
   const segments: RecoveredSegment[] = [];
   let sequence: number | undefined;
   /** Where the log ends, judging by the segments read so far. */
   let logEnd: { readonly path: string; readonly offset: number; readonly rest: Uint8Array } | undefined;
-  for (const number of numbers.slice(Math.max(0, from))) {
+  for (const number of numbers.slice(Math.max(0, firstContiguousIndex))) {
     const path = segmentPath(directory, number);
     const bytes = await disk.readFile(path);
     const header = decodeSegmentHeader(bytes);
-    if (typeof header === "string") throw corrupt(path, 0, header);
-    if (header.number !== number) throw corrupt(path, 16, `its header identifies it as segment ${header.number}`);
+    if (typeof header === "string") throw corruptionError(path, 0, header);
+    if (header.number !== number)
+      throw corruptionError(path, 16, `its header identifies it as segment ${header.number}`);
     if (bytes.length < header.size)
-      throw corrupt(path, bytes.length, `it is truncated: ${header.size} bytes were allocated`);
+      throw corruptionError(path, bytes.length, `it is truncated: ${header.size} bytes were allocated`);
     const first = segments[0]?.header;
     if (first !== undefined && (first.clusterId !== header.clusterId || first.memberId !== header.memberId))
-      throw corrupt(path, 24, "it belongs to a different member than the preceding segments");
+      throw corruptionError(path, 24, "it belongs to a different member than the preceding segments");
     const segment = readSegment(path, bytes, header, sequence);
     if (segment.lastSequence !== undefined) {
       if (logEnd !== undefined && !isZero(logEnd.rest))
-        throw corrupt(logEnd.path, logEnd.offset, `a record is corrupt, and ${path} holds later records`);
+        throw corruptionError(logEnd.path, logEnd.offset, `a record is corrupt, and ${path} holds later records`);
       sequence = segment.lastSequence;
     }
     const rest = bytes.subarray(segment.end);
     if (segment.lastSequence !== undefined || logEnd === undefined || isZero(logEnd.rest))
       logEnd = { path, offset: segment.end, rest };
-    else if (!isZero(rest)) throw corrupt(path, segment.end, "it should be empty");
+    else if (!isZero(rest)) throw corruptionError(path, segment.end, "it should be empty");
     segments.push(segment);
   }
   // Only a new log, which starts at segment 1, can have no records at all.
@@ -126,7 +129,7 @@ function tornTail(logEnd: { path: string; offset: number; rest: Uint8Array } | u
  * after the next power failure. To prevent that, a marker file exists until the zeros are durable. If the next start
  * finds the marker, it writes the zeros again.
  */
-export async function cutTail(
+export async function zeroTornTail(
   disk: Disk,
   directory: string,
   { segments, torn }: { readonly segments: readonly RecoveredSegment[]; readonly torn: TornTail | undefined },
@@ -138,8 +141,8 @@ export async function cutTail(
     log.warn("discarded an incomplete write at the end of the log, left by a crash or power failure", { ...torn });
   await (await disk.open(marker, { create: true })).close();
   await disk.syncDirectory(directory);
-  const last = segments.findLastIndex(({ batches }) => batches.length > 0);
-  for (const { header, size, end } of segments.slice(Math.max(0, last))) {
+  const lastUsedSegment = segments.findLastIndex(({ batches }) => batches.length > 0);
+  for (const { header, size, end } of segments.slice(Math.max(0, lastUsedSegment))) {
     const file = await disk.open(segmentPath(directory, header.number));
     try {
       await file.write(end, new Uint8Array(size - end));
@@ -165,31 +168,39 @@ function readSegment(
   while (at + recordHeaderBytes <= bytes.length) {
     if (isZero(bytes.subarray(at, at + recordHeaderBytes))) break;
     const record = decodeRecordHeader(bytes, at, header.salt);
-    if (record === undefined) throw corrupt(path, at, "the header of a record has a wrong checksum");
+    if (record === undefined) throw corruptionError(path, at, "the header of a record has a wrong checksum");
     if (sequence !== undefined && record.sequence !== sequence + 1)
-      throw corrupt(path, at, `found record ${record.sequence} where record ${sequence + 1} was expected`);
+      throw corruptionError(path, at, `found record ${record.sequence} where record ${sequence + 1} was expected`);
     const length = recordBytes(record.payloadLength);
     if (at + length > bytes.length)
-      throw corrupt(path, at, `a record of ${length} bytes extends past the end of the file`);
+      throw corruptionError(path, at, `a record of ${length} bytes extends past the end of the file`);
     const payload = readPayload(bytes, at, record);
     if (payload === undefined) {
-      if (!isTorn(bytes, at, length)) throw corrupt(path, at, "a record has a wrong checksum");
+      if (!isTorn(bytes, at, length)) throw corruptionError(path, at, "a record has a wrong checksum");
       break;
     }
     try {
       batches.push(decodeBatch(payload));
     } catch (error) {
-      throw corrupt(path, at, `a record cannot be read (${error instanceof Error ? error.message : String(error)})`);
+      throw corruptionError(
+        path,
+        at,
+        `a record cannot be read (${error instanceof Error ? error.message : String(error)})`,
+      );
     }
     sequence = record.sequence;
     lastRecord = at;
     at += length;
   }
   // A record is written only after the previous one is durable. So if a later record exists, this is not a torn tail.
-  for (let later = at + recordAlignment; later < bytes.length; later += recordAlignment) {
-    const record = bytes[later + 5] === 0xa5 ? decodeRecordHeader(bytes, later, header.salt) : undefined;
+  for (let laterOffset = at + recordAlignment; laterOffset < bytes.length; laterOffset += recordAlignment) {
+    const record = bytes[laterOffset + 5] === 0xa5 ? decodeRecordHeader(bytes, laterOffset, header.salt) : undefined;
     if (record !== undefined && record.sequence > (sequence ?? -1) + 1)
-      throw corrupt(path, at, `a record is corrupt or missing, and a later intact record starts at byte ${later}`);
+      throw corruptionError(
+        path,
+        at,
+        `a record is corrupt or missing, and a later intact record starts at byte ${laterOffset}`,
+      );
   }
   const lastSequence = batches.length > 0 ? sequence : undefined;
   return { header, size: bytes.length, batches, lastRecord, end: at, lastSequence };
@@ -202,14 +213,14 @@ function readSegment(
  * If the log conflicts with the snapshot's last entry, no entries are returned. This happens after a crash between
  * installing a peer's snapshot and writing the batch that restarts the log.
  */
-export function joinBatches(
+export function replayBatches(
   segments: readonly RecoveredSegment[],
   snapshot: { readonly index: number; readonly term: number },
   directory: string,
 ): { hardState: HardState; entries: Entry[] } {
   let hardState: HardState = { term: 0, vote: 0n, commit: 0 };
   let entries: Entry[] = [];
-  let first = snapshot.index + 1;
+  let firstIndex = snapshot.index + 1;
   let matchesSnapshot = true;
   for (const { batches } of segments) {
     for (const batch of batches) {
@@ -217,7 +228,7 @@ export function joinBatches(
       if (batch.restartAfter !== undefined) {
         entries = [];
         matchesSnapshot = true;
-        first = Math.max(batch.restartAfter, snapshot.index) + 1;
+        firstIndex = Math.max(batch.restartAfter, snapshot.index) + 1;
       }
       for (const entry of batch.entries) {
         if (entry.index <= snapshot.index) {
@@ -225,21 +236,21 @@ export function joinBatches(
           entries.length = 0;
           continue;
         }
-        const expected = first + entries.length;
+        const expected = firstIndex + entries.length;
         if (entry.index > expected)
           throw new StoreError(
             "Corrupt",
             `The log in ${directory} lacks entries ${expected} to ${entry.index - 1}, which the snapshot does not hold either. ${corruptionAdvice}`,
           );
-        if (entry.index < expected) entries.length = entry.index - first;
+        if (entry.index < expected) entries.length = entry.index - firstIndex;
         entries.push(entry);
       }
     }
   }
-  if (first > snapshot.index + 1)
+  if (firstIndex > snapshot.index + 1)
     throw new StoreError(
       "Corrupt",
-      `The log in ${directory} begins after entry ${first - 1}, and the snapshot ends with ${snapshot.index}. ${corruptionAdvice}`,
+      `The log in ${directory} begins after entry ${firstIndex - 1}, and the snapshot ends with ${snapshot.index}. ${corruptionAdvice}`,
     );
   return { hardState, entries: matchesSnapshot ? entries : [] };
 }

@@ -105,19 +105,19 @@ function joinRecords(
   let hardState: HardState = { term: 0, vote: 0n, commit: 0 };
   let lastSeen = 0;
   let previousSequence: number | undefined;
-  let broken = false;
+  let hasGap = false;
   for (const { sequence, batch } of records) {
     if (batch.hardState.term >= hardState.term) hardState = batch.hardState;
     const first = batch.entries[0];
     const last = batch.entries[batch.entries.length - 1];
     lastSeen = Math.max(lastSeen, batch.hardState.commit, last?.index ?? 0);
-    const follows = previousSequence === undefined || sequence === previousSequence + 1;
+    const isConsecutive = previousSequence === undefined || sequence === previousSequence + 1;
     previousSequence = sequence;
     // A gap is harmless only if the snapshot covers the missing records.
-    if (!follows && entries.length > 0) broken = true;
-    if (broken || first === undefined) continue;
+    if (!isConsecutive && entries.length > 0) hasGap = true;
+    if (hasGap || first === undefined) continue;
     if (first.index > snapshotIndex + entries.length + 1) {
-      broken = true;
+      hasGap = true;
       continue;
     }
     for (const entry of batch.entries) {

@@ -20,11 +20,11 @@ export class SyncMeter {
     this.#clock = clock;
   }
 
-  started(): void {
+  recordStart(): void {
     this.#startedMs = this.#clock.monotonicMs();
   }
 
-  ended(bytes: number): void {
+  recordEnd(bytes: number): void {
     const tookMs = this.inFlightMs;
     this.#startedMs = undefined;
     this.count++;

@@ -45,11 +45,11 @@ describe("The WAL", () => {
       for (; index < 5; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
       disk.syncMs = [10, 10];
       const appending = wal.append({ hardState: hardState(index), entries: [entry(index + 1)] }).catch(() => undefined);
-      const released = wal.release(index).catch(() => undefined);
+      const releasing = wal.release(index).catch(() => undefined);
       await clock.advance(5);
       disk.cutPower();
       await clock.advance(100);
-      await Promise.all([appending, released]);
+      await Promise.all([appending, releasing]);
       disk.restore();
       disk.syncMs = [0, 0];
       const reopened = await open({ index, term: 3 });
@@ -64,8 +64,8 @@ describe("The WAL", () => {
     let index = 0;
     for (; index < 40; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
     await wal.prepared();
-    const before = (await disk.list(directory)).length;
-    expect(before).toBeGreaterThan(6);
+    const segmentCount = (await disk.list(directory)).length;
+    expect(segmentCount).toBeGreaterThan(6);
     await wal.release(index);
     expect((await disk.list(directory)).length).toBe(2);
     await wal.close();
@@ -96,22 +96,22 @@ describe("The WAL", () => {
     const { clock, disk, open } = setup(1, 64 * 1024);
     const { wal } = await open();
     const { syncs } = wal;
-    const before = syncs.count;
+    const countBefore = syncs.count;
     disk.syncMs = [3, 3];
     for (let index = 1; index <= 20; index++) {
       const done = wal.append({ hardState: hardState(index), entries: [entry(index)] });
       await clock.advance(3);
       await done;
     }
-    expect(syncs.count - before).toBe(20);
+    expect(syncs.count - countBefore).toBe(20);
     expect(syncs.bytes).toBeGreaterThan(20 * 600);
     expect(syncs.inFlightMs).toBe(0);
     disk.syncMs = [5000, 5000];
-    const hanging = wal.append({ hardState: hardState(21), entries: [] });
+    const slowAppend = wal.append({ hardState: hardState(21), entries: [] });
     await clock.advance(700);
     expect(syncs.inFlightMs).toBe(700);
     await clock.advance(5000);
-    await hanging;
+    await slowAppend;
     expect(syncs.inFlightMs).toBe(0);
     expect(syncs.buckets().find(({ uptoMs }) => uptoMs === 4)?.count).toBe(20);
     expect(syncs.buckets().at(-1)).toEqual({ uptoMs: Number.POSITIVE_INFINITY, count: 21 });

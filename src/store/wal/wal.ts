@@ -15,7 +15,7 @@ import {
   recordHeaderBytes,
   type SegmentHeader,
 } from "./format.ts";
-import { cutTail, joinBatches, type RecoveredSegment, readSegments, segmentPath } from "./recovery.ts";
+import { type RecoveredSegment, readSegments, replayBatches, segmentPath, zeroTornTail } from "./recovery.ts";
 import { SyncMeter } from "./sync_meter.ts";
 
 export interface WalOptions {
@@ -75,8 +75,8 @@ export class Wal {
   readonly #segments: Segment[];
   #current: Segment;
   #spare: Segment | undefined;
-  #preparing: Promise<void> | undefined;
-  #retry: Timer | undefined;
+  #sparePreparation: Promise<void> | undefined;
+  #retryTimer: Timer | undefined;
   #offset: number;
   #sequence: number;
   #full = false;
@@ -89,8 +89,8 @@ export class Wal {
     const recovered = await readSegments(disk, directory);
     const first = recovered.segments[0];
     const identity = first?.header ?? options.identity();
-    const { hardState, entries } = joinBatches(recovered.segments, options.snapshot, directory);
-    await cutTail(disk, directory, recovered, options.log);
+    const { hardState, entries } = replayBatches(recovered.segments, options.snapshot, directory);
+    await zeroTornTail(disk, directory, recovered, options.log);
     for (const path of recovered.leftovers) await disk.remove(path);
     const wal = await Wal.#start(options, identity, recovered.segments);
     return { wal, clusterId: identity.clusterId, memberId: identity.memberId, hardState, entries };
@@ -108,21 +108,21 @@ export class Wal {
     }
     // The current segment is the last one with records. An empty segment after it is the preallocated next segment
     // (`spare`).
-    let currentAt = 0;
+    let currentIndex = 0;
     recovered.forEach((segment, at) => {
-      if (segment.batches.length > 0) currentAt = at;
+      if (segment.batches.length > 0) currentIndex = at;
     });
-    let current = segments[currentAt];
+    let current = segments[currentIndex];
     if (current === undefined) {
       current = await createSegment(options, identity, 1);
       segments.push(current);
     }
-    const last = recovered[currentAt];
-    const spare = segments[currentAt + 1];
+    const last = recovered[currentIndex];
+    const spare = segments[currentIndex + 1];
     const wal = new Wal(
       options,
       identity,
-      segments.slice(0, currentAt + 1),
+      segments.slice(0, currentIndex + 1),
       current,
       spare,
       last?.end ?? firstRecordOffset,
@@ -188,14 +188,14 @@ export class Wal {
         ? this.#current.size - this.#offset - reservedBytes
         : this.#spare.size - firstRecordOffset - reservedBytes;
     if (bytes <= available) return "yes";
-    if (this.#preparing !== undefined) return "wait";
+    if (this.#sparePreparation !== undefined) return "wait";
     if (this.#spare !== undefined) return "wait";
     return "full";
   }
 
   /** Resolves when the preparation of the next segment has succeeded or failed. */
   async prepared(): Promise<void> {
-    await this.#preparing;
+    await this.#sparePreparation;
   }
 
   /**
@@ -206,7 +206,7 @@ export class Wal {
     if (this.#failure !== undefined) throw this.#failure;
     this.#encode(batch);
     const length = recordBytes(this.#writer.length - recordHeaderBytes);
-    if (this.#offset + length > this.#current.size) await this.#roll(length);
+    if (this.#offset + length > this.#current.size) await this.#switchSegment(length);
     const record = finishRecord(this.#writer, this.#sequence + 1, this.#current.header.salt, this.#offset);
     await this.#write(record);
     await this.#sync(this.#current.file, record.length);
@@ -239,13 +239,13 @@ export class Wal {
   }
 
   async #sync(file: DiskFile, bytes: number): Promise<void> {
-    this.syncs.started();
+    this.syncs.recordStart();
     try {
       await file.sync();
     } catch (error) {
       this.#fail(error);
     }
-    this.syncs.ended(bytes);
+    this.syncs.recordEnd(bytes);
   }
 
   #fail(error: unknown): never {
@@ -264,13 +264,13 @@ export class Wal {
     });
   }
 
-  async #roll(length: number): Promise<void> {
+  async #switchSegment(length: number): Promise<void> {
     if (length > this.#options.segmentBytes - firstRecordOffset)
       throw new StoreError("TooLarge", `A record of ${length} bytes does not fit into a segment of the log`);
     while (this.#spare === undefined) {
       if (this.#closed) throw new StoreError("Unavailable", "The log is closed");
-      if (this.#preparing === undefined) this.#prepareSpare();
-      await this.#preparing;
+      if (this.#sparePreparation === undefined) this.#prepareSpare();
+      await this.#sparePreparation;
       if (this.#failure !== undefined) throw this.#failure;
       if (this.#spare === undefined) await this.#pause();
     }
@@ -282,11 +282,11 @@ export class Wal {
   }
 
   #prepareSpare(): void {
-    if (this.#preparing !== undefined || this.#spare !== undefined || this.#closed) return;
-    this.#retry?.cancel();
-    this.#retry = undefined;
+    if (this.#sparePreparation !== undefined || this.#spare !== undefined || this.#closed) return;
+    this.#retryTimer?.cancel();
+    this.#retryTimer = undefined;
     const number = this.#current.header.number + 1;
-    this.#preparing = createSegment(this.#options, this.#identity, number)
+    this.#sparePreparation = createSegment(this.#options, this.#identity, number)
       .then(
         (segment) => {
           this.#spare = segment;
@@ -295,7 +295,7 @@ export class Wal {
         (error: unknown) => {
           if (error instanceof DiskError && (error.code === "ENOSPC" || error.code === "EDQUOT")) {
             this.#setFull(true, error);
-            this.#retry = this.#options.clock.schedule(fullDiskRetryMs, () => this.#prepareSpare());
+            this.#retryTimer = this.#options.clock.schedule(fullDiskRetryMs, () => this.#prepareSpare());
           } else if (!this.#closed) {
             this.#failure ??= new StoreError(
               "Unavailable",
@@ -308,7 +308,7 @@ export class Wal {
         },
       )
       .finally(() => {
-        this.#preparing = undefined;
+        this.#sparePreparation = undefined;
       });
   }
 
@@ -328,8 +328,8 @@ export class Wal {
     let removed = 0;
     while (this.#segments.length > 1) {
       const oldest = this.#segments[0];
-      const laterRecords = this.#segments.some((segment) => segment !== oldest && segment.holdsRecords);
-      if (oldest === undefined || oldest.lastIndex > index || !laterRecords) break;
+      const hasLaterRecords = this.#segments.some((segment) => segment !== oldest && segment.holdsRecords);
+      if (oldest === undefined || oldest.lastIndex > index || !hasLaterRecords) break;
       this.#segments.shift();
       await oldest.file.close();
       await this.#options.disk.remove(segmentPath(this.#options.directory, oldest.header.number));
@@ -341,8 +341,8 @@ export class Wal {
   /** Closes the segment files. The caller must have awaited its last `append`. */
   async close(): Promise<void> {
     this.#closed = true;
-    this.#retry?.cancel();
-    await this.#preparing;
+    this.#retryTimer?.cancel();
+    await this.#sparePreparation;
     const files = [...this.#segments, ...(this.#spare === undefined ? [] : [this.#spare])];
     for (const { file } of files) await file.close();
   }

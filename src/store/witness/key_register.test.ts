@@ -6,7 +6,7 @@ import { openEmbeddedStore } from "../embedded_store.ts";
 import { openEtcdStore } from "../etcd/client/store.ts";
 import { EtcdPool, realEffects } from "../etcd/etcd.test_support.ts";
 import { silentLog } from "../log.test_support.ts";
-import { membersOf } from "../membership/members.test_support.ts";
+import { createCluster } from "../membership/members.test_support.ts";
 import { StoreError } from "../store.ts";
 import { WitnessKey } from "./key_register.test_support.ts";
 import { witnessRegisters } from "./register.ts";
@@ -14,8 +14,8 @@ import { witnessRegisterContract } from "./register_contract.ts";
 
 setDefaultTimeout(15_000);
 
-const etcdSupply = new EtcdPool();
-afterAll(() => etcdSupply.dispose());
+const etcdPool = new EtcdPool();
+afterAll(() => etcdPool.dispose());
 
 const openStore = () =>
   openEmbeddedStore({
@@ -38,7 +38,7 @@ witnessRegisterContract("A witness's record as a key of another store", async ()
 
 describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () => {
   witnessRegisterContract("A witness's record as a key of an etcd", async () => {
-    const etcd = await etcdSupply.take();
+    const etcd = await etcdPool.take();
     const open = () => openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
     const stores = [await open()];
     const registerOn = (store: (typeof stores)[number] | undefined) => {
@@ -62,8 +62,8 @@ describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () 
 test("a two-member cluster with a witness key in another store survives the loss of either member", async () => {
   const externalStore = await openStore();
   const witness = witnessRegisters((id) => new WitnessKey(externalStore, `/witness/${id}`));
-  const cluster = await membersOf(2, 1, {}, witness);
-  await cluster.addRegister();
+  const cluster = await createCluster(2, 1, {}, witness);
+  await cluster.addRegisterWitness();
   await cluster.clock.advance(5000);
   const [first, second] = cluster.machines;
   if (first === undefined || second === undefined) throw new Error("there are two members");

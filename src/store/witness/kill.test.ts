@@ -38,17 +38,17 @@ const addressOf = (port: number) => `127.0.0.1:${port}`;
 const report = (event: string, value: unknown = "") => process.stdout.write(`@${event} ${JSON.stringify(value)}\n`);
 
 /** The child process: either a witness, or a member that writes continuously and reports each acknowledged write. */
-async function runMember({ name, role, directory, port, identity, run, slot: text }: ChildOptions): Promise<void> {
+async function runMember({ name, role, directory, port, identity, run, slot: slotText }: ChildOptions): Promise<void> {
   // Exit when the test process does.
   const commands = createInterface({ input: process.stdin });
   commands.on("close", () => process.exit(0));
   const slot: MemberSlot | undefined =
-    text === undefined
+    slotText === undefined
       ? undefined
       : {
-          clusterId: readIdText(text.clusterId),
-          memberId: readIdText(text.memberId),
-          members: text.members.map(readMemberText),
+          clusterId: readIdText(slotText.clusterId),
+          memberId: readIdText(slotText.memberId),
+          members: slotText.members.map(readMemberText),
         };
   const effects = { disk: realDisk, clock: realClock, random: realRandom, log: silentLog, directory };
   const cluster: ClusterOptions = {
@@ -87,10 +87,10 @@ async function runMember({ name, role, directory, port, identity, run, slot: tex
       }
     })();
   });
-  let next = 0;
-  const client = async (): Promise<never> => {
+  let writeCount = 0;
+  const writeForever = async (): Promise<never> => {
     while (true) {
-      const key = `${name}.${run}.${next++}`;
+      const key = `${name}.${run}.${writeCount++}`;
       const success = [{ type: "put" as const, key: new TextEncoder().encode(key), value: new Uint8Array(100) }];
       await store.txn({ compare: [], success, failure: [] }).then(
         () => report("done", key),
@@ -98,7 +98,7 @@ async function runMember({ name, role, directory, port, identity, run, slot: tex
       );
     }
   };
-  await Promise.race(Array.from({ length: 4 }, client));
+  await Promise.race(Array.from({ length: 4 }, writeForever));
 }
 
 const childOptionsJson = process.env.WHERRY_WITNESS_TEST;
@@ -182,14 +182,18 @@ test("no acknowledged write is lost when each data member is killed in turn", as
   cleanup.push(() => rmSync(directory, { recursive: true }));
   const pki = realPki(realClock, realRandom);
   const acknowledged = new Set<string>();
-  const member = async (name: string, role: ChildOptions["role"]) => {
+  const createMember = async (name: string, role: ChildOptions["role"]) => {
     const identity = await pki.createPeerIdentity(name);
     const processOptions = { name, role, directory: join(directory, name), port: await freePort(), identity };
-    const started = new MemberProcess(processOptions, acknowledged);
-    cleanup.push(() => started.kill());
-    return started;
+    const memberProcess = new MemberProcess(processOptions, acknowledged);
+    cleanup.push(() => memberProcess.kill());
+    return memberProcess;
   };
-  const [a, b, w] = [await member("a", "store"), await member("b", "store"), await member("w", "witness")];
+  const [a, b, w] = [
+    await createMember("a", "store"),
+    await createMember("b", "store"),
+    await createMember("w", "witness"),
+  ];
   const slotFor = async ({ options: { name, port, identity, role } }: MemberProcess) =>
     SlotText.parse(
       await a.request("place", {
@@ -203,18 +207,18 @@ test("no acknowledged write is lost when each data member is killed in turn", as
         },
       }),
     );
-  const recordMtime = () => statSync(witnessFilePath(w.options.directory)).mtimeMs;
+  const witnessFileMtime = () => statSync(witnessFilePath(w.options.directory)).mtimeMs;
   /**
    * Waits until the leader stops writing to the witness (a voter without data), which shows that the follower is in
    * sync.
    */
   const untilWitnessIdle = async () => {
-    const [written, acknowledgedBefore] = [recordMtime(), acknowledged.size];
+    const [mtimeBefore, acknowledgedBefore] = [witnessFileMtime(), acknowledged.size];
     await until(
-      () => acknowledged.size > acknowledgedBefore + 300 && Date.now() - recordMtime() > 1000,
+      () => acknowledged.size > acknowledgedBefore + 300 && Date.now() - witnessFileMtime() > 1000,
       "the witness's rest",
     );
-    expect(recordMtime()).toBeGreaterThanOrEqual(written);
+    expect(witnessFileMtime()).toBeGreaterThanOrEqual(mtimeBefore);
   };
 
   await a.start(1);
@@ -223,28 +227,28 @@ test("no acknowledged write is lost when each data member is killed in turn", as
   await until(() => a.count > 200 && b.count > 200, "writes through both");
   await untilWitnessIdle();
 
-  const mtimeBeforeKill = recordMtime();
+  const mtimeBeforeKill = witnessFileMtime();
   await a.kill();
   const killedAt = Date.now();
-  const before = b.count;
-  await until(() => b.count > before + 200, "writes without a");
+  const countBeforeAKilled = b.count;
+  await until(() => b.count > countBeforeAKilled + 200, "writes without a");
   expect(Date.now() - killedAt).toBeLessThan(8000);
-  expect(recordMtime()).toBeGreaterThan(mtimeBeforeKill);
+  expect(witnessFileMtime()).toBeGreaterThan(mtimeBeforeKill);
 
   await a.start(2);
   await until(() => a.count > 100, "writes through a, which is back");
   await untilWitnessIdle();
   await b.kill();
-  const countBeforeKill = a.count;
-  await until(() => a.count > countBeforeKill + 200, "writes without b");
+  const countBeforeBKilled = a.count;
+  await until(() => a.count > countBeforeBKilled + 200, "writes without b");
 
   // The witness may also fail while both data members are up.
   await b.start(3);
   await until(() => b.count > 100, "writes through b, which is back");
   await untilWitnessIdle();
   await w.kill();
-  const last = b.count;
-  await until(() => b.count > last + 200, "writes without the witness");
+  const countBeforeWitnessKilled = b.count;
+  await until(() => b.count > countBeforeWitnessKilled + 200, "writes without the witness");
 
   const acknowledgedKeys = [...acknowledged];
   const keys = new Set(z.array(z.string()).parse(await a.request("keys", { keys: true })));

@@ -77,29 +77,29 @@ describe("A witness's record on a disk", () => {
           // The power is cut.
         }
         disk.restore();
-        const after = await WitnessFile.open(disk, "/w");
-        expect([acknowledged, acknowledged + 1]).toContain(after.record.term);
+        const recovered = await WitnessFile.open(disk, "/w");
+        expect([acknowledged, acknowledged + 1]).toContain(recovered.record.term);
         // The recovered record is durable.
         disk.cutPower();
         disk.restore();
-        expect((await WitnessFile.open(disk, "/w")).record).toEqual(after.record);
+        expect((await WitnessFile.open(disk, "/w")).record).toEqual(recovered.record);
       }
   });
 
   test("survives a flipped bit in one copy, but not in both", async () => {
     for (let byte = 0; byte < 65; byte++)
-      for (const copy of [0, secondCopyOffset]) {
+      for (const copyOffset of [0, secondCopyOffset]) {
         const disk = new SimulatedDisk({ random: new SeededRandom(byte) });
         await (await createUpdatedFile(disk)).close();
-        disk.flipBit(witnessFilePath("/w"), copy + byte, byte % 8);
+        disk.flipBit(witnessFilePath("/w"), copyOffset + byte, byte % 8);
         const repaired = await WitnessFile.open(disk, "/w");
         expect(repaired.record).toEqual(recordAt(3, 30));
         expect(repaired.repaired).toBe(true);
         await repaired.close();
         // The repair makes it safe to corrupt the other copy.
-        disk.flipBit(witnessFilePath("/w"), secondCopyOffset - copy + byte, byte % 8);
+        disk.flipBit(witnessFilePath("/w"), secondCopyOffset - copyOffset + byte, byte % 8);
         expect((await WitnessFile.open(disk, "/w")).record).toEqual(recordAt(3, 30));
-        for (const each of [0, secondCopyOffset]) disk.flipBit(witnessFilePath("/w"), each + byte, byte % 8);
+        for (const offset of [0, secondCopyOffset]) disk.flipBit(witnessFilePath("/w"), offset + byte, byte % 8);
         expect(await errorCodeOf(WitnessFile.open(disk, "/w"))).toBe("Corrupt");
       }
   });

@@ -62,12 +62,12 @@ function encodeCopy({ clusterId, memberId, sequence, record }: Copy): Uint8Array
 function decodeCopy(bytes: Uint8Array): Copy | undefined {
   if (bytes.length < copyBytes) return undefined;
   const reader = new ByteReader(bytes);
-  const [kind, version] = [reader.u32(), reader.u8()];
+  const [storedMagic, version] = [reader.u32(), reader.u8()];
   const [clusterId, memberId] = [reader.u64(), reader.u64()];
   const [sequence, term] = [Number(reader.u64()), Number(reader.u64())];
   const vote = reader.u64();
   const [lastTerm, lastIndex] = [Number(reader.u64()), Number(reader.u64())];
-  if (reader.u32() !== crc32(bytes.subarray(0, copyBytes - 4)) || kind !== magic) return undefined;
+  if (reader.u32() !== crc32(bytes.subarray(0, copyBytes - 4)) || storedMagic !== magic) return undefined;
   if (version !== formatVersion)
     throw new StoreError(
       "InvalidArgument",
@@ -94,7 +94,7 @@ export class WitnessFile implements WitnessRegister<number> {
   readonly repaired: boolean;
   readonly #file: DiskFile;
   #copy: Copy;
-  #work: Promise<unknown> = Promise.resolve();
+  #lastOperation: Promise<unknown> = Promise.resolve();
   #failure: unknown;
 
   private constructor(file: DiskFile, copy: Copy, repaired: boolean) {
@@ -128,10 +128,10 @@ export class WitnessFile implements WitnessRegister<number> {
       for (const offset of [0, secondCopyOffset]) copies.push(decodeCopy(await file.read(offset, copyBytes)));
       const [newest] = copies.flatMap((copy) => copy ?? []).sort((a, b) => b.sequence - a.sequence);
       if (newest === undefined) throw lostRecordError("both copies are corrupt");
-      const opened = new WitnessFile(file, newest, copies.includes(undefined));
+      const witnessFile = new WitnessFile(file, newest, copies.includes(undefined));
       // Rewrite the record, because the previous process may not have synced it, and one copy may be corrupt.
-      await opened.#write(newest);
-      return opened;
+      await witnessFile.#write(newest);
+      return witnessFile;
     } catch (error) {
       await file.close();
       throw error;
@@ -156,11 +156,11 @@ export class WitnessFile implements WitnessRegister<number> {
   }
 
   #enqueue<T>(step: () => Promise<T>): Promise<T> {
-    const result = this.#work.then(() => {
+    const result = this.#lastOperation.then(() => {
       if (this.#failure !== undefined) throw this.#failure;
       return step();
     });
-    this.#work = result.catch(() => undefined);
+    this.#lastOperation = result.catch(() => undefined);
     return result;
   }
 
@@ -178,7 +178,7 @@ export class WitnessFile implements WitnessRegister<number> {
   }
 
   async close(): Promise<void> {
-    await this.#work;
+    await this.#lastOperation;
     await this.#file.close();
   }
 }

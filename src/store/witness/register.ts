@@ -49,7 +49,7 @@ export class RegisterWitness {
   readonly #onReply: (reply: Message) => void;
   #inFlight = 0;
   /** True unless the last access failed. */
-  isReached = true;
+  isReachable = true;
 
   constructor(options: {
     readonly registers: WitnessRegisters;
@@ -68,16 +68,16 @@ export class RegisterWitness {
     this.#registers(message)
       .then(
         (reply) => {
-          if (!this.isReached) this.#log.info("the witness's register is responding again");
-          this.isReached = true;
+          if (!this.isReachable) this.#log.info("the witness's register is responding again");
+          this.isReachable = true;
           if (reply !== undefined) this.#onReply(reply);
         },
         (error: unknown) => {
-          if (this.isReached)
+          if (this.isReachable)
             this.#log.warn("the witness's register is not responding; retrying", {
               error: describeError(error),
             });
-          this.isReached = false;
+          this.isReachable = false;
         },
       )
       .finally(() => {

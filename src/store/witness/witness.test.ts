@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { StoreCluster, StoreMachine, WitnessMachine } from "../../sim/store_cluster.ts";
-import { membersOf } from "../membership/members.test_support.ts";
+import { createCluster } from "../membership/members.test_support.ts";
 import { type Store, StoreError } from "../store.ts";
 import { secondCopyOffset, witnessFilePath } from "./record_file.ts";
 
@@ -27,7 +27,7 @@ describe("two data members and a witness", () => {
   });
 
   async function startClusterWithWitness(seed = 1): Promise<ClusterWithWitness> {
-    cluster = await membersOf(2, seed, { requestTimeoutMs: 5000 });
+    cluster = await createCluster(2, seed, { requestTimeoutMs: 5000 });
     const witness = await cluster.addWitness();
     const { clock } = cluster;
     await cluster.until(() => witness.witness.connections().filter(({ connected }) => connected).length === 2);
@@ -71,7 +71,7 @@ describe("two data members and a witness", () => {
       for (let seed = 1; seed <= 10; seed++) {
         const { cluster, leader, follower } = await startClusterWithWitness(seed);
         await cluster.wait(put(leader.store, "a", "1"));
-        const from = cluster.clock.monotonicMs();
+        const startMs = cluster.clock.monotonicMs();
         leader[fault]();
         const writeUntilDone = async (): Promise<void> => {
           try {
@@ -81,7 +81,7 @@ describe("two data members and a witness", () => {
           }
         };
         await writeUntilDone();
-        expect(cluster.clock.monotonicMs() - from).toBeLessThan(limitMs);
+        expect(cluster.clock.monotonicMs() - startMs).toBeLessThan(limitMs);
         expect(await cluster.wait(get(follower.store, "a"))).toBe("2");
         await cluster.close();
       }
@@ -132,7 +132,7 @@ describe("two data members and a witness", () => {
 
   test("a witness rejoins with a new ID after losing its record", async () => {
     const { cluster, leader, follower, witness } = await startClusterWithWitness();
-    const before = witness.witness.memberId;
+    const oldMemberId = witness.witness.memberId;
     follower.kill();
     await cluster.wait(put(leader.store, "a", "1"));
     witness.kill();
@@ -145,7 +145,7 @@ describe("two data members and a witness", () => {
     expect(witness.isUp).toBe(false);
     await cluster.wait(follower.start());
     await cluster.wait(restarting);
-    expect(witness.witness.memberId).not.toBe(before);
+    expect(witness.witness.memberId).not.toBe(oldMemberId);
     expect(witness.witness.record.lastIndex).toBe(0);
     await cluster.clock.advance(5000);
     const killedLeader = cluster.leader();
@@ -211,11 +211,11 @@ describe("two data members and a witness", () => {
     follower.disk.syncMs = [60_000, 60_000];
     await cluster.wait(put(leader.store, "a", "1"));
     const { memberId } = leader.store.status();
-    const removed = leader.store.memberRemove(memberId).catch(() => undefined);
+    const removal = leader.store.memberRemove(memberId).catch(() => undefined);
     await cluster.clock.advance(1000);
     follower.cutPower();
     follower.disk.syncMs = [0, 0];
-    await cluster.wait(Promise.all([removed, follower.start()]));
+    await cluster.wait(Promise.all([removal, follower.start()]));
     await cluster.until(() => follower.store.members().every(({ id }) => id !== memberId));
     leader.kill();
     await cluster.until(() => follower.store.status().isLeader);
@@ -223,7 +223,7 @@ describe("two data members and a witness", () => {
   });
 
   test("rejects a second witness, a witness in a single-member cluster, and role changes", async () => {
-    cluster = await membersOf(1);
+    cluster = await createCluster(1);
     const add = (publicKey: string, role: "witness" | "learner") => {
       const [machine] = cluster?.machines ?? [];
       if (machine === undefined || cluster === undefined) throw new Error("there is one");
@@ -242,7 +242,7 @@ describe("two data members and a witness", () => {
 
   test("re-adding a witness with the same key gives it a new ID", async () => {
     const { cluster, leader, follower, witness } = await startClusterWithWitness();
-    const before = witness.witness.memberId;
+    const oldMemberId = witness.witness.memberId;
     const { publicKeySha256: publicKey } = witness.identity;
     const request = {
       name: "w",
@@ -257,7 +257,7 @@ describe("two data members and a witness", () => {
     await cluster.wait(follower.store.ready);
     await cluster.clock.advance(3000);
     const { id } = await cluster.wait(cluster.leader().store.memberAdd(request));
-    expect(id).not.toBe(before);
+    expect(id).not.toBe(oldMemberId);
     const witnesses = leader.store.members().filter(({ role }) => role === "witness");
     expect(witnesses.map((member) => member.id)).toEqual([id]);
     // The old process notices that its ID is obsolete, and rejoins when it is restarted.
@@ -266,7 +266,7 @@ describe("two data members and a witness", () => {
       if (!witness.isRunning) witness.start().catch(() => undefined);
       return witness.isUp && leader.store.members().some((member) => member.id === witness.witness.memberId);
     });
-    expect(witness.witness.memberId).not.toBe(before);
+    expect(witness.witness.memberId).not.toBe(oldMemberId);
   });
 });
 
@@ -279,8 +279,8 @@ describe("two data members and a register-backed witness", () => {
 
   test("the cluster survives the loss of either member", async () => {
     for (let seed = 1; seed <= 10; seed++) {
-      cluster = await membersOf(2, seed, { requestTimeoutMs: 5000 });
-      await cluster.addRegister();
+      cluster = await createCluster(2, seed, { requestTimeoutMs: 5000 });
+      await cluster.addRegisterWitness();
       await cluster.clock.advance(5000);
       const [leader, other] = [cluster.leader(), cluster.followers()[0]];
       if (other === undefined) throw new Error("there are two members");

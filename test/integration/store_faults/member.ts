@@ -5,7 +5,7 @@ import { realDisk } from "../../../src/env/real/fs/disk.ts";
 import { createLog } from "../../../src/env/real/log.ts";
 import { realPeerLink } from "../../../src/env/real/peer/link.ts";
 import { realRandom } from "../../../src/env/real/random.ts";
-import { changesOf, everything } from "../../../src/sim/workloads/store/client.ts";
+import { allKeysRange, changesOf } from "../../../src/sim/workloads/store/client.ts";
 import type { ClusterStore } from "../../../src/store/cluster.ts";
 import { startEmbeddedStore } from "../../../src/store/embedded_store.ts";
 import { StoreError } from "../../../src/store/store.ts";
@@ -82,7 +82,7 @@ async function start({ name, directory, address, identity, place: slot, role }: 
   store = opened;
   let eventCount = 0;
   opened.watch(
-    { ...everything, startRevision: 2 },
+    { ...allKeysRange, startRevision: 2 },
     {
       events: (revision, events) => {
         if (injectedBug === "lost events" && ++eventCount === 20) return;

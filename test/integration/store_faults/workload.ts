@@ -12,9 +12,19 @@ import { realClock } from "../../../src/env/real/clock.ts";
 import { realPki } from "../../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../../src/env/real/random.ts";
 import { SeededRandom } from "../../../src/sim/random.ts";
-import { broken, Violation } from "../../../src/sim/violation.ts";
-import { chooseAction, executeAction, learn, leasedKeys } from "../../../src/sim/workloads/store/client.ts";
-import { type Action, checkHistory, type Operation, type Watched } from "../../../src/sim/workloads/store/history.ts";
+import { throwViolation, Violation } from "../../../src/sim/violation.ts";
+import {
+  chooseAction,
+  executeAction,
+  leasedKeys,
+  updateSeenRevisions,
+} from "../../../src/sim/workloads/store/client.ts";
+import {
+  type Action,
+  checkHistory,
+  type Operation,
+  type WatchRecord,
+} from "../../../src/sim/workloads/store/history.ts";
 import type { StoreWorkloadResult } from "../../../src/sim/workloads/store/store_workload.ts";
 import { eventually } from "../../e2e/support/command.ts";
 import { TestNetwork } from "../../e2e/support/docker_in_namespace.ts";
@@ -76,7 +86,7 @@ class FaultRun {
   readonly #members: MemberProcess[] = [];
   #witness: MemberProcess | undefined;
   readonly #operations: Operation[] = [];
-  readonly #watched: Watched[] = [];
+  readonly #watched: WatchRecord[] = [];
   readonly #leaders = new Map<number, string>();
   readonly #heldDown = new Set<MemberProcess>();
   readonly #injected: { readonly name: string; readonly atMs: number }[] = [];
@@ -208,10 +218,10 @@ class FaultRun {
 
   /** Records the watch events of one run of a member's process, and checks that each term has at most one leader. */
   #createListener(name: string) {
-    const watched: Watched = { watcher: `the watcher at ${name}`, from: 2, events: [] };
+    const watched: WatchRecord = { watcher: `the watcher at ${name}`, from: 2, events: [] };
     this.#watched.push(watched);
     return {
-      events: (revision: number, changes: Watched["events"][number]["changes"]) => {
+      events: (revision: number, changes: WatchRecord["events"][number]["changes"]) => {
         watched.events.push({ revision, changes });
       },
       elected: (term: number, memberId: bigint) => {
@@ -259,7 +269,7 @@ class FaultRun {
         chooseAction(random, known, () => `v${this.#nextValue++}`),
       );
       await this.#execute(member, operation, random);
-      learn(known, operation);
+      updateSeenRevisions(known, operation);
     }
   }
 
@@ -418,10 +428,12 @@ class FaultRun {
       );
     });
     for (const { alarm, member } of (await reports()).flatMap(({ alarms }) => alarms))
-      broken(`alarm ${alarm} is raised for member ${member}`);
+      throwViolation(`alarm ${alarm} is raised for member ${member}`);
     const hashes = await Promise.all(this.#members.map((member) => member.call("hashKv", revision)));
     if (new Set(hashes.map(({ hash }) => hash)).size > 1)
-      broken(`members disagree on the state at revision ${revision}: ${hashes.map(({ hash }) => hash).join(", ")}`);
+      throwViolation(
+        `members disagree on the state at revision ${revision}: ${hashes.map(({ hash }) => hash).join(", ")}`,
+      );
     const histories = this.#members.map(({ name }) => eventsOf(name)).sort((a, b) => b.length - a.length);
     checkHistory(histories[0] ?? [], this.#operations, this.#watched, new Set(leasedKeys));
     return revision;

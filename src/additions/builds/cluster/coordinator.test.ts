@@ -78,7 +78,8 @@ function build(version = 1): Promise<Outcome> {
   return clock.complete(coordinateBuild(options, { job, signal: new AbortController().signal, send() {} }), 600_000);
 }
 
-const builtOn = () => nodes.calls.filter((call) => call.endsWith(" build-run")).map((call) => call.split(" ")[0]);
+const buildNodeNames = () =>
+  nodes.calls.filter((call) => call.endsWith(" build-run")).map((call) => call.split(" ")[0]);
 const versionsOn = (node: string) => [...(images.get(node) ?? [])].map((image) => Number(image.slice(-4)));
 
 test("builds on the idle node with the most free memory, and copies the image to every server", async () => {
@@ -89,7 +90,7 @@ test("builds on the idle node with the most free memory, and copies the image to
   await addNode("foreign", { freeMemoryBytes: 9, labels: { "kubernetes.io/arch": "arm64" } });
   await addNode("agent", { freeMemoryBytes: 2 });
   await build();
-  expect(builtOn()).toEqual(["agent"]);
+  expect(buildNodeNames()).toEqual(["agent"]);
   expect(["server1", "server2", "tainted"].map(versionsOn)).toEqual([[1], [1], []]);
 });
 

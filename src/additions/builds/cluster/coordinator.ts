@@ -49,12 +49,12 @@ export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun
       await copyToServers(options, run, built.image, node, nodes);
     } finally {
       // Also record an image that could not be copied, so that it is removed eventually.
-      await retain(options, run, built.image, nodes);
+      await recordImageAndPruneOld(options, run, built.image, nodes);
     }
     return { built };
   } catch (error) {
-    const failed = error instanceof BuildFailed ? error : buildFailed("BuilderFailed", describeError(error));
-    return { failure: failed.failure };
+    const buildError = error instanceof BuildFailed ? error : buildFailed("BuilderFailed", describeError(error));
+    return { failure: buildError.failure };
   }
 }
 
@@ -146,7 +146,7 @@ async function copyToServers(
   send({ type: "warning", message: `only ${from} can run the image, because no server runs pods of its architecture` });
 }
 
-async function retain(
+async function recordImageAndPruneOld(
   { client, caller }: CoordinatorOptions,
   { job, send }: BuildRun,
   image: string,

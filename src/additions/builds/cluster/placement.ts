@@ -33,19 +33,19 @@ function problemOf({ node, status }: Candidate): string | undefined {
  * node's problem if no node can build.
  */
 export function chooseNode(candidates: readonly Candidate[], architecture: string | undefined): Observed<Node> {
-  const labelled = candidates.filter(({ node }) => isBuildNode(node));
-  const eligible = labelled.length > 0 ? labelled : candidates;
-  const isForeign = ({ node }: Candidate) => Number(architectureOf(node) !== architecture);
+  const buildNodes = candidates.filter(({ node }) => isBuildNode(node));
+  const eligible = buildNodes.length > 0 ? buildNodes : candidates;
+  const architecturePenalty = ({ node }: Candidate) => Number(architectureOf(node) !== architecture);
   const [best] = eligible
     .filter((candidate) => problemOf(candidate) === undefined)
     .sort(
       (a, b) =>
-        isForeign(a) - isForeign(b) ||
+        architecturePenalty(a) - architecturePenalty(b) ||
         a.status.builds - b.status.builds ||
         b.status.freeMemoryBytes - a.status.freeMemoryBytes,
     );
   if (best !== undefined) return best.node;
   const problems = eligible.map((candidate) => `\n  ${candidate.node.metadata.name}: ${problemOf(candidate)}`);
-  const subject = labelled.length > 0 ? `no node with the label ${buildNodeLabel}` : "no node";
+  const subject = buildNodes.length > 0 ? `no node with the label ${buildNodeLabel}` : "no node";
   throw buildFailed("NoNode", `${subject} can run the build:${problems.join("") || " the cluster has no nodes"}`);
 }

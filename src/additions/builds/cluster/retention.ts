@@ -17,7 +17,7 @@ import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/sta
 import { builtImageName, builtImagesIn } from "../image_name.ts";
 
 /** The number of images that are kept for each name even if nothing refers to them: the newest, and five before it. */
-const keptImages = 6;
+const keptImageCount = 6;
 const maxWriteAttempts = 5;
 
 export interface RetentionOptions {
@@ -37,7 +37,7 @@ export async function recordAndPrune({ client, remove }: RetentionOptions, build
     ...images.filter((image) => image !== build.image),
     build.image,
   ]);
-  const old = recorded.slice(0, -keptImages);
+  const old = recorded.slice(0, -keptImageCount);
   if (old.length === 0) return;
   const referenced = await referencedImages(client, build.namespace);
   const unused = old.filter((image) => !referenced.has(image));

@@ -3,7 +3,7 @@ import { posix } from "node:path";
 import { describeError } from "../../../env/log.ts";
 import { type ReadEntry, readTar, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import { BuildFailed, buildFailed, maxContextBytes, maxContextEntries } from "../protocol.ts";
-import { contextTooLarge, tooManyEntries } from "./pack.ts";
+import { contextTooLargeError, tooManyEntriesError } from "./pack.ts";
 
 const maxPathLength = 4000;
 /** The limit for the sum of all path lengths. It bounds the memory that the check needs. */
@@ -34,8 +34,8 @@ export async function* checkedArchive(
       types.set(path, type);
       totalBytes += size;
       totalPathLength += path.length;
-      if (totalBytes > maxContextBytes) throw contextTooLarge();
-      if (types.size > maxContextEntries || totalPathLength > maxTotalPathLength) throw tooManyEntries();
+      if (totalBytes > maxContextBytes) throw contextTooLargeError();
+      if (types.size > maxContextEntries || totalPathLength > maxTotalPathLength) throw tooManyEntriesError();
       const time = modifiedAt > 0 ? Math.min(modifiedAt, maxModifiedAt) : 0;
       yield tarHeader({ path, type, size, target, mode: entry.mode & 0o7777, modifiedAt: time });
       if (type === "file") yield* entry.content;

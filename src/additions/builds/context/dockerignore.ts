@@ -44,14 +44,14 @@ export class IgnoreRules {
 function parsePattern(line: string): Pattern {
   const isException = line.startsWith("!");
   const text = posix.normalize((isException ? line.slice(1) : line).trim()).replace(/^\/|\/$/g, "");
-  const malformed = () => buildFailed("InvalidContext", `the pattern "${line}" in .dockerignore is malformed`);
-  if (line === "!") throw malformed();
+  const malformedError = () => buildFailed("InvalidContext", `the pattern "${line}" in .dockerignore is malformed`);
+  if (line === "!") throw malformedError();
   const parts = [...text.matchAll(/\*\*\/?|\\.|\[(?:\\.|[^\]\\])+\]|./gsu)];
   const tokens = parts.map(({ 0: part, index }): Token => {
     if (part === "*") return part;
     if (part.startsWith("**")) return index + part.length === text.length ? "**" : "**/";
     if (part === "?") return (character) => character !== "/";
-    if (part === "[" || part === "\\") throw malformed();
+    if (part === "[" || part === "\\") throw malformedError();
     if (!part.startsWith("[")) {
       const literal = part.replace(/^\\/, "");
       return (character) => character === literal;
@@ -60,7 +60,7 @@ function parsePattern(line: string): Pattern {
       const characterClass = new RegExp(part);
       return (character) => characterClass.test(character);
     } catch {
-      throw malformed();
+      throw malformedError();
     }
   });
   return { isException, text, tokens };

@@ -31,11 +31,12 @@ export async function packContext(contexts: readonly ContextFiles[]): Promise<Pa
   let sizeBytes = tarEnd.length;
   for (const context of contexts)
     for await (const entry of includedEntries(context)) {
-      const archived = { ...entry, path: posix.join(contextDirectory(context.index), entry.path) };
-      if (entries.push(archived) > maxContextEntries) throw tooManyEntries();
-      sizeBytes += tarHeader(archived).length + entry.size + tarPadding(entry.size).length;
+      const archiveEntry = { ...entry, path: posix.join(contextDirectory(context.index), entry.path) };
+      if (entries.push(archiveEntry) > maxContextEntries) throw tooManyEntriesError();
+      sizeBytes += tarHeader(archiveEntry).length + entry.size + tarPadding(entry.size).length;
     }
-  if (sizeBytes > maxContextBytes) throw contextTooLarge(` It has ${formatBytes(sizeBytes)}, ${largestPart(entries)}.`);
+  if (sizeBytes > maxContextBytes)
+    throw contextTooLargeError(` It has ${formatBytes(sizeBytes)}, ${largestPart(entries)}.`);
   return {
     sizeBytes,
     fileCount: entries.filter(({ type }) => type !== "directory").length,
@@ -45,13 +46,13 @@ export async function packContext(contexts: readonly ContextFiles[]): Promise<Pa
 
 const advice = "List the files that the build does not need in .dockerignore";
 
-export const contextTooLarge = (detail = ""): Error =>
+export const contextTooLargeError = (detail = ""): Error =>
   buildFailed(
     "ContextTooLarge",
     `the context exceeds the limit of ${formatBytes(maxContextBytes)}.${detail} ${advice}`,
   );
 
-export const tooManyEntries = (): Error =>
+export const tooManyEntriesError = (): Error =>
   buildFailed("ContextTooLarge", `the context exceeds the limit of ${maxContextEntries} files. ${advice}`);
 
 function largestPart(entries: readonly LocalEntry[]): string {

@@ -5,7 +5,8 @@ import type { BuildSpec } from "../protocol.ts";
 
 const maxImages = 32;
 /** Matches the word after `FROM`, `from=`, `syntax=` or `ARG NAME=`. */
-const mention = /(?:^[ \t]*FROM[ \t]+(?:--\S+[ \t]+)?|^[ \t]*ARG[ \t]+\w+=["']?|\bfrom=|\bsyntax ?= ?)([\w.:/@-]+)/gim;
+const imageMentionPattern =
+  /(?:^[ \t]*FROM[ \t]+(?:--\S+[ \t]+)?|^[ \t]*ARG[ \t]+\w+=["']?|\bfrom=|\bsyntax ?= ?)([\w.:/@-]+)/gim;
 
 /**
  * Returns the names that the build may use as images, except for other namespaces' builds. This is a text search, not
@@ -13,7 +14,7 @@ const mention = /(?:^[ \t]*FROM[ \t]+(?:--\S+[ \t]+)?|^[ \t]*ARG[ \t]+\w+=["']?|
  */
 export function mentionedImages({ dockerfile, args, contexts }: BuildSpec, namespace: string): string[] {
   const words = [
-    ...[...dockerfile.matchAll(mention)].map(([, word = ""]) => word),
+    ...[...dockerfile.matchAll(imageMentionPattern)].map(([, word = ""]) => word),
     ...contexts.flatMap(({ image }) => image ?? []),
     ...Object.values(args),
   ];

@@ -8,7 +8,7 @@ import { downloadBuiltImage } from "../operations.ts";
 
 type Runtime = Pick<ContainerRuntime, "imageStatus" | "saveImage" | "loadImage" | "removeImage">;
 
-function builtImage(name: string): string {
+function requireBuiltImageName(name: string): string {
   if (builtImagesIn(name)[0] !== name) throw badRequest(`"${name}" is not the name of a built image`);
   return name;
 }
@@ -23,7 +23,7 @@ export class BuiltImages {
   }
 
   archive(image: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
-    return this.#runtime.saveImage(builtImage(image), signal);
+    return this.#runtime.saveImage(requireBuiltImageName(image), signal);
   }
 
   /**
@@ -31,7 +31,7 @@ export class BuiltImages {
    * archive is not allowed to set any other tag.
    */
   async copy(image: string, from: string, signal: AbortSignal): Promise<void> {
-    if ((await this.#runtime.imageStatus(builtImage(image))) !== undefined) return;
+    if ((await this.#runtime.imageStatus(requireBuiltImageName(image))) !== undefined) return;
     const archive = await this.#caller.stream(from, downloadBuiltImage, { image }, signal);
     await this.#runtime.loadImage(verifiedArchive(archive, { rename: image }), signal);
   }
@@ -39,7 +39,7 @@ export class BuiltImages {
   /** Returns the images that Docker did not remove, because a container uses them. */
   async remove(images: readonly string[]): Promise<string[]> {
     const inUse: string[] = [];
-    for (const image of images) if (!(await this.#runtime.removeImage(builtImage(image)))) inUse.push(image);
+    for (const image of images) if (!(await this.#runtime.removeImage(requireBuiltImageName(image)))) inUse.push(image);
     return inUse;
   }
 }

@@ -2,13 +2,14 @@
 import { gunzipSync } from "node:zlib";
 import type { Clock } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { contextTooLarge } from "../context/pack.ts";
+import { contextTooLargeError } from "../context/pack.ts";
 import { buildFailed, type ContextPiece, maxContextBytes, pieceBytes } from "../protocol.ts";
 
 /** How long a build waits for the next piece. A stalled client would otherwise block the node's queue. */
 const idleTimeoutMs = 60_000;
 
-export const buildEnded = (): StatusError => new StatusError(410, "Gone", "the build is not waiting for its context");
+export const buildEndedError = (): StatusError =>
+  new StatusError(410, "Gone", "the build is not waiting for its context");
 
 interface PendingPiece {
   readonly piece: ContextPiece;
@@ -30,14 +31,14 @@ export class ContextUpload {
     const stop = () => {
       this.#next.promise.catch(() => undefined);
       this.#next.reject(signal.reason);
-      this.#pending?.taken.reject(buildEnded());
+      this.#pending?.taken.reject(buildEndedError());
     };
     signal.addEventListener("abort", stop, { once: true });
   }
 
   /** Waits until the reader takes the piece, so that at most two pieces are in memory. */
   async write(piece: ContextPiece): Promise<void> {
-    if (this.#signal.aborted || this.#isComplete) throw buildEnded();
+    if (this.#signal.aborted || this.#isComplete) throw buildEndedError();
     if (this.#pending !== undefined) throw new StatusError(409, "Conflict", "send one piece of the context at a time");
     this.#pending = { piece, taken: Promise.withResolvers() };
     this.#next.resolve(this.#pending);
@@ -52,7 +53,7 @@ export class ContextUpload {
       if (piece.offset > offset) throw buildFailed("InvalidContext", `the upload lacks the piece at byte ${offset}`);
       const bytes = decompress(piece.data);
       offset += bytes.length;
-      if (offset > maxContextBytes) throw contextTooLarge();
+      if (offset > maxContextBytes) throw contextTooLargeError();
       this.#isComplete = piece.isLast;
       yield bytes;
     }

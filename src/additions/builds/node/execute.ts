@@ -18,7 +18,7 @@ import type { Builder, BuilderHost } from "./builder.ts";
 import { buildKitFailure } from "./buildkit_failure.ts";
 import type { BuildCaches } from "./cache.ts";
 import type { ContextUpload } from "./context_upload.ts";
-import { memoryLimitOf, type NodeResources, nodeLowOnDisk, outOfMemory, shortageOf } from "./resources.ts";
+import { lowDiskError, memoryLimitOf, type NodeResources, outOfMemoryError, shortageOf } from "./resources.ts";
 
 export interface ExecuteOptions {
   readonly nodeName: string;
@@ -60,9 +60,9 @@ export async function executeBuild(options: ExecuteOptions, build: RunningBuild)
   };
   const removeBuilder = () =>
     builder.remove().catch((error) => options.log.warn("cannot remove the builder", { error: describeError(error) }));
-  const timer = clock.schedule(settings.timeoutMs, () => stop.abort(timedOut(options)));
-  const watching = abortedWith(stop.signal);
-  const watcher = watchResources(options, stop, watching.signal, sendLog).then(removeBuilder);
+  const timer = clock.schedule(settings.timeoutMs, () => stop.abort(timeoutError(options)));
+  const watchController = abortedWith(stop.signal);
+  const watcher = watchResources(options, stop, watchController.signal, sendLog).then(removeBuilder);
   let isCacheUsable = true;
   try {
     stop.signal.throwIfAborted();
@@ -76,13 +76,15 @@ export async function executeBuild(options: ExecuteOptions, build: RunningBuild)
   } catch (error) {
     const wasStopped = stop.signal.aborted;
     const isOom = !wasStopped && (await builder.wasOomKilled().catch(() => false));
-    const failed = isOom ? outOfMemory(nodeName, memory) : asFailure(nodeName, wasStopped ? stop.signal.reason : error);
+    const buildError = isOom
+      ? outOfMemoryError(nodeName, memory)
+      : asFailure(nodeName, wasStopped ? stop.signal.reason : error);
     // If the daemon failed to start, assume that its cache is corrupt, unless the daemon was stopped or OOM-killed.
-    isCacheUsable = failed.failure.reason !== "DiskFull" && (isCacheUsable || wasStopped || isOom);
-    throw failed;
+    isCacheUsable = buildError.failure.reason !== "DiskFull" && (isCacheUsable || wasStopped || isOom);
+    throw buildError;
   } finally {
     timer.cancel();
-    watching.abort();
+    watchController.abort();
     await watcher;
     buildLog.end();
     sendLog();
@@ -93,11 +95,11 @@ export async function executeBuild(options: ExecuteOptions, build: RunningBuild)
 export function asFailure(nodeName: string, error: unknown): BuildFailed {
   if (error instanceof BuildFailed) return error;
   const cause = describeError(error);
-  if (/no space left on device|ENOSPC/i.test(cause)) return nodeLowOnDisk(nodeName);
+  if (/no space left on device|ENOSPC/i.test(cause)) return lowDiskError(nodeName);
   return buildFailed("BuilderFailed", `the build failed on ${nodeName}: ${cause}`);
 }
 
-function timedOut({ nodeName, settings }: ExecuteOptions): BuildFailed {
+function timeoutError({ nodeName, settings }: ExecuteOptions): BuildFailed {
   const limit = `its time limit of ${humanDuration(settings.timeoutMs)} on ${nodeName}`;
   return buildFailed(
     "TimedOut",

@@ -4,7 +4,7 @@ import { BuildSpec } from "../protocol.ts";
 import { mentionedImages } from "./base_images.ts";
 import { firewallRules } from "./builder_commands.ts";
 import { cachesToDelete } from "./cache.ts";
-import { memoryLimitOf, type NodeResources, outOfMemory, shortageOf } from "./resources.ts";
+import { memoryLimitOf, type NodeResources, outOfMemoryError, shortageOf } from "./resources.ts";
 
 const mebibyte = 1024 ** 2;
 const disk = { sizeBytes: 20e9, freeBytes: 10e9, availableBytes: 10e9, inodes: 1e6, freeInodes: 1e6 };
@@ -22,7 +22,7 @@ test("the memory limit is half of the node's memory, or the free memory if that 
 });
 
 test("does not suggest a higher limit if the node has no more memory", () => {
-  expect(outOfMemory("n1", memoryLimitOf(nodeWith(500), undefined)).message).not.toContain("--build-memory");
+  expect(outOfMemoryError("n1", memoryLimitOf(nodeWith(500), undefined)).message).not.toContain("--build-memory");
 });
 
 test("a build stops before the node reaches an eviction threshold", () => {

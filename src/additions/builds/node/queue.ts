@@ -4,9 +4,9 @@ import { aborted, abortedWith } from "../../../lib/abort.ts";
 import type { OperationContext } from "../../rpc/operation.ts";
 import type { BuildJob, BuildStatus, Progress } from "../operations.ts";
 import { type BuiltImage, buildFailed, type ContextPiece, type Outcome } from "../protocol.ts";
-import { buildEnded, ContextUpload } from "./context_upload.ts";
+import { buildEndedError, ContextUpload } from "./context_upload.ts";
 import { asFailure, type ExecuteOptions, executeBuild, type RunningBuild } from "./execute.ts";
-import { freeMemoryBytes, minMemoryBytes, nodeLowOnDisk, nodeLowOnMemory, shortageOf } from "./resources.ts";
+import { freeMemoryBytes, lowDiskError, lowMemoryError, minMemoryBytes, shortageOf } from "./resources.ts";
 
 const maxBuilds = 32;
 /** The limit for one namespace, so that it cannot fill the queue. */
@@ -20,7 +20,7 @@ export class BuildQueue {
   /** Resolves when all work that has been queued is finished. */
   #idle: Promise<unknown> = Promise.resolve();
   /** Resolves when the running build has stopped and the caches have been trimmed. */
-  #current: Promise<unknown> = Promise.resolve();
+  #currentBuildDone: Promise<unknown> = Promise.resolve();
 
   constructor(options: ExecuteOptions) {
     this.#options = options;
@@ -51,7 +51,7 @@ export class BuildQueue {
     report({ type: "queued", ahead: this.#activeBuilds().length });
     this.#builds.add(build);
     const result = this.#idle.then(() => this.#start(build));
-    this.#idle = result.catch(() => undefined).then(() => this.#current);
+    this.#idle = result.catch(() => undefined).then(() => this.#currentBuildDone);
     // A build that is cancelled in the queue fails at once. A running build fails when its builder has been removed.
     const cancelled = aborted(stop.signal).then(() =>
       this.#running === build ? result : Promise.reject(stop.signal.reason),
@@ -69,7 +69,7 @@ export class BuildQueue {
   async write(sender: Pick<BuildJob, "id" | "user" | "namespace">, piece: ContextPiece): Promise<void> {
     const build = this.#running;
     const { id, user, namespace } = sender;
-    if (build?.job.id !== id || build.job.user !== user || build.job.namespace !== namespace) throw buildEnded();
+    if (build?.job.id !== id || build.job.user !== user || build.job.namespace !== namespace) throw buildEndedError();
     await build.upload.write(piece);
   }
 
@@ -81,22 +81,22 @@ export class BuildQueue {
     const { nodeName, caches } = this.#options;
     const build = this.#running;
     if (build !== undefined && !build.stop.signal.aborted) {
-      build.stop.abort(resource === "memory" ? nodeLowOnMemory(nodeName) : nodeLowOnDisk(nodeName));
-      await this.#current;
+      build.stop.abort(resource === "memory" ? lowMemoryError(nodeName) : lowDiskError(nodeName));
+      await this.#currentBuildDone;
       return true;
     }
     if (resource === "memory" || this.#builds.size > 0) return false;
-    const deleted = this.#idle.then(() => caches.deleteAll());
-    this.#idle = deleted.catch(() => undefined);
-    return deleted;
+    const deletion = this.#idle.then(() => caches.deleteAll());
+    this.#idle = deletion.catch(() => undefined);
+    return deletion;
   }
 
   #start(build: RunningBuild): Promise<BuiltImage> {
     const { caches, settings, log } = this.#options;
     build.stop.signal.throwIfAborted();
     this.#running = build;
-    const result = this.#makeRoom().then(() => executeBuild(this.#options, build));
-    this.#current = result
+    const result = this.#ensureResources().then(() => executeBuild(this.#options, build));
+    this.#currentBuildDone = result
       .catch(() => undefined)
       .then(() => {
         this.#running = undefined;
@@ -107,13 +107,13 @@ export class BuildQueue {
   }
 
   /** Deletes the caches if disk space is low. Throws BuildFailed if the node still lacks the resources for a build. */
-  async #makeRoom(): Promise<void> {
+  async #ensureResources(): Promise<void> {
     const { nodeName, caches, measure } = this.#options;
     if (shortageOf(nodeName, await measure())?.failure.reason === "DiskFull") await caches.deleteAll();
     const resources = await measure();
     const shortage = shortageOf(nodeName, resources);
     if (shortage !== undefined) throw shortage;
-    if (freeMemoryBytes(resources) < minMemoryBytes) throw nodeLowOnMemory(nodeName);
+    if (freeMemoryBytes(resources) < minMemoryBytes) throw lowMemoryError(nodeName);
   }
 
   #activeBuilds(): RunningBuild[] {

@@ -48,7 +48,7 @@ export function memoryLimitOf(node: NodeResources, configuredBytes: number | und
 
 const moveAdvice = "Free some memory there, or build on a larger node";
 
-export function outOfMemory(nodeName: string, { bytes, isLowered }: MemoryLimit): BuildFailed {
+export function outOfMemoryError(nodeName: string, { bytes, isLowered }: MemoryLimit): BuildFailed {
   const limit = wholeMebibytes(bytes);
   const advice = isLowered
     ? `, which is all that the node had free. ${moveAdvice}`
@@ -56,10 +56,10 @@ export function outOfMemory(nodeName: string, { bytes, isLowered }: MemoryLimit)
   return buildFailed("OutOfMemory", `the build ran out of memory: its limit on ${nodeName} is ${limit}Mi${advice}`);
 }
 
-export const nodeLowOnMemory = (nodeName: string): BuildFailed =>
+export const lowMemoryError = (nodeName: string): BuildFailed =>
   buildFailed("OutOfMemory", `the node ${nodeName} is low on memory, and its pods have priority. ${moveAdvice}`);
 
-export const nodeLowOnDisk = (nodeName: string, detail = ""): BuildFailed =>
+export const lowDiskError = (nodeName: string, detail = ""): BuildFailed =>
   buildFailed("DiskFull", `the disk of the node ${nodeName} is nearly full${detail}. Free some space there`);
 
 /** Returns the failure with which a build must stop, if the node is close to an eviction threshold. */
@@ -69,9 +69,9 @@ export function shortageOf(nodeName: string, node: NodeResources): BuildFailed |
     if (disk === undefined) continue;
     const neededBytes = thresholdOf(node, `${name}.available`, disk.sizeBytes) + diskMarginBytes;
     if (disk.availableBytes < neededBytes)
-      return nodeLowOnDisk(nodeName, `: builds must leave ${formatBytes(neededBytes)} free for pods`);
+      return lowDiskError(nodeName, `: builds must leave ${formatBytes(neededBytes)} free for pods`);
     if (disk.inodes > 0 && disk.freeInodes < thresholdOf(node, `${name}.inodesFree`, disk.inodes) + inodeMargin)
-      return nodeLowOnDisk(nodeName, `: only ${disk.freeInodes} inodes are free`);
+      return lowDiskError(nodeName, `: only ${disk.freeInodes} inodes are free`);
   }
-  return freeMemoryBytes(node) < 0 ? nodeLowOnMemory(nodeName) : undefined;
+  return freeMemoryBytes(node) < 0 ? lowMemoryError(nodeName) : undefined;
 }

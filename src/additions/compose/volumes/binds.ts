@@ -12,7 +12,7 @@ import { addClaim } from "./docker_volumes.ts";
 import { anonymousVolumeIdentity, pathIdentity, type ServiceNames, uniqueObjectName } from "./identity.ts";
 
 /** System paths, which are the same on every host. */
-const hostPaths =
+const systemPathPattern =
   /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|usr\/src|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/;
 
 /**
@@ -21,50 +21,51 @@ const hostPaths =
  */
 export async function mountBind(
   context: Context,
-  collected: MountCollector,
+  collector: MountCollector,
   names: ServiceNames,
   volume: VolumeSpec,
   mountFields: Fields,
 ): Promise<void> {
   const { service } = names;
-  const { source = "", target, read_only: readOnly, bind: options, content: inline } = volume;
+  const { source = "", target, read_only: readOnly, bind: options, content: inlineContent } = volume;
   const identity = pathIdentity(context, source);
   const where = `services.${service}.volumes: ${source}`;
   if (source.endsWith("/docker.sock"))
     context.note(
       `${where} shows the node's containers, but without the names, labels and networks that Compose gives them`,
     );
-  if (hostPaths.test(source)) return collected.add({ hostPath: { path: source } }, mountFields);
+  if (systemPathPattern.test(source)) return collector.add({ hostPath: { path: source } }, mountFields);
   const node = await context.directories.node();
-  const local = inline !== undefined && node === undefined ? undefined : await context.directories.read(source);
-  if (local === undefined && inline !== undefined) {
-    const file = { path: "", mode: inline.startsWith("#!") ? 0o700 : 0o600, bytes: Buffer.from(inline) };
-    collected.report(volume, identity, { type: "copy" });
+  const localSource =
+    inlineContent !== undefined && node === undefined ? undefined : await context.directories.read(source);
+  if (localSource === undefined && inlineContent !== undefined) {
+    const file = { path: "", mode: inlineContent.startsWith("#!") ? 0o700 : 0o600, bytes: Buffer.from(inlineContent) };
+    collector.report(volume, identity, { type: "copy" });
     // The text may contain the values of variables, so the file has a private mode, which stores it in a Secret.
-    return collected.addCopy(
-      filesToObject(context, copiedName(context, source), collected.nextVolumeName(), [file]),
+    return collector.addCopy(
+      filesToObject(context, copiedFilesObjectName(context, source), collector.nextVolumeName(), [file]),
       target,
     );
   }
-  const files = local?.files === "large" ? undefined : local?.files;
+  const files = localSource?.files === "large" ? undefined : localSource?.files;
   for (const file of files ?? []) noteDockerDns(context, where, file.bytes);
-  const isFile = local?.kind === "file";
-  if (local === undefined && options?.create_host_path === false) context.reject(`${where} does not exist`);
+  const isFile = localSource?.kind === "file";
+  if (localSource === undefined && options?.create_host_path === false) context.reject(`${where} does not exist`);
   // Treat a writable binary file as application data, such as an SQLite database.
   const isData = readOnly !== true && files?.some((one) => one.bytes.includes(0)) === true;
   // The source is a socket, a pipe or a symbolic link.
   const isSpecial = isFile && files?.length === 0;
-  const mustMountInPlace = !isFile || isSpecial || files === undefined || isData || !collected.mayChangeNode;
+  const mustMountInPlace = !isFile || isSpecial || files === undefined || isData || !collector.mayChangeNode;
   if (node !== undefined && mustMountInPlace) {
-    collected.pod.node = node;
-    collected.pod.isExclusive ||= readOnly !== true;
+    collector.pod.node = node;
+    collector.pod.isExclusive ||= readOnly !== true;
     // Record the file's digest, so that a change restarts the pod. Editors replace a file when they save it, and the
     // mount would keep showing the old file. Writable files are exempt, because the container itself changes them.
     const content = isFile && readOnly === true ? files?.[0]?.bytes : undefined;
-    if (content !== undefined) collected.pod.digests.push(await slowDigest(content, target));
+    if (content !== undefined) collector.pod.digests.push(await slowDigest(content, target));
     const type = isSpecial ? {} : { type: isFile ? "File" : "DirectoryOrCreate" };
-    collected.report(volume, identity, { type: "hostPath", path: source, node });
-    return collected.add({ hostPath: { path: source, ...type } }, mountFields);
+    collector.report(volume, identity, { type: "hostPath", path: source, node });
+    return collector.add({ hostPath: { path: source, ...type } }, mountFields);
   }
   if (files !== undefined && files.length > 0) {
     if (readOnly !== true)
@@ -73,27 +74,27 @@ export async function mountBind(
       context.note(
         `${where} is copied to the cluster, so it is owned by root and readable by all users of the container`,
       );
-    collected.report(volume, identity, { type: "copy" });
-    return collected.addCopy(
-      filesToObject(context, copiedName(context, source), collected.nextVolumeName(), files),
+    collector.report(volume, identity, { type: "copy" });
+    return collector.addCopy(
+      filesToObject(context, copiedFilesObjectName(context, source), collector.nextVolumeName(), files),
       target,
     );
   }
-  if (local?.kind === "file") {
-    collected.report(volume, identity, { type: "none" }, true);
+  if (localSource?.kind === "file") {
+    collector.report(volume, identity, { type: "none" }, true);
     return context.note(`${where} is too large to copy to the cluster, and is not mounted: add it to the image`);
   }
   const claim = claimForSource(context, names, volume);
   addClaim(context, claim.name);
-  collected.pod.isExclusive = true;
+  collector.pod.isExclusive = true;
   const backing = { type: "claim", name: claim.name } as const;
-  collected.report(
+  collector.report(
     volume,
     claim.isSeparate ? anonymousVolumeIdentity(names, target) : identity,
     backing,
-    local?.files === "large",
+    localSource?.files === "large",
   );
-  collected.add({ persistentVolumeClaim: { claimName: claim.name } }, mountFields);
+  collector.add({ persistentVolumeClaim: { claimName: claim.name } }, mountFields);
 }
 
 export function propagationOf(
@@ -117,7 +118,7 @@ function claimForSource(context: Context, { service }: ServiceNames, { source = 
   const where = `services.${service}.volumes: ${source}`;
   const binds = [...context.specs].flatMap(([mountingService, { volumes = [] }]) =>
     volumes
-      .filter((one) => one.type === "bind" && !hostPaths.test(one.source ?? ""))
+      .filter((one) => one.type === "bind" && !systemPathPattern.test(one.source ?? ""))
       .map((one) => ({ owner: mountingService, path: one.source ?? "", target: one.target })),
   );
   for (const { owner: mountingService, path } of binds)
@@ -149,7 +150,7 @@ function claimForSource(context: Context, { service }: ServiceNames, { source = 
  * Returns the name of the ConfigMap or Secret for copied files. The name is derived from the path within the project,
  * so that services that mount the same files share one object.
  */
-function copiedName({ project: { name, directory } }: Context, path: string): string {
+function copiedFilesObjectName({ project: { name, directory } }: Context, path: string): string {
   const relativePath = path.startsWith(`${directory}/`) ? path.slice(directory.length + 1) : path;
   const digest = bytesToHex(sha256(new TextEncoder().encode(relativePath))).slice(0, 6);
   return `${objectName(`${name}-${relativePath.slice(relativePath.lastIndexOf("/") + 1)}`).slice(0, 50)}-${digest}`;

@@ -43,11 +43,11 @@ export class MountCollector {
   nextVolumeName = () => `v${this.pod.volumes.length}`;
 
   add(source: Fields, mountFields: Fields): void {
-    const same = this.pod.volumes.find(
+    const existingVolume = this.pod.volumes.find(
       (one) => !source.emptyDir && JSON.stringify({ ...one, name: "" }) === JSON.stringify({ name: "", ...source }),
     );
-    const name = same === undefined ? this.nextVolumeName() : String(same.name);
-    if (same === undefined) this.pod.volumes.push({ name, ...source });
+    const name = existingVolume === undefined ? this.nextVolumeName() : String(existingVolume.name);
+    if (existingVolume === undefined) this.pod.volumes.push({ name, ...source });
     this.mounts.push({ name, ...mountFields });
   }
 

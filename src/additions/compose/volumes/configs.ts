@@ -12,13 +12,13 @@ import { explicitNameOrKey, isExternal, pathIdentity, uniqueObjectName } from ".
 /** Mounts a config or a secret at its target path in the container. */
 export async function mountFile(
   context: Context,
-  collected: MountCollector,
+  collector: MountCollector,
   { service, kind }: { readonly service: string; readonly kind: "configs" | "secrets" },
   { source, target, mode, uid = "0", gid = "0" }: FileSpec,
 ): Promise<void> {
-  const where = `${kind}.${source}`;
+  const fieldPath = `${kind}.${source}`;
   const definition = context.project[kind][source];
-  if (definition === undefined) throw new ComposeError(`services.${service}.${kind}: ${where} is not declared`);
+  if (definition === undefined) throw new ComposeError(`services.${service}.${kind}: ${fieldPath} is not declared`);
   const isSecret = kind === "secrets";
   const path = target === undefined ? (isSecret ? `/run/secrets/${source}` : `/${source}`) : target;
   const mountPath = path.startsWith("/") ? path : isSecret ? `/run/secrets/${path}` : `/${path}`;
@@ -26,45 +26,48 @@ export async function mountFile(
   if (isExternal(definition)) {
     // The external object must have a key with the same name as the source.
     const volume = isSecret ? { secret: { secretName: name } } : { configMap: { name } };
-    return collected.add(volume, { mountPath, subPath: source, readOnly: true });
+    return collector.add(volume, { mountPath, subPath: source, readOnly: true });
   }
   const { file } = definition;
-  const local = typeof file === "string" ? await context.directories.read(file) : undefined;
-  const sourceFile = local?.kind === "file" && local.files !== "large" ? local.files[0] : undefined;
-  const isPublic = (bits: number) => (bits & 0o004) !== 0;
+  const localContent = typeof file === "string" ? await context.directories.read(file) : undefined;
+  const sourceFile =
+    localContent?.kind === "file" && localContent.files !== "large" ? localContent.files[0] : undefined;
+  const isWorldReadable = (bits: number) => (bits & 0o004) !== 0;
   // Compose mounts the original file, which keeps its Unix owner and mode. A copy is equivalent only if the file is
   // readable by all users.
   const needsOriginal =
-    local !== undefined && (sourceFile === undefined || (!isPublic(sourceFile.mode) && !collected.mayChangeNode));
+    localContent !== undefined &&
+    (sourceFile === undefined || (!isWorldReadable(sourceFile.mode) && !collector.mayChangeNode));
   if (typeof file === "string" && needsOriginal && (await context.directories.node()) !== undefined) {
     const names = { service, name: context.names.get(service) ?? service };
     const volume = { type: "bind", source: file, target: mountPath, read_only: true } as const;
-    return mountBind(context, collected, names, volume, { mountPath, readOnly: true });
+    return mountBind(context, collector, names, volume, { mountPath, readOnly: true });
   }
   if (typeof file === "string")
-    collected.report({ type: "bind", target: mountPath }, pathIdentity(context, file), { type: "copy" });
-  if (local?.files === "large") throw new ComposeError(`${where}: ${String(file)} is too large to copy to the cluster`);
-  const content = sourceFile?.bytes ?? inlineContent(context, definition, where);
-  noteDockerDns(context, where, content);
+    collector.report({ type: "bind", target: mountPath }, pathIdentity(context, file), { type: "copy" });
+  if (localContent?.files === "large")
+    throw new ComposeError(`${fieldPath}: ${String(file)} is too large to copy to the cluster`);
+  const content = sourceFile?.bytes ?? inlineContent(context, definition, fieldPath);
+  noteDockerDns(context, fieldPath, content);
   const fileMode = sourceFile?.mode ?? mode ?? 0o444;
   const hasOwner = sourceFile !== undefined || uid !== "0" || gid !== "0";
-  const keepsMode = isPublic(fileMode) || !hasOwner;
+  const keepsMode = isWorldReadable(fileMode) || !hasOwner;
   if (!keepsMode || (sourceFile === undefined && hasOwner))
     context.note(`services.${service}.${kind}: ${source} is owned by root and readable by all users of the container`);
   if (sourceFile === undefined)
     context.note(`services.${service}.${kind}: unlike with Compose, ${source} is read-only`);
   const copy = filesToSecretOrConfigMap(
     context,
-    { name, volumeName: collected.nextVolumeName(), isSecret, keepsMode },
+    { name, volumeName: collector.nextVolumeName(), isSecret, keepsMode },
     [{ path: "", mode: fileMode, bytes: content }],
   );
-  await collected.addCopy(copy, mountPath);
+  await collector.addCopy(copy, mountPath);
 }
 
-function inlineContent({ project }: Context, { file, environment, content }: Tree, where: string): Uint8Array {
+function inlineContent({ project }: Context, { file, environment, content }: Tree, fieldPath: string): Uint8Array {
   if (typeof content === "string") return Buffer.from(content);
-  if (typeof environment !== "string") throw new ComposeError(`${where}: file ${String(file)} does not exist`);
+  if (typeof environment !== "string") throw new ComposeError(`${fieldPath}: file ${String(file)} does not exist`);
   const value = project.environment[environment];
-  if (value === undefined) throw new ComposeError(`${where}: the variable ${environment} is not set`);
+  if (value === undefined) throw new ComposeError(`${fieldPath}: the variable ${environment} is not set`);
   return Buffer.from(value);
 }

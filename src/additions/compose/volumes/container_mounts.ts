@@ -29,28 +29,30 @@ export async function mountsOf(
   readonly settings: ContainerSettings;
   readonly data: readonly Mount[];
 }> {
-  const collected = new MountCollector(pod);
+  const collector = new MountCollector(pod);
   const volumes = volumesOf(context, service, []);
-  const hasClass = ({ source = "" }: VolumeSpec) => {
+  const hasStorageClass = ({ source = "" }: VolumeSpec) => {
     const options = context.project.volumes[source]?.driver_opts;
     return isRecord(options) && options.class !== undefined;
   };
   const { deploy, scale } = spec;
-  collected.hasPlacement = deploy?.mode === "global" || deploy?.placement !== undefined;
-  collected.mayChangeNode =
-    collected.hasPlacement || (deploy?.replicas ?? scale ?? 1) > 1 || volumes.some(({ volume }) => hasClass(volume));
+  collector.hasPlacement = deploy?.mode === "global" || deploy?.placement !== undefined;
+  collector.mayChangeNode =
+    collector.hasPlacement ||
+    (deploy?.replicas ?? scale ?? 1) > 1 ||
+    volumes.some(({ volume }) => hasStorageClass(volume));
   for (const { from, volume } of volumes)
-    await mount(context, collected, { service: from, name: context.names.get(from) ?? from }, volume);
+    await mount(context, collector, { service: from, name: context.names.get(from) ?? from }, volume);
   for (const entry of spec.tmpfs ?? []) {
     const [target = "", options = ""] = entry.split(":");
-    mountTmpfs(context, collected, service, target, options.split(",").filter(Boolean));
+    mountTmpfs(context, collector, service, target, options.split(",").filter(Boolean));
   }
   const shmBytes = byteCount(spec.shm_size ?? 0, `services.${service}.shm_size`);
-  if (shmBytes > 0) mountTmpfs(context, collected, service, "/dev/shm", [`size=${shmBytes}`, "mode=1777"]);
-  await mountDevices(context, collected, service, spec);
+  if (shmBytes > 0) mountTmpfs(context, collector, service, "/dev/shm", [`size=${shmBytes}`, "mode=1777"]);
+  await mountDevices(context, collector, service, spec);
   for (const kind of ["configs", "secrets"] as const)
-    for (const file of spec[kind] ?? []) await mountFile(context, collected, { service, kind }, file);
-  const { mounts, data, fill, tmpfs, devices } = collected;
+    for (const file of spec[kind] ?? []) await mountFile(context, collector, { service, kind }, file);
+  const { mounts, data, fill, tmpfs, devices } = collector;
   const settings = Object.entries({ fill, tmpfs, devices }).filter(([, value]) => Object.keys(value).length > 0);
   return { mounts, data, settings: Object.fromEntries(settings) };
 }
@@ -59,23 +61,30 @@ export async function mountsOf(
  * Returns the service's own volumes and the volumes it inherits through `volumes_from`, each with the service that
  * declares it.
  */
-function volumesOf(context: Context, service: string, path: readonly string[]): { from: string; volume: VolumeSpec }[] {
+function volumesOf(
+  context: Context,
+  service: string,
+  visitedServices: readonly string[],
+): { from: string; volume: VolumeSpec }[] {
   const { volumes = [], volumes_from: volumesFrom = [] } = context.specs.get(service) ?? {};
-  const where = `services.${service}.volumes_from`;
+  const fieldPath = `services.${service}.volumes_from`;
   const inherited = volumesFrom.flatMap((entry) => {
     const [other = "", mode] = entry.replace(/^service:/, "").split(":");
     if (other === "container") {
-      context.reject(`${where}: ${entry} is not part of the project, so its data would be missing. List its volumes`);
+      context.reject(
+        `${fieldPath}: ${entry} is not part of the project, so its data would be missing. List its volumes`,
+      );
       return [];
     }
-    if (!context.specs.has(other)) throw new ComposeError(`${where}: there is no service ${other}`);
-    if (path.includes(other)) throw new ComposeError(`${where} forms a cycle: ${[...path, other].join(", ")}`);
-    const shared = volumesOf(context, other, [...path, service]);
+    if (!context.specs.has(other)) throw new ComposeError(`${fieldPath}: there is no service ${other}`);
+    if (visitedServices.includes(other))
+      throw new ComposeError(`${fieldPath} forms a cycle: ${[...visitedServices, other].join(", ")}`);
+    const shared = volumesOf(context, other, [...visitedServices, service]);
     if (shared.length === 0)
       context.reject(
-        `${where}: ${other} lists no volumes, and those of its image cannot be shared. List them in ${other}`,
+        `${fieldPath}: ${other} lists no volumes, and those of its image cannot be shared. List them in ${other}`,
       );
-    else context.note(`${where} shares the volumes that ${other} lists, but not other VOLUMEs of its image`);
+    else context.note(`${fieldPath} shares the volumes that ${other} lists, but not other VOLUMEs of its image`);
     return shared.map(({ from, volume }) => ({
       from,
       volume: mode === "ro" ? { ...volume, read_only: true } : volume,
@@ -87,7 +96,7 @@ function volumesOf(context: Context, service: string, path: readonly string[]): 
 
 async function mount(
   context: Context,
-  collected: MountCollector,
+  collector: MountCollector,
   serviceNames: ServiceNames,
   volume: VolumeSpec,
 ): Promise<void> {
@@ -96,16 +105,16 @@ async function mount(
   const mountFields = { mountPath: target, ...(readOnly === true ? { readOnly } : {}) };
   if (type === "tmpfs") {
     const { size, mode } = volume.tmpfs ?? {};
-    return mountTmpfs(context, collected, service, target, [
+    return mountTmpfs(context, collector, service, target, [
       ...(size === undefined ? [] : [`size=${byteCount(size, `services.${service}`)}`]),
       ...(mode === undefined ? [] : [`mode=${mode.toString(8)}`]),
       ...(readOnly === true ? ["ro"] : []),
     ]);
   }
   if (type === "bind")
-    return mountBind(context, collected, serviceNames, volume, {
+    return mountBind(context, collector, serviceNames, volume, {
       ...mountFields,
       ...propagationOf(context, service, volume),
     });
-  return mountVolume(context, collected, serviceNames, volume, mountFields);
+  return mountVolume(context, collector, serviceNames, volume, mountFields);
 }

@@ -6,7 +6,7 @@ import type { MountCollector } from "./collected.ts";
 
 export async function mountDevices(
   context: Context,
-  collected: MountCollector,
+  collector: MountCollector,
   service: string,
   { devices }: ServiceSpec,
 ) {
@@ -21,8 +21,8 @@ export async function mountDevices(
     const isBlock =
       /^\/dev\/(disk\/|mapper\/(?!control)|(sd|vd|xvd|hd)[a-z]|(sr|md|loop|mmcblk|nbd|dm-)\d|nvme\d+n)/.test(source);
     const type = isDirectory ? "Directory" : isBlock ? "BlockDevice" : "CharDevice";
-    collected.add({ hostPath: { path: source, type } }, { mountPath: target });
-    collected.devices[target] = permissions;
-    collected.pod.node ??= collected.hasPlacement ? undefined : await context.directories.node();
+    collector.add({ hostPath: { path: source, type } }, { mountPath: target });
+    collector.devices[target] = permissions;
+    collector.pod.node ??= collector.hasPlacement ? undefined : await context.directories.node();
   }
 }

@@ -28,25 +28,25 @@ const claimSize = "10Gi";
 
 export async function mountVolume(
   context: Context,
-  collected: MountCollector,
+  collector: MountCollector,
   serviceNames: ServiceNames,
   volume: VolumeSpec,
   mountFields: Fields,
 ): Promise<void> {
   const { source, target, read_only: readOnly, volume: volumeOptions } = volume;
   const { service } = serviceNames;
-  if (volumeOptions?.nocopy !== true && volumeOptions?.subpath === undefined) collected.fill.push(target);
+  if (volumeOptions?.nocopy !== true && volumeOptions?.subpath === undefined) collector.fill.push(target);
   const subPath = volumeOptions?.subpath === undefined ? {} : { subPath: volumeOptions.subpath };
   if (source === undefined) {
     // An anonymous volume outlives its container, as a named volume does, so it gets a PVC too.
     const claim = uniqueObjectName(context, "volume", `${serviceNames.name}${target}`, `${target} of ${service}`);
     addClaim(context, claim);
     const { deploy, scale } = context.specs.get(service) ?? {};
-    collected.report(volume, anonymousVolumeIdentity(serviceNames, target), { type: "claim", name: claim });
+    collector.report(volume, anonymousVolumeIdentity(serviceNames, target), { type: "claim", name: claim });
     if ((deploy?.replicas ?? scale ?? 1) > 1)
       context.note(`services.${service}.volumes: unlike in Docker, all replicas share the volume at ${target}`);
-    collected.pod.isExclusive = true;
-    return collected.add({ persistentVolumeClaim: { claimName: claim } }, mountFields);
+    collector.pod.isExclusive = true;
+    return collector.add({ persistentVolumeClaim: { claimName: claim } }, mountFields);
   }
   const definition = context.project.volumes[source];
   if (definition === undefined)
@@ -59,19 +59,19 @@ export async function mountVolume(
     isExternal(definition) ? source : `${context.project.name}_${source}`,
   );
   const identity = { type: "volume", name: dockerName } as const;
-  const directVolume = await volumeFromDriverOptions(context, collected, source, options);
+  const directVolume = await volumeFromDriverOptions(context, collector, source, options);
   if (directVolume !== undefined) {
     // An NFS share is meant to be used by replicas on several nodes.
-    collected.pod.isExclusive ||=
-      readOnly !== true && (directVolume.backing.type === "hostPath" || !collected.mayChangeNode);
-    collected.report(volume, identity, directVolume.backing);
-    return collected.add(directVolume.source, { ...mountFields, ...subPath });
+    collector.pod.isExclusive ||=
+      readOnly !== true && (directVolume.backing.type === "hostPath" || !collector.mayChangeNode);
+    collector.report(volume, identity, directVolume.backing);
+    return collector.add(directVolume.source, { ...mountFields, ...subPath });
   }
-  const unsupported = Object.keys(options).filter((key) => !["size", "class", "failover"].includes(key));
+  const unsupportedOptions = Object.keys(options).filter((key) => !["size", "class", "failover"].includes(key));
   const consequence = "the service would get an empty local volume instead";
-  if (unsupported.length > 0)
+  if (unsupportedOptions.length > 0)
     context.reject(
-      `volumes.${source}.driver_opts (${unsupported.join(", ")}): only NFS and bind options are supported, so ${consequence}. Mount the storage on the host and bind-mount it, or remove the options`,
+      `volumes.${source}.driver_opts (${unsupportedOptions.join(", ")}): only NFS and bind options are supported, so ${consequence}. Mount the storage on the host and bind-mount it, or remove the options`,
     );
   else if (!["local", "default"].includes(String(definition.driver ?? "local")))
     context.reject(
@@ -79,19 +79,19 @@ export async function mountVolume(
     );
   const claim = uniqueObjectName(context, "volume", explicitNameOrKey(definition, source));
   if (!isExternal(definition)) addClaim(context, claim, options.size, storageClassOf(source, options));
-  collected.pod.isExclusive = true;
-  collected.report(volume, identity, {
+  collector.pod.isExclusive = true;
+  collector.report(volume, identity, {
     type: "claim",
     name: claim,
     ...(isExternal(definition) ? { isExternal: true } : {}),
   });
-  collected.add({ persistentVolumeClaim: { claimName: claim } }, { ...mountFields, ...subPath });
+  collector.add({ persistentVolumeClaim: { claimName: claim } }, { ...mountFields, ...subPath });
 }
 
 /** Converts the mount(8) options of Docker's local driver to an NFS or hostPath volume. Undefined for other options. */
 async function volumeFromDriverOptions(
   { directories, project, reject }: Context,
-  collected: MountCollector,
+  collector: MountCollector,
   volume: string,
   { type, o, device }: Tree,
 ): Promise<{ readonly source: Fields; readonly backing: Backing } | undefined> {
@@ -106,7 +106,7 @@ async function volumeFromDriverOptions(
   const path = String(device ?? "");
   const where = `volumes.${volume}.driver_opts.device`;
   const localNode = await directories.node();
-  const node = collected.hasPlacement ? undefined : localNode;
+  const node = collector.hasPlacement ? undefined : localNode;
   // An unreadable directory may just belong to another user, so do not treat it as missing. The node checks it later.
   const isMissing = async () => (await directories.read(path).catch(() => null)) === undefined;
   if (!path.startsWith("/")) reject(`${where} is "${path}", but bind options need a directory. Set it to a path`);
@@ -116,7 +116,7 @@ async function volumeFromDriverOptions(
     reject(
       `${where}: ${path} does not exist on ${node}. Mount its disk or create it. If it is on another node, apply the file there`,
     );
-  collected.pod.node ??= node;
+  collector.pod.node ??= node;
   // Unlike a bind mount's directory, this directory is never created, because its absence may mean that its disk is not
   // mounted.
   const backing = { type: "hostPath", path: cleanPath(path), ...(node === undefined ? {} : { node }) } as const;

@@ -29,10 +29,13 @@ export function pathIdentity({ project: { directory, relativePaths } }: Context,
   if (relativePaths?.has(path) !== true && !`${path}/`.startsWith(`${directory}/`))
     return { type: "path", source: path };
   const [from = [], to = []] = [directory, path].map((one) => one.split("/").filter(Boolean));
-  const differs = from.findIndex((part, at) => part !== to[at]);
-  const common = differs < 0 ? from.length : differs;
-  const up = from.slice(common).map(() => "..");
-  return { type: "path", source: [...(up.length === 0 ? ["."] : up), ...to.slice(common)].join("/") };
+  const firstDifference = from.findIndex((part, at) => part !== to[at]);
+  const commonLength = firstDifference < 0 ? from.length : firstDifference;
+  const parentSteps = from.slice(commonLength).map(() => "..");
+  return {
+    type: "path",
+    source: [...(parentSteps.length === 0 ? ["."] : parentSteps), ...to.slice(commonLength)].join("/"),
+  };
 }
 
 export const isExternal = ({ external }: Tree) => isRecord(external) || String(external) === "true";
@@ -46,9 +49,11 @@ export const explicitNameOrKey = ({ external, name }: Tree, key: string) =>
  */
 export function uniqueObjectName({ origins, reject }: Context, kind: string, text: string, origin = text): string {
   const name = objectName(text);
-  const other = origins.get(`${kind}/${name}`) ?? origin;
-  if (other !== origin)
-    reject(`the ${kind}s ${other} and ${origin} would both be named ${name}, and share their data. Rename one of them`);
-  origins.set(`${kind}/${name}`, other);
+  const firstOrigin = origins.get(`${kind}/${name}`) ?? origin;
+  if (firstOrigin !== origin)
+    reject(
+      `the ${kind}s ${firstOrigin} and ${origin} would both be named ${name}, and share their data. Rename one of them`,
+    );
+  origins.set(`${kind}/${name}`, firstOrigin);
   return name;
 }

@@ -1,21 +1,21 @@
 /** Converts a tmpfs mount to a memory-backed emptyDir volume. */
-import { tmpfsOption } from "../../wherry_api/deploy/compose_settings.ts";
+import { tmpfsOptionPattern } from "../../wherry_api/deploy/compose_settings.ts";
 import type { Context } from "../context.ts";
 import { sizeQuantity } from "../units.ts";
 import type { Fields, MountCollector } from "./collected.ts";
 
 export function mountTmpfs(
   context: Context,
-  collected: MountCollector,
+  collector: MountCollector,
   service: string,
   target: string,
   options: readonly string[],
 ) {
-  for (const option of options.filter((one) => !tmpfsOption.test(one)))
+  for (const option of options.filter((one) => !tmpfsOptionPattern.test(one)))
     context.note(`services.${service}.tmpfs: the option ${option} is not supported and is ignored`);
   const size = options.map((option) => /^size=(\d+[kmg]?)$/i.exec(option)?.[1]).find(Boolean);
-  collected.add({ emptyDir: memoryEmptyDir(size, service) }, { mountPath: target });
-  collected.tmpfs[target] = options.filter((option) => tmpfsOption.test(option));
+  collector.add({ emptyDir: memoryEmptyDir(size, service) }, { mountPath: target });
+  collector.tmpfs[target] = options.filter((option) => tmpfsOptionPattern.test(option));
 }
 
 const memoryEmptyDir = (size: string | undefined, service: string): Fields => ({

@@ -1,7 +1,7 @@
 /** Sends the web console's requests to the API server, authenticated as the signed-in user. */
 import { userManager } from "../../deploy/change_author.ts";
 import { takeEarlyResponse } from "./early_responses.ts";
-import type { Change } from "./model/actions.ts";
+import type { ChangeRequest } from "./model/actions.ts";
 import { withQuery } from "./model/paths.ts";
 import { keyHeader, keyItem, keyProtocol } from "./model/session_key.ts";
 
@@ -71,10 +71,10 @@ export async function call(path: string, options: RequestOptions = {}): Promise<
     });
   let response: Response;
   try {
-    const early = method === "GET" && accept === "application/json" ? takeEarlyResponse(path, signal) : undefined;
+    const prefetched = method === "GET" && accept === "application/json" ? takeEarlyResponse(path, signal) : undefined;
     // Retry a read once. A browser aborts all requests when its host's network changes, and even starting a container
     // can cause such a change.
-    response = await (early ?? send()).catch((error) =>
+    response = await (prefetched ?? send()).catch((error) =>
       (options.isRead ?? method === "GET") && signal?.aborted !== true ? send() : Promise.reject(error),
     );
   } catch (error) {
@@ -145,7 +145,7 @@ export async function whoAmI(): Promise<string> {
 }
 
 /** Sends a write request with the user's field manager. Throws ApiFailure if it fails. */
-export async function applyChange({ method, path, contentType, body }: Change): Promise<void> {
+export async function applyChange({ method, path, contentType, body }: ChangeRequest): Promise<void> {
   const url = method !== "DELETE" ? withQuery(path, `fieldManager=${encodeURIComponent(manager)}`) : path;
   await (await call(url, { method, contentType, body: JSON.stringify(body) })).arrayBuffer();
 }

@@ -67,19 +67,19 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
     certificatePollMs,
     metadataList,
   );
-  const hasRoutes = [pods, services, ingresses].every(({ loaded, failure }) => loaded || failure !== undefined);
+  const areRoutesLoaded = [pods, services, ingresses].every(({ loaded, failure }) => loaded || failure !== undefined);
   const routes = { pods: pods.items, services: services.items, ingresses: ingresses.items };
-  const closedPorts = useClosedPorts(routes, hasRoutes, nowMs);
+  const closedPorts = useClosedPorts(routes, areRoutesLoaded, nowMs);
   const mayHaveIngresses = ingresses.items.length > 0 || !(ingresses.loaded || ingresses.failure);
   // A closed route is an Ingress that the ingress proxy refuses to serve.
   const closedRoutePoll = usePolled<List<ClosedRoute>>(
     mayHaveIngresses ? closedRoutesPath : undefined,
     closedRoutesPollMs,
   );
-  const hadIngresses = useRef(false);
+  const wereIngressesLoaded = useRef(false);
   useEffect(() => {
-    if (hadIngresses.current) closedRoutePoll.refresh();
-    hadIngresses.current = ingresses.loaded;
+    if (wereIngressesLoaded.current) closedRoutePoll.refresh();
+    wereIngressesLoaded.current = ingresses.loaded;
   }, [ingresses.items]);
   const checks = {
     closedPorts,

@@ -52,7 +52,7 @@ export function Frame({ user }: { readonly user: string }) {
       <main>
         {members.value?.hasQuorum === false && <Notice tone="bad">{strings.noQuorum}</Notice>}
         {needsNamespace && <Notice tone="info">{strings.forbidden}</Notice>}
-        {isUnreachable && <Unreachable members={members.value} />}
+        {isUnreachable && <UnreachableNotice members={members.value} />}
         {!isUnreachable && !needsNamespace && <Failure failure={cluster.failure} />}
         <route.View rest={rest} namespace={namespace} cluster={cluster} members={members} nowMs={nowMs} />
       </main>
@@ -116,7 +116,7 @@ function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
 }
 
 /** The notice for an unreachable server, with links to the consoles of the other servers. */
-function Unreachable({ members }: { readonly members: Members | undefined }) {
+function UnreachableNotice({ members }: { readonly members: Members | undefined }) {
   const otherServers = (members?.members ?? []).flatMap(({ name, clientUrls: [url = ""] = [] }) =>
     url.startsWith("https://") && url !== location.origin ? [{ name, url }] : [],
   );

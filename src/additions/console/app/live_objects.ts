@@ -41,7 +41,7 @@ interface WatchPayload {
 }
 
 /** The minimum time between renders. Changes within this time are rendered together. */
-const drawEveryMs = 250;
+const minRenderIntervalMs = 250;
 /** The polling interval for resources that cannot be watched, such as metrics. */
 const pollIntervalMs = 5000;
 const minBackoffMs = 500;
@@ -53,11 +53,11 @@ export class LiveObjects<T extends LiveObject> {
   readonly #path: string;
   readonly #format: ListFormat;
   readonly #objects = new Map<string, T>();
-  readonly #watchers = new Set<() => void>();
+  readonly #subscribers = new Set<() => void>();
   #abortController: AbortController | undefined;
   #idleTimer: ReturnType<typeof setTimeout> | undefined;
   #isRenderScheduled = false;
-  #notifiedMs = Number.NEGATIVE_INFINITY;
+  #lastRenderMs = Number.NEGATIVE_INFINITY;
   #pendingState: Omit<LiveState<T>, "items"> = { columns: [], loaded: false, failure: undefined };
   state: LiveState<T> = { items: [], columns: [], loaded: false, failure: undefined };
 
@@ -71,15 +71,15 @@ export class LiveObjects<T extends LiveObject> {
    * unsubscribes.
    */
   watch(callback: () => void): () => void {
-    this.#watchers.add(callback);
+    this.#subscribers.add(callback);
     clearTimeout(this.#idleTimer);
     if (this.#abortController === undefined) {
       this.#abortController = new AbortController();
       void this.#run(this.#abortController.signal);
     }
     return () => {
-      this.#watchers.delete(callback);
-      if (this.#watchers.size > 0) return;
+      this.#subscribers.delete(callback);
+      if (this.#subscribers.size > 0) return;
       this.#idleTimer = setTimeout(() => {
         this.#abortController?.abort();
         this.#abortController = undefined;
@@ -103,7 +103,7 @@ export class LiveObjects<T extends LiveObject> {
         this.#notify({ failure: undefined, loaded: true, columns: list.columnDefinitions ?? [] });
         backoffMs = minBackoffMs;
         const resourceVersion = list.metadata.resourceVersion;
-        if (resourceVersion) await this.#follow(resourceVersion, signal);
+        if (resourceVersion) await this.#applyWatchEvents(resourceVersion, signal);
         await new Promise((resolve) => setTimeout(resolve, resourceVersion ? minBackoffMs : pollIntervalMs));
       } catch (error) {
         if (signal.aborted) return;
@@ -119,8 +119,8 @@ export class LiveObjects<T extends LiveObject> {
   }
 
   /** Applies watch events until the server closes the watch. The caller then lists again. */
-  async #follow(from: string, signal: AbortSignal): Promise<void> {
-    const query = `watch=true&allowWatchBookmarks=true&resourceVersion=${from}`;
+  async #applyWatchEvents(resourceVersion: string, signal: AbortSignal): Promise<void> {
+    const query = `watch=true&allowWatchBookmarks=true&resourceVersion=${resourceVersion}`;
     const response = await call(withQuery(this.#path, query), { signal, accept: acceptHeaders[this.#format].watch });
     for await (const line of linesOf(response)) {
       const { type, object } = JSON.parse(line) as { readonly type: string; readonly object: WatchPayload };
@@ -144,13 +144,13 @@ export class LiveObjects<T extends LiveObject> {
     this.#pendingState = { ...this.#pendingState, ...changes };
     if (this.#isRenderScheduled) return;
     this.#isRenderScheduled = true;
-    const draw = () => {
+    const render = () => {
       this.#isRenderScheduled = false;
-      this.#notifiedMs = performance.now();
+      this.#lastRenderMs = performance.now();
       this.state = { ...this.#pendingState, items: [...this.#objects.values()] };
-      for (const callback of this.#watchers) callback();
+      for (const callback of this.#subscribers) callback();
     };
-    setTimeout(draw, Math.max(0, this.#notifiedMs + drawEveryMs - performance.now()));
+    setTimeout(render, Math.max(0, this.#lastRenderMs + minRenderIntervalMs - performance.now()));
   }
 }
 

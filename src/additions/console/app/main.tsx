@@ -20,12 +20,12 @@ function Console() {
   const [failure, setFailure] = useState<ApiFailure>();
   const identify = () => withRetries(whoAmI).then(setUser, () => setUser(null));
   useLayoutEffect(() => {
-    const [, key, value = ""] = signInFragment.exec(location.hash) ?? [];
+    const [, parameter, value = ""] = signInFragment.exec(location.hash) ?? [];
     // Remove the code or key from the URL and from the browser's history.
-    if (key !== undefined) history.replaceState(null, "", "/console/");
-    if (key === "key") localStorage.setItem(keyItem, value);
-    if (key === "failed") setFailure(issuerFailure(value));
-    const signingIn = key === "code" ? withRetries(() => signIn({ code: value })) : Promise.resolve();
+    if (parameter !== undefined) history.replaceState(null, "", "/console/");
+    if (parameter === "key") localStorage.setItem(keyItem, value);
+    if (parameter === "failed") setFailure(issuerFailure(value));
+    const signingIn = parameter === "code" ? withRetries(() => signIn({ code: value })) : Promise.resolve();
     void signingIn.catch(setFailure).then(identify);
     return whenSignedOut(() => setUser(null));
   }, []);

@@ -15,7 +15,7 @@ import { call } from "./api.ts";
 import { linesOf } from "./live_objects.ts";
 
 const timeoutMs = 5000;
-const everyMs = 60_000;
+const pollIntervalMs = 60_000;
 
 async function readReport(node: string): Promise<NodeStorage[]> {
   const options = { method: "POST", body: "{}", signal: AbortSignal.timeout(timeoutMs) };
@@ -52,6 +52,6 @@ export function useNodeStorage(
     return () => {
       isCurrent = false;
     };
-  }, [names.join(), Math.floor(nowMs / everyMs)]);
+  }, [names.join(), Math.floor(nowMs / pollIntervalMs)]);
   return names.length === 0 ? [] : reports;
 }

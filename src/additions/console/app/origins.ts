@@ -15,8 +15,15 @@ type RecordObject = LiveObject & { readonly data?: Readonly<Record<string, strin
  */
 export function useOrigins(namespace: string | undefined): Origins & { readonly loaded: boolean } {
   const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 5000);
-  const stored = useLive<RecordObject>(`${pathOf("v1", "configmaps", namespace)}?labelSelector=${recordLabel}`);
-  const records = useMemo(() => stored.items.flatMap(({ data }) => parseRecord(data?.[recordKey])), [stored.items]);
-  const loaded = (sources.value ?? sources.failure) !== undefined && (stored.loaded || stored.failure !== undefined);
+  const recordConfigMaps = useLive<RecordObject>(
+    `${pathOf("v1", "configmaps", namespace)}?labelSelector=${recordLabel}`,
+  );
+  const records = useMemo(
+    () => recordConfigMaps.items.flatMap(({ data }) => parseRecord(data?.[recordKey])),
+    [recordConfigMaps.items],
+  );
+  const loaded =
+    (sources.value ?? sources.failure) !== undefined &&
+    (recordConfigMaps.loaded || recordConfigMaps.failure !== undefined);
   return { sources: sources.value?.items ?? [], records, loaded };
 }

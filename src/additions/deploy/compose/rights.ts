@@ -21,13 +21,13 @@ export function observationRights(manifests: readonly Manifest[]): Right[] {
     .filter(({ kind }) => isWorkload(kind))
     .flatMap(({ kind, namespace, object }): Right[] => {
       const hasHostPorts = podSpecOf(object)?.containers.some(({ ports }) => ports?.some(({ hostPort }) => hostPort));
-      const listed = [
+      const kindsToList = [
         podKind,
         ...(kind === deploymentKind ? [replicaSetKind] : []),
         ...(hasHostPorts ? [eventKind] : []),
       ];
-      const watched: Right[] = hasDependencies ? [["watch", kind, namespace]] : [];
-      return [...listed.map((one): Right => ["list", one, namespace]), ...watched];
+      const watchRights: Right[] = hasDependencies ? [["watch", kind, namespace]] : [];
+      return [...kindsToList.map((one): Right => ["list", one, namespace]), ...watchRights];
     });
 }
 

@@ -36,13 +36,14 @@ export async function deleteAndWait(context: DeployContext, target: LiveObject, 
     throw isConflict(error) ? new Error("it was created again in the meantime, so it was not deleted") : error;
   }
   const done = new AbortController();
-  const shortening = hasPods && graceSeconds !== undefined && shortenGrace(context, target, graceSeconds, done.signal);
+  const graceShortener =
+    hasPods && graceSeconds !== undefined && shortenGrace(context, target, graceSeconds, done.signal);
   try {
     const isGone = (present: AnyObject | undefined) => present === undefined || present.metadata?.uid !== uid;
     if (await waitForObject(context, target, stopTimeoutMs(object), isGone)) return;
   } finally {
     done.abort();
-    await shortening;
+    await graceShortener;
   }
   throw new Error(
     hasPods

@@ -58,36 +58,36 @@ async function waitForCondition(
 ): Promise<"met" | UnmetDependency> {
   const { clock } = context;
   const { name } = dependency;
-  const untilMs = clock.monotonicMs() + timeoutOf(condition);
-  const timedOut = (state: string) => ({
+  const deadlineMs = clock.monotonicMs() + timeoutOf(condition);
+  const timeoutResult = (state: string) => ({
     failed: name,
     problem: `is still not ${state} after ${timeoutOf(condition) / 60_000} minutes`,
   });
-  const start = await awaitOutcome(context, () => workloadOutcome(context, dependency), untilMs);
-  if (start === "pending") return timedOut("started");
-  if (start !== "ok") {
-    await context.report({ type: "error", text: `${name}: ${start.problem}` });
+  const startOutcome = await awaitOutcome(context, () => workloadOutcome(context, dependency), deadlineMs);
+  if (startOutcome === "pending") return timeoutResult("started");
+  if (startOutcome !== "ok") {
+    await context.report({ type: "error", text: `${name}: ${startOutcome.problem}` });
     return { failed: name };
   }
   if (condition === "service_started") return "met";
   const needsCompletion = condition === "service_completed_successfully";
-  let [isFailed, isAnnounced] = [false, false];
+  let [isFailed, hasReportedWait] = [false, false];
   const isSettled = await waitForObject(
     context,
     dependency,
-    Math.max(1000, untilMs - clock.monotonicMs()),
+    Math.max(1000, deadlineMs - clock.monotonicMs()),
     async (live) => {
       // A dependency that shares a pod with a service later in the plan does not exist yet, which is not a failure. A
       // dependency that is deleted during the wait counts as failed.
-      isFailed = live === undefined ? isAnnounced : hasFailed(live);
+      isFailed = live === undefined ? hasReportedWait : hasFailed(live);
       if (live === undefined || isFailed || isMet(live, needsCompletion)) return true;
-      if (!isAnnounced)
+      if (!hasReportedWait)
         await context.report({ type: "progress", text: `waiting for ${name}, which ${dependent} depends on` });
-      isAnnounced = true;
+      hasReportedWait = true;
       return false;
     },
   );
-  if (!isSettled) return timedOut(needsCompletion ? "complete" : "healthy");
+  if (!isSettled) return timeoutResult(needsCompletion ? "complete" : "healthy");
   return isFailed ? { failed: name } : "met";
 }
 

@@ -54,14 +54,14 @@ async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef
   const messagePrefixes = hosts.includes("") ? [...ungrantedHosts, "the path"] : ungrantedHosts;
   if (messagePrefixes.length === 0) return "ok";
   const fieldSelector = `involvedObject.uid=${ingress?.metadata?.uid}`;
-  const [last] = (await readList(api, eventKind, namespace, { fieldSelector }))
+  const [latestEvent] = (await readList(api, eventKind, namespace, { fieldSelector }))
     .filter(
       ({ reason, message }) =>
         reason === rejectionEndedReason ||
         (reason === hostTakenReason && messagePrefixes.some((subject) => message?.startsWith(`${subject} `))),
     )
     .sort((a, b) => Date.parse(b.lastTimestamp ?? "") - Date.parse(a.lastTimestamp ?? ""));
-  if (last?.reason === hostTakenReason) return { problem: last.message ?? "", mayPass: true };
+  if (latestEvent?.reason === hostTakenReason) return { problem: latestEvent.message ?? "", mayPass: true };
   return ungrantedHosts.length === 0 && listAt(ingress, "status", "loadBalancer", "ingress").length > 0
     ? "ok"
     : "pending";
@@ -70,15 +70,15 @@ async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef
 async function addressOutcome(api: RestClient, { namespace, name }: ObjectRef): Promise<Outcome> {
   const { spec, status } = await readObject(api, serviceKind, namespace, name);
   const { conditions = [], loadBalancer } = status;
-  const failed = conditions.find(
+  const failedCondition = conditions.find(
     (one) => ["AddressAssigned", portConflictCondition].includes(one.type) && one.status === "False",
   );
-  if (failed !== undefined) {
+  if (failedCondition !== undefined) {
     const ports = spec.ports?.map(({ port }) => port).join(", ");
-    const portHoldHint = failed.message?.includes("a process on ")
+    const portHoldHint = failedCondition.message?.includes("a process on ")
       ? ". A node holds a port for up to five minutes after its process exits. The port is then published automatically"
       : "";
-    return { problem: `cannot publish ${ports}: ${failed.message}${portHoldHint}`, mayPass: true };
+    return { problem: `cannot publish ${ports}: ${failedCondition.message}${portHoldHint}`, mayPass: true };
   }
   if (spec.type === "LoadBalancer") return loadBalancer?.ingress?.length ? "ok" : "pending";
   return spec.externalIPs?.length && !conditions.some(({ type }) => type === heldPortsCondition) ? "pending" : "ok";

@@ -53,15 +53,15 @@ async function startCluster(sim: Simulation) {
   const list = async (path: string) => listItems(await run(api.json({ method: "GET", path })));
   const containers = () => [...node.engine.containers.values()].filter(({ config }) => config.pod.namespace === "shop");
   /** The maximum number of containers with a mount at /data that have run at once. */
-  let writers = 0;
+  let maxConcurrentWriters = 0;
   /** The last argument of each container that has started, in order. */
   const starts: string[] = [];
   const startedContainers = new Set<unknown>();
   node.engine.listen((event) => {
     if (event === "cut" || event.type !== "started") return;
     const running = containers().filter(({ state }) => state === "running");
-    writers = Math.max(
-      writers,
+    maxConcurrentWriters = Math.max(
+      maxConcurrentWriters,
       running.filter(({ config }) => JSON.stringify(config.mounts).includes('"/data"')).length,
     );
     for (const container of running.filter((one) => !startedContainers.has(one))) {
@@ -81,7 +81,7 @@ async function startCluster(sim: Simulation) {
     preview: async (text: string) => run(preview(contextOf(), await run(load(text)))),
     names: async (path: string) => (await list(path)).map(({ metadata }) => metadata?.name),
     running: () => containers().flatMap(({ state, config }) => (state === "running" ? config.name : [])),
-    maxWriters: () => writers,
+    maxWriters: () => maxConcurrentWriters,
     /** Returns an API client whose write requests pass through `intercept`. */
     client: (intercept: (request: ApiRequest, send: () => Promise<unknown>) => Promise<unknown>): RestClient => ({
       ...api,
@@ -99,14 +99,14 @@ const web = { image: "nginx:1", restart: "always" };
 /** A service that ignores SIGTERM, so it keeps using its volume until its grace period expires. */
 const db = { ...web, command: ["sim", "ignore-sigterm"], volumes: ["data:/data"], stop_grace_period: "3s" };
 const job = (...script: string[]) => ({ image: "nginx:1", restart: "no", command: ["sim", ...script] });
-const afterJob = { ...web, depends_on: { migrate: { condition: "service_completed_successfully" } } };
+const dependsOnMigration = { ...web, depends_on: { migrate: { condition: "service_completed_successfully" } } };
 const imageOf = (workload: AnyObject | undefined) =>
   fieldOf([fieldOf(workload, "spec", "template", "spec", "containers")].flat()[0], "image");
 
 test("a deploy without changes writes nothing", async () => {
   await simulate(1, async (sim) => {
     const cluster = await startCluster(sim);
-    const app = { ...afterJob, ports: ["8080:80"], environment: { PASSWORD: "secret" } };
+    const app = { ...dependsOnMigration, ports: ["8080:80"], environment: { PASSWORD: "secret" } };
     const text = project({ db, migrate: job("exit", "0"), app });
     expect((await cluster.up(text)).errors).toEqual([]);
     const readOnly = cluster.client(({ method, path }) => Promise.reject(new Error(`${method} ${path}`)));
@@ -119,21 +119,25 @@ test("recovers from a deploy killed after any write without running two pods on 
   await simulate(2, async (sim) => {
     const cluster = await startCluster(sim);
     const versions = [
-      project({ db: { ...db, ports: ["5432:5432"] }, migrate: job("print", "a", "exit", "0"), app: afterJob }),
-      project({ pg: db, migrate: job("print", "b", "exit", "0"), app: { ...afterJob, image: "nginx:2" } }),
+      project({
+        db: { ...db, ports: ["5432:5432"] },
+        migrate: job("print", "a", "exit", "0"),
+        app: dependsOnMigration,
+      }),
+      project({ pg: db, migrate: job("print", "b", "exit", "0"), app: { ...dependsOnMigration, image: "nginx:2" } }),
     ];
     await cluster.up(versions[0] ?? "");
     for (let [limit, isKilled] = [1, true]; isKilled; limit++) {
       const killed = Promise.withResolvers<true>();
       let writes = 0;
-      const dying = cluster.client(async ({ method, path }, send) => {
+      const clientThatHangs = cluster.client(async ({ method, path }, send) => {
         if (writes >= limit) return new Promise(() => {});
         const response = await send();
         if ((method === "PUT" && path.includes("/leases/")) || ++writes < limit) return response;
         killed.resolve(true);
         return new Promise(() => {});
       });
-      const attempt = cluster.begin(versions[1] ?? "", { prunes: true }, dying).then(() => false);
+      const attempt = cluster.begin(versions[1] ?? "", { prunes: true }, clientThatHangs).then(() => false);
       isKilled = await cluster.run(Promise.race([killed.promise, attempt]));
       // The next deploy alternates between the new and the old version.
       for (const at of limit % 2 === 0 ? [1, 0] : [0]) {
@@ -181,10 +185,10 @@ test("pulls an image before the old pod stops, and cleans up the pull pod", asyn
     await cluster.patch("/api/v1/namespaces/shop", { metadata: { labels: null } });
     expect((await cluster.up(project({ web: { ...web, image: "nginx:3" } }))).errors).toEqual([]);
 
-    const withoutPods = cluster.client(({ path }, send) =>
+    const clientWithoutPodQuota = cluster.client(({ path }, send) =>
       path === paths.pods ? Promise.reject(new StatusError(403, "Forbidden", "exceeded quota")) : send(),
     );
-    expect((await cluster.up(project({ web }), {}, withoutPods)).errors).toEqual([]);
+    expect((await cluster.up(project({ web }), {}, clientWithoutPodQuota)).errors).toEqual([]);
     expect(cluster.events).toContain("nginx:1 is pulled only after web stops: exceeded quota");
   });
 });
@@ -192,8 +196,9 @@ test("pulls an image before the old pod stops, and cleans up the pull pod", asyn
 test("does not update or publish a service if its dependency fails or times out", async () => {
   await simulate(5, async (sim) => {
     const cluster = await startCluster(sim);
-    await cluster.up(project({ migrate: job("exit", "0"), app: { ...afterJob, ports: ["8080:80"] } }));
-    const next = (...script: string[]) => project({ migrate: job(...script), app: { ...afterJob, image: "nginx:2" } });
+    await cluster.up(project({ migrate: job("exit", "0"), app: { ...dependsOnMigration, ports: ["8080:80"] } }));
+    const next = (...script: string[]) =>
+      project({ migrate: job(...script), app: { ...dependsOnMigration, image: "nginx:2" } });
     for (const [script, problem] of [
       [["exit", "1"], "migrate failed"],
       [["sleep", "9999000"], "migrate is still not complete after 25 minutes"],
@@ -209,9 +214,9 @@ test("does not update or publish a service if its dependency fails or times out"
 test("never routes a new port or Ingress to the previous version of a service", async () => {
   await simulate(11, async (sim) => {
     const cluster = await startCluster(sim);
-    await cluster.up(project({ migrate: job("exit", "0"), app: afterJob }));
+    await cluster.up(project({ migrate: job("exit", "0"), app: dependsOnMigration }));
     const labels = { "traefik.http.routers.a.rule": "Host(`shop.test`)" };
-    const app = { ...afterJob, image: "nginx:2", ports: ["8080:80"], labels };
+    const app = { ...dependsOnMigration, image: "nginx:2", ports: ["8080:80"], labels };
     const exposedObjectNames = async () => [
       ...(await cluster.names(paths.services)).filter((name) => name === "app-published"),
       ...(await cluster.names("/apis/networking.k8s.io/v1/namespaces/shop/ingresses")),
@@ -255,11 +260,13 @@ test("serializes the deploys of a project, and lets a new deploy interrupt a stu
   await simulate(7, async (sim) => {
     const cluster = await startCluster(sim);
     await cluster.up(project({ db }));
-    const both = ["pg", "postgres"].map((name) => cluster.begin(project({ [name]: db }), { prunes: true }));
-    expect((await cluster.run(Promise.all(both))).map(({ errors }) => errors)).toEqual([[], []]);
+    const concurrentDeploys = ["pg", "postgres"].map((name) =>
+      cluster.begin(project({ [name]: db }), { prunes: true }),
+    );
+    expect((await cluster.run(Promise.all(concurrentDeploys))).map(({ errors }) => errors)).toEqual([[], []]);
     expect([cluster.maxWriters(), cluster.running().length]).toEqual([1, 1]);
 
-    const stuck = cluster.begin(project({ migrate: job("sleep", "9999000"), app: afterJob })).catch(String);
+    const stuck = cluster.begin(project({ migrate: job("sleep", "9999000"), app: dependsOnMigration })).catch(String);
     await sim.clock.advance(10_000);
     const removal = await cluster.run(applyRemoval(cluster.contextOf(), shop, { graceSeconds: 1 }));
     expect([removal.errors, await cluster.run(stuck)]).toEqual([[], expect.stringContaining("has taken over")]);

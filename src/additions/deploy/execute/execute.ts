@@ -56,16 +56,16 @@ export function execute(
 
 class Execution {
   readonly #context: DeployContext;
-  readonly #checked: CheckedPlan;
+  readonly #checkedPlan: CheckedPlan;
   readonly #options: ExecuteOptions;
   readonly #manifests: readonly Manifest[];
   /** For each step that has started, a promise of whether it succeeded. */
   readonly #results = new Map<Step, Promise<boolean>>();
   readonly #succeeded = new Set<Step>();
-  readonly #applied = new Map<string, string | undefined>();
-  readonly #deleted = new Set<string>();
+  readonly #appliedUids = new Map<string, string | undefined>();
+  readonly #deletedKeys = new Set<string>();
   /** The objects that could not be applied. */
-  readonly #failed: Manifest[] = [];
+  readonly #failedManifests: Manifest[] = [];
   /** The services that have failed or were not applied, each with the cause. */
   readonly #failedServices = new Map<string, UnmetDependency>();
   /**
@@ -77,19 +77,19 @@ class Execution {
 
   constructor(context: DeployContext, checked: CheckedPlan, options: ExecuteOptions) {
     this.#context = context;
-    this.#checked = checked;
+    this.#checkedPlan = checked;
     this.#options = options;
     const applied = checked.plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
     this.#manifests = [...applied, ...(options.awaited ?? [])];
   }
 
   async run(): Promise<DeploymentRecord | undefined> {
-    const { plan, observed, isIdle } = this.#checked;
+    const { plan, observed, isIdle } = this.#checkedPlan;
     const pulls = plan.steps.filter((step) => step.type === "pull");
-    const credentials = plan.steps.filter((step) => step.type === "apply" && isNeededToPull(step.manifest, pulls));
-    if (credentials.length > 0) await this.#saveRecord();
-    for (const step of credentials) await this.#start(step);
-    if (!(await this.#startAll(pulls))) return credentials.length > 0 ? this.#saveRecord() : observed.record;
+    const credentialSteps = plan.steps.filter((step) => step.type === "apply" && isNeededToPull(step.manifest, pulls));
+    if (credentialSteps.length > 0) await this.#saveRecord();
+    for (const step of credentialSteps) await this.#start(step);
+    if (!(await this.#startAll(pulls))) return credentialSteps.length > 0 ? this.#saveRecord() : observed.record;
     if (!isIdle) {
       await this.#saveRecord();
       await this.#options.onRecorded?.();
@@ -116,7 +116,7 @@ class Execution {
 
   async #tryStep(step: Step): Promise<boolean> {
     const context = this.#context;
-    const { observed } = this.#checked;
+    const { observed } = this.#checkedPlan;
     try {
       context.signal?.throwIfAborted();
       if (step.type === "delete" && !(await this.#havePrerequisitesSucceeded(step))) return false;
@@ -129,7 +129,7 @@ class Execution {
       return true;
     } catch (error) {
       context.signal?.throwIfAborted();
-      if (step.type === "apply") this.#failed.push(step.manifest);
+      if (step.type === "apply") this.#failedManifests.push(step.manifest);
       if (step.type === "delete") this.#undeletedObject ??= step.target;
       const { name, object } = targetOf(step);
       if (podTemplateOf(object) !== undefined && !this.#failedServices.has(name))
@@ -151,7 +151,7 @@ class Execution {
 
   async #delete(step: StepOf<"delete">): Promise<void> {
     await deleteAndWait(this.#context, step.target, this.#options.graceSeconds);
-    this.#deleted.add(keyOfStep(step));
+    this.#deletedKeys.add(keyOfStep(step));
     if (!isHidden(step.target.object))
       await this.#context.report({ type: "object", object: refOf(step.target), action: "deleted" });
   }
@@ -161,9 +161,9 @@ class Execution {
    * applies the object's final version instead.
    */
   async #close(step: StepOf<"close">): Promise<void> {
-    const applies = this.#checked.plan.steps.filter((one) => one.type === "apply");
+    const applies = this.#checkedPlan.plan.steps.filter((one) => one.type === "apply");
     const finalApply = applies.find((one) => keyOfStep(one) === keyOfStep(step));
-    const isSafe = finalApply?.publishes?.every((workload) => isUpToDate(this.#checked, workload));
+    const isSafe = finalApply?.publishes?.every((workload) => isUpToDate(this.#checkedPlan, workload));
     if (finalApply !== undefined && isSafe && (await this.#start(finalApply))) return;
     await this.#write(step.manifest, false);
   }
@@ -171,25 +171,25 @@ class Execution {
   async #apply(step: StepOf<"apply">): Promise<void> {
     const context = this.#context;
     const { manifest } = step;
-    const { observed, decisions } = this.#checked;
+    const { observed, decisions } = this.#checkedPlan;
     const { action, mustRestart } = decisions.get(step) ?? { action: "change" };
     const live = liveObject(observed, manifest);
     const hasPods = podTemplateOf(manifest.object) !== undefined;
     if (hasPods && action !== "unchanged") this.#checkPrerequisites(manifest);
     if (hasPods) await this.#awaitDependencies(manifest);
     for (const workload of step.publishes ?? []) {
-      if (this.#failed.includes(workload))
+      if (this.#failedManifests.includes(workload))
         throw new Error(`it was not applied, because it would publish the previous version of ${workload.name}`);
       await waitForRollout(context, workload);
     }
-    if (action === "replace" && live !== undefined && !this.#deleted.has(keyOfStep(step)))
+    if (action === "replace" && live !== undefined && !this.#deletedKeys.has(keyOfStep(step)))
       await deleteAndWait(context, { ...manifest, object: live }, this.#options.graceSeconds);
     if (hasPods && action !== "unchanged") await waitForOldWriters(context, manifest, live);
     const applied =
       action === "unchanged" && live !== undefined && this.#options.write === undefined
         ? ({ object: live, before: live, operation: "unchanged" } as const)
         : await this.#write(manifest, action === "create" || action === "replace");
-    this.#applied.set(keyOfStep(step), applied.object.metadata?.uid);
+    this.#appliedUids.set(keyOfStep(step), applied.object.metadata?.uid);
     const isStarted = await this.#resumeOrRestart(manifest, applied, mustRestart === true);
     await context.report({
       type: "object",
@@ -201,7 +201,7 @@ class Execution {
 
   async #write(manifest: Manifest, isNew: boolean): Promise<Applied> {
     const { api, manager } = this.#context;
-    const { plan, observed } = this.#checked;
+    const { plan, observed } = this.#checkedPlan;
     const annotations = missingMembership(
       plan.record?.id,
       manifest,
@@ -211,16 +211,16 @@ class Execution {
     const options = { manager, annotations, resetsVariables: true, prunesStringData: true, warn: () => undefined };
     // Use create instead of apply, so that the request fails if another project has just taken this name. The lock does
     // not prevent that.
-    if (isNew && this.#checked.isProject) {
+    if (isNew && this.#checkedPlan.isProject) {
       const created =
         this.#options.write === undefined &&
         (await createObject(api, manifest, options).catch((error: unknown) =>
           isAlreadyExists(error) ? undefined : Promise.reject(error),
         ));
       if (created) return { object: created, operation: "created" };
-      const present = await findObject(api, resourcePath(manifest.kind, manifest.namespace, manifest.name));
+      const existingObject = await findObject(api, resourcePath(manifest.kind, manifest.namespace, manifest.name));
       const projectOf = ({ metadata }: AnyObject) => metadata?.labels?.[composeProjectLabel];
-      if (present !== undefined && projectOf(present) !== projectOf(manifest.object))
+      if (existingObject !== undefined && projectOf(existingObject) !== projectOf(manifest.object))
         throw new Error("another deployment has just created it. Deploy the project in a separate namespace");
     }
     return this.#options.write?.(manifest) ?? applyObject(this.#context, manifest, options);
@@ -232,7 +232,7 @@ class Execution {
    */
   #checkPrerequisites({ object }: Manifest): void {
     const isNeeded = (other: AnyObject) => uses(object, other) || (other.kind !== "Service" && selects(other, object));
-    const missing = this.#failed.find((one) => isNeeded(one.object));
+    const missing = this.#failedManifests.find((one) => isNeeded(one.object));
     const cause = missing ?? this.#undeletedObject;
     if (cause !== undefined)
       throw new Error(
@@ -264,7 +264,7 @@ class Execution {
     const hasSamePods = equalJson(fieldOf(before, "spec", "template"), fieldOf(object, "spec", "template"));
     const patches = [
       mustRestart && hasSamePods ? { spec: { template: restartedTemplate(clock) } } : undefined,
-      this.#checked.isProject ? resumptionOf(object)?.patch : undefined,
+      this.#checkedPlan.isProject ? resumptionOf(object)?.patch : undefined,
     ].filter((body) => body !== undefined);
     const [path, contentType] = [resourcePath(kind, namespace, name), "application/strategic-merge-patch+json"];
     for (const body of patches) await api.json({ method: "PATCH", path, contentType, body });
@@ -273,11 +273,11 @@ class Execution {
 
   async #saveRecord(): Promise<DeploymentRecord | undefined> {
     const { api } = this.#context;
-    const { plan, observed } = this.#checked;
+    const { plan, observed } = this.#checkedPlan;
     const pending = new Set(plan.steps.filter((step) => !this.#succeeded.has(step)).map(keyOfStep));
     const record = recordForProgress(observed.record, plan.record, {
-      applied: this.#applied,
-      deleted: this.#deleted,
+      applied: this.#appliedUids,
+      deleted: this.#deletedKeys,
       pending,
     });
     if (record === undefined) {

@@ -65,13 +65,13 @@ export async function withLock<T>(
   const lock = name && new Lock(context, name);
   if (lock === undefined || !(await lock.acquire(takesOver))) return work(context);
   const done = new AbortController();
-  const renewing = lock.renewUntil(done.signal);
+  const renewalLoop = lock.renewUntil(done.signal);
   try {
     await lock.awaitPredecessor();
-    return await work(lock.guarded());
+    return await work(lock.guardedContext());
   } finally {
     done.abort();
-    await renewing;
+    await renewalLoop;
     await lock.release();
   }
 }
@@ -86,7 +86,7 @@ class Lock {
   #renewedAtMs = 0;
   #renewal: Promise<void> | undefined;
   /** The monotonic time until which the previous holder may still write. */
-  #sharedUntilMs = 0;
+  #previousHolderDeadlineMs = 0;
 
   constructor(context: DeployContext, name: LockName) {
     this.#context = context;
@@ -113,7 +113,7 @@ class Lock {
         const isExpired = nowMs - lastObserved.atMs >= expiryMs;
         if (isExpired || (takesOver && nowMs - startMs >= takeoverMs)) {
           await this.#take(currentLease);
-          if (!isExpired) this.#sharedUntilMs = clock.monotonicMs() + expiryMs;
+          if (!isExpired) this.#previousHolderDeadlineMs = clock.monotonicMs() + expiryMs;
           if (takesOver) await this.#reportPendingCommit(currentLease);
           return true;
         }
@@ -139,10 +139,10 @@ class Lock {
 
   async awaitPredecessor(): Promise<void> {
     const { clock, signal } = this.#context;
-    const leftMs = this.#sharedUntilMs - clock.monotonicMs();
-    if (leftMs <= 0) return;
+    const remainingMs = this.#previousHolderDeadlineMs - clock.monotonicMs();
+    if (remainingMs <= 0) return;
     await this.#report("progress", `stopping the other deploy of ${this.#name.name}`);
-    await sleep(clock, leftMs, signal);
+    await sleep(clock, remainingMs, signal);
   }
 
   async renewUntil(done: AbortSignal): Promise<void> {
@@ -155,7 +155,7 @@ class Lock {
   }
 
   /** Returns a context whose writes fail after the lock is lost. */
-  guarded(): DeployContext {
+  guardedContext(): DeployContext {
     const { api, clock, signal } = this.#context;
     const lost = this.#lost.signal;
     const json = async (request: ApiRequest, requestSignal?: AbortSignal) => {

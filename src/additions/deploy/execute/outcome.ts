@@ -25,7 +25,7 @@ export type Workload = Pick<Manifest, "kind" | "namespace" | "name" | "object">;
 const pollMs = 500;
 const [transientMs, timeoutMs] = [15_000, 60_000];
 const revisionAnnotation = "deployment.kubernetes.io/revision";
-const failedStarts = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName|CreateContainer(Config)?Error)$/;
+const startFailureReasons = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName|CreateContainer(Config)?Error)$/;
 
 /**
  * Returns the pods of the workload's current version. If there are no such pods to check, returns the workload's
@@ -34,15 +34,15 @@ const failedStarts = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName|Crea
 async function currentPods(context: DeployContext, manifest: Workload): Promise<readonly Observed<Pod>[] | Outcome> {
   const { kind, namespace, name } = manifest;
   const { api } = context;
-  const present = await findObject(api, resourcePath(kind, namespace, name));
-  const [spec, status] = [present?.spec, present?.status].map((part) => (isRecord(part) ? part : {}));
-  if (present?.metadata?.uid === undefined || spec?.replicas === 0 || spec?.completions === 0) return "ok";
-  if (kind.kind !== "Job" && status?.observedGeneration !== present.metadata.generation) return "pending";
+  const liveWorkload = await findObject(api, resourcePath(kind, namespace, name));
+  const [spec, status] = [liveWorkload?.spec, liveWorkload?.status].map((part) => (isRecord(part) ? part : {}));
+  if (liveWorkload?.metadata?.uid === undefined || spec?.replicas === 0 || spec?.completions === 0) return "ok";
+  if (kind.kind !== "Job" && status?.observedGeneration !== liveWorkload.metadata.generation) return "pending";
   if (spec?.paused === true || status?.succeeded || status?.desiredNumberScheduled === 0) return "ok";
-  const labelSelector = `${projectLabel}=${present.metadata.labels?.[projectLabel]},app.kubernetes.io/name=${name}`;
-  let owner = present.metadata.uid;
+  const labelSelector = `${projectLabel}=${liveWorkload.metadata.labels?.[projectLabel]},app.kubernetes.io/name=${name}`;
+  let owner = liveWorkload.metadata.uid;
   if (kind === deploymentKind) {
-    const revision = present.metadata.annotations?.[revisionAnnotation];
+    const revision = liveWorkload.metadata.annotations?.[revisionAnnotation];
     const sets = await readList(api, replicaSetKind, namespace, { labelSelector });
     const current = sets.find(
       ({ metadata }) =>
@@ -95,15 +95,15 @@ export async function workloadOutcome(context: DeployContext, manifest: Workload
   if (pods === "pending") return predecessorOutcome(context, manifest);
   if (typeof pods === "string" || "problem" in pods) return pods;
   const isRejected = ({ status }: Observed<Pod>) => status.message?.startsWith("Pod was rejected") === true;
-  const live = pods.filter((pod) => !isRejected(pod));
-  if (live.length === 0) return { problem: pods.at(-1)?.status.message ?? "" };
-  for (const pod of live) {
+  const admittedPods = pods.filter((pod) => !isRejected(pod));
+  if (admittedPods.length === 0) return { problem: pods.at(-1)?.status.message ?? "" };
+  for (const pod of admittedPods) {
     const unschedulableMessage = pod.status.conditions?.find(({ reason }) => reason === "Unschedulable")?.message;
     if (unschedulableMessage !== undefined)
       return { problem: `its pod cannot be scheduled: ${unschedulableMessage}`, mayPass: true };
     for (const { state, lastState } of statusesOf(pod)) {
       const { reason = "", message = reason } = state?.waiting ?? {};
-      if (failedStarts.test(reason)) return { problem: message, mayPass: reason.startsWith("Create") };
+      if (startFailureReasons.test(reason)) return { problem: message, mayPass: reason.startsWith("Create") };
       const exit = state?.running ? undefined : (state?.terminated ?? lastState?.terminated);
       if (/^(StartError|ContainerCannotRun)$/.test(exit?.reason ?? "")) return { problem: exit?.message ?? "" };
     }
@@ -111,13 +111,14 @@ export async function workloadOutcome(context: DeployContext, manifest: Workload
   const hasStarted = (pod: Observed<Pod>) =>
     statusesOf(pod).length > 0 &&
     statusesOf(pod).every(({ state, lastState }) => !state?.waiting || lastState?.terminated);
-  const reachable = live.filter((pod) => !isOnLostNode(pod));
-  if (live[0] !== undefined && reachable.length === 0) return { problem: lostNodeText(live[0]), mayPass: true };
+  const reachable = admittedPods.filter((pod) => !isOnLostNode(pod));
+  if (admittedPods[0] !== undefined && reachable.length === 0)
+    return { problem: lostNodeText(admittedPods[0]), mayPass: true };
   if (!reachable.some(hasStarted)) return "pending";
   const hasHostPorts = podSpecOf(manifest.object)?.containers.some(({ ports }) =>
     ports?.some(({ hostPort }) => hostPort),
   );
-  return hasHostPorts ? hostPortOutcome(context, manifest, live) : "ok";
+  return hasHostPorts ? hostPortOutcome(context, manifest, admittedPods) : "ok";
 }
 
 /**
@@ -146,7 +147,7 @@ async function hostPortOutcome(
 export async function awaitOutcome(
   context: DeployContext,
   check: () => Promise<Outcome>,
-  untilMs: number,
+  deadlineMs: number,
 ): Promise<Outcome> {
   const { clock } = context;
   let problemSinceMs: number | undefined;
@@ -155,7 +156,7 @@ export async function awaitOutcome(
     const nowMs = clock.monotonicMs();
     problemSinceMs = typeof outcome === "string" ? undefined : (problemSinceMs ?? nowMs);
     const mustWait = typeof outcome === "string" ? outcome === "pending" : outcome.mayPass === true;
-    if (!mustWait || nowMs >= untilMs || nowMs - (problemSinceMs ?? nowMs) >= transientMs) return outcome;
+    if (!mustWait || nowMs >= deadlineMs || nowMs - (problemSinceMs ?? nowMs) >= transientMs) return outcome;
     await sleep(clock, Math.min(round * 100, 2 * pollMs), context.signal);
     context.signal?.throwIfAborted();
   }
@@ -173,10 +174,10 @@ export async function reportEntrances<T extends Workload>(
   manifests: readonly T[],
   isChanged: (manifest: T) => boolean,
 ): Promise<void> {
-  const untilMs = context.clock.monotonicMs() + entranceTimeoutMs;
+  const deadlineMs = context.clock.monotonicMs() + entranceTimeoutMs;
   for (const manifest of manifests) {
     const check = () => entranceOutcome(context.api, refOf(manifest));
-    const outcome = isChanged(manifest) ? await awaitOutcome(context, check, untilMs) : await check();
+    const outcome = isChanged(manifest) ? await awaitOutcome(context, check, deadlineMs) : await check();
     if (typeof outcome !== "string")
       await context.report({ type: "error", text: `${manifest.kind.kind} ${manifest.name}: ${outcome.problem}` });
   }
@@ -187,11 +188,11 @@ export async function reportEntrances<T extends Workload>(
  * pods started. Only the node can detect this, and it reports it in an Event.
  */
 export async function reportLostVolumes(context: DeployContext, workloads: readonly Workload[]): Promise<void> {
-  for (const [namespace, own] of Map.groupBy(workloads, (each) => each.namespace)) {
+  for (const [namespace, namespaceWorkloads] of Map.groupBy(workloads, (each) => each.namespace)) {
     const events = await readList(context.api, eventKind, namespace, { fieldSelector: "reason=ImageVolumeLost" }).catch(
       (error: unknown) => (isForbidden(error) ? [] : Promise.reject(error)),
     );
-    for (const workload of events.length === 0 ? [] : own) {
+    for (const workload of events.length === 0 ? [] : namespaceWorkloads) {
       const pods = await currentPods(context, workload);
       if (typeof pods === "string" || "problem" in pods) continue;
       for (const { involvedObject, message } of events)
@@ -209,14 +210,14 @@ export async function reportLostVolumes(context: DeployContext, workloads: reado
  * pending results as notes. Returns false if anything failed.
  */
 export async function reportOutcomes(context: DeployContext, manifests: readonly Workload[]): Promise<boolean> {
-  const untilMs = context.clock.monotonicMs() + timeoutMs;
+  const deadlineMs = context.clock.monotonicMs() + timeoutMs;
   const watched = manifests.filter((manifest) => isWorkload(manifest.kind) || isPublished(manifest));
   const outcomes = await Promise.all(
     watched.map((one) =>
       awaitOutcome(
         context,
         () => (isWorkload(one.kind) ? workloadOutcome(context, one) : entranceOutcome(context.api, refOf(one))),
-        untilMs,
+        deadlineMs,
       ),
     ),
   );

@@ -32,14 +32,14 @@ const inspectTimeoutMs = 10_000;
 export const inspectThroughApi =
   ({ api, clock }: DeployContext): InspectImage =>
   async (node, name) => {
-    const limit = abortAfter(clock, inspectTimeoutMs);
+    const timeout = abortAfter(clock, inspectTimeoutMs);
     try {
       const path = `/api/v1/nodes/${encodeURIComponent(node)}/proxy/wherry/v1/images`;
-      return NodeImages.parse(await api.json({ method: "GET", path, query: query({ name }) }, limit.signal))[0];
+      return NodeImages.parse(await api.json({ method: "GET", path, query: query({ name }) }, timeout.signal))[0];
     } catch {
       return "unknown";
     } finally {
-      limit.cancel();
+      timeout.cancel();
     }
   };
 
@@ -76,7 +76,7 @@ const isPulledAtStart = ({ image, imagePullPolicy }: ImageSpec) => imagePullPoli
  * Finds a reference to the image that a container ran. Returns "tagged" if the container's own reference still names
  * that image, "missing" if the node no longer has it, and "unknown" if the node cannot provide a reference.
  */
-export async function findRanImage(
+export async function findLastRunImage(
   inspect: InspectImage,
   container: ImageSpec,
   { node, id }: { readonly node: string; readonly id: string },
@@ -110,11 +110,11 @@ export async function pinnedImages(
   const images = new Map<string, string>();
   const howToUpdate = "deploy the project again, for example with: wherry compose up -d";
   for (const workload of workloads) {
-    const running = imagesOfPods(workload);
-    for (const { name, node, id } of running.length > 0 ? running : imagesBeforeStop(workload)) {
+    const podImages = imagesOfPods(workload);
+    for (const { name, node, id } of podImages.length > 0 ? podImages : imagesBeforeStop(workload)) {
       const { image, imagePullPolicy } = containersOf(workload.object).find((one) => one.name === name) ?? {};
       if (image === undefined || images.has(name)) continue;
-      const previousImage = await findRanImage(inspect, { image, imagePullPolicy }, { node, id });
+      const previousImage = await findLastRunImage(inspect, { image, imagePullPolicy }, { node, id });
       if (previousImage === "tagged" || previousImage === "unknown") continue;
       if (previousImage === "missing")
         throw new DeployError(

@@ -24,12 +24,12 @@ type Spec = PodTemplate["spec"];
 
 const [pollMs, startTimeoutMs, pullTimeoutMs] = [250, 30_000, 15 * 60_000];
 const maxNodes = 10;
-const failedPull = /^(ErrImagePull|ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
+const pullFailureReasons = /^(ErrImagePull|ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
 /**
  * The container waiting reasons that mean the pull has finished. The Create and Run reasons come from nodes of older
  * Wherry releases, which try to start the pull pod's container.
  */
-const afterPull = new RegExp(`^(${imagePulledReason}|CreateContainer|RunContainer)`);
+const pullFinishedReasons = new RegExp(`^(${imagePulledReason}|CreateContainer|RunContainer)`);
 /**
  * The resource settings to try for the pull pod, in order. A quota may require requests and limits, but a LimitRange
  * may reject these values as too small.
@@ -50,15 +50,19 @@ export async function pullImages(
   live: AnyObject | undefined,
   observed: Observed,
 ): Promise<void> {
-  const [spec, old] = [manifest.object, live ?? {}].map((object) => podTemplateOf(object)?.spec);
-  const containers = containersOf(spec).filter(({ image }) => !containersOf(old).some((one) => one.image === image));
+  const [spec, oldSpec] = [manifest.object, live ?? {}].map((object) => podTemplateOf(object)?.spec);
+  const containers = containersOf(spec).filter(
+    ({ image }) => !containersOf(oldSpec).some((one) => one.image === image),
+  );
   if (spec === undefined || containers.length === 0) return;
   const images = [...new Set(containers.map(({ image }) => image))].join(", ");
   await context.report({ type: "progress", text: `pulling ${images} for ${manifest.name}` });
   const nodes =
-    live === undefined || placementOf(spec) === placementOf(old) ? nodesOf(spec, manifest, live, observed) : [];
+    live === undefined || placementOf(spec) === placementOf(oldSpec) ? nodesOf(spec, manifest, live, observed) : [];
   const results = await Promise.allSettled(
-    (nodes.length === 0 ? [undefined] : nodes).map((node) => pullOn(context, manifest, { ...spec, containers }, node)),
+    (nodes.length === 0 ? [undefined] : nodes).map((node) =>
+      pullOnNode(context, manifest, { ...spec, containers }, node),
+    ),
   );
   for (const result of results) if (result.status === "rejected") throw result.reason;
   const [skipReason] = results.flatMap((result) => (result.status === "fulfilled" ? (result.value ?? []) : []));
@@ -85,7 +89,7 @@ function nodesOf(spec: Spec, { namespace }: Manifest, live: AnyObject | undefine
 }
 
 /** Runs a pull pod on `node`. Returns undefined on success, or the reason why the pull could not be attempted. */
-async function pullOn(
+async function pullOnNode(
   context: DeployContext,
   { namespace, name }: Manifest,
   spec: Spec,
@@ -150,14 +154,15 @@ async function awaitPull({ api, clock, signal }: DeployContext, path: string): P
     const pod = await findObject(api, path);
     if (pod === undefined) return "the pod that pulls it was deleted";
     const statuses = listAt(pod, "status", "containerStatuses");
-    const waiting = (status: unknown, key: string) => String(fieldOf(status, "state", "waiting", key) ?? "");
-    const failed = statuses.find((status) => failedPull.test(waiting(status, "reason")));
+    const waitingField = (status: unknown, key: string) => String(fieldOf(status, "state", "waiting", key) ?? "");
+    const failed = statuses.find((status) => pullFailureReasons.test(waitingField(status, "reason")));
     if (failed !== undefined)
-      throw new Error(`${fieldOf(failed, "image")} cannot be pulled: ${waiting(failed, "message")}`);
+      throw new Error(`${fieldOf(failed, "image")} cannot be pulled: ${waitingField(failed, "message")}`);
     const elapsedMs = clock.monotonicMs() - startMs;
     if (elapsedMs >= pullTimeoutMs)
       throw new Error(`its image was not pulled within ${pullTimeoutMs / 60_000} minutes`);
-    const isPulled = (status: unknown) => fieldOf(status, "imageID") || afterPull.test(waiting(status, "reason"));
+    const isPulled = (status: unknown) =>
+      fieldOf(status, "imageID") || pullFinishedReasons.test(waitingField(status, "reason"));
     if (statuses.length > 0 && statuses.every(isPulled)) return undefined;
     if (/^(Succeeded|Failed)$/.test(String(fieldOf(pod, "status", "phase")))) {
       const message = fieldOf(pod, "status", "message");

@@ -33,10 +33,12 @@ export function recordForProgress(
   for (const one of before?.objects ?? [])
     if (pending.has(keyOf(one)) && !objects.has(keyOf(one))) objects.set(keyOf(one), one);
   const pendingWorkloads = [...objects.values()].filter((one) => pending.has(keyOf(one)) && isWorkloadKind(one.kind));
-  const old = (before?.services ?? []).filter(({ workload }) => pendingWorkloads.some(({ name }) => name === workload));
-  const isOld = ({ name, workload }: (typeof old)[number]) =>
-    old.some((one) => one.name === name && (base.id.type === "compose" || one.workload === workload));
-  const services = [...(planned?.services ?? []).filter((one) => !isOld(one)), ...old];
+  const unchangedServices = (before?.services ?? []).filter(({ workload }) =>
+    pendingWorkloads.some(({ name }) => name === workload),
+  );
+  const keepsOldEntry = ({ name, workload }: (typeof unchangedServices)[number]) =>
+    unchangedServices.some((one) => one.name === name && (base.id.type === "compose" || one.workload === workload));
+  const services = [...(planned?.services ?? []).filter((one) => !keepsOldEntry(one)), ...unchangedServices];
   return { ...base, objects: [...objects.values()], services };
 }
 

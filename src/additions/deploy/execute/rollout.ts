@@ -27,14 +27,17 @@ function hasOnlyCurrentPods(workload: AnyObject | undefined): boolean {
 }
 
 /** Fields whose change does not alter what the pods do: the replica count, and the annotations for routing labels. */
-const inertField = /^spec\.(replicas$|template\.metadata\.annotations\W+(traefik\.|caddy))/;
+const harmlessFieldPattern = /^spec\.(replicas$|template\.metadata\.annotations\W+(traefik\.|caddy))/;
 
 /** Whether the workload's pods are already of the version that the plan applies. */
 export function isUpToDate({ observed, decisions, preview }: CheckedPlan, workload: Manifest): boolean {
   const [, decision] = [...decisions].find(([step]) => step.type === "apply" && step.manifest === workload) ?? [];
   const change = preview.changes.find(({ object }) => keyOf(object) === keyOf(refOf(workload)));
   if (change === undefined || change.action === "replace" || decision?.mustRestart) return false;
-  return change.fields.every(({ path }) => inertField.test(path)) && hasOnlyCurrentPods(liveObject(observed, workload));
+  return (
+    change.fields.every(({ path }) => harmlessFieldPattern.test(path)) &&
+    hasOnlyCurrentPods(liveObject(observed, workload))
+  );
 }
 
 /**
@@ -45,10 +48,10 @@ export async function waitForRollout(context: DeployContext, workload: Manifest)
   const { name, namespace } = workload;
   if (await waitForObject(context, workload, progressMessageDelayMs, hasOnlyCurrentPods)) return;
   await context.report({ type: "progress", text: `waiting for the new version of ${name} before it is published` });
-  const untilMs = context.clock.monotonicMs() + timeoutMs;
-  const outcome = await awaitOutcome(context, () => workloadOutcome(context, workload), untilMs);
-  const leftMs = Math.max(1000, untilMs - context.clock.monotonicMs());
-  if (typeof outcome === "string" && (await waitForObject(context, workload, leftMs, hasOnlyCurrentPods))) return;
+  const deadlineMs = context.clock.monotonicMs() + timeoutMs;
+  const outcome = await awaitOutcome(context, () => workloadOutcome(context, workload), deadlineMs);
+  const remainingMs = Math.max(1000, deadlineMs - context.clock.monotonicMs());
+  if (typeof outcome === "string" && (await waitForObject(context, workload, remainingMs, hasOnlyCurrentPods))) return;
   throw new Error(
     `it was not applied, because it would publish the previous version of ${name}. For details, run: wherry why ${name} -n ${namespace}`,
   );

@@ -30,16 +30,16 @@ const dependsOn = (one: RunStep, other: RunStep) => Object.hasOwn(dependenciesOf
 export async function runGroups(context: DeployContext, groups: RunPlan["groups"], perform: Perform): Promise<void> {
   const steps = groups.flat();
   const [stops, starts] = [steps.filter(({ type }) => type === "stop"), steps.filter(({ type }) => type === "start")];
-  const failures = await runSteps(stops, (step, earlier) => dependsOn(earlier, step), perform);
+  const stopFailures = await runSteps(stops, (step, earlier) => dependsOn(earlier, step), perform);
   context.signal?.throwIfAborted();
   // A failed stop may have partly taken effect, so that service is still started. Only services whose stop was skipped
   // are not started.
-  const untouched = failures.flatMap(({ step, isSkipped }) => (isSkipped ? [step.target] : []));
-  const startsToRun = starts.filter(({ target }) => !untouched.includes(target));
+  const skippedTargets = stopFailures.flatMap(({ step, isSkipped }) => (isSkipped ? [step.target] : []));
+  const startsToRun = starts.filter(({ target }) => !skippedTargets.includes(target));
   const startFailures = await runSteps(startsToRun, dependsOn, perform);
-  if (failures.length + startFailures.length === 0) return;
+  if (stopFailures.length + startFailures.length === 0) return;
   context.signal?.throwIfAborted();
-  const lines = [...failures, ...startFailures].map(({ text }) => text);
+  const lines = [...stopFailures, ...startFailures].map(({ text }) => text);
   const stopped = await stoppedNames(
     context,
     startFailures.map(({ step }) => step.target),

@@ -37,25 +37,25 @@ export async function stopWorkload(
   { target, images }: StepOf<"stop">,
   graceSeconds: number | undefined,
 ): Promise<void> {
-  const stopping = stopPatch(target.object);
+  const patchToStop = stopPatch(target.object);
   const lastImagesJson = JSON.stringify({ generation: target.object.metadata?.generation ?? 0, containers: images });
-  const annotations = { ...stopping?.metadata?.annotations, [lastImagesAnnotation]: lastImagesJson };
+  const annotations = { ...patchToStop?.metadata?.annotations, [lastImagesAnnotation]: lastImagesJson };
   // Skip the patch if the workload is already stopped, because the earlier stop recorded its images.
-  if (stopping !== undefined) await patch(context, target, { ...stopping, metadata: { annotations } });
+  if (patchToStop !== undefined) await patch(context, target, { ...patchToStop, metadata: { annotations } });
   const done = new AbortController();
-  const shortening = graceSeconds !== undefined && shortenGrace(context, target, graceSeconds, done.signal);
+  const graceShortener = graceSeconds !== undefined && shortenGrace(context, target, graceSeconds, done.signal);
   try {
     await waitUntilStopped(context, target);
   } finally {
     done.abort();
-    await shortening;
+    await graceShortener;
   }
 }
 
 async function waitUntilStopped({ api, clock, signal }: DeployContext, workload: LiveObject): Promise<void> {
   const { namespace, name, object } = workload;
-  const untilMs = clock.monotonicMs() + stopTimeoutMs(object);
-  while (clock.monotonicMs() < untilMs) {
+  const deadlineMs = clock.monotonicMs() + stopTimeoutMs(object);
+  while (clock.monotonicMs() < deadlineMs) {
     const pods = (await readAnyList(api, podKind, namespace, {})).items.filter((pod) => isOwnedBy(pod, object));
     if (pods.every((pod) => isFinished(pod) && pod.metadata?.deletionTimestamp === undefined)) return;
     await sleep(clock, pollMs, signal);
@@ -80,15 +80,15 @@ export async function startWorkload(
   const found = await findObject(context.api, resourcePath(kind, namespace, name));
   if (found === undefined) throw new Error(`${name} was not started, because it has been deleted`);
   const live = { ...target, object: { ...found, kind: kind.kind } };
-  const isReplaced = replacesPods || containersOf(live.object).some((one) => images.has(one.name));
-  if (isReplaced && isKind(live, "Job")) return recreateJob(context, live, images);
-  const resumption = startPatch(live.object);
-  if (resumption !== undefined) await waitForOldWriters(context, live, live.object);
-  if (isReplaced) {
+  const mustReplacePods = replacesPods || containersOf(live.object).some((one) => images.has(one.name));
+  if (mustReplacePods && isKind(live, "Job")) return recreateJob(context, live, images);
+  const patchToStart = startPatch(live.object);
+  if (patchToStart !== undefined) await waitForOldWriters(context, live, live.object);
+  if (mustReplacePods) {
     const template = { ...restartedTemplate(context.clock), spec: withImages(live.object, images) };
     await patch(context, live, { spec: { template } });
   }
-  await patch(context, live, resumption);
+  await patch(context, live, patchToStart);
 }
 
 function withImages(workload: AnyObject, images: ReadonlyMap<string, string>) {

@@ -40,7 +40,7 @@ export async function waitForOldWriters(
 ): Promise<void> {
   const { clock, signal } = context;
   const startMs = clock.monotonicMs();
-  for (let isAnnounced = false; ; isAnnounced = true) {
+  for (let hasReportedWait = false; ; hasReportedWait = true) {
     const pod = await findOldWriter(context, manifest, live);
     if (pod === undefined) return;
     const name = pod.metadata?.name;
@@ -48,7 +48,7 @@ export async function waitForOldWriters(
       throw new Error(
         `it was not applied, because the pod ${name} has not stopped and still uses its data. Its node may be down. For details, run: wherry get pods -o wide -n ${manifest.namespace}`,
       );
-    if (!isAnnounced)
+    if (!hasReportedWait)
       await context.report({
         type: "progress",
         text: `waiting for ${name} to stop using the data of ${manifest.name}`,

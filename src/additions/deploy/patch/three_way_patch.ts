@@ -25,9 +25,9 @@ export function threeWayPatch(
     const field = fieldOf(schema, key);
     if (currentValue === undefined || currentValue === null) patch[key] = wanted;
     else if (isRecord(wanted) && isRecord(currentValue))
-      mapPatch(patch, key, original?.[key], wanted, currentValue, field);
+      addMapPatch(patch, key, original?.[key], wanted, currentValue, field);
     else if (Array.isArray(wanted) && Array.isArray(currentValue))
-      listPatch(patch, key, original?.[key], wanted, currentValue, field);
+      addListPatch(patch, key, original?.[key], wanted, currentValue, field);
     else if (wanted !== currentValue) patch[key] = wanted;
   }
   for (const key of Object.keys(original ?? {}))
@@ -35,7 +35,7 @@ export function threeWayPatch(
   return Object.keys(patch).length > 0 ? patch : undefined;
 }
 
-function mapPatch(
+function addMapPatch(
   patch: Record<string, unknown>,
   key: string,
   original: unknown,
@@ -53,7 +53,7 @@ function mapPatch(
   patch[key] = strategy.includes("retainKeys") ? { ...inner, $retainKeys: Object.keys(wanted).sort() } : inner;
 }
 
-function listPatch(
+function addListPatch(
   patch: Record<string, unknown>,
   key: string,
   original: unknown,
@@ -102,8 +102,8 @@ function listPatch(
     }
     const inner = threeWayPatch(findByMergeKey(before, name), item, currentItem, itemType);
     if (inner === undefined) continue;
-    const retained = patchStrategy.includes("retainKeys") ? { $retainKeys: Object.keys(item).sort() } : {};
-    changes.push({ ...inner, ...retained, [patchMergeKey]: name });
+    const retainKeysDirective = patchStrategy.includes("retainKeys") ? { $retainKeys: Object.keys(item).sort() } : {};
+    changes.push({ ...inner, ...retainKeysDirective, [patchMergeKey]: name });
   }
   for (const item of items(before)) {
     const name = item[patchMergeKey];

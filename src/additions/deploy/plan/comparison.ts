@@ -77,26 +77,26 @@ export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChang
   const { record, objects } = observed;
   const keys = new Set(bundle.manifests.map(targetKey));
   const recorded = record?.services ?? [];
-  const adopted = objects
+  const adoptedServices = objects
     .filter((one) => keys.has(targetKey(one)) && isTopWorkload(one))
     .filter((one) => bundle.project === undefined || projectOf(one) !== bundle.project)
     .flatMap((one) => servicesOf(one, objects))
     .filter((service) => !recorded.some((one) => serviceKey(one) === serviceKey(service)));
-  const earlier = [...adopted, ...recorded];
+  const previousServices = [...adoptedServices, ...recorded];
   const all = nextServices(bundle, observed);
   const isSame = (a: RecordedService, b: RecordedService) =>
     bundle.project === undefined ? serviceKey(a) === serviceKey(b) : a.name === b.name;
-  const removedServices = earlier.filter(
+  const removedServices = previousServices.filter(
     (one) => !all.some(({ next }) => isSame(one, next)) && !isDeclared(bundle, one.name),
   );
   // A service may be renamed back to a name that the record still has.
   const existedBefore = ({ manifest, next }: (typeof all)[number]) =>
-    earlier.some(
+    previousServices.some(
       (one) => isSame(one, next) && (!one.isRemoved || objects.some((live) => targetKey(live) === targetKey(manifest))),
     );
   const added = all.filter((one) => !existedBefore(one)).map(({ next }) => next);
   return all.map(({ manifest, next }) => {
-    const sameNameService = earlier.find((one) => isSame(one, next));
+    const sameNameService = previousServices.find((one) => isSame(one, next));
     const candidates =
       sameNameService === undefined ? removedServices : removedServices.filter(({ isRemoved }) => !isRemoved);
     const before = (added.includes(next) ? renamedFrom(next, candidates, added) : undefined) ?? sameNameService;
@@ -113,11 +113,11 @@ export function repositoryOf({ image, name }: RecordedService): string {
   return repository.endsWith(`-${name}`) ? repository.slice(0, -name.length) : repository;
 }
 
-const writable = ({ mounts }: RecordedService) => mounts.filter(({ isWritable }) => isWritable);
-const pathsOf = (service: RecordedService) => writable(service).map(({ path }) => path);
+const writableMountsOf = ({ mounts }: RecordedService) => mounts.filter(({ isWritable }) => isWritable);
+const pathsOf = (service: RecordedService) => writableMountsOf(service).map(({ path }) => path);
 const settingsOf = ({ variables, ports, routes }: RecordedService) => [...variables, ...ports, ...routes];
 const dataOf = (service: RecordedService) =>
-  writable(service).flatMap(({ identity, backing }) => [
+  writableMountsOf(service).flatMap(({ identity, backing }) => [
     ...(identity === undefined ? [] : [canonicalJson(identity)]),
     ...[dataKey(backing, service.namespace) ?? []].flat(),
   ]);

@@ -13,12 +13,12 @@ import {
 } from "./cluster.test_support.ts";
 
 const port = (name: string, text = "80:80", image = "app:1") => service(name, `ports: ["${text}"]`, image);
-const routed = (name: string, extraFields = "") =>
+const serviceWithRoute = (name: string, extraFields = "") =>
   service(name, `expose: ["80"], labels: {traefik.http.routers.a.rule: "Host(\`shop.test\`)", ${extraFields}}`);
 const files = (...services: string[]) => ({ services: services.join(", ") });
 const db = (name: string, extraFields = "") => service(name, `volumes: ["data:/data"], ${extraFields}`);
 
-const recreated = (image: string, type = "Recreate") => ({
+const dbWithStrategy = (image: string, type = "Recreate") => ({
   manifests: [workload("db").replace("app:1", image).replace("spec: {", `spec: {strategy: {type: ${type}}, `)],
 });
 
@@ -27,8 +27,12 @@ const recreated = (image: string, type = "Recreate") => ({
  * Services, NetworkPolicies or PVCs are omitted.
  */
 const cases: [string, HistoryStep[], string[]][] = [
-  ["a manifest's new image", [recreated("app:1"), recreated("app:2")], ["pull db", "apply db"]],
-  ["a rolling update", [recreated("app:1", "RollingUpdate"), recreated("app:2", "RollingUpdate")], ["apply db"]],
+  ["a manifest's new image", [dbWithStrategy("app:1"), dbWithStrategy("app:2")], ["pull db", "apply db"]],
+  [
+    "a rolling update",
+    [dbWithStrategy("app:1", "RollingUpdate"), dbWithStrategy("app:2", "RollingUpdate")],
+    ["apply db"],
+  ],
   ["a removed port", [files(port("web")), files(service("web"))], ["delete web-published", "apply web"]],
   [
     "a port that moves to an address",
@@ -42,19 +46,19 @@ const cases: [string, HistoryStep[], string[]][] = [
   ],
   [
     "a new route to the image's port",
-    [files(service("web")), files(routed("web").replace('expose: ["80"], ', ""))],
+    [files(service("web")), files(serviceWithRoute("web").replace('expose: ["80"], ', ""))],
     ["apply web", "apply web-routes"],
   ],
   ["a new port", [files(service("web")), files(port("web"))], ["apply web", "apply web-published"]],
-  ["a new route", [files(service("web")), files(routed("web"))], ["apply web", "apply web-routes"]],
+  ["a new route", [files(service("web")), files(serviceWithRoute("web"))], ["apply web", "apply web-routes"]],
   [
     "a route that gets a middleware",
-    [files(routed("web")), files(routed("web", "traefik.http.routers.a.middlewares: x"))],
+    [files(serviceWithRoute("web")), files(serviceWithRoute("web", "traefik.http.routers.a.middlewares: x"))],
     ["delete web-routes", "apply web"],
   ],
   [
     "a route of a renamed service",
-    [files(routed("web")), files(routed("app"))],
+    [files(serviceWithRoute("web")), files(serviceWithRoute("app"))],
     ["delete web-routes", "apply app-routes", "apply app"],
   ],
   [
@@ -165,12 +169,12 @@ test("infers a corrupt or unreadable deployment record from the running objects"
 test("finds a project's namespace by its original name, with or without a deployment record", async () => {
   const cluster = new Cluster();
   await cluster.deploy({ ...files(db("db")), name: "my_app", namespace: "default" });
-  const found = () => Promise.all(["my_app", "my-app"].map((name) => findProjectNamespace(cluster.api, name)));
-  expect(await found()).toEqual(["default", "my-app"]);
+  const findNamespaces = () => Promise.all(["my_app", "my-app"].map((name) => findProjectNamespace(cluster.api, name)));
+  expect(await findNamespaces()).toEqual(["default", "my-app"]);
   cluster.dropRecords();
-  expect(await found()).toEqual(["default", "my-app"]);
+  expect(await findNamespaces()).toEqual(["default", "my-app"]);
   await cluster.deploy({ ...files(db("db")), name: "my-app", namespace: "my-app" });
-  expect(await found()).toEqual(["default", "my-app"]);
+  expect(await findNamespaces()).toEqual(["default", "my-app"]);
 });
 
 test("does not throw on a field of the wrong type, leaving validation to the API server", async () => {

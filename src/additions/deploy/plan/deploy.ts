@@ -26,8 +26,8 @@ import { withRollingUpdates } from "./rolling_updates.ts";
 import { orderedSteps } from "./steps.ts";
 
 export function planDeploy(observed: Observed, originalBundle: Bundle, options: PlanOptions = {}): Plan {
-  const { bundle: withData, notes } = keepData(observed, originalBundle);
-  const bundle = withRollingUpdates(observed, withData);
+  const { bundle: bundleWithKeptData, notes } = keepData(observed, originalBundle);
+  const bundle = withRollingUpdates(observed, bundleWithKeptData);
   const comparison = compare(observed, bundle, originalBundle, options);
   const leftovers = leftoversOf(comparison);
   const { superseded, closed, environments, orphans } = leftovers;

@@ -11,9 +11,9 @@ import {
 import { podTemplateOf } from "./usage.ts";
 
 const withNamedVolume = { services: serviceWithVolumes("db", "data:/data") };
-const byName = { services: serviceWithVolumes("db", "pg:/data"), volumes: "pg: {name: shop_data}" };
+const withRenamedVolumeKey = { services: serviceWithVolumes("db", "pg:/data"), volumes: "pg: {name: shop_data}" };
 const withBindMount = (name = "db") => ({ services: serviceWithVolumes(name, "./data:/data"), prunes: true });
-const onServer = { ...withBindMount(), node: "n1" };
+const deployedFromServer = { ...withBindMount(), node: "n1" };
 const newDb = {
   services: `${serviceWithVolumes("db", "./other:/data")}, ${withBindMount("pg").services}`,
   prunes: true,
@@ -25,20 +25,32 @@ const newDb = {
  * deploy. "Laptop" and "server" are where the deploy command runs: outside the cluster or on a node.
  */
 const cases: [string, HistoryStep[], string[]][] = [
-  ["a renamed key with the volume's name", [withNamedVolume, byName], ["data"]],
-  ["a renamed key, after down", [withNamedVolume, down, byName], ["data"]],
-  ["a renamed key, without a record", [withNamedVolume, dropDeploymentRecords, byName], ["data"]],
-  ["a renamed key, after down without a record", [withNamedVolume, down, dropDeploymentRecords, byName], ["data"]],
-  ["a renamed key that is renamed back", [byName, withNamedVolume], ["shop-data"]],
+  ["a renamed key with the volume's name", [withNamedVolume, withRenamedVolumeKey], ["data"]],
+  ["a renamed key, after down", [withNamedVolume, down, withRenamedVolumeKey], ["data"]],
+  ["a renamed key, without a record", [withNamedVolume, dropDeploymentRecords, withRenamedVolumeKey], ["data"]],
+  [
+    "a renamed key, after down without a record",
+    [withNamedVolume, down, dropDeploymentRecords, withRenamedVolumeKey],
+    ["data"],
+  ],
+  ["a renamed key that is renamed back", [withRenamedVolumeKey, withNamedVolume], ["shop-data"]],
   ["a renamed service", [withBindMount(), withBindMount("pg")], ["db-data"]],
   ["a renamed service, after down", [withBindMount(), down, withBindMount("pg")], ["db-data"]],
   ["a renamed service, without a record", [withBindMount(), dropDeploymentRecords, withBindMount("pg")], ["db-data"]],
   ["a new service with the old name", [withBindMount(), withBindMount("pg"), newDb], ["db-data-2", "db-data"]],
-  ["the server after a laptop", [withBindMount(), onServer], ["db-data"]],
-  ["the server after a laptop, without a record", [withBindMount(), dropDeploymentRecords, onServer], ["db-data"]],
-  ["a laptop after the server", [onServer, { ...withBindMount(), directory: "/home" }], ["/app/data n1"]],
-  ["a laptop after the server, without a record", [onServer, dropDeploymentRecords, withBindMount()], ["/app/data n1"]],
-  ["a laptop after down on the server", [onServer, down, withBindMount()], ["/app/data n1"]],
+  ["the server after a laptop", [withBindMount(), deployedFromServer], ["db-data"]],
+  [
+    "the server after a laptop, without a record",
+    [withBindMount(), dropDeploymentRecords, deployedFromServer],
+    ["db-data"],
+  ],
+  ["a laptop after the server", [deployedFromServer, { ...withBindMount(), directory: "/home" }], ["/app/data n1"]],
+  [
+    "a laptop after the server, without a record",
+    [deployedFromServer, dropDeploymentRecords, withBindMount()],
+    ["/app/data n1"],
+  ],
+  ["a laptop after down on the server", [deployedFromServer, down, withBindMount()], ["/app/data n1"]],
   [
     "an image's VOLUME that is listed",
     [

@@ -57,17 +57,19 @@ export function keepData(observed: Observed, bundle: Bundle): { bundle: Bundle; 
   }));
   const manifests = bundle.manifests.flatMap((manifest) => {
     if (!isKind(manifest, claimKind)) {
-      const kept = withTemplateKept(observed, rewritten.get(manifest) ?? manifest, changes);
-      return [withStrategyKept(observed, kept, changes)];
+      const kept = keepRunningTemplate(observed, rewritten.get(manifest) ?? manifest, changes);
+      return [keepRecreateStrategy(observed, kept, changes)];
     }
-    const names = changes.flatMap(({ next }) =>
+    const claimBackings = changes.flatMap(({ next }) =>
       next.mounts
         .filter(({ backing }) => backing.type === "claim" && backing.name === manifest.name)
         .map(({ path, backing }) => backings.get(`${next.name} ${path}`) ?? backing),
     );
-    const claims =
-      names.length === 0 ? [manifest.name] : names.flatMap((one) => (one.type === "claim" ? one.name : []));
-    return claims.filter((name) => locator.isApplied(name)).map((name) => renamed(manifest, name));
+    const claimNames =
+      claimBackings.length === 0
+        ? [manifest.name]
+        : claimBackings.flatMap((one) => (one.type === "claim" ? one.name : []));
+    return claimNames.filter((name) => locator.isApplied(name)).map((name) => withClaimName(manifest, name));
   });
   const isFirst = (one: Manifest) =>
     !isKind(one, claimKind) || findIn(manifests, claimKind, one.namespace, one.name) === one;
@@ -89,7 +91,7 @@ export function describeBacking(backing: Backing): string {
   }
 }
 
-const renamed = (claim: Manifest, name: string): Manifest =>
+const withClaimName = (claim: Manifest, name: string): Manifest =>
   name === claim.name
     ? claim
     : { ...claim, name, object: { ...claim.object, metadata: { ...claim.object.metadata, name } } };
@@ -108,7 +110,7 @@ function withNodeSelectorFor({ objects }: Observed, manifest: Manifest, from: Ba
   return needsHost || wasPinned ? manifest : withNode(manifest, undefined);
 }
 
-function withTemplateKept({ objects }: Observed, manifest: Manifest, changes: readonly ServiceChange[]): Manifest {
+function keepRunningTemplate({ objects }: Observed, manifest: Manifest, changes: readonly ServiceChange[]): Manifest {
   const live = findIn(objects, manifest.kind.kind, manifest.namespace, manifest.name);
   const mounts = changes.flatMap(({ next }) => (next.workload === manifest.name ? next.mounts : []));
   const object = withRunningTemplate(manifest.object, live && lastApplied(live.object), mounts);
@@ -119,7 +121,7 @@ function withTemplateKept({ objects }: Observed, manifest: Manifest, changes: re
  * Keeps the Recreate strategy for a service with image volumes, because a rolling update would give the new pod empty
  * volumes. The node sets that strategy, but an apply would remove it if the previous manifest had also set it.
  */
-function withStrategyKept({ objects }: Observed, manifest: Manifest, changes: readonly ServiceChange[]): Manifest {
+function keepRecreateStrategy({ objects }: Observed, manifest: Manifest, changes: readonly ServiceChange[]): Manifest {
   const live = findIn(objects, "Deployment", manifest.namespace, manifest.name);
   if (live === undefined || JSON.stringify(lastApplied(live.object)?.spec)?.includes('"strategy":') === false)
     return manifest;
@@ -173,7 +175,7 @@ class DataLocator {
     if (knownBacking?.type === "hostPath" && knownBacking.node !== undefined && isBind && backing.type === "claim")
       return knownBacking;
     if (backing.type !== "claim" || backing.isExternal) return backing;
-    return this.#listedImageVolume(change, mount) ?? this.#unusedClaim(identity, backing);
+    return this.#reusableImageVolume(change, mount) ?? this.#withUnusedClaimName(identity, backing);
   }
 
   /**
@@ -182,7 +184,7 @@ class DataLocator {
    */
   isApplied(claim: string): boolean {
     const { namespace, project } = this.#bundle;
-    const live = this.#claim(claim);
+    const live = this.#findClaim(claim);
     if (live === undefined) return true;
     if (imageVolumeClaims([live], namespace, project).length > 0) return false;
     const isOnClaim = ({ backing }: Pick<Mount, "backing">) => backing.type === "claim" && backing.name === claim;
@@ -193,7 +195,7 @@ class DataLocator {
     return projectOf(live) === project || shared.length === 0;
   }
 
-  #claim(name: string) {
+  #findClaim(name: string) {
     return findIn(this.#observed.objects, claimKind, this.#bundle.namespace, name);
   }
 
@@ -207,40 +209,41 @@ class DataLocator {
     { identity, path, backing, isWritable }: RecordedMount,
   ): RecordedMount | undefined {
     const { record } = this.#observed;
-    const isUnclaimed = (name: string) => {
-      const claim = this.#claim(name);
+    const isUnrecordedClaim = (name: string) => {
+      const claim = this.#findClaim(name);
       const isRecorded = record?.data?.some((one) => one.backing.type === "claim" && one.backing.name === name);
       return claim !== undefined && projectOf(claim) === this.#bundle.project && !isRecorded;
     };
-    const onClaim = (name: string): RecordedMount | undefined =>
-      isUnclaimed(name) ? { path, isWritable, backing: { type: "claim", name } } : undefined;
+    const mountOfClaim = (name: string): RecordedMount | undefined =>
+      isUnrecordedClaim(name) ? { path, isWritable, backing: { type: "claim", name } } : undefined;
     const old = before?.mounts.find((one) => one.path === path && one.identity === undefined);
     if (identity?.type === "volume") {
       const prefix = `${this.#bundle.projectName ?? this.#bundle.project}_`;
       const key = identity.name.startsWith(prefix) ? identity.name.slice(prefix.length) : "";
-      const exists = backing.type !== "claim" || this.#claim(backing.name) !== undefined;
-      return exists || !/[a-z0-9]/i.test(key) ? undefined : onClaim(objectName(key));
+      const exists = backing.type !== "claim" || this.#findClaim(backing.name) !== undefined;
+      return exists || !/[a-z0-9]/i.test(key) ? undefined : mountOfClaim(objectName(key));
     }
-    const generated = objectName(`${(before ?? next).name}${path}`);
-    if (identity?.type === "anonymous") return before?.name === next.name && old ? onClaim(generated) : undefined;
+    const generatedClaimName = objectName(`${(before ?? next).name}${path}`);
+    if (identity?.type === "anonymous")
+      return before?.name === next.name && old ? mountOfClaim(generatedClaimName) : undefined;
     if (identity === undefined) return undefined;
     if (old?.backing.type === "hostPath")
       return old.backing.path.endsWith(identity.source.replace(/^(\.\.?\/)+/, "/")) ? old : undefined;
-    const isGenerated = old?.backing.type === "claim" && old.backing.name === generated && !old.isFilled;
-    return isGenerated ? old : before === undefined ? onClaim(generated) : undefined;
+    const isGenerated = old?.backing.type === "claim" && old.backing.name === generatedClaimName && !old.isFilled;
+    return isGenerated ? old : before === undefined ? mountOfClaim(generatedClaimName) : undefined;
   }
 
   /**
    * If the Compose file now lists one of the image's VOLUME paths as an anonymous volume, returns the existing image
    * volume's PVC for reuse. Applies only to services with a single replica.
    */
-  #listedImageVolume(
+  #reusableImageVolume(
     { manifest, next }: ServiceChange,
     { identity, path, backing }: RecordedMount,
   ): Backing | undefined {
     // If the generated PVC already exists, keep using it: a project without a record may have listed the path in an
     // earlier deploy.
-    const hasClaim = backing.type === "claim" && this.#claim(backing.name) !== undefined;
+    const hasClaim = backing.type === "claim" && this.#findClaim(backing.name) !== undefined;
     if (identity?.type !== "anonymous" || hasClaim || replicasOf(manifest.object) > 1) return undefined;
     const { namespace, project } = this.#bundle;
     const [only, ...more] = imageVolumeClaims(this.#observed.objects, namespace, project).filter(
@@ -254,7 +257,7 @@ class DataLocator {
    * no longer mount that other volume, its PVC is reused, as when a volume becomes external. Two bind mount sources
    * never share a PVC.
    */
-  #unusedClaim(identity: DataIdentity, backing: Backing & { type: "claim" }): Backing {
+  #withUnusedClaimName(identity: DataIdentity, backing: Backing & { type: "claim" }): Backing {
     const findDataOnClaim = (name: string) =>
       this.#knownData.find((one) => one.backing.type === "claim" && one.backing.name === name);
     const other = findDataOnClaim(backing.name)?.identity;
@@ -262,7 +265,7 @@ class DataLocator {
       return backing;
     const isTaken = (name: string) =>
       findDataOnClaim(name) ||
-      this.#claim(name) ||
+      this.#findClaim(name) ||
       findIn(this.#bundle.manifests, claimKind, this.#bundle.namespace, name);
     let number = 2;
     while (isTaken(`${backing.name.slice(0, 58)}-${number}`)) number++;

@@ -29,10 +29,10 @@ export interface Leftovers {
 export function leftoversOf(comparison: Comparison): Leftovers {
   const { observed, bundle, changes, services, selected } = comparison;
   const { project, namespace } = bundle;
-  const current = new Set(bundle.manifests.map(targetKey));
+  const manifestKeys = new Set(bundle.manifests.map(targetKey));
   const recorded = new Set(observed.record?.objects.map(keyOf));
   const notInFiles = observed.objects.filter(
-    (one) => !current.has(targetKey(one)) && comparison.options.scope?.(one) !== false,
+    (one) => !manifestKeys.has(targetKey(one)) && comparison.options.scope?.(one) !== false,
   );
   if (project === undefined) {
     const previous = new Set(comparison.options.previous?.map(keyOf));
@@ -40,17 +40,17 @@ export function leftoversOf(comparison: Comparison): Leftovers {
     return { superseded: [], closed: [], policies: [], environments: [], orphans };
   }
   const projectObjects = notInFiles.filter((one) => projectOf(one) === project && one.namespace === namespace);
-  const applied = changes.map(({ next }) => next.name);
+  const appliedServiceNames = changes.map(({ next }) => next.name);
   const workloads = projectObjects.filter((one) => isServiceOf(project, one));
-  const superseded = workloads.filter(({ name }) => applied.includes(name));
-  const replaced = [...selected, ...superseded];
-  const isGeneratedFor = (name: string, pattern: RegExp) => applied.includes(pattern.exec(name)?.[1] ?? "");
+  const superseded = workloads.filter(({ name }) => appliedServiceNames.includes(name));
+  const appliedOrSuperseded = [...selected, ...superseded];
+  const isGeneratedFor = (name: string, pattern: RegExp) => appliedServiceNames.includes(pattern.exec(name)?.[1] ?? "");
   const newRoutes = selected.flatMap(({ object }) => routesOf(object));
   const closed = projectObjects.filter((one) => {
     if (isKind(one, "Service"))
       return (
         (recorded.has(targetKey(one)) || /-(published|image-port)$/.test(one.name)) &&
-        replaced.some(({ object }) => selects(one.object, object))
+        appliedOrSuperseded.some(({ object }) => selects(one.object, object))
       );
     const pattern = /^(.+)-routes(-http|-auto|-internal)?$/;
     if (!isKind(one, "Ingress") || !pattern.test(one.name)) return false;
@@ -60,7 +60,7 @@ export function leftoversOf(comparison: Comparison): Leftovers {
     (one) => isKind(one, "NetworkPolicy") && isGeneratedFor(one.name, /^(.+)-networks$/),
   );
   const environments = projectObjects.filter(({ object }) => object.metadata?.labels?.[environmentLabel] !== undefined);
-  const inactive = workloads.filter(
+  const inactiveProfileWorkloads = workloads.filter(
     (one) => !superseded.includes(one) && servicesOf(one, []).some(({ name }) => isDeclared(bundle, name)),
   );
   const unusedVolumes = imageVolumeClaims(projectObjects, namespace, project)
@@ -72,12 +72,12 @@ export function leftoversOf(comparison: Comparison): Leftovers {
     })
     .map(({ claim }) => claim);
   const classified = new Set([...superseded, ...closed, ...policies, ...environments]);
-  const users = [...inactive, ...bundle.manifests].map(({ object }) => object);
+  const users = [...inactiveProfileWorkloads, ...bundle.manifests].map(({ object }) => object);
   const orphans = projectObjects.filter((one) => {
     if (isKind(one, "PersistentVolumeClaim") && unusedVolumes.includes(one.name)) return true;
     const isStillNeeded = belongsToAny(
       one.object,
-      isKind(one, "PersistentVolumeClaim") ? users : users.slice(0, inactive.length),
+      isKind(one, "PersistentVolumeClaim") ? users : users.slice(0, inactiveProfileWorkloads.length),
     );
     const isSkipped = bundle.manifests.some((manifest) => manifest.name === one.name && workloads.includes(one));
     return recorded.has(targetKey(one)) && !classified.has(one) && !isStillNeeded && !isSkipped;

@@ -38,19 +38,19 @@ function objectsAfter(comparison: Comparison, orphans: readonly LiveObject[], de
   const recorded = new Map(observed.record?.objects.map((one) => [keyOf(one), one]));
   const applied = selected.map((manifest): RecordedObject => {
     const [live, entry] = [liveOf(manifest), recorded.get(targetKey(manifest))];
-    const displaced = live && displacedDeployment(comparison, manifest, live);
+    const previousOwner = live && displacedDeployment(comparison, manifest, live);
     return {
       ...refOf(manifest),
       uid: live?.object.metadata?.uid,
       isAdopted:
         (bundle.project === undefined && live !== undefined && (entry === undefined || entry.isAdopted)) || undefined,
-      takeovers: displaced === undefined ? entry?.takeovers : displaced.takeovers + 1,
+      takeovers: previousOwner === undefined ? entry?.takeovers : previousOwner.takeovers + 1,
     };
   });
-  const replaced = new Set([...selected, ...deleted].map(targetKey));
+  const appliedOrDeletedKeys = new Set([...selected, ...deleted].map(targetKey));
   const orphanKeys = new Set(orphans.map(targetKey));
   const others = [...recorded]
-    .filter(([key]) => !replaced.has(key))
+    .filter(([key]) => !appliedOrDeletedKeys.has(key))
     .map(([key, entry]): RecordedObject => ({ ...entry, isOrphan: orphanKeys.has(key) || undefined }));
   return [...applied, ...others];
 }

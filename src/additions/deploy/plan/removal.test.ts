@@ -160,12 +160,12 @@ describe("removing a project", () => {
   });
 
   test("keeps the PVC that replaces a bind mount if `keepsBindMounts` is set", () => {
-    const bound = bind({ type: "claim", name: "data" });
+    const bindOnClaim = bind({ type: "claim", name: "data" });
     const request = { volumes: true, keepsBindMounts: true };
-    const recorded = (mounts: Mount[]) => ({ record: recordOf(project, { services: [dbService(mounts)] }) });
+    const withRecordedMounts = (mounts: Mount[]) => ({ record: recordOf(project, { services: [dbService(mounts)] }) });
     for (const plan of [
-      planDown(project, request, recorded([bound])),
-      planDown(project, { ...request, declaredMounts: [bound] }, recorded([])),
+      planDown(project, request, withRecordedMounts([bindOnClaim])),
+      planDown(project, { ...request, declaredMounts: [bindOnClaim] }, withRecordedMounts([])),
     ])
       expect(keptBy(plan)["PersistentVolumeClaim data"]).toMatch(/bind mount/);
     expect(deletedBy(planDown(project, request))).toContain("PersistentVolumeClaim data");
@@ -196,8 +196,8 @@ describe("removing a project", () => {
   });
 
   test("asks for confirmation if a Git source manages the project, and rejects a similarly named project", () => {
-    const owned = recordOf(project, { owner: { type: "source", name: "prod" } });
-    expect(planDown(project, {}, { record: owned }).hazards).toMatchObject([{ id: "owner:source:prod" }]);
+    const sourceOwnedRecord = recordOf(project, { owner: { type: "source", name: "prod" } });
+    expect(planDown(project, {}, { record: sourceOwnedRecord }).hazards).toMatchObject([{ id: "owner:source:prod" }]);
     const similar = recordOf(project, { id: { type: "compose", name: "shop_", namespace: "shop" } });
     expect(planDown(project, {}, { record: undefined, others: [similar] }).problems).toEqual([
       expect.stringContaining("belong to the project shop_"),
@@ -210,14 +210,14 @@ describe.each([
   ["its service", { workloads: [ref(db)] }],
   ["the app", { project: undefined, workloads: [ref(db)] }],
 ])("deleting the volumes of %s", (_, scope) => {
-  const replaced = (objects: LiveObject[], other: LiveObject) =>
+  const replaceObject = (objects: LiveObject[], other: LiveObject) =>
     objects.map((one) => (title(ref(one)) === title(ref(other)) ? other : one));
   const markedExternal = recordOf(project, { services: [dbService([mount("data", "data", true)])] });
   test.each<[string, LiveObject[], Partial<RemovalRequest>, Partial<Observed>, RegExp | undefined]>([
     ["its own", project, {}, {}, undefined],
     ["one whose key was renamed", project, { declaredMounts: [mount("shop_data", "pgdata")] }, {}, undefined],
     ["one that another app uses", [...project, workload("report", { labels: {}, claims: ["data"] })], {}, {}, /report/],
-    ["one that a user created", replaced(project, claim("data", { labels: {} })), {}, {}, /external/],
+    ["one that a user created", replaceObject(project, claim("data", { labels: {} })), {}, {}, /external/],
     [
       "one that the file now calls external",
       project,
@@ -303,7 +303,7 @@ test("the saved files of named manifests are deleted with their last workload", 
   const apps = ["api", "worker"].map((name) => workload(name, { labels: {} }));
   const saved = live("Secret", "wherry-deploy-tools", { labels: { "wherry.io/deployed-files": "tools" } });
   const others = [recordOf(apps, { id: { type: "manifests", name: "tools", namespace: "shop" } })];
-  const deleted = (removed: typeof apps, forgets: boolean) =>
+  const deletesSavedFiles = (removed: typeof apps, forgets: boolean) =>
     deletedBy(
       planDown(
         [...apps, saved],
@@ -311,5 +311,9 @@ test("the saved files of named manifests are deleted with their last workload", 
         { record: undefined, others },
       ),
     ).includes("Secret wherry-deploy-tools");
-  expect([deleted(apps, true), deleted(apps, false), deleted(apps.slice(1), true)]).toEqual([true, false, false]);
+  expect([
+    deletesSavedFiles(apps, true),
+    deletesSavedFiles(apps, false),
+    deletesSavedFiles(apps.slice(1), true),
+  ]).toEqual([true, false, false]);
 });

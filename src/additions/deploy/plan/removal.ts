@@ -43,7 +43,12 @@ export function planRemoval(observed: Observed, request: RemovalRequest): Plan {
   const scope = scopeOf(observed, request);
   const claims = request.volumes ? claimsToDelete(scope) : { deleted: [], kept: [] };
   const attached = request.keepsAttached ? { deleted: [], kept: [] } : attachedObjects(scope);
-  const candidates = [...scope.workloads, ...attached.deleted, ...savedManifests(scope, observed), ...claims.deleted];
+  const candidates = [
+    ...scope.workloads,
+    ...attached.deleted,
+    ...savedFilesSecrets(scope, observed),
+    ...claims.deleted,
+  ];
   const { steps, kept } = removalSteps(observed, candidates, [], { releasesClaims: true });
   const deleted = steps.flatMap((step) => (step.type === "delete" ? [step.target] : []));
   return {
@@ -100,22 +105,22 @@ function attachedObjects({ request, objects, project, workloads, isEntireProject
   const others = objects.filter(
     (one) => one.object.metadata?.ownerReferences === undefined && !workloads.includes(one),
   );
-  const services = ofKinds(attached, "Service")
+  const removedServiceNames = ofKinds(attached, "Service")
     .filter((service) => !others.some(({ object }) => selects(service.object, object)))
     .map(({ name }) => name);
-  const isGone = (name: string) => services.includes(name);
-  const routes = ofKinds(objects, "Ingress").filter(
+  const isGone = (name: string) => removedServiceNames.includes(name);
+  const affectedIngresses = ofKinds(objects, "Ingress").filter(
     (one) => !attached.includes(one) && backendNames(one.object).some(isGone),
   );
-  const shared = routes.filter(({ object }) => !backendNames(object).every(isGone));
+  const sharedIngresses = affectedIngresses.filter(({ object }) => !backendNames(object).every(isGone));
   return {
-    deleted: [...attached, ...routes.filter((one) => !shared.includes(one))],
-    kept: shared.map((one) => ({ object: refOf(one), reason: "it also routes to another app" })),
+    deleted: [...attached, ...affectedIngresses.filter((one) => !sharedIngresses.includes(one))],
+    kept: sharedIngresses.map((one) => ({ object: refOf(one), reason: "it also routes to another app" })),
   };
 }
 
 /** Returns the saved-files Secret of each named set of manifests whose last workload is being removed. */
-function savedManifests({ request, objects, project, workloads }: Scope, { others }: Observed): LiveObject[] {
+function savedFilesSecrets({ request, objects, project, workloads }: Scope, { others }: Observed): LiveObject[] {
   if (!request.forgets || project !== undefined) return [];
   return ofKinds(objects, "Secret").filter(({ object }) => {
     const name = labelOf(object, savedFilesLabel);
@@ -125,8 +130,8 @@ function savedManifests({ request, objects, project, workloads }: Scope, { other
     );
     // Manifests that were applied by an older Wherry release have no record.
     const keys = new Set((record?.objects ?? objectsIn(object, request.namespace)).map(keyOf));
-    const own = objects.filter((one) => podTemplateOf(one.object) && keys.has(keyOf(refOf(one))));
-    return own.length > 0 && own.every((one) => workloads.includes(one));
+    const ownWorkloads = objects.filter((one) => podTemplateOf(one.object) && keys.has(keyOf(refOf(one))));
+    return ownWorkloads.length > 0 && ownWorkloads.every((one) => workloads.includes(one));
   });
 }
 
@@ -254,10 +259,10 @@ function nextRecord({ request, record, objects }: Scope, deleted: readonly LiveO
     const mounts = service.mounts.filter((mount) => stillExists(service.workload, mount));
     return mounts.length === 0 ? [] : [{ ...service, mounts, ports: [], routes: [] }];
   });
-  const gone = new Set(deleted.map((one) => keyOf(refOf(one))));
-  const live = new Set(remaining.map((one) => keyOf(refOf(one))));
+  const deletedKeys = new Set(deleted.map((one) => keyOf(refOf(one))));
+  const remainingKeys = new Set(remaining.map((one) => keyOf(refOf(one))));
   const recorded = record.objects.filter((one) =>
-    request.project === undefined ? !gone.has(keyOf(one)) : live.has(keyOf(one)),
+    request.project === undefined ? !deletedKeys.has(keyOf(one)) : remainingKeys.has(keyOf(one)),
   );
   return recorded.length + services.length === 0 ? undefined : { ...record, objects: recorded, services };
 }

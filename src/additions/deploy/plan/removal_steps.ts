@@ -36,7 +36,7 @@ export function removalSteps(
     const remaining = withoutDependents(observed.objects, deleted);
     deleted = deleted.filter((candidate) => {
       const reason =
-        (releasesClaims ? undefined : whyItOwnsData(observed, candidate)) ??
+        (releasesClaims ? undefined : dataOwnershipReason(observed, candidate)) ??
         whyNeeded(observed, candidate, remaining, applied);
       if (reason !== undefined) kept.push({ object: refOf(candidate), reason });
       return reason === undefined;
@@ -63,7 +63,7 @@ function withoutDependents(objects: readonly LiveObject[], gone: readonly LiveOb
 
 const claimsIn = ({ objects }: Observed) => objects.filter(({ kind }) => kind.kind === "PersistentVolumeClaim");
 
-const deletesItsClaims = (owner: AnyObject) =>
+const hasDeleteRetentionPolicy = (owner: AnyObject) =>
   fieldOf(owner, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") === "Delete";
 
 /**
@@ -71,10 +71,11 @@ const deletesItsClaims = (owner: AnyObject) =>
  * not be set yet.
  */
 const deletesClaim = (owner: AnyObject, claim: AnyObject) =>
-  isOwnedBy(claim, owner) || (deletesItsClaims(owner) && uses(owner, claim));
+  isOwnedBy(claim, owner) || (hasDeleteRetentionPolicy(owner) && uses(owner, claim));
 
-function whyItOwnsData(observed: Observed, { object }: LiveObject): string | undefined {
-  const ownsData = deletesItsClaims(object) || claimsIn(observed).some((claim) => isOwnedBy(claim.object, object));
+function dataOwnershipReason(observed: Observed, { object }: LiveObject): string | undefined {
+  const ownsData =
+    hasDeleteRetentionPolicy(object) || claimsIn(observed).some((claim) => isOwnedBy(claim.object, object));
   return ownsData ? "its volumes would be deleted with it" : undefined;
 }
 
@@ -89,7 +90,7 @@ function releaseSteps(observed: Observed, deleted: readonly LiveObject[]): Step[
     });
 }
 
-const usableKinds = ["Secret", "ConfigMap", "ServiceAccount", "PersistentVolumeClaim", "NetworkPolicy"];
+const podDependencyKinds = ["Secret", "ConfigMap", "ServiceAccount", "PersistentVolumeClaim", "NetworkPolicy"];
 
 function whyNeeded(
   { unreadable, objects }: Observed,
@@ -98,7 +99,7 @@ function whyNeeded(
   applied: readonly Manifest[],
 ): string | undefined {
   if (
-    usableKinds.includes(kind.kind) &&
+    podDependencyKinds.includes(kind.kind) &&
     unreadable.some((one) => one.kind.kind === "Pod" && one.namespace === namespace)
   )
     return "you may not list the pods that could use it";
@@ -108,8 +109,8 @@ function whyNeeded(
   const isApplied = (one: LiveObject) => appliedKeys.has(keyOfTarget(one));
   const current = remaining.filter((one) => !isObsoleteUser(one, object));
   const unchanged = withoutDependents(current, objects.filter(isApplied));
-  const selected = unchanged.find((one) => selects(object, one.object));
-  if (selected !== undefined) return `it applies to ${titleOf(selected)}`;
+  const selectedWorkload = unchanged.find((one) => selects(object, one.object));
+  if (selectedWorkload !== undefined) return `it applies to ${titleOf(selectedWorkload)}`;
   // Count the current pods of an updated workload as users, because its rollout may stall and they must be able to
   // restart.
   const user = [...unchanged, ...current.filter((one) => !isApplied(one))].find((one) => uses(one.object, object));

@@ -24,9 +24,9 @@ export function withRollingUpdates(observed: Observed, bundle: Bundle): Bundle {
     if (!isKind(manifest, "Deployment")) return manifest;
     const live = findIn(observed.objects, "Deployment", manifest.namespace, manifest.name)?.object;
     const applied = live && lastApplied(live);
-    const rolling = asRolling(manifest, bundle);
+    const rollingManifest = withRollingUpdate(manifest, bundle);
     const isRolling = mayOverlap(observed, bundle, manifest, live);
-    const [preferred, other] = isRolling ? [rolling, manifest] : [manifest, rolling];
+    const [preferred, other] = isRolling ? [rollingManifest, manifest] : [manifest, rollingManifest];
     const hasAppliedTemplate = ({ object }: Manifest) =>
       equalJson(fieldOf(object, "spec", "template"), fieldOf(applied, "spec", "template"));
     // Switch between the rolling and the plain form only if the pods are replaced anyway. The rolling form adds a
@@ -42,8 +42,9 @@ function mayOverlap({ objects }: Observed, bundle: Bundle, manifest: Manifest, l
   const { name, namespace, object } = manifest;
   const order = bundle.services.find((service) => service.name === name)?.updateOrder;
   // A service without ports may be a worker that must not run twice.
-  const isDefault = order === undefined && bundle.overlapsVersions === true && targetPorts(bundle, object).length > 0;
-  if (order !== "start-first" && !isDefault) return false;
+  const overlapsByDefault =
+    order === undefined && bundle.overlapsVersions === true && targetPorts(bundle, object).length > 0;
+  if (order !== "start-first" && !overlapsByDefault) return false;
   const hasImageVolume = imageVolumeClaims(objects, namespace, bundle.project).some((one) => one.workload === name);
   return !hasImageVolume && isStateless(object) && (live === undefined || isStateless(live));
 }
@@ -77,7 +78,7 @@ function targetPorts({ manifests }: Bundle, workload: AnyObject): unknown[] {
   return [...new Set(ports.map((port) => fieldOf(port, "targetPort") ?? fieldOf(port, "port")))];
 }
 
-function asRolling(manifest: Manifest, bundle: Bundle): Manifest {
+function withRollingUpdate(manifest: Manifest, bundle: Bundle): Manifest {
   const object = structuredClone(manifest.object);
   const [container] = podTemplateOf(object)?.spec.containers ?? [];
   if (!isRecord(object.spec) || container === undefined) return manifest;

@@ -13,8 +13,8 @@ const stop =
 
 const withVolume = (name: string) => ({ services: serviceWithVolumes(name, "data:/data") });
 const twoServicesOnOneVolume = { services: `${withVolume("db").services}, ${withVolume("worker").services}` };
-const onNode = { services: serviceWithVolumes("db", "/srv/db:/data"), node: "n1" };
-const copy = { ...onNode, name: "blog", namespace: "blog" };
+const dbOnNode = { services: serviceWithVolumes("db", "/srv/db:/data"), node: "n1" };
+const dbInOtherProject = { ...dbOnNode, name: "blog", namespace: "blog" };
 const backup = service("backup", 'volumes: ["data:/source"]', "backup:1");
 
 /**
@@ -40,17 +40,17 @@ const cases: [string, HistoryStep[], string[], string[]][] = [
     ["db"],
     [],
   ],
-  ["a copy in another project", [onNode, stop("db"), copy], ["db"], ["writer:db:db"]],
+  ["a copy in another project", [dbOnNode, stop("db"), dbInOtherProject], ["db"], ["writer:db:db"]],
   [
     "a copy in the parent directory",
-    [onNode, stop("db"), { ...copy, services: serviceWithVolumes("db", "/srv:/data") }],
+    [dbOnNode, stop("db"), { ...dbInOtherProject, services: serviceWithVolumes("db", "/srv:/data") }],
     ["db"],
     ["writer:db:db"],
   ],
-  ["a copy on another node", [onNode, stop("db"), { ...copy, node: "n2" }], ["db"], []],
+  ["a copy on another node", [dbOnNode, stop("db"), { ...dbInOtherProject, node: "n2" }], ["db"], []],
   [
     "another app on the directory",
-    [onNode, stop("db"), { ...copy, services: service("tv", 'volumes: ["/srv/db:/data"]', "tv:1") }],
+    [dbOnNode, stop("db"), { ...dbInOtherProject, services: service("tv", 'volumes: ["/srv/db:/data"]', "tv:1") }],
     ["db"],
     [],
   ],
@@ -67,16 +67,18 @@ test.each(cases)("checks for two writers on one volume when starting %s", async 
   expect([await hazards([]), await hazards(expected)]).toEqual([expected, []]);
 });
 
-const chain = { services: `${service("app", "depends_on: [db]")}, ${service("db")}, ${service("off", "scale: 0")}` };
-const renamed = [withVolume("db"), stop("db"), withVolume("pg"), stop("pg")];
+const dependentServices = {
+  services: `${service("app", "depends_on: [db]")}, ${service("db")}, ${service("off", "scale: 0")}`,
+};
+const renameHistory = [withVolume("db"), stop("db"), withVolume("pg"), stop("pg")];
 const plans: [string, HistoryStep[], Omit<RunRequest, keyof typeof shop>, string[]][] = [
-  ["stop", [chain], { action: "stop" }, ["stop app", "stop db"]],
-  ["start", [chain, stop("app"), stop("db")], { action: "start" }, ["start db", "start app"]],
-  ["start of what runs", [chain], { action: "start" }, []],
-  ["the console's Start after a rename", renamed, { action: "resume" }, ["start pg"]],
+  ["stop", [dependentServices], { action: "stop" }, ["stop app", "stop db"]],
+  ["start", [dependentServices, stop("app"), stop("db")], { action: "start" }, ["start db", "start app"]],
+  ["start of what runs", [dependentServices], { action: "start" }, []],
+  ["the console's Start after a rename", renameHistory, { action: "resume" }, ["start pg"]],
   [
     "restart with a timeout",
-    [chain],
+    [dependentServices],
     { action: "restart", workloads: ["app", "db"], graceSeconds: 1 },
     ["stop app", "stop db", "start db", "start app"],
   ],

@@ -56,14 +56,16 @@ export interface RunPlan extends Pick<Plan, "hazards" | "problems" | "notes"> {
 
 export function planRunState(observed: Observed, request: RunRequest): RunPlan {
   const { namespace, project, action, graceSeconds } = request;
-  const own = observed.objects.filter((one) => one.namespace === namespace && isServiceOf(objectName(project), one));
-  const named = own.filter(({ name }) => request.workloads?.includes(name) ?? true);
-  const replaced = action === "stop" || request.workloads ? [] : replacedOrphans(observed, named);
-  const chosen = named.filter((one) => !replaced.some(({ orphan }) => orphan === one));
+  const projectWorkloads = observed.objects.filter(
+    (one) => one.namespace === namespace && isServiceOf(objectName(project), one),
+  );
+  const requestedWorkloads = projectWorkloads.filter(({ name }) => request.workloads?.includes(name) ?? true);
+  const replaced = action === "stop" || request.workloads ? [] : replacedOrphans(observed, requestedWorkloads);
+  const selectedWorkloads = requestedWorkloads.filter((one) => !replaced.some(({ orphan }) => orphan === one));
   const podsOf = ({ object }: LiveObject) =>
     observed.objects.filter((one) => isKind(one, "Pod") && isOwnedBy(one.object, object));
   const hasExited = (one: LiveObject) => podsOf(one).length > 0 && podsOf(one).every((pod) => isFinished(pod.object));
-  const isResumed = ({ object }: LiveObject) => startPatch(object) !== undefined;
+  const canResume = ({ object }: LiveObject) => startPatch(object) !== undefined;
   const replacesPods = (one: LiveObject) =>
     action === "restart" || (action === "start" && !isStopped(one.object) && hasExited(one));
 
@@ -71,28 +73,32 @@ export function planRunState(observed: Observed, request: RunRequest): RunPlan {
   // An interrupted stop leaves a stopped workload whose pods are still shutting down.
   const mayRun = (one: LiveObject) =>
     stopPatch(one.object) !== undefined || podsOf(one).some((pod) => !isFinished(pod.object));
-  const stopping = mustStop ? chosen.filter(mayRun) : [];
-  const starting = action === "stop" ? [] : chosen.filter((one) => isResumed(one) || replacesPods(one));
+  const workloadsToStop = mustStop ? selectedWorkloads.filter(mayRun) : [];
+  const workloadsToStart =
+    action === "stop" ? [] : selectedWorkloads.filter((one) => canResume(one) || replacesPods(one));
   // Do not wait for a service that the Compose file scales to zero, because it never gets pods.
-  const awaited = chosen.filter((one) => isResumed(one) || !isStopped(one.object));
-  const idle = starting.filter((one) => awaited.includes(one) && !isActive(one));
+  const awaited = selectedWorkloads.filter((one) => canResume(one) || !isStopped(one.object));
+  const newlyStartedWorkloads = workloadsToStart.filter((one) => awaited.includes(one) && !isActive(one));
   const stop = (target: LiveObject): RunStep => ({ type: "stop", target, images: podsOf(target).flatMap(imagesOf) });
   const start = (target: LiveObject): RunStep => ({ type: "start", target, replacesPods: replacesPods(target) });
   return {
     groups: [
-      ...inStartOrder(stopping)
+      ...inStartOrder(workloadsToStop)
         .reverse()
         .map((group) => group.map(stop)),
-      ...inStartOrder(starting).map((group) => group.map(start)),
+      ...inStartOrder(workloadsToStart).map((group) => group.map(start)),
     ],
     awaited,
-    hazards: [...startHazards(observed, idle), ...oneOffHazards(observed.objects, idle)],
+    hazards: [
+      ...startHazards(observed, newlyStartedWorkloads),
+      ...oneOffHazards(observed.objects, newlyStartedWorkloads),
+    ],
     problems: [
-      ...(own.length > 0 || request.workloads
+      ...(projectWorkloads.length > 0 || request.workloads
         ? []
         : [`the project ${project} has no services in the namespace ${namespace}`]),
-      ...graceProblems(stopping, graceSeconds),
-      ...starting
+      ...graceProblems(workloadsToStop, graceSeconds),
+      ...workloadsToStart
         .filter((one) => isKind(one, "Job") && replacesPods(one) && lastApplied(one.object) === undefined)
         .map(({ name }) => `${name} cannot run again without its file. Use: wherry compose up`),
     ],
@@ -106,10 +112,11 @@ export function planRunState(observed: Observed, request: RunRequest): RunPlan {
 /** Rejects a timeout above a workload's grace period, because a deleted pod's grace period cannot be extended. */
 export function graceProblems(workloads: readonly LiveObject[], graceSeconds: number | undefined): string[] {
   return workloads.flatMap(({ kind, name, object }) => {
-    const own = podTemplateOf({ ...object, kind: kind.kind })?.spec.terminationGracePeriodSeconds ?? 30;
-    return graceSeconds === undefined || graceSeconds <= own
+    const workloadGraceSeconds =
+      podTemplateOf({ ...object, kind: kind.kind })?.spec.terminationGracePeriodSeconds ?? 30;
+    return graceSeconds === undefined || graceSeconds <= workloadGraceSeconds
       ? []
-      : `--timeout cannot exceed the ${own} s that ${name} has to shut down. Set stop_grace_period in the Compose file`;
+      : `--timeout cannot exceed the ${workloadGraceSeconds} s that ${name} has to shut down. Set stop_grace_period in the Compose file`;
   });
 }
 

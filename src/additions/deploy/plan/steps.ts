@@ -28,7 +28,7 @@ export function orderedSteps(
   // Like Docker Compose, remove a project's orphans first. For manifests and Git sources, remove orphans last unless
   // they block the deploy, so that they survive a failed deploy.
   const isLikeCompose = bundle.project !== undefined && bundle.owner?.type !== "source";
-  const early = [
+  const earlyDeletions = [
     ...new Set([
       ...[...closed, ...pruned].filter(isEntrance),
       ...superseded,
@@ -36,21 +36,23 @@ export function orderedSteps(
       ...(isLikeCompose ? pruned.filter(isTopWorkload) : []),
     ]),
   ];
-  const late = [
+  const lateDeletions = [
     ...closed.map(deleteStep),
     ...removals.filter(({ target }) => !closed.includes(target)),
     ...policies.map(deleteStep),
-  ].filter(({ target }) => !early.includes(target));
-  const closing = selected.flatMap((manifest) => closingStep(comparison, manifest) ?? []);
-  const remaining = selected.filter((one) => !closing.some((step) => step.type === "apply" && step.manifest === one));
-  const pulled = selected.filter((manifest) => needsPull(comparison, manifest, early));
+  ].filter(({ target }) => !earlyDeletions.includes(target));
+  const closingSteps = selected.flatMap((manifest) => closingStep(comparison, manifest) ?? []);
+  const remaining = selected.filter(
+    (one) => !closingSteps.some((step) => step.type === "apply" && step.manifest === one),
+  );
+  const manifestsToPull = selected.filter((manifest) => needsPull(comparison, manifest, earlyDeletions));
   return [
-    ...pulled.map((manifest): Step => ({ type: "pull", manifest })),
-    ...early.filter((one) => !isTopWorkload(one)).map(deleteStep),
-    ...closing,
-    ...early.filter(isTopWorkload).map(deleteStep),
-    ...publishingLast(comparison, inApplyOrder(remaining)),
-    ...late.map((step) => ({ ...step, after: [...selected.map(refOf), ...(step.after ?? [])] })),
+    ...manifestsToPull.map((manifest): Step => ({ type: "pull", manifest })),
+    ...earlyDeletions.filter((one) => !isTopWorkload(one)).map(deleteStep),
+    ...closingSteps,
+    ...earlyDeletions.filter(isTopWorkload).map(deleteStep),
+    ...applyStepsWithPublishingLast(comparison, inApplyOrder(remaining)),
+    ...lateDeletions.map((step) => ({ ...step, after: [...selected.map(refOf), ...(step.after ?? [])] })),
   ];
 }
 
@@ -72,7 +74,7 @@ function workloadsExposedBy({ bundle, selected, liveOf }: Comparison, manifest: 
  * Returns the apply steps, reordered so that new ports and routes open only after the services behind them are updated.
  * An old version of a service may lack authentication.
  */
-function publishingLast(comparison: Comparison, manifests: readonly Manifest[]): Step[] {
+function applyStepsWithPublishingLast(comparison: Comparison, manifests: readonly Manifest[]): Step[] {
   const steps = manifests.map((manifest) => ({ manifest, publishes: workloadsExposedBy(comparison, manifest) }));
   const position = ({ manifest, publishes }: (typeof steps)[number]) =>
     Math.max(manifests.indexOf(manifest), ...publishes.map((one) => manifests.indexOf(one) + 0.5));

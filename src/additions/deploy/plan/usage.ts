@@ -62,7 +62,7 @@ export function uses(user: AnyObject, object: AnyObject): boolean {
   const name = nameOf(object);
   const template = podTemplateOf(user);
   if (template === undefined) return object.kind === "Secret" && secretsOf(user).includes(name);
-  const { secrets, configMaps, claims, serviceAccount } = podReferences(withLists(template.spec), nameOf(user));
+  const { secrets, configMaps, claims, serviceAccount } = podReferences(normalizeLists(template.spec), nameOf(user));
   switch (object.kind) {
     case "Secret":
       return secrets.has(name);
@@ -80,11 +80,11 @@ export function uses(user: AnyObject, object: AnyObject): boolean {
 const listFields = /^(containers|initContainers|ephemeralContainers|env|envFrom|imagePullSecrets|volumes|sources)$/;
 
 /** Normalises the list fields, because a manifest is not validated yet. For example, `env:` without entries is null. */
-function withLists<T>(value: T): T {
+function normalizeLists<T>(value: T): T {
   if (!isRecord(value)) return value;
   const fields = Object.entries(value).map(([key, inner]) => [
     key,
-    listFields.test(key) ? [inner].flat().filter(isRecord).map(withLists) : withLists(inner ?? undefined),
+    listFields.test(key) ? [inner].flat().filter(isRecord).map(normalizeLists) : normalizeLists(inner ?? undefined),
   ]);
   return Object.fromEntries(fields);
 }
@@ -104,10 +104,10 @@ function matches(selector: Selector, labels: PodTemplate["labels"]): boolean {
 function secretsOf(user: AnyObject): unknown[] {
   if (user.kind === "ServiceAccount") return listAt(user, "imagePullSecrets").map((one) => fieldOf(one, "name"));
   if (user.kind !== "Ingress") return [];
-  const annotated = Object.entries(user.metadata?.annotations ?? {})
+  const annotationSecrets = Object.entries(user.metadata?.annotations ?? {})
     .filter(([key]) => key.endsWith("-secret"))
     .map(([, value]) => value.replace(/^.*\//, ""));
-  return [...listAt(user, "spec", "tls").map((one) => fieldOf(one, "secretName")), ...annotated];
+  return [...listAt(user, "spec", "tls").map((one) => fieldOf(one, "secretName")), ...annotationSecrets];
 }
 
 /**

@@ -9,7 +9,7 @@ import { locationOf } from "../location.ts";
 import { type DeployInput, failedRead, type ReadResult } from "./input.ts";
 import { fieldLines } from "./lines.ts";
 import { textOf } from "./text.ts";
-import { absolute, TreeFiles, withRelativePaths } from "./tree_files.ts";
+import { TreeFiles, toVirtualPath, withRelativePaths } from "./tree_files.ts";
 import { variablesIn } from "./variables.ts";
 
 /**
@@ -73,7 +73,7 @@ async function readNamedProject(
   texts: ReadonlyMap<string, string>,
   files: TreeFiles,
 ): Promise<Project> {
-  const sources = [...texts].map(([path, text]) => ({ path: absolute(path), text }));
+  const sources = [...texts].map(([path, text]) => ({ path: toVirtualPath(path), text }));
   const read = (name: string | undefined) =>
     readProject(sources, {
       environment: { PWD: ".", ...input.variables, ...(name ? { COMPOSE_PROJECT_NAME: name } : {}) },

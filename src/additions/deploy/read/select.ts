@@ -62,9 +62,9 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
   const [main] = existingPaths(composeNames);
   if (main !== undefined && requiredType !== "manifests")
     return { type: "compose", paths: [main, ...existingPaths(overrideNames).slice(0, 1)], notes: [] };
-  const below = [...files.keys()].filter((path) => path.startsWith(prefix)).sort();
-  if (below.length === 0 && directory !== "") throw new DeployError(`the path ${directory} does not exist`);
-  const candidates = below.filter(
+  const pathsInDirectory = [...files.keys()].filter((path) => path.startsWith(prefix)).sort();
+  if (pathsInDirectory.length === 0 && directory !== "") throw new DeployError(`the path ${directory} does not exist`);
+  const candidates = pathsInDirectory.filter(
     (path) => /\.(ya?ml|json)$/i.test(path) && !/(^|\/)\./.test(path.slice(prefix.length)),
   );
   const template = candidates.find((path) => /(^|\/)(kustomization\.ya?ml|Chart\.yaml)$/.test(path));
@@ -86,16 +86,16 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
       );
     return { type: "manifests", paths: manifests, notes };
   }
-  const composed = skipped.filter((path) => isCompose(decodeLeniently(files, path)));
+  const detectedComposeFiles = skipped.filter((path) => isCompose(decodeLeniently(files, path)));
   const location = directory === "" ? "the files" : directory;
-  if (requiredType === "manifests" || (requiredType === "compose" && composed.length === 0))
+  if (requiredType === "manifests" || (requiredType === "compose" && detectedComposeFiles.length === 0))
     throw new DeployError(
       `there is no ${requiredType === "compose" ? "Compose file" : "manifest"} in ${location}, but this deployment ${typeTexts[requiredType]}. Restore its files, or deploy the new ones separately`,
     );
-  if (composed.length === 1) return { type: "compose", paths: composed, notes: [] };
+  if (detectedComposeFiles.length === 1) return { type: "compose", paths: detectedComposeFiles, notes: [] };
   throw new DeployError(
-    composed.length > 1
-      ? `there are several Compose files (${composed.slice(0, 5).join(", ")}): name the one to deploy`
+    detectedComposeFiles.length > 1
+      ? `there are several Compose files (${detectedComposeFiles.slice(0, 5).join(", ")}): name the one to deploy`
       : `there is no Compose file and no manifest in ${location}`,
   );
 }

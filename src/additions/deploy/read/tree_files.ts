@@ -15,9 +15,9 @@ const root = `${parent}/files`;
 const [maxCopiedBytes, maxCopiedFiles] = [150_000, 500];
 
 /** Files that exist only so that Git keeps an empty data directory. */
-const placeholder = /(^|\/)\.(gitkeep|keep|gitignore)$/;
+const placeholderFilePattern = /(^|\/)\.(gitkeep|keep|gitignore)$/;
 
-export const absolute = (path: string) => `${root}/${path}`;
+export const toVirtualPath = (path: string) => `${root}/${path}`;
 
 /** Replaces the virtual absolute paths in a message with paths relative to the project. */
 export const withRelativePaths = (text: string) =>
@@ -40,7 +40,7 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
   }
 
   async readText(path: string): Promise<string | undefined> {
-    const name = relative(path);
+    const name = toRelativePath(path);
     const file = this.#tree.get(name);
     if (file === undefined) return void this.missingTexts.add(name);
     // Decode environment files leniently: their comments may be in another encoding, and their parser validates the
@@ -51,14 +51,14 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
   }
 
   async read(path: string): ReturnType<LocalDirectories["read"]> {
-    const name = relative(path);
+    const name = toRelativePath(path);
     const file = this.#tree.get(name);
     this.#mounted.add(name);
     const prefix = name === "" ? "" : `${name}/`;
     const files =
       file === undefined
         ? [...this.#tree]
-            .filter(([other]) => other.startsWith(prefix) && !placeholder.test(other))
+            .filter(([other]) => other.startsWith(prefix) && !placeholderFilePattern.test(other))
             .sort(([a], [b]) => (a < b ? -1 : 1))
             .map(([other, entry]) => localFile(other.slice(prefix.length), other, entry))
         : [localFile("", name, file)];
@@ -77,7 +77,7 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
   }
 }
 
-function relative(path: string): string {
+function toRelativePath(path: string): string {
   if (path === root || path.startsWith(`${root}/`)) return path.slice(root.length + 1);
   throw new DeployError(
     `${path} is outside the project's files. Use a relative path inside the project or a named volume. To mount a directory of a node, run wherry compose up on that node`,

@@ -4,8 +4,8 @@ import { declaredDomain, domainId, generatorOf, isCoolifyTemplate } from "../../
 import type { Variable } from "./input.ts";
 
 const maxVariables = 500;
-const reference = /\$\$|\$\{([A-Za-z_]\w*)(?::?([-+?])([^}$]*))?|\$([A-Za-z_]\w*)/g;
-const builtIn = ["COMPOSE_PROJECT_NAME", "PWD"];
+const variableReferencePattern = /\$\$|\$\{([A-Za-z_]\w*)(?::?([-+?])([^}$]*))?|\$([A-Za-z_]\w*)/g;
+const builtInVariables = ["COMPOSE_PROJECT_NAME", "PWD"];
 
 /**
  * Lists the variables that the Compose files interpolate or pass through to containers, in order of first use. Invalid
@@ -21,7 +21,7 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
   const add = (name: string, isNeeded: boolean, fallback?: string) => {
     if (!fallback) withoutDefault.add(name);
     const existing = found.get(name);
-    if (builtIn.includes(name) || (existing !== undefined && (existing.isNeeded || !isNeeded))) return;
+    if (builtInVariables.includes(name) || (existing !== undefined && (existing.isNeeded || !isNeeded))) return;
     found.set(name, { name, isNeeded, fallback, isInEnvFile: inEnvFile.has(name) });
   };
   for (const text of texts)
@@ -37,12 +37,12 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
       },
       Scalar: (position, { value }) => {
         if (position === "key" || typeof value !== "string") return;
-        for (const [, braced, operator, operand, name = braced] of value.matchAll(reference))
+        for (const [, braced, operator, operand, name = braced] of value.matchAll(variableReferencePattern))
           if (name !== undefined)
             add(name, operator !== "-" && operator !== "+", operator === "-" ? operand : undefined);
       },
     });
-  const ids = new Set([...domains].map(domainId));
+  const domainIds = new Set([...domains].map(domainId));
   const idsInEnvFile = new Set([...inEnvFile].map((name = "") => domainId(name)));
   return [...found.values()]
     .flatMap((variable): Variable[] => {
@@ -52,7 +52,7 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
         return [{ ...variable, isNeeded: false, isInEnvFile: idsInEnvFile.has(id), generate: "domain" }];
       // A Coolify template declares a domain with one variable (such as SERVICE_URL_APP). Omit the related variables
       // (such as SERVICE_FQDN_APP), because their values are derived from the declared one.
-      if (ids.has(id)) return [];
+      if (domainIds.has(id)) return [];
       const generate = withoutDefault.has(name) ? generatorOf(name)?.type : undefined;
       return [generate === undefined ? variable : { ...variable, isNeeded: false, generate }];
     })

@@ -42,7 +42,7 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
   const workloads = objects.filter(
     (one) => keys.has(targetKey(one)) && (project === undefined ? isTopWorkload(one) : isServiceOf(project, one)),
   );
-  const exists = dataExists(sources, project);
+  const exists = dataExistenceCheck(sources, project);
   const data = (stored?.data ?? []).filter((one) => exists(one.backing, id.namespace));
   const claims = imageVolumeClaims(objects, id.namespace, project);
   const running = workloads
@@ -94,16 +94,16 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
  * except those created by a node or by `wherry expose`.
  */
 function currentObjects({ id, stored, objects, previous = [] }: RecordSources, project: string | undefined) {
-  const earlier = new Map(
+  const previousByKey = new Map(
     previous.map(({ apiVersion, kind, namespace, name, uid }): [string, RecordedObject] => {
       const object = { apiVersion, kind, namespace, name, uid, isAdopted: uid === undefined || undefined };
       return [keyOf(object), object];
     }),
   );
-  const listed = new Map(stored?.objects.map((one) => [keyOf(one), one]));
+  const storedByKey = new Map(stored?.objects.map((one) => [keyOf(one), one]));
   return objects.flatMap((one): RecordedObject[] => {
     const isMember = isMemberOf(id, one);
-    const entry = (isMember ? listed.get(targetKey(one)) : undefined) ?? earlier.get(targetKey(one));
+    const entry = (isMember ? storedByKey.get(targetKey(one)) : undefined) ?? previousByKey.get(targetKey(one));
     const { uid, annotations } = one.object.metadata ?? {};
     if (project === undefined) {
       // An object with another UID was re-created, or restored from a backup.
@@ -121,7 +121,7 @@ function currentObjects({ id, stored, objects, previous = [] }: RecordSources, p
  * Returns a function that checks whether a volume's storage (its `backing`) still holds the recorded data. A PVC with a
  * new UID holds different data, unless it has the project's label, as after a restore.
  */
-function dataExists({ objects, stored }: RecordSources, project: string | undefined) {
+function dataExistenceCheck({ objects, stored }: RecordSources, project: string | undefined) {
   return (backing: RecordedMount["backing"], namespace: string): boolean => {
     if (backing.type !== "claim") return backing.type !== "imageVolume" && project !== undefined;
     const claim = findIn(objects, "PersistentVolumeClaim", namespace, backing.name);
@@ -162,12 +162,12 @@ function withStoredFields(
     if (storedMount !== undefined) return { ...storedMount, ...mount, backing: storedMount.backing };
     return { ...mount, ...data.find(({ backing }) => isSameBacking(backing, mount.backing)) };
   });
-  const omitted = stored?.mounts.filter(
+  const omittedMounts = stored?.mounts.filter(
     ({ backing, path }) => backing.type === "none" && !mounts.some((one) => one.path === path),
   );
   return {
     ...live,
-    mounts: [...mounts, ...(omitted ?? [])],
+    mounts: [...mounts, ...(omittedMounts ?? [])],
     interpolated: stored?.interpolated,
     fromEnvFiles: stored?.fromEnvFiles,
     isRemoved: stored?.isRemoved,

@@ -13,12 +13,14 @@ async function deploy(cluster: Cluster, version: Version): Promise<DeploymentRec
 }
 
 const cases = ["bank", "shop"].flatMap((namespace) =>
-  [undefined, "git"].flatMap((source) => [false, true].map((isNear) => ({ namespace, source, isNear }))),
+  [undefined, "git"].flatMap((source) =>
+    [false, true].map((hasSecretInSameNamespace) => ({ namespace, source, isNear: hasSecretInSameNamespace })),
+  ),
 );
 
 test.each(cases)(
   "a forged deployment record cannot claim another deployment's object, even with the right UID: %j",
-  async ({ namespace, source, isNear }) => {
+  async ({ namespace, source, isNear: hasSecretInSameNamespace }) => {
     const cluster = new Cluster();
     // In another namespace, a deployment of the same name is another deployment.
     const otherRecord = await deploy(cluster, {
@@ -32,7 +34,9 @@ test.each(cases)(
       const read = await cluster.bundle(version);
       return {
         ...read,
-        manifests: read.manifests.map((one) => (isNear && one.name === "keys" ? { ...one, namespace } : one)),
+        manifests: read.manifests.map((one) =>
+          hasSecretInSameNamespace && one.name === "keys" ? { ...one, namespace } : one,
+        ),
       };
     };
     const record = await deploy(cluster, version);

@@ -58,7 +58,7 @@ export function withoutMembership(object: AnyObject): AnyObject {
 export function withMembersOnly(records: readonly DeploymentRecord[], objects: readonly LiveObject[]) {
   const live = new Map(objects.map((one) => [targetKey(one), one]));
   return records.map((record): DeploymentRecord => {
-    const isContradicted = (one: LiveObject | undefined) => one !== undefined && !isMemberOf(record.id, one);
-    return { ...record, objects: record.objects.filter((entry) => !isContradicted(live.get(keyOf(entry)))) };
+    const existsWithoutMark = (one: LiveObject | undefined) => one !== undefined && !isMemberOf(record.id, one);
+    return { ...record, objects: record.objects.filter((entry) => !existsWithoutMark(live.get(keyOf(entry)))) };
   });
 }

@@ -83,15 +83,20 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
     readRecords(api, id, namespaces, owner),
     live.list(namespaces.flatMap((namespace) => listingsOf(namespace, labels))),
   ]);
-  const earlier = await targetsOf(api, [...(stored?.objects ?? []), ...(previous ?? [])]);
-  const oldNamespaces = namespacesOf(earlier).filter((namespace) => !namespaces.includes(namespace));
+  const previousTargets = await targetsOf(api, [...(stored?.objects ?? []), ...(previous ?? [])]);
+  const oldNamespaces = namespacesOf(previousTargets).filter((namespace) => !namespaces.includes(namespace));
   await live.list(oldNamespaces.flatMap((namespace) => listingsOf(namespace, [])));
-  const named = new Set([...manifests, ...earlier].map(targetKey));
-  const workloads = [...manifests, ...live.objects.filter((one) => named.has(targetKey(one)))];
-  await live.get([...manifests, ...earlier, ...workloads.flatMap(configSourcesOf), ...namespaceToRead(id, stored)]);
+  const targetKeys = new Set([...manifests, ...previousTargets].map(targetKey));
+  const workloads = [...manifests, ...live.objects.filter((one) => targetKeys.has(targetKey(one)))];
+  await live.get([
+    ...manifests,
+    ...previousTargets,
+    ...workloads.flatMap(configSourcesOf),
+    ...namespaceToRead(id, stored),
+  ]);
   const { objects, unreadable } = live;
-  const knownEntries = withMembersOnly([...others, ...(stored ? [stored] : [])], objects);
-  const unrecorded = await unrecordedSources(api, bundle, objects, knownEntries, previous);
+  const knownRecords = withMembersOnly([...others, ...(stored ? [stored] : [])], objects);
+  const unrecorded = await unrecordedSources(api, bundle, objects, knownRecords, previous);
   const ownSourceRecord = unrecorded.find((one) => isSameRecord(one.id, id));
   const record = id && currentRecord({ id, stored: stored ?? ownSourceRecord, objects, previous, owner });
   return {
@@ -99,7 +104,7 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
     others: [...withMembersOnly(others, objects), ...unrecorded.filter((one) => one !== ownSourceRecord)],
     objects,
     unreadable,
-    elsewhere: await readElsewhere(api, bundle, objects, record),
+    elsewhere: await readOtherNamespaces(api, bundle, objects, record),
   };
 }
 
@@ -116,8 +121,8 @@ export async function observeRemoval(api: RestClient, request: RemovalRequest): 
     readRecords(api, id, [namespace], undefined),
     live.list(listingsOf(namespace, [composeProjectLabel, valuesLabel, savedFilesLabel])),
   ]);
-  const removed = workloads ?? [deploymentKind, daemonSetKind, jobKind];
-  requireListed(live, namespace, [...removed, ...(volumes ? [persistentVolumeClaimKind] : [])]);
+  const kindsToRemove = workloads ?? [deploymentKind, daemonSetKind, jobKind];
+  requireListed(live, namespace, [...kindsToRemove, ...(volumes ? [persistentVolumeClaimKind] : [])]);
   await live.get(namespaceToRead(id, stored));
   const { objects, unreadable } = live;
   const record = id && currentRecord({ id, stored, objects });
@@ -142,10 +147,10 @@ export async function observeRunState(api: RestClient, { namespace, project, act
 }
 
 function requireListed(live: LiveObjects, namespace: string, needed: readonly { readonly kind: string }[]): void {
-  const hidden = live.unreadable.find(({ kind }) => needed.some((one) => one.kind === kind.kind));
-  if (hidden !== undefined)
+  const unreadableListing = live.unreadable.find(({ kind }) => needed.some((one) => one.kind === kind.kind));
+  if (unreadableListing !== undefined)
     throw new DeployError(
-      `nothing was changed, because you do not have the right to list ${hidden.kind.plural} in the namespace ${namespace}`,
+      `nothing was changed, because you do not have the right to list ${unreadableListing.kind.plural} in the namespace ${namespace}`,
     );
 }
 
@@ -235,7 +240,7 @@ function configSourcesOf({ namespace, object }: LiveObject): Target[] {
  * Lists workloads and PVCs in other namespaces that could share data with this deployment. They are read only if the
  * deploy adds a writable host directory or a named volume.
  */
-async function readElsewhere(
+async function readOtherNamespaces(
   api: RestClient,
   bundle: Bundle,
   objects: readonly LiveObject[],
@@ -248,13 +253,13 @@ async function readElsewhere(
         .filter(({ backing, isWritable }) => isWritable && backing.type === "hostPath")
         .map(({ backing }) => `${targetKey(workload)} ${dataKey(backing, workload.namespace)}`),
     );
-  const present = writableHostPaths(objects.filter((one) => isTopWorkload(one) && isActive(one)));
-  const knownEntries = (record?.data ?? []).map(({ identity }) => identity.type === "volume" && identity.name);
-  const addsDirectory = writableHostPaths(bundle.manifests).some((one) => !present.includes(one));
+  const currentHostPaths = writableHostPaths(objects.filter((one) => isTopWorkload(one) && isActive(one)));
+  const knownVolumeNames = (record?.data ?? []).map(({ identity }) => identity.type === "volume" && identity.name);
+  const addsDirectory = writableHostPaths(bundle.manifests).some((one) => !currentHostPaths.includes(one));
   const addsVolume = bundle.services.some(({ mounts }) =>
     mounts.some(
       ({ identity, backing }) =>
-        backing.type === "claim" && identity?.type === "volume" && !knownEntries.includes(identity.name),
+        backing.type === "claim" && identity?.type === "volume" && !knownVolumeNames.includes(identity.name),
     ),
   );
   const live = new LiveObjects(api);

@@ -82,7 +82,7 @@ function backingOf({ object, name }: LiveObject, volumeName: unknown): { backing
  * does not contain it.
  */
 export function mountsOf(workload: LiveObject, container: Container): RecordedMount[] {
-  const filled = composeContainers(workload)?.[container.name ?? ""]?.fill?.map(cleanPath) ?? [];
+  const filledPaths = composeContainers(workload)?.[container.name ?? ""]?.fill?.map(cleanPath) ?? [];
   return listAt(container, "volumeMounts").flatMap((mount): RecordedMount[] => {
     const source = backingOf(workload, fieldOf(mount, "name"));
     if (source === undefined) return [];
@@ -95,7 +95,7 @@ export function mountsOf(workload: LiveObject, container: Container): RecordedMo
         path,
         isWritable: !isCopy && fieldOf(mount, "readOnly") !== true,
         ...(subPath ? { subPath: String(subPath) } : {}),
-        ...(filled.includes(path) ? { isFilled: true } : {}),
+        ...(filledPaths.includes(path) ? { isFilled: true } : {}),
       },
     ];
   });
@@ -149,25 +149,25 @@ export function withImageVolumes(service: RecordedService, claims: readonly Imag
 export function servicesOf(workload: LiveObject, objects: readonly LiveObject[]): RecordedService[] {
   const { namespace, name, object } = workload;
   const sameNamespace = objects.filter((one) => one.namespace === namespace);
-  const selecting = sameNamespace.filter(
+  const selectingObjects = sameNamespace.filter(
     (one) => isKind(one, "Service", "NetworkPolicy") && selects(one.object, object),
   );
-  const services = selecting.filter((one) => isKind(one, "Service"));
+  const services = selectingObjects.filter((one) => isKind(one, "Service"));
   const ingresses = sameNamespace.filter(
     (one) => isKind(one, "Ingress") && services.some((service) => backendNames(one.object).includes(service.name)),
   );
   const restrictions = [
-    ...selecting.filter((one) => !services.includes(one)).map((one) => `policy:${one.name}`),
+    ...selectingObjects.filter((one) => !services.includes(one)).map((one) => `policy:${one.name}`),
     ...ingresses.flatMap((one) =>
       routesOf(one.object).flatMap((route) =>
         accessRules(one.object.metadata?.annotations).map((rule) => `route:${route}:${rule}`),
       ),
     ),
   ];
-  const declared = projectOf(workload) === undefined ? undefined : composeContainers(workload);
+  const declaredContainers = projectOf(workload) === undefined ? undefined : composeContainers(workload);
   const isScaled = (replicasOf(object) || replicasOf(lastApplied(object) ?? {})) > 1;
   return containersOf(object)
-    .filter((container) => declared === undefined || Object.hasOwn(declared, container.name ?? ""))
+    .filter((container) => declaredContainers === undefined || Object.hasOwn(declaredContainers, container.name ?? ""))
     .map((container) => ({
       name: container.name ?? "",
       workload: name,

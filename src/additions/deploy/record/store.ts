@@ -12,7 +12,7 @@ import { objectName } from "../../compose/names.ts";
 import { deleteObject } from "../objects.ts";
 import { type DeploymentId, DeploymentRecord, recordKey, recordLabel } from "./record.ts";
 
-const attempts = 5;
+const maxAttempts = 5;
 
 /**
  * Returns the name of the record's ConfigMap. Project names are normalized, so my_app and my-app share one record in a
@@ -87,7 +87,7 @@ export async function writeRecord(api: RestClient, record: DeploymentRecord): Pr
       return true;
     } catch (error) {
       if (isForbidden(error) || isNotFound(error)) return false;
-      if (attempt === attempts || !(isConflict(error) || isAlreadyExists(error))) throw error;
+      if (attempt === maxAttempts || !(isConflict(error) || isAlreadyExists(error))) throw error;
     }
 }
 

@@ -55,7 +55,8 @@ export type ReleaseContent = z.infer<typeof ReleaseContent>;
 
 const secretName = (id: DeploymentId, number: number) => `${recordName(id)}.release-${number}`;
 const pathOf = (id: DeploymentId, number: number) => resourcePath(secretKind, id.namespace, secretName(id, number));
-const decoded = (secret: unknown, key: string) => Buffer.from(String(fieldOf(secret, "data", key) ?? ""), "base64");
+const decodeSecretValue = (secret: unknown, key: string) =>
+  Buffer.from(String(fieldOf(secret, "data", key) ?? ""), "base64");
 
 /** Stores the log, and the content unless it is undefined or too large. Returns whether the content was stored. */
 export async function writeContent(
@@ -69,20 +70,20 @@ export async function writeContent(
   const compressed = gzipSync(json);
   const isStored = content !== undefined && json.length <= maxExpandedBytes && compressed.length <= maxStoredBytes;
   const name = secretName(id, number);
-  const present = await findObject(api, pathOf(id, number));
-  if (present !== undefined && present.metadata?.labels?.[releaseLabel] === undefined)
+  const existingSecret = await findObject(api, pathOf(id, number));
+  if (existingSecret !== undefined && existingSecret.metadata?.labels?.[releaseLabel] === undefined)
     throw new Error(`the Secret ${name} exists and is used for something else`);
   const body = {
     apiVersion: "v1",
     kind: "Secret",
-    metadata: present?.metadata ?? { name, labels: { [releaseLabel]: objectName(id.name) } },
+    metadata: existingSecret?.metadata ?? { name, labels: { [releaseLabel]: objectName(id.name) } },
     data: {
       [logKey]: Buffer.from(log).toString("base64"),
       ...(isStored ? { [contentKey]: compressed.toString("base64") } : {}),
     },
   };
   await api.json(
-    present === undefined
+    existingSecret === undefined
       ? { method: "POST", path: resourcePath(secretKind, id.namespace), body }
       : { method: "PUT", path: pathOf(id, number), body },
   );
@@ -93,7 +94,7 @@ export async function writeContent(
 export async function readContent(api: RestClient, id: DeploymentId, number: number) {
   const secret = await findObject(api, pathOf(id, number));
   try {
-    const json = gunzipSync(decoded(secret, contentKey), { maxOutputLength: maxExpandedBytes });
+    const json = gunzipSync(decodeSecretValue(secret, contentKey), { maxOutputLength: maxExpandedBytes });
     return ReleaseContent.parse(JSON.parse(json.toString()));
   } catch {
     return undefined;
@@ -101,7 +102,7 @@ export async function readContent(api: RestClient, id: DeploymentId, number: num
 }
 
 export async function readLog(api: RestClient, id: DeploymentId, number: number): Promise<string> {
-  return decoded(await findObject(api, pathOf(id, number)), logKey).toString();
+  return decodeSecretValue(await findObject(api, pathOf(id, number)), logKey).toString();
 }
 
 /** Deletes the Secrets of the releases that are no longer listed. */

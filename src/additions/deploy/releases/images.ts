@@ -2,7 +2,7 @@
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { DeployError } from "../context.ts";
-import { findRanImage, type InspectImage } from "../execute/pinned_images.ts";
+import { findLastRunImage, type InspectImage } from "../execute/pinned_images.ts";
 import { type Manifest, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
@@ -26,8 +26,8 @@ export async function withReleaseImages(
 ): Promise<PinnedManifest> {
   const title = titleOfObject(refOf(manifest));
   const entries = release.images.filter(({ workload }) => workload === title);
-  const running = asRunning(manifest, entries, objects);
-  if (running !== undefined) return { manifest: running, notes: [] };
+  const unchangedManifest = withLiveImagesIfUnchanged(manifest, entries, objects);
+  if (unchangedManifest !== undefined) return { manifest: unchangedManifest, notes: [] };
   const references = new Map<string, string>();
   const notes: string[] = [];
   let preferredNode: string | undefined;
@@ -38,12 +38,12 @@ export async function withReleaseImages(
       notes.push(`${name} gets the current ${image}, because release ${release.number} did not record its image`);
       continue;
     }
-    const ran = await findRanImage(inspect, { image, imagePullPolicy }, { node, id });
-    if (ran === "missing")
+    const lastImage = await findLastRunImage(inspect, { image, imagePullPolicy }, { node, id });
+    if (lastImage === "missing")
       throw new DeployError(
         `nothing was changed, because ${name} ran an image that ${node} no longer has. To use the current ${image} instead, add --by-tag`,
       );
-    const reference = ran === "tagged" ? image : ran === "unknown" ? id : ran.reference;
+    const reference = lastImage === "tagged" ? image : lastImage === "unknown" ? id : lastImage.reference;
     if (reference.startsWith("sha256:")) preferredNode = node;
     if (reference === image) continue;
     references.set(name, reference);
@@ -57,7 +57,11 @@ export async function withReleaseImages(
  * If the live pods already run the release's images and pod template, returns the manifest with the live image
  * references, so that the pods are not restarted.
  */
-function asRunning(manifest: Manifest, entries: readonly ReleaseImage[], objects: readonly LiveObject[]) {
+function withLiveImagesIfUnchanged(
+  manifest: Manifest,
+  entries: readonly ReleaseImage[],
+  objects: readonly LiveObject[],
+) {
   const live = findWorkload(objects, titleOfObject(refOf(manifest)));
   const applied = live && lastApplied(live.object);
   if (live === undefined || applied === undefined) return undefined;

@@ -9,7 +9,7 @@ import type { DeploymentId } from "../record/record.ts";
 import { recordPath } from "../record/store.ts";
 import { keptImages, keptReleases, parseReleases, type Release } from "./release.ts";
 
-const attempts = 5;
+const maxAttempts = 5;
 
 /** Newest first. */
 export async function readReleases(api: RestClient, id: DeploymentId): Promise<Release[]> {
@@ -23,18 +23,18 @@ export async function updateReleases(
   change: (releases: readonly Release[]) => readonly Release[],
 ): Promise<Release[] | undefined> {
   for (let attempt = 1; ; attempt++) {
-    const present = await findObject(api, recordPath(id));
-    if (present?.metadata?.labels?.[recordLabel] === undefined) return undefined;
-    const stored = fieldOf(present, "data", releasesKey);
+    const configMap = await findObject(api, recordPath(id));
+    if (configMap?.metadata?.labels?.[recordLabel] === undefined) return undefined;
+    const stored = fieldOf(configMap, "data", releasesKey);
     const releases = keptReleases(change(parseReleases(stored)));
     const text = JSON.stringify(releases);
     if (text === (stored ?? "[]")) return releases;
-    const data = Object.assign({}, present.data, { [releasesKey]: text });
+    const data = Object.assign({}, configMap.data, { [releasesKey]: text });
     try {
-      await api.json({ method: "PUT", path: recordPath(id), body: { ...present, data } });
+      await api.json({ method: "PUT", path: recordPath(id), body: { ...configMap, data } });
       return releases;
     } catch (error) {
-      if (attempt === attempts || !isConflict(error)) throw error;
+      if (attempt === maxAttempts || !isConflict(error)) throw error;
     }
   }
 }

@@ -43,12 +43,12 @@ export function imageList(records: readonly Pick<Observed<ConfigMap>, "metadata"
 }
 
 async function publish(client: Client, text: string): Promise<void> {
-  const present = await client.get(configMapKind, keptImagesConfigMap).catch((error: unknown) => {
+  const configMap = await client.get(configMapKind, keptImagesConfigMap).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
   });
-  if (text === (present?.data?.[keptImagesKey] ?? "")) return;
+  if (text === (configMap?.data?.[keptImagesKey] ?? "")) return;
   const data = { [keptImagesKey]: text };
-  if (present) await client.patch(configMapKind, keptImagesConfigMap, "application/merge-patch+json", { data });
+  if (configMap) await client.patch(configMapKind, keptImagesConfigMap, "application/merge-patch+json", { data });
   else await client.create(configMapKind, { metadata: keptImagesConfigMap, data });
 }
 
@@ -71,11 +71,11 @@ export async function publishKeptImages(options: PublishOptions, signal: AbortSi
     }
     publishing = undefined;
   };
-  const changed = () => {
+  const onChange = () => {
     isOutdated = true;
     publishing ??= publishChanges();
   };
-  records.on({ add: changed, update: changed, delete: changed });
+  records.on({ add: onChange, update: onChange, delete: onChange });
   await records.run(signal);
   await publishing;
 }

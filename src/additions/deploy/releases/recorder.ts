@@ -41,7 +41,7 @@ export class ReleaseRecorder {
   readonly #origin: ReleaseOrigin;
   readonly #only: PlanOptions["only"];
   #hasStarted = false;
-  #started: { readonly id: DeploymentId; readonly number: number; readonly snapshot: Snapshot } | undefined;
+  #currentRelease: { readonly id: DeploymentId; readonly number: number; readonly snapshot: Snapshot } | undefined;
 
   constructor(context: DeployContext, bundle: Bundle, origin: ReleaseOrigin, only: PlanOptions["only"]) {
     this.#context = context;
@@ -55,22 +55,22 @@ export class ReleaseRecorder {
     const id = checked.plan.record?.id;
     if (id === undefined || this.#hasStarted) return;
     this.#hasStarted = true;
-    await this.#noteFailure(() => this.#start(id, checked));
+    await this.#runAndReportFailure(() => this.#start(id, checked));
   }
 
   /** Stores the outcome, the objects and the log. Returns the release's number, or undefined if there is no release. */
   async finish(outcome: Release["outcome"]): Promise<number | undefined> {
-    if (this.#started === undefined) return undefined;
-    const { id, number, snapshot } = this.#started;
+    if (this.#currentRelease === undefined) return undefined;
+    const { id, number, snapshot } = this.#currentRelease;
     const { api } = this.#context;
     const { request, omitted = snapshot.content.omitted } = this.#origin;
     let isSaved = false;
-    await this.#noteFailure(async () => {
+    await this.#runAndReportFailure(async () => {
       const content = { ...snapshot.content, omitted, request };
       isSaved = await writeContent(api, id, number, content, logOf(this.events, maxLogLength));
       if (!isSaved) throw new Error("its objects are larger than 1 MB after compression");
     });
-    await this.#noteFailure(async () => {
+    await this.#runAndReportFailure(async () => {
       const { objects } = await listWorkloads(api, id.namespace);
       await updateReleases(api, id, (releases) =>
         releases.map((one, index) => {
@@ -88,9 +88,9 @@ export class ReleaseRecorder {
     const { api, clock } = this.#context;
     const { via, source, commit, restores } = this.#origin;
     // Without the right to read ConfigMaps there is no record either, which the executor has already reported.
-    const earlier = await readReleases(api, id).catch(undefinedIfHidden);
-    if (earlier === undefined) return;
-    const [latest] = earlier;
+    const previousReleases = await readReleases(api, id).catch(undefinedIfHidden);
+    if (previousReleases === undefined) return;
+    const [latest] = previousReleases;
     // Record a rollback even if it changes nothing, so that the next rollback goes further back.
     const isSameRelease = restores === undefined || restores === (latest?.restores ?? latest?.number);
     if (isIdle && isSameRelease && latest?.outcome === "deployed") return;
@@ -110,10 +110,10 @@ export class ReleaseRecorder {
       ...(newest ? [{ ...newest, images: withImageIds(newest.images, observed.objects) }] : []),
       ...older,
     ]);
-    if (releases?.[0] !== undefined) this.#started = { id, number: releases[0].number, snapshot };
+    if (releases?.[0] !== undefined) this.#currentRelease = { id, number: releases[0].number, snapshot };
   }
 
-  async #noteFailure(work: () => Promise<void>): Promise<void> {
+  async #runAndReportFailure(work: () => Promise<void>): Promise<void> {
     try {
       await work();
     } catch (error) {

@@ -60,25 +60,25 @@ export async function prepareRollback(
   const project = type === "compose" ? name : undefined;
   const { services, declared, overlapsVersions } = content;
   const read = { objects, project, services, declared, notes: [], variables: [], missingFiles: [] };
-  const stored = await resolveBundle(api, read, namespace);
+  const storedBundle = await resolveBundle(api, read, namespace);
   const live = await listWorkloads(api, namespace);
   await live.list([{ kind: persistentVolumeClaimKind, namespace }]);
-  const skippedJobs = request.runsJobs ? [] : stored.manifests.filter((one) => isKind(one, "Job"));
+  const skippedJobs = request.runsJobs ? [] : storedBundle.manifests.filter((one) => isKind(one, "Job"));
   const notes = skippedNotes(skippedJobs, content);
   const manifests: Manifest[] = [];
-  for (const manifest of stored.manifests) {
+  for (const manifest of storedBundle.manifests) {
     const isPinned = isTopWorkload(manifest) && !skippedJobs.includes(manifest) && !request.usesTags;
     const pinned = isPinned ? await withReleaseImages(manifest, release, live.objects, inspect) : undefined;
-    manifests.push(pinned?.manifest ?? withPresentSize(manifest, live.objects));
+    manifests.push(pinned?.manifest ?? withCurrentClaimSize(manifest, live.objects));
     notes.push(...(pinned?.notes ?? []));
   }
   const jobs = skippedJobs.map(({ object }) => object);
-  const others = stored.manifests.filter((one) => isTopWorkload(one) && !skippedJobs.includes(one));
-  const restored = others.map(({ object }) => object);
+  const others = storedBundle.manifests.filter((one) => isTopWorkload(one) && !skippedJobs.includes(one));
+  const restoredWorkloads = others.map(({ object }) => object);
   const only = ({ object }: Manifest) =>
-    object.kind === "Job" ? jobs.length === 0 : belongsToAny(object, restored) || !belongsToAny(object, jobs);
+    object.kind === "Job" ? jobs.length === 0 : belongsToAny(object, restoredWorkloads) || !belongsToAny(object, jobs);
   const bundle = {
-    ...stored,
+    ...storedBundle,
     manifests,
     notes,
     owner,
@@ -108,13 +108,15 @@ export async function applyRollback(
 }
 
 function chooseRelease(releases: readonly Release[], { id, number }: RollbackRequest): Release {
-  const list = `To list the releases, run: wherry releases ${id.name} -n ${id.namespace}`;
+  const listHint = `To list the releases, run: wherry releases ${id.name} -n ${id.namespace}`;
   const release = number === undefined ? previousRelease(releases) : releases.find((one) => one.number === number);
   if (release === undefined)
-    throw new DeployError(`${id.name} has no ${number ? `release ${number}` : "earlier release that worked"}. ${list}`);
+    throw new DeployError(
+      `${id.name} has no ${number ? `release ${number}` : "earlier release that worked"}. ${listHint}`,
+    );
   if (release.outcome !== "deployed")
     throw new DeployError(
-      `release ${number} cannot be restored, because it ${release.outcome === "failed" ? "failed" : "did not finish"}. ${list}`,
+      `release ${number} cannot be restored, because it ${release.outcome === "failed" ? "failed" : "did not finish"}. ${listHint}`,
     );
   return release;
 }
@@ -128,9 +130,11 @@ async function readRestorable({ api }: DeployContext, id: DeploymentId, release:
     if (!isInScope(id.namespace, { apiVersion, kind, name, namespace }))
       throw failure(`its Secret was edited: a release cannot contain ${titleOfObject({ kind, name })}`);
   }
-  const elsewhere = content.omitted.find(({ isWorkload }) => isWorkload);
-  if (elsewhere !== undefined)
-    throw failure(`${elsewhere.title} is outside the namespace ${id.namespace}. Deploy the earlier files instead`);
+  const omittedWorkload = content.omitted.find(({ isWorkload }) => isWorkload);
+  if (omittedWorkload !== undefined)
+    throw failure(
+      `${omittedWorkload.title} is outside the namespace ${id.namespace}. Deploy the earlier files instead`,
+    );
   return content;
 }
 
@@ -145,7 +149,7 @@ function skippedNotes(jobs: readonly Manifest[], { omitted }: ReleaseContent): s
 }
 
 /** Keeps the size of an existing claim, because a claim cannot shrink. */
-function withPresentSize(manifest: Manifest, objects: readonly LiveObject[]): Manifest {
+function withCurrentClaimSize(manifest: Manifest, objects: readonly LiveObject[]): Manifest {
   const { object, namespace, name } = manifest;
   const claim = isKind(manifest, "PersistentVolumeClaim") && findIn(objects, "PersistentVolumeClaim", namespace, name);
   if (!claim || !isRecord(object.spec)) return manifest;

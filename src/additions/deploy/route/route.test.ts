@@ -124,9 +124,9 @@ test("a redeploy reuses the project's namespace, replaces a changed Job and refu
     expect(planned).toMatchObject({ namespace: "default", problems: [] });
     expect(changed).toEqual(["replace Job/init"]);
 
-    const onNode = (volume: string) =>
+    const projectWithVolume = (volume: string) =>
       oneFile(`name: db\nservices: {db: {image: "nginx:1", volumes: ["data:/data"]}}\nvolumes: {data: ${volume}}`);
-    expect((await apply(onNode("{driver_opts: {o: bind, device: /srv/db/data}}"))).at(-1)).toBe("ok");
+    expect((await apply(projectWithVolume("{driver_opts: {o: bind, device: /srv/db/data}}"))).at(-1)).toBe("ok");
     const pasted = oneFile('name: db\nservices: {db: {image: "nginx:1", volumes: ["./data:/data"]}}');
     expect((await apply(pasted))[0]).toContain(
       "db uses /srv/db/data on its node at /data, and would start with an empty volume",
@@ -142,11 +142,11 @@ test("a redeploy does not switch namespaces or detach a service from its data", 
         `name: shop\nservices:\n  vpn: {image: "nginx:1"}\n  db: {image: "nginx:1", volumes: ["data:/data"], ${db}}\nvolumes: {data: ${volume}}`,
         extra,
       );
-    const shared = 'network_mode: "service:vpn"';
+    const sharedNetworkMode = 'network_mode: "service:vpn"';
     const target = { namespace: "tenant" };
-    expect((await apply(project(shared, "", target))).at(-1)).toBe("ok");
-    expect((await apply(project(shared, "")))[0]).toContain("already has objects in the namespace tenant");
-    expect((await apply(project(shared, "{external: {name: pg}}", target)))[0]).toContain(
+    expect((await apply(project(sharedNetworkMode, "", target))).at(-1)).toBe("ok");
+    expect((await apply(project(sharedNetworkMode, "")))[0]).toContain("already has objects in the namespace tenant");
+    expect((await apply(project(sharedNetworkMode, "{external: {name: pg}}", target)))[0]).toContain(
       "the claim pg does not exist, and vpn now uses data",
     );
     const moved = (await apply(project("", "", target))).filter((line) => /Deployment|^ok/.test(line));

@@ -15,13 +15,13 @@ export type Work = (send: (event: ApplyEvent) => void) => Promise<void>;
 export class Run {
   readonly #clock: Clock;
   readonly #lines: string[] = [];
-  readonly #followers = new Set<() => void>();
+  readonly #listeners = new Set<() => void>();
   #isFinished = false;
 
   constructor(clock: Clock, work: Work) {
     this.#clock = clock;
     const notify = () => {
-      for (const follower of this.#followers) follower();
+      for (const listener of this.#listeners) listener();
     };
     const finish = () => {
       this.#isFinished = true;
@@ -39,25 +39,25 @@ export class Run {
 
   /** Streams all past and future events as newline-delimited JSON. */
   stream(): ReadableStream<Uint8Array> {
-    let sent = 0;
+    let sentLineCount = 0;
     let timer: Timer | undefined;
     let flush: () => void;
     const stop = () => {
       timer?.cancel();
-      this.#followers.delete(flush);
+      this.#listeners.delete(flush);
     };
     return new ReadableStream<Uint8Array>({
       start: (controller) => {
         flush = () => {
-          controller.enqueue(new TextEncoder().encode(this.#lines.slice(sent).join("") || "\n"));
-          sent = this.#lines.length;
+          controller.enqueue(new TextEncoder().encode(this.#lines.slice(sentLineCount).join("") || "\n"));
+          sentLineCount = this.#lines.length;
           timer?.cancel();
           timer = this.#clock.schedule(keepAliveMs, flush);
           if (!this.#isFinished) return;
           stop();
           controller.close();
         };
-        this.#followers.add(flush);
+        this.#listeners.add(flush);
         flush();
       },
       cancel: stop,

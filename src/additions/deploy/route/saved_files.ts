@@ -20,7 +20,7 @@ export interface SavedName {
 }
 
 const pathOf = ({ namespace, name }: SavedName) => resourcePath(secretKind, namespace, savedFilesSecret(name));
-const encoded = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64");
+const toBase64Json = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64");
 
 /** Returns the objects that earlier versions of the files defined. Empty if the user may not read the Secret. */
 export async function savedObjects(api: RestClient, saved: SavedName): Promise<ObjectRef[]> {
@@ -61,7 +61,11 @@ export async function saveFiles(
   if (existing !== undefined && existing.metadata?.labels?.[savedFilesLabel] !== saved.name)
     throw new Error(`the Secret ${name} exists and is used for something else`);
   const before = isRecord(existing?.data) ? existing.data : {};
-  const data = { ...before, [savedRequestKey]: encoded(savedPartOf(request)), [savedObjectsKey]: encoded(objects) };
+  const data = {
+    ...before,
+    [savedRequestKey]: toBase64Json(savedPartOf(request)),
+    [savedObjectsKey]: toBase64Json(objects),
+  };
   if (equalJson(before, data)) return;
   const body: AnyObject = {
     apiVersion: "v1",

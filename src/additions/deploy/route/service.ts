@@ -47,7 +47,7 @@ export interface Caller {
 
 type Variables = Readonly<Record<string, string>>;
 
-const [maxRequests, maxRequestsOfUser] = [8, 3];
+const [maxRequests, maxRequestsPerUser] = [8, 3];
 /** The time limit for a preview. It is below the one minute after which the API server responds with 504. */
 const previewTimeoutMs = 55_000;
 const applyTimeoutMs = 30 * 60_000;
@@ -95,7 +95,7 @@ export class DeployService {
   }
 
   apply(caller: Caller, request: DeployRequest): Run {
-    return this.#start(caller, (context) => this.#apply(context, caller, request));
+    return this.#runInBackground(caller, (context) => this.#apply(context, caller, request));
   }
 
   previewRemoval(caller: Caller, request: RemoveRequest): Promise<Preview> {
@@ -111,25 +111,25 @@ export class DeployService {
   }
 
   remove(caller: Caller, request: RemoveRequest): Run {
-    return this.#start(
+    return this.#runInBackground(
       caller,
       async (context) => (await applyRemoval(context, request, { digest: request.digest })).isOk,
     );
   }
 
   stop(caller: Caller, request: ProjectRequest): Run {
-    return this.#start(caller, (context) => stopProject(context, request).then(() => true));
+    return this.#runInBackground(caller, (context) => stopProject(context, request).then(() => true));
   }
 
   start(caller: Caller, request: StartRequest): Run {
-    return this.#start(caller, (context) => startProject(context, request));
+    return this.#runInBackground(caller, (context) => startProject(context, request));
   }
 
   /**
    * Starts a background operation. Throws StatusError 429 if too many requests are in flight. Later failures are
    * reported as events.
    */
-  #start(caller: Caller, work: (context: DeployContext) => Promise<boolean>): Run {
+  #runInBackground(caller: Caller, work: (context: DeployContext) => Promise<boolean>): Run {
     const run = this.#admit(caller, applyTimeoutMs);
     return new Run(this.#options.clock, async (send) => {
       const manager = userManager(caller.name, "console");
@@ -202,7 +202,7 @@ export class DeployService {
     };
     const { variables = {}, namespace } = request;
     const { read, generated } = await readWithGenerated(api, seededRandom(seed), reader, variables, namespace);
-    const { bundle, saved, previous } = await resolve(api, read, request);
+    const { bundle, saved, previous } = await resolveRequest(api, read, request);
     const { allow, prune: prunes, recreate = false } = request;
     const options: PreviewOptions = { previous, allow, prunes, howToPrune, mustRecreate: () => recreate };
     return { bundle: { ...bundle, generated }, saved, options };
@@ -219,7 +219,7 @@ export class DeployService {
   #admit({ name, api }: Caller, timeoutMs: number) {
     const { clock, signal: stopSignal } = this.#options;
     const callers = this.#callers;
-    if (callers.length >= maxRequests || callers.filter((other) => other === name).length >= maxRequestsOfUser)
+    if (callers.length >= maxRequests || callers.filter((other) => other === name).length >= maxRequestsPerUser)
       throw new StatusError(429, "TooManyRequests", "too many deployments are in progress. Try again in a moment", {
         retryAfterSeconds: 5,
       });
@@ -228,9 +228,9 @@ export class DeployService {
       const stop = new AbortController();
       const stopWith = (cause: string) => () =>
         stop.abort(new StatusError(504, "Timeout", `${cause}. Try again: applied objects are not changed twice`));
-      const stopping = stopWith("the server is stopping");
+      const onServerStop = stopWith("the server is stopping");
       const timer = clock.schedule(timeoutMs, stopWith(`the request did not finish within ${timeoutMs / 1000} s`));
-      stopSignal.addEventListener("abort", stopping);
+      stopSignal.addEventListener("abort", onServerStop);
       try {
         return await work({
           api: withEventLoopYield(api, clock, stop.signal),
@@ -240,7 +240,7 @@ export class DeployService {
         });
       } finally {
         timer.cancel();
-        stopSignal.removeEventListener("abort", stopping);
+        stopSignal.removeEventListener("abort", onServerStop);
         callers.splice(callers.indexOf(name), 1);
       }
     };
@@ -265,7 +265,7 @@ function inspectionOf({ problem, project, variables, missingFiles, unusedFiles }
   return { problem, project, variables, missingFiles, unusedFiles };
 }
 
-async function resolve(api: RestClient, read: ReadResult, request: DeployRequest) {
+async function resolveRequest(api: RestClient, read: ReadResult, request: DeployRequest) {
   const bundle: Bundle = await resolveBundle(api, read, request.namespace);
   const name = bundle.project ?? request.name;
   if (name && !/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))

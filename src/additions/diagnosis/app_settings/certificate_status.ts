@@ -22,11 +22,11 @@ export function tlsSecretName({ metadata, spec: { tls = [] } }: Observed<Ingress
   return entry?.secretName || (isManaged ? `${metadata.name}-tls` : undefined);
 }
 
-const issueFailures = ["CertificateWaits", "CertificateFailed", "CertificateRefused"];
-const secretFailures = ["TLSSecretUnusable", "TLSCertificateEnded", "TLSHostMismatch"];
+const issuanceFailureReasons = ["CertificateWaits", "CertificateFailed", "CertificateRefused"];
+const secretFailureReasons = ["TLSSecretUnusable", "TLSCertificateEnded", "TLSHostMismatch"];
 
 /** The time within which a new certificate request has almost always produced a success or failure event. */
-const firstOrderMs = 45_000;
+const firstEventTimeoutMs = 45_000;
 
 export interface CertificateInput {
   readonly ingress: Observed<Ingress>;
@@ -45,12 +45,13 @@ export function certificateStatus({ ingress, host, events, secret, nowMs }: Cert
   const otherHosts = (ingress.spec.rules ?? []).flatMap((rule) => (rule.host && rule.host !== host ? rule.host : []));
   const isAboutHost = ({ message = "" }: Observed<Event>) =>
     mentions(message, host) || !otherHosts.some((other) => mentions(message, other));
-  const failures = mode === undefined ? secretFailures : issueFailures;
+  const failureReasons = mode === undefined ? secretFailureReasons : issuanceFailureReasons;
   // No event is emitted when a user repairs a Secret that they provide, so ignore failure events from before the
   // Secret's last write.
   const writes = mode === undefined ? (secret?.managedFields ?? []) : [];
-  const changedMs = Math.max(0, ...writes.map(({ time }) => Date.parse(time ?? "") || 0));
-  const isFailure = (event: Observed<Event>) => failures.includes(event.reason ?? "") && lastSeenMs(event) >= changedMs;
+  const lastWriteMs = Math.max(0, ...writes.map(({ time }) => Date.parse(time ?? "") || 0));
+  const isFailure = (event: Observed<Event>) =>
+    failureReasons.includes(event.reason ?? "") && lastSeenMs(event) >= lastWriteMs;
   const isSuccess = ({ reason = "" }: Observed<Event>) =>
     mode !== undefined && ["CertificateMade", "CertificateKept", "CertificateNotManaged"].includes(reason);
   // Event timestamps have a resolution of one second. If a success and a failure tie, the success wins.
@@ -70,7 +71,8 @@ export function certificateStatus({ ingress, host, events, secret, nowMs }: Cert
   // A Secret that is older than the Ingress was left by an earlier Ingress of the same name, and may be for another
   // host.
   const isLeftOver = (secret?.creationTimestamp ?? creationTimestamp) < creationTimestamp;
-  const isUnconfirmed = isLeftOver && latestEvent === undefined && nowMs - Date.parse(creationTimestamp) < firstOrderMs;
+  const isUnconfirmed =
+    isLeftOver && latestEvent === undefined && nowMs - Date.parse(creationTimestamp) < firstEventTimeoutMs;
   const isReady = secret !== null && !isUnconfirmed && (secret.labels?.[tlsAnnotation] ?? mode) === mode;
   return { state: isReady ? "ready" : "pending" };
 }

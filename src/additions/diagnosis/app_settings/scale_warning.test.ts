@@ -9,21 +9,25 @@ function database(source: object, mount: object = {}, spec: object = {}): Scalab
   return { metadata: { name: "db", labels }, spec: { replicas: 1, template, ...spec } };
 }
 
-const claim = { persistentVolumeClaim: { claimName: "db-data" } };
+const claimSource = { persistentVolumeClaim: { claimName: "db-data" } };
 
 test("warns if several replicas would write to the same PVC or host path", () => {
-  expect(scaleWarning(database(claim), 2, [])).toContain("the volume db-data");
-  expect(scaleWarning(database(claim, {}, { replicas: 0 }), 2, [])).toContain("the volume db-data");
+  expect(scaleWarning(database(claimSource), 2, [])).toContain("the volume db-data");
+  expect(scaleWarning(database(claimSource, {}, { replicas: 0 }), 2, [])).toContain("the volume db-data");
   expect(scaleWarning(database({ hostPath: { path: "/srv/db" } }), 2, [])).toContain("the host path /srv/db");
 });
 
 test.each([
-  ["a read-only mount", database(claim, { readOnly: true }), 2],
-  ["a claim for each replica", database(claim, {}, { volumeClaimTemplates: [{ metadata: { name: "data" } }] }), 2],
+  ["a read-only mount", database(claimSource, { readOnly: true }), 2],
+  [
+    "a claim for each replica",
+    database(claimSource, {}, { volumeClaimTemplates: [{ metadata: { name: "data" } }] }),
+    2,
+  ],
   ["a socket", database({ hostPath: { path: "/var/run/docker.sock" } }), 2],
   ["an emptyDir", database({ emptyDir: {} }), 2],
-  ["a start", database(claim, {}, { replicas: 0 }), 1],
-  ["fewer replicas", database(claim, {}, { replicas: 3 }), 2],
+  ["a start", database(claimSource, {}, { replicas: 0 }), 1],
+  ["fewer replicas", database(claimSource, {}, { replicas: 3 }), 2],
 ])("does not warn for %s", (_, workload, replicas) => {
   expect(scaleWarning(workload, replicas, [])).toBeUndefined();
 });

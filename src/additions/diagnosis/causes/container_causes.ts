@@ -6,8 +6,8 @@ import type { Cause, Remedy } from "../diagnosis.ts";
 import { terminationText } from "../exit_code.ts";
 import type { Observation } from "../observation.ts";
 import {
-  crashed,
   eventsOf,
+  hasCrashed,
   isContainerFailing,
   isDone,
   isPodFailing,
@@ -17,7 +17,7 @@ import {
   type Status,
   statusesOf,
 } from "../pod_view.ts";
-import { missingObject } from "./missing_object.ts";
+import { missingObjectCause } from "./missing_object.ts";
 import { probeCause } from "./probe_cause.ts";
 
 /** Explains why containers of scheduled pods are not running. Replicas with the same cause are reported once. */
@@ -50,7 +50,7 @@ function causeOf(observation: Observation, pod: Observed<Pod>, status: Status): 
       return imageCause(observation, pod, status, waiting.message ?? "");
   }
   return (
-    missingObject(observation, pod, status) ??
+    missingObjectCause(observation, pod, status) ??
     memoryCause(observation, pod, status) ??
     fullDiskCause(observation, pod, status) ??
     probeCause(observation, pod, status) ??
@@ -91,9 +91,15 @@ function evictedPodCause({ status, spec }: Observed<Pod>): Cause {
 }
 
 /** Suggests a rollback if the previous revision had a different image. */
-function rollbackRemedy({ workload }: Observation, differs: (image: string | undefined) => boolean, name: string) {
-  const previousImage = workload?.revisions.at(-2)?.template.containers.find((one) => one.name === name)?.image;
-  if (workload === undefined || previousImage === undefined || !differs(previousImage)) return undefined;
+function rollbackRemedy(
+  { workload }: Observation,
+  isDifferentImage: (image: string | undefined) => boolean,
+  containerName: string,
+) {
+  const previousImage = workload?.revisions
+    .at(-2)
+    ?.template.containers.find((one) => one.name === containerName)?.image;
+  if (workload === undefined || previousImage === undefined || !isDifferentImage(previousImage)) return undefined;
   return {
     text: `Roll back to the previous image, ${previousImage}`,
     command: command(["rollout", "undo", target(workload)], workload.namespace),
@@ -121,14 +127,14 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
     };
   const otherCause = pullProblem(pod, image ?? "", pullError);
   if (otherCause !== undefined) return otherCause;
-  const state = /unauthorized|denied|forbidden|authentication required|no basic auth/i.test(pullError)
+  const problem = /unauthorized|denied|forbidden|authentication required|no basic auth/i.test(pullError)
     ? "does not exist, or requires registry credentials"
     : /manifest unknown|not found/i.test(pullError)
       ? "does not exist"
       : "cannot be pulled";
   return {
     id: "WrongImage",
-    summary: `the image ${image} of the container ${name} ${state}`,
+    summary: `the image ${image} of the container ${name} ${problem}`,
     evidence: pullError,
     remedy: rollbackRemedy(observation, (before) => before !== image, name) ?? {
       text: "Set an image that exists (replace NAME:TAG)",
@@ -139,13 +145,15 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
 
 /** Explains a failed pull whose cause is not the image's name, such as a rate limit or a full disk. */
 function pullProblem(pod: Observed<Pod>, image: string, evidence: string): Cause | undefined {
-  const push = (text: string) => ({ text, command: command(["push", image]) });
+  const pushRemedy = (text: string) => ({ text, command: command(["push", image]) });
   if (isRateLimit(evidence))
     return {
       id: "RegistryRateLimit",
       summary: `the registry is rate-limiting pulls of the image ${image}`,
       evidence,
-      remedy: push("The node keeps retrying. Add an imagePullSecret for a higher limit, or push the image from here"),
+      remedy: pushRemedy(
+        "The node keeps retrying. Add an imagePullSecret for a higher limit, or push the image from here",
+      ),
     };
   if (/no space left on device/i.test(evidence))
     return {
@@ -159,7 +167,7 @@ function pullProblem(pod: Observed<Pod>, image: string, evidence: string): Cause
       id: "RegistryAway",
       summary: `Docker on the node ${pod.spec.nodeName} has no trusted TLS connection to the registry of ${image}`,
       evidence,
-      remedy: push("Add the registry's CA to /etc/docker/certs.d on the node, or push the image from here"),
+      remedy: pushRemedy("Add the registry's CA to /etc/docker/certs.d on the node, or push the image from here"),
     };
   if (
     /(status|HTTP)[^"]{0,20}\b5\d\d\b|\b5\d\d (internal|bad gateway|service|gateway)|TLS handshake timeout|Client\.Timeout|deadline exceeded|connection reset|no route to host|\bEOF$/i.test(
@@ -170,7 +178,7 @@ function pullProblem(pod: Observed<Pod>, image: string, evidence: string): Cause
       id: "RegistryAway",
       summary: `the registry of the image ${image} is failing`,
       evidence,
-      remedy: push("The node keeps retrying. If you have the image, you can push it from here"),
+      remedy: pushRemedy("The node keeps retrying. If you have the image, you can push it from here"),
     };
   return undefined;
 }
@@ -215,14 +223,14 @@ function memoryCause(observation: Observation, pod: Observed<Pod>, status: Statu
     };
   const quantity = parseQuantity(limit);
   const doubledLimit = formatQuantity(addQuantities(quantity, quantity));
-  const raise = ["-c", status.name, `--limits=memory=${doubledLimit}`];
+  const limitArgs = ["-c", status.name, `--limits=memory=${doubledLimit}`];
   return {
     id: "OutOfMemory",
     summary: `the container ${status.name} exceeded its memory limit of ${limit}`,
     evidence: `it was killed ${times(Math.max(1, status.restartCount))} (${terminationText(termination)})`,
     remedy: {
       text: "Double the memory limit",
-      command: command(["set", "resources", target(workload ?? podSubject(pod)), ...raise], pod.metadata.namespace),
+      command: command(["set", "resources", target(workload ?? podSubject(pod)), ...limitArgs], pod.metadata.namespace),
     },
   };
 }
@@ -231,7 +239,7 @@ const podSubject = ({ metadata }: Observed<Pod>) => ({ typeName: "pod", name: me
 const times = (count: number) => (count === 1 ? "once" : `${count} times`);
 
 function fullDiskCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
-  if (!crashed(status)) return undefined;
+  if (!hasCrashed(status)) return undefined;
   const logs = observation.lastLogLines.find((one) => one.pod === pod.metadata.name && one.container === status.name);
   const line = logs?.lines.findLast((text) => /no space left on device|ENOSPC|disk (is )?full/i.test(text));
   if (line === undefined) return undefined;
@@ -273,7 +281,7 @@ function diskSpaceRemedy(volume: Volume | undefined, pod: Observed<Pod>, workloa
 
 function crashCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
   const termination = lastTermination(status);
-  if (termination === undefined || !crashed(status)) {
+  if (termination === undefined || !hasCrashed(status)) {
     const { reason, message } = status.state?.waiting ?? {};
     if (reason !== "CreateContainerError" && reason !== "RunContainerError") return undefined;
     return {
@@ -292,13 +300,13 @@ function crashCause(observation: Observation, pod: Observed<Pod>, status: Status
           command: command(["rollout", "undo", target(workload)], workload.namespace),
         }
       : undefined;
-  const previous = status.state?.terminated === undefined ? ["--previous"] : [];
-  const logs = ["logs", `pod/${pod.metadata.name}`, "-c", status.name, ...previous];
+  const previousFlag = status.state?.terminated === undefined ? ["--previous"] : [];
+  const logsArgs = ["logs", `pod/${pod.metadata.name}`, "-c", status.name, ...previousFlag];
   return {
     id: "Crash",
     summary: `the process in the container ${status.name} exited: ${terminationText(termination)}`,
     evidence: termination.message,
-    remedy: undo ?? podRemedy(pod, logs, "Read the container's full log"),
+    remedy: undo ?? podRemedy(pod, logsArgs, "Read the container's full log"),
   };
 }
 

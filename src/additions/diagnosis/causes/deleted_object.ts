@@ -8,7 +8,7 @@ import { timelineOf } from "./timeline.ts";
 export function diagnoseDeleted(
   name: string,
   namespace: string,
-  past: Observation["past"],
+  pastEvents: Observation["past"],
   nowMs: number,
 ): Diagnosis | undefined {
   const emptyLists = { pods: [], events: [], nodes: [], services: [], claims: [], storageClasses: [], settings: [] };
@@ -17,13 +17,13 @@ export function diagnoseDeleted(
     nowMs,
     subject: { kind: "", typeName: "", name, namespace },
     workload: undefined,
-    past,
+    past: pastEvents,
     lastLogLines: [],
     closedPorts: [],
     usage: [],
   };
-  const isOwn = ownNameMatcher(observation);
-  if (!past.some(({ involvedObject }) => isOwn(involvedObject.name ?? ""))) return undefined;
+  const matchesSubjectName = ownNameMatcher(observation);
+  if (!pastEvents.some(({ involvedObject }) => matchesSubjectName(involvedObject.name ?? ""))) return undefined;
   return {
     subject: name,
     namespace,

@@ -43,7 +43,7 @@ function shop({ container, spec, status, containerStatus, events = [], observati
     parts: ["shop-7"],
     revisions: [],
   };
-  const recorded = events.map(([kind, name, reason, message]) => ({
+  const eventObjects = events.map(([kind, name, reason, message]) => ({
     metadata: { name: `${name}.1`, creationTimestamp: timeAgo(1) },
     involvedObject: { kind, name },
     reason,
@@ -56,7 +56,7 @@ function shop({ container, spec, status, containerStatus, events = [], observati
     workload,
     // Safe casts: the diagnosis reads no other fields.
     pods: [pod as unknown as Observed<Pod>],
-    events: recorded as unknown as readonly Observed<Event>[],
+    events: eventObjects as unknown as readonly Observed<Event>[],
     nodes: [node],
     services: [],
     claims: [],
@@ -249,12 +249,12 @@ test("a healthy app has no causes", () => {
 
 test("a recently restarted container is reported, although it is ready now", () => {
   const lastState = { terminated: { exitCode: 137, reason: "OOMKilled", finishedAt: timeAgo(1) } };
-  const overrides = shop({
+  const observation = shop({
     container: { resources: { limits: { memory: "64Mi" } } },
     status: { conditions: [{ type: "Ready", status: "True" }] },
     containerStatus: { ready: true, restartCount: 1, lastState },
   });
-  expect(diagnose(overrides).causes[0]?.id).toBe("OutOfMemory");
+  expect(diagnose(observation).causes[0]?.id).toBe("OutOfMemory");
 });
 
 test("the timeline lists changes in order and merges repeated steps", () => {
@@ -279,13 +279,15 @@ test("the timeline lists changes in order and merges repeated steps", () => {
 });
 
 test("a crash appears once in the timeline even if its event has an earlier release's wording", () => {
-  const recorded = {
+  const legacyEvent = {
     metadata: { name: "shop-1", creationTimestamp: timeAgo(1) },
     involvedObject: { kind: "Pod", name: "shop-1" },
     reason: "ContainerCrashed",
     message: "the container app ended: exit code 143, it was told to end",
   };
-  const diagnosis = diagnose(shop({ containerStatus: crashing({ exitCode: 143 }), observation: { past: [recorded] } }));
+  const diagnosis = diagnose(
+    shop({ containerStatus: crashing({ exitCode: 143 }), observation: { past: [legacyEvent] } }),
+  );
   expect(diagnosis.timeline.map(({ text }) => text)).toEqual([
     "the container app exited: exit code 143, it received SIGTERM",
   ]);
@@ -312,6 +314,9 @@ test("a recovered app still shows a crash from days ago and its last log lines",
     { pod: "shop-7d8c7dc949-lcp6p", container: "app", lines: ["no database"], endedMs: nowMs - 3000 * 60_000 },
   ]);
   // A past failure is not reported as a current cause.
-  const refused = { ...crash("shop-7", "FailedCreate"), involvedObject: { kind: "ReplicaSet", name: "shop-7" } };
-  expect(diagnose(shop({ observation: { past: [refused] } })).causes).toEqual([]);
+  const failedCreateEvent = {
+    ...crash("shop-7", "FailedCreate"),
+    involvedObject: { kind: "ReplicaSet", name: "shop-7" },
+  };
+  expect(diagnose(shop({ observation: { past: [failedCreateEvent] } })).causes).toEqual([]);
 });

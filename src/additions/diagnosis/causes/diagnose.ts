@@ -28,44 +28,52 @@ export function diagnose(fullObservation: Observation): Diagnosis {
   const health = healthOf(fullObservation);
   const observation = { ...fullObservation, pods: health?.pods ?? fullObservation.pods };
   const { subject, workload, pods, lastLogLines, nowMs } = observation;
-  const active = pods.filter((pod) => !isDone(pod));
-  const worstPod = health?.failingPods[0] ?? active.find((pod) => isPodFailing(pod, nowMs));
-  const wanted = workload?.replicas ?? active.length;
-  const ready = active.filter(isReady).length;
-  const volumes = [...heldVolumeCauses(observation), ...volumeCauses(observation), ...replicaCauses(observation)];
+  const activePods = pods.filter((pod) => !isDone(pod));
+  const worstPod = health?.failingPods[0] ?? activePods.find((pod) => isPodFailing(pod, nowMs));
+  const desiredCount = workload?.replicas ?? activePods.length;
+  const readyCount = activePods.filter(isReady).length;
+  const volumeProblems = [
+    ...heldVolumeCauses(observation),
+    ...volumeCauses(observation),
+    ...replicaCauses(observation),
+  ];
   // Ignore pods that are stuck in Terminating if the workload has already replaced them.
-  const isReplaced = subject.kind !== "Pod" && subject.kind !== "Node" && ready > 0 && ready >= wanted;
-  const stuck = isReplaced ? [] : stuckPodCauses(observation);
+  const isReplaced = subject.kind !== "Pod" && subject.kind !== "Node" && readyCount > 0 && readyCount >= desiredCount;
+  const stuckPodProblems = isReplaced ? [] : stuckPodCauses(observation);
   // List a stuck pod first only if it prevents a replacement from being created. Otherwise list the replacement's own
   // problem first.
-  const isBlocking = active.length < Math.max(1, wanted);
-  const isStranded = volumes.some(({ id }) => id !== "VolumeDirectoryMissing");
-  const creation = creationCauses(observation);
+  const isReplacementBlocked = activePods.length < Math.max(1, desiredCount);
+  const isVolumeUnavailable = volumeProblems.some(({ id }) => id !== "VolumeDirectoryMissing");
+  const creationProblems = creationCauses(observation);
   const causes =
     subject.kind === "Node"
       ? // If the node has a problem, its pods' failures are only consequences.
-        firstNonEmpty([...nodeCauses(observation), ...volumes, ...stuck], failingPods(observation))
+        firstNonEmpty(
+          [...nodeCauses(observation), ...volumeProblems, ...stuckPodProblems],
+          failingPodCauses(observation),
+        )
       : [
-          ...volumes,
-          ...(isBlocking ? stuck : []),
+          ...volumeProblems,
+          ...(isReplacementBlocked ? stuckPodProblems : []),
           ...nodeCauses(observation),
-          ...creation,
+          ...creationProblems,
           // Skip scheduling causes if a volume is unavailable, for example on a lost node. The scheduler would only
           // report a node affinity conflict, which no change to the workload can fix.
-          ...(isStranded ? [] : schedulingCauses(observation)),
+          ...(isVolumeUnavailable ? [] : schedulingCauses(observation)),
           ...containerCauses(observation),
-          ...(isBlocking ? [] : stuck),
-          ...(creation.length > 0 ? [] : rolloutCauses(health?.rollout, workload)),
+          ...(isReplacementBlocked ? [] : stuckPodProblems),
+          ...(creationProblems.length > 0 ? [] : rolloutCauses(health?.rollout, workload)),
           ...(health?.unreachable ?? []),
         ];
   const currentLogLines = lastLogLines.filter(({ pod }) => pod === worstPod?.metadata.name);
-  const isHealthy = health === undefined ? ready >= wanted : !hasProblem(health.state) && health.state !== "starting";
+  const isHealthy =
+    health === undefined ? readyCount >= desiredCount : !hasProblem(health.state) && health.state !== "starting";
   const hasNoProblem = causes.length === 0 && worstPod === undefined && isHealthy;
   const gitCauses = sourceCauses(observation.sources ?? [], workload ?? subject);
   return {
     subject: `${subject.typeName}/${subject.name}`,
     namespace: subject.namespace,
-    state: health === undefined ? nodeState(observation, ready, active) : appState(health, subject.kind),
+    state: health === undefined ? nodeState(observation, readyCount, activePods) : appState(health, subject.kind),
     healthy: hasNoProblem && gitCauses.length === 0,
     health: health?.state,
     causes: [
@@ -111,7 +119,7 @@ const firstNonEmpty = (...lists: readonly (readonly Cause[])[]) => lists.find((l
 const podCount = (count: number) => `${count} pod${count === 1 ? "" : "s"}`;
 
 /** Lists a node's failing pods as a single cause. It does not diagnose them, but suggests the command that does. */
-function failingPods({ pods, nowMs }: Observation): Cause[] {
+function failingPodCauses({ pods, nowMs }: Observation): Cause[] {
   const failing = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs));
   const [first] = failing;
   if (first === undefined) return [];

@@ -7,7 +7,7 @@ import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { command } from "../command_text.ts";
 import { isWithinGrace, lastSeenMs } from "../pod_view.ts";
 import type { Problem, Reachability } from "../reachability.ts";
-import { backendsOf, isPortOf } from "../routing.ts";
+import { backendsOf, backendTargetsPort } from "../routing.ts";
 
 /** The field selectors and the media type that clients use to list Ingress events and the metadata of TLS Secrets. */
 export const ingressEventSelector = "involvedObject.kind=Ingress";
@@ -21,8 +21,8 @@ export function requestsCertificate({ metadata: { annotations = {} } }: Observed
 
 export function ingressProblems(input: Reachability): Problem[] {
   return (input.ingresses ?? []).flatMap((ingress) => [
-    ...rejectedHosts(input, ingress),
-    ...backendPorts(input, ingress),
+    ...rejectedHostProblems(input, ingress),
+    ...backendPortProblems(input, ingress),
     ...certificateProblems(input, ingress),
   ]);
 }
@@ -31,14 +31,17 @@ export function ingressProblems(input: Reachability): Problem[] {
  * Reports Ingress hosts that the cluster refused to serve, for example because another namespace uses them. The result
  * comes from events, because the user may not be allowed to see the conflicting Ingress.
  */
-function rejectedHosts({ events = [], nowMs }: Reachability, { metadata, status }: Observed<Ingress>): Problem[] {
+function rejectedHostProblems(
+  { events = [], nowMs }: Reachability,
+  { metadata, status }: Observed<Ingress>,
+): Problem[] {
   const { name, namespace, uid } = metadata;
-  const [last] = events
+  const [latestEvent] = events
     .filter(({ involvedObject }) => involvedObject.uid === uid)
     .filter(({ reason = "" }) => reason === rejectionEndedReason || rejectionReasons.includes(reason))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a));
-  if (last === undefined || last.reason === rejectionEndedReason) return [];
-  if (nowMs - lastSeenMs(last) > 2 * rejectionRepeatMs) return [];
+  if (latestEvent === undefined || latestEvent.reason === rejectionEndedReason) return [];
+  if (nowMs - lastSeenMs(latestEvent) > 2 * rejectionRepeatMs) return [];
   const isPartlyServed = (status?.loadBalancer?.ingress ?? []).length > 0;
   return [
     {
@@ -46,24 +49,24 @@ function rejectedHosts({ events = [], nowMs }: Reachability, { metadata, status 
       cause: {
         id: "RouteRefused",
         summary: `the Ingress ${name} is ${isPartlyServed ? "served only for some of its hosts" : "not served"}`,
-        evidence: last.message,
+        evidence: latestEvent.message,
         remedy: { text: "Change the Ingress's rules", command: command(["edit", "ingress", name], namespace) },
       },
     },
   ];
 }
 
-function backendPorts({ services }: Reachability, ingress: Observed<Ingress>): Problem[] {
+function backendPortProblems({ services }: Reachability, ingress: Observed<Ingress>): Problem[] {
   const { name, namespace } = ingress.metadata;
   const backends = backendsOf(ingress).flatMap((backend) => {
     const service = services.find(({ metadata }) => metadata.name === backend.name);
     if (service === undefined || service.spec.type === "ExternalName") return [];
     const { ports = [] } = service.spec;
-    return { backend, ports, isWrong: !ports.some((port) => isPortOf(backend, port)) };
+    return { backend, ports, isWrong: !ports.some((port) => backendTargetsPort(backend, port)) };
   });
-  const wrong = backends.find(({ isWrong }) => isWrong);
-  if (wrong === undefined) return [];
-  const { backend, ports } = wrong;
+  const wrongBackend = backends.find(({ isWrong }) => isWrong);
+  if (wrongBackend === undefined) return [];
+  const { backend, ports } = wrongBackend;
   return [
     {
       impact: backends.every(({ isWrong }) => isWrong) ? "down" : "degraded",
@@ -77,8 +80,8 @@ function backendPorts({ services }: Reachability, ingress: Observed<Ingress>): P
   ];
 }
 
-const failures = new Set(["CertificateWaits", "CertificateFailed", "CertificateRefused"]);
-const successes = new Set(["CertificateMade", "CertificateKept", "CertificateNotManaged"]);
+const failureReasons = new Set(["CertificateWaits", "CertificateFailed", "CertificateRefused"]);
+const successReasons = new Set(["CertificateMade", "CertificateKept", "CertificateNotManaged"]);
 
 function certificateProblems({ events = [], tlsSecrets, nowMs }: Reachability, ingress: Observed<Ingress>): Problem[] {
   if (!requestsCertificate(ingress)) return [];
@@ -87,26 +90,27 @@ function certificateProblems({ events = [], tlsSecrets, nowMs }: Reachability, i
   const hosts = [...new Set(rules.flatMap(({ host }) => host || []))].join(", ");
   const isManagedByWherry = annotations?.[tlsAnnotation] !== undefined;
   if (hosts === "" || (!isManagedByWherry && tls.length === 0)) return [];
-  const isFailure = (reason: string | undefined) => failures.has(reason ?? "");
+  const isFailure = (reason: string | undefined) => failureReasons.has(reason ?? "");
   // Event timestamps have a resolution of one second. If only some hosts get a certificate, a success and a failure
   // have the same timestamp. Sort the failure first, so that it is reported.
   const [latestEvent] = events
     .filter(
-      ({ involvedObject, reason = "" }) => involvedObject.uid === uid && (isFailure(reason) || successes.has(reason)),
+      ({ involvedObject, reason = "" }) =>
+        involvedObject.uid === uid && (isFailure(reason) || successReasons.has(reason)),
     )
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a) || Number(isFailure(b.reason)) - Number(isFailure(a.reason)));
   const secrets = (tls.length === 0 ? [undefined] : tls).map((one) => one?.secretName || `${name}-tls`);
   const exists = (secret: string) =>
     tlsSecrets?.some(({ metadata }) => metadata.name === secret && metadata.namespace === namespace);
-  const hasNone = secrets.every((secret) => exists(secret) === false);
-  if (latestEvent === undefined ? !hasNone : !isFailure(latestEvent.reason)) return [];
+  const areAllSecretsMissing = secrets.every((secret) => exists(secret) === false);
+  if (latestEvent === undefined ? !areAllSecretsMissing : !isFailure(latestEvent.reason)) return [];
   const isOrdering = latestEvent === undefined && isWithinGrace(creationTimestamp, nowMs);
   return [
     {
-      impact: isOrdering ? "starting" : hasNone ? "down" : "degraded",
+      impact: isOrdering ? "starting" : areAllSecretsMissing ? "down" : "degraded",
       cause: {
         id: "CertificateNotIssued",
-        summary: hasNone
+        summary: areAllSecretsMissing
           ? `the certificate for ${hosts} has not been issued${isOrdering ? " yet" : ", so HTTPS clients reject the connection"}`
           : `the certificate for ${hosts} cannot be issued or renewed`,
         evidence: latestEvent?.message,

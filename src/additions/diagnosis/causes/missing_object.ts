@@ -13,11 +13,11 @@ interface MissingReference {
 }
 
 /** Reports a missing Secret or ConfigMap, or a missing key in one, that prevents a container from starting. */
-export function missingObject(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+export function missingObjectCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
   const waiting = status.state?.waiting;
   if (waiting === undefined) return undefined;
-  const mount = eventsOf(observation, "Pod", pod.metadata.name, "FailedMount")[0]?.message;
-  const message = waiting.reason === "CreateContainerConfigError" ? waiting.message : mount;
+  const mountError = eventsOf(observation, "Pod", pod.metadata.name, "FailedMount")[0]?.message;
+  const message = waiting.reason === "CreateContainerConfigError" ? waiting.message : mountError;
   const missing = message === undefined ? undefined : parseMissingReference(message);
   if (missing === undefined) return undefined;
   const { kind, name, key } = missing;
@@ -48,8 +48,8 @@ function parseMissingReference(text: string): MissingReference | undefined {
   const notFound = /\b(secret|configmap)s? "([^"]+)" not found/i.exec(text);
   const kindOf = (kind: string | undefined) => (kind?.toLowerCase() === "secret" ? "secret" : "configmap");
   if (notFound !== null) return { kind: kindOf(notFound[1]), name: notFound[2] ?? "", key: undefined };
-  const key = /couldn't find key (\S+) in (Secret|ConfigMap) [^/\s]+\/(\S+)/i.exec(text);
-  if (key !== null) return { kind: kindOf(key[2]), name: key[3] ?? "", key: key[1] };
+  const keyNotFound = /couldn't find key (\S+) in (Secret|ConfigMap) [^/\s]+\/(\S+)/i.exec(text);
+  if (keyNotFound !== null) return { kind: kindOf(keyNotFound[2]), name: keyNotFound[3] ?? "", key: keyNotFound[1] };
   return undefined;
 }
 

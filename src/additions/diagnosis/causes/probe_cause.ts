@@ -7,7 +7,7 @@ import type { Cause } from "../diagnosis.ts";
 import type { Observation } from "../observation.ts";
 import { eventsOf, type Status } from "../pod_view.ts";
 
-const probes = { Liveness: "livenessProbe", Readiness: "readinessProbe", Startup: "startupProbe" } as const;
+const probeFields = { Liveness: "livenessProbe", Readiness: "readinessProbe", Startup: "startupProbe" } as const;
 
 /** Finds a failing probe that keeps a container unready or causes it to restart. */
 export function probeCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
@@ -16,20 +16,20 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
   );
   if (container === undefined) return undefined;
   const field = `{${status.name}}`;
-  const unhealthy = eventsOf(observation, "Pod", pod.metadata.name, "Unhealthy").find(
+  const unhealthyEvent = eventsOf(observation, "Pod", pod.metadata.name, "Unhealthy").find(
     ({ involvedObject }) => involvedObject.fieldPath === undefined || involvedObject.fieldPath.includes(field),
   );
   const [, probeType, output = ""] = /^(Liveness|Readiness|Startup) probe (?:failed|errored)[^:]*: ([\s\S]*)$/.exec(
-    unhealthy?.message ?? "",
+    unhealthyEvent?.message ?? "",
   ) ?? [undefined, undefined];
   if (probeType !== "Liveness" && probeType !== "Readiness" && probeType !== "Startup") return undefined;
   // If the container exited on its own, its failing probes are a symptom and not the cause.
-  const ended = status.state?.terminated ?? status.lastState?.terminated;
+  const termination = status.state?.terminated ?? status.lastState?.terminated;
   const wasKilledByProbe = eventsOf(observation, "Pod", pod.metadata.name, "Killing").some(({ message = "" }) =>
     message.includes("probe"),
   );
-  if (ended !== undefined && !wasKilledByProbe && status.state?.running === undefined) return undefined;
-  const probe = container[probes[probeType]];
+  if (termination !== undefined && !wasKilledByProbe && status.state?.running === undefined) return undefined;
+  const probe = container[probeFields[probeType]];
   if (probe === undefined) return undefined;
   const { wrongPort, text } = describeProbe(container, probe, output);
   const editTarget = observation.workload ?? { typeName: "pod", name: pod.metadata.name };
@@ -41,7 +41,7 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
         : `the ${probeType.toLowerCase()} probe of the container ${status.name} uses port ${wrongPort}, but nothing is listening on that port`,
     evidence: output.trim(),
     remedy: {
-      text: `Change ${probes[probeType]} to match what the app serves, or allow the app more time`,
+      text: `Change ${probeFields[probeType]} to match what the app serves, or allow the app more time`,
       command: command(["edit", target(editTarget)], pod.metadata.namespace),
     },
   };
@@ -56,12 +56,12 @@ function describeProbe(
   output: string,
 ): { readonly wrongPort: number | undefined; readonly text: string } {
   const port = probe.httpGet?.port ?? probe.tcpSocket?.port ?? probe.grpc?.port;
-  const refused = /connection refused/.test(output);
+  const wasRefused = /connection refused/.test(output);
   const declaresOnlyOtherPorts = ports.length > 0 && ports.every(({ containerPort }) => containerPort !== port);
   const command = probe.exec?.command?.join(" ").slice(0, 80);
   const action = probe.httpGet === undefined ? command : `GET ${probe.httpGet.path || "/"} on port ${port}`;
   return {
-    wrongPort: typeof port === "number" && refused && declaresOnlyOtherPorts ? port : undefined,
+    wrongPort: typeof port === "number" && wasRefused && declaresOnlyOtherPorts ? port : undefined,
     text: action === undefined ? "" : ` (${action})`,
   };
 }

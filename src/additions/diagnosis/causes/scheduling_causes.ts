@@ -8,8 +8,8 @@ import { eventsOf, isDone, isReady } from "../pod_view.ts";
 export function creationCauses(observation: Observation): Cause[] {
   const { workload, pods } = observation;
   if (workload === undefined) return [];
-  const existing = pods.filter((pod) => !isDone(pod)).length;
-  if (existing >= (workload.replicas ?? 1)) return [];
+  const activePodCount = pods.filter((pod) => !isDone(pod)).length;
+  if (activePodCount >= (workload.replicas ?? 1)) return [];
   const rejection = workload.parts
     .concat(workload.name)
     .flatMap((name) => observation.events.filter((event) => event.involvedObject.name === name))
@@ -19,7 +19,7 @@ export function creationCauses(observation: Observation): Cause[] {
   const quota = /exceeded quota: ([\w.-]+), requested: (.+), used: (.+), limited: (.+)$/.exec(message);
   if (quota !== null) {
     const [, name = "", requested = "", used = "", limited = ""] = quota;
-    const hard = JSON.stringify({ spec: { hard: addAmounts(parseAmounts(requested), parseAmounts(used)) } });
+    const quotaPatch = JSON.stringify({ spec: { hard: addAmounts(parseAmounts(requested), parseAmounts(used)) } });
     return [
       {
         id: "Quota",
@@ -27,7 +27,7 @@ export function creationCauses(observation: Observation): Cause[] {
         evidence: `in use: ${used}; one more pod requests ${requested}`,
         remedy: {
           text: "Raise the quota to fit one more pod",
-          command: command(["patch", "quota", name, "--type=merge", "-p", hard], workload.namespace),
+          command: command(["patch", "quota", name, "--type=merge", "-p", quotaPatch], workload.namespace),
         },
       },
     ];
@@ -53,8 +53,8 @@ function parseAmounts(text: string): Readonly<Record<string, string>> {
 function addAmounts(a: Readonly<Record<string, string>>, b: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(
     Object.entries(a).map(([name, text]) => {
-      const [more, used] = [tryParseQuantity(text), tryParseQuantity(b[name] ?? "0")];
-      return [name, more === undefined || used === undefined ? text : formatQuantity(addQuantities(used, more))];
+      const [extra, used] = [tryParseQuantity(text), tryParseQuantity(b[name] ?? "0")];
+      return [name, extra === undefined || used === undefined ? text : formatQuantity(addQuantities(used, extra))];
     }),
   );
 }
@@ -65,16 +65,16 @@ export function schedulingCauses(observation: Observation): Cause[] {
   if (pod === undefined) return [];
   const claims = claimCauses(observation);
   if (claims.length > 0) return claims;
-  const scheduled = pod.status.conditions?.find(({ type }) => type === "PodScheduled");
-  if (scheduled?.status !== "False") return [];
-  const message = scheduled.message ?? "";
+  const scheduledCondition = pod.status.conditions?.find(({ type }) => type === "PodScheduled");
+  if (scheduledCondition?.status !== "False") return [];
+  const message = scheduledCondition.message ?? "";
   const { workload, subject, nodes } = observation;
-  const cordoned = nodes.find(({ spec }) => spec.unschedulable === true)?.metadata.name;
+  const cordonedNode = nodes.find(({ spec }) => spec.unschedulable === true)?.metadata.name;
   const insufficientResource = /Insufficient (cpu|memory)/.exec(message)?.[1];
   const editTarget = workload ?? subject;
   const remedy =
-    cordoned !== undefined && /unschedulable/.test(message)
-      ? { text: `Allow scheduling on ${cordoned} again`, command: command(["uncordon", cordoned]) }
+    cordonedNode !== undefined && /unschedulable/.test(message)
+      ? { text: `Allow scheduling on ${cordonedNode} again`, command: command(["uncordon", cordonedNode]) }
       : insufficientResource !== undefined
         ? {
             text: "Check the nodes' free capacity, and lower the pods' resource requests",

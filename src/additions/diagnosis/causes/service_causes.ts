@@ -6,7 +6,7 @@ import { command } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import { isDone, isReady, isWithinGrace, statusesOf } from "../pod_view.ts";
 import type { Problem, Reachability } from "../reachability.ts";
-import { expectedPorts, ingressesTo, isRouted, selects } from "../routing.ts";
+import { expectedPorts, ingressesRoutingTo, isRouted, selects } from "../routing.ts";
 
 /**
  * Explains why running pods cannot be reached through their Services. The app counts as down if an Ingress routes to
@@ -15,55 +15,60 @@ import { expectedPorts, ingressesTo, isRouted, selects } from "../routing.ts";
  */
 export function serviceProblems(input: Reachability): Problem[] {
   const { services, ingresses = [], nowMs } = input;
-  const checked = services.map((service) => {
+  const checks = services.map((service) => {
     const [selectorCause] = selectorCauses(input, service);
-    const wrong = selectorCause === undefined ? wrongPorts(input, service) : [];
-    const works = selectorCause === undefined && wrong.length < Math.max(1, expectedPorts(service, ingresses).length);
-    return { service, unselected: selectorCause, wrong, works };
+    const portProblems = selectorCause === undefined ? wrongPorts(input, service) : [];
+    const works =
+      selectorCause === undefined && portProblems.length < Math.max(1, expectedPorts(service, ingresses).length);
+    return { service, unselected: selectorCause, wrong: portProblems, works };
   });
-  const impactOf = (isNeeded: boolean) => (isNeeded || !checked.some(({ works }) => works) ? "down" : "degraded");
+  const impactOf = (isNeeded: boolean) => (isNeeded || !checks.some(({ works }) => works) ? "down" : "degraded");
   // A container without a readiness probe is ready before its process listens, so a closed port is normal just after it
   // starts.
   const hasJustStarted = input.pods.some((pod) =>
     statusesOf(pod).some(({ state }) => isWithinGrace(state?.running?.startedAt, nowMs)),
   );
-  return checked.flatMap(({ service, unselected: selectorCause, wrong }): Problem[] => [
+  return checks.flatMap(({ service, unselected: selectorCause, wrong: portProblems }): Problem[] => [
     ...(selectorCause === undefined
       ? []
-      : [{ cause: selectorCause, impact: impactOf(ingressesTo([service], ingresses).length > 0) } as const]),
-    ...wrong.map(
+      : [{ cause: selectorCause, impact: impactOf(ingressesRoutingTo([service], ingresses).length > 0) } as const]),
+    ...portProblems.map(
       ({ cause, port, isClosed }): Problem => ({
         cause,
         impact: isClosed && hasJustStarted ? "starting" : impactOf(isRouted(service, port, ingresses)),
       }),
     ),
-    ...pendingPort(input, service),
-    ...takenPort(service),
+    ...missingAddressProblems(input, service),
+    ...portConflictProblems(service),
   ]);
 }
 
 const hasAddress = ({ status }: Observed<Service>) => (status?.loadBalancer?.ingress ?? []).length > 0;
 
 /** Reports a LoadBalancer Service that has no address. */
-function pendingPort({ nowMs, pods, services, ingresses = [] }: Reachability, service: Observed<Service>): Problem[] {
+function missingAddressProblems(
+  { nowMs, pods, services, ingresses = [] }: Reachability,
+  service: Observed<Service>,
+): Problem[] {
   if (service.spec.type !== "LoadBalancer" || hasAddress(service)) return [];
   const { name, namespace, creationTimestamp } = service.metadata;
-  const unassigned = service.status?.conditions?.find(
+  const unassignedCondition = service.status?.conditions?.find(
     (one) => one.type === "AddressAssigned" && one.status === "False",
   );
   // With externalTrafficPolicy Local, the reason NoNode is only a consequence of having no ready pod.
-  if (unassigned?.reason === "NoNode" && !pods.some(isReady)) return [];
-  const isOnlyEntry = ingresses.length === 0 && !services.some(hasAddress);
+  if (unassignedCondition?.reason === "NoNode" && !pods.some(isReady)) return [];
+  const isOnlyEntryPoint = ingresses.length === 0 && !services.some(hasAddress);
   const isNew = isWithinGrace(creationTimestamp, nowMs);
   const ports = (service.spec.ports ?? []).map(({ port }) => port).join(", ");
   return [
     {
-      impact: unassigned === undefined ? (isNew ? "starting" : "degraded") : isOnlyEntry ? "down" : "degraded",
+      impact:
+        unassignedCondition === undefined ? (isNew ? "starting" : "degraded") : isOnlyEntryPoint ? "down" : "degraded",
       cause: {
         id: "PortPending",
-        summary: `the Service ${name} is not published on port ${ports}: ${unassigned?.message ?? "it has no external address"}`,
+        summary: `the Service ${name} is not published on port ${ports}: ${unassignedCondition?.message ?? "it has no external address"}`,
         remedy:
-          unassigned?.reason === "PortTaken"
+          unassignedCondition?.reason === "PortTaken"
             ? { text: "Free the port, or choose another one", command: command(["edit", "service", name], namespace) }
             : { text: "Check the Service's events", command: command(["describe", "service", name], namespace) },
       },
@@ -72,7 +77,7 @@ function pendingPort({ nowMs, pods, services, ingresses = [] }: Reachability, se
 }
 
 /** Reports a port that is already in use: a node port, an external IP's port, or a port added to a load balancer. */
-function takenPort(service: Observed<Service>): Problem[] {
+function portConflictProblems(service: Observed<Service>): Problem[] {
   const { name, namespace } = service.metadata;
   const conflict = service.status?.conditions?.find(
     ({ type, reason }) => type === portConflictCondition || (reason === "PortTaken" && hasAddress(service)),
@@ -132,7 +137,7 @@ function wrongPorts({ pods, closedPorts = [], ingresses = [] }: Reachability, se
   const { name, namespace } = service.metadata;
   const backends = pods.filter((pod) => selects(service, pod.metadata.labels) && isReady(pod) && !isDone(pod));
   if (backends.length === 0) return [];
-  const declared = [
+  const declaredPorts = [
     ...backends
       .flatMap(({ spec }) => [...spec.containers, ...(spec.initContainers ?? [])])
       .flatMap(({ ports = [] }) => ports),
@@ -143,9 +148,11 @@ function wrongPorts({ pods, closedPorts = [], ingresses = [] }: Reachability, se
   return expectedPorts(service, ingresses).flatMap((port) => {
     const targetPort = port.targetPort ?? port.port;
     const number =
-      typeof targetPort === "string" ? declared.find((one) => one.name === targetPort)?.containerPort : targetPort;
+      typeof targetPort === "string" ? declaredPorts.find((one) => one.name === targetPort)?.containerPort : targetPort;
     if (number !== undefined && !((port.protocol ?? "TCP") === "TCP" && isClosed(number))) return [];
-    const suggestedPort = declared.find(({ containerPort }) => containerPort !== number && !isClosed(containerPort));
+    const suggestedPort = declaredPorts.find(
+      ({ containerPort }) => containerPort !== number && !isClosed(containerPort),
+    );
     const path = `/spec/ports/${service.spec.ports?.indexOf(port)}/targetPort`;
     const patch = [{ op: "add", path, value: suggestedPort?.containerPort }];
     const cause: Cause = {

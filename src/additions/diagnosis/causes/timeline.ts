@@ -43,7 +43,7 @@ export function timelineOf(observation: Observation): Step[] {
   ];
   const merged = new Map<string, Step>();
   for (const step of steps) {
-    const key = withoutSuffixes(step.text);
+    const key = mergeKeyOf(step.text);
     const before = merged.get(key);
     const latest = before === undefined || step.atMs >= before.atMs ? step : before;
     merged.set(key, { ...latest, count: (before?.count ?? 0) + step.count });
@@ -52,7 +52,7 @@ export function timelineOf(observation: Observation): Step[] {
 }
 
 /** Masks generated name suffixes, durations and long numbers, so that steps of successive pods are merged. */
-function withoutSuffixes(text: string): string {
+function mergeKeyOf(text: string): string {
   return text.replace(/-[bcdf-hj-np-tv-xz24-9]{5}\b/g, "-*").replace(/\d+m?s\b|\b\d{4,}\b/g, "*");
 }
 
@@ -113,8 +113,8 @@ function nodeSteps({ nodes, pods, subject }: Observation): Step[] {
   return relevantNodes.flatMap(({ metadata: { name }, status }) =>
     (status.conditions ?? []).flatMap(({ type, status: value, lastTransitionTime }) => {
       const atMs = timeMs(lastTransitionTime);
-      const bad = type === "Ready" ? value !== "True" : value === "True" && type !== "IngressReady";
-      if (atMs === undefined || !bad) return [];
+      const isUnhealthy = type === "Ready" ? value !== "True" : value === "True" && type !== "IngressReady";
+      if (atMs === undefined || !isUnhealthy) return [];
       return [{ atMs, text: `the node ${name} became ${type === "Ready" ? "not ready" : type}`, count: 1 }];
     }),
   );
@@ -126,32 +126,34 @@ function nodeSteps({ nodes, pods, subject }: Observation): Step[] {
  */
 function eventSteps(observation: Observation): Step[] {
   const { events, past, pods } = observation;
-  const isOwn = ownNameMatcher(observation);
+  const belongsToSubject = ownNameMatcher(observation);
   // Existing pods report their last terminations in their status, so skip the duplicate events.
   const reportedTerminations = new Set(
     pods.flatMap((pod) => terminationSteps(pod).map(({ text }) => `${pod.metadata.name} ${text}`)),
   );
   return (past.length === 0 ? events : past)
-    .filter(({ involvedObject, reason }) => isOwn(involvedObject.name ?? "") && !omittedReasons.has(reason ?? ""))
+    .filter(
+      ({ involvedObject, reason }) => belongsToSubject(involvedObject.name ?? "") && !omittedReasons.has(reason ?? ""),
+    )
     .filter(({ message = "" }) => !/^Error: (ErrImagePull|ImagePullBackOff)/.test(message))
     .filter(
       ({ involvedObject, message = "" }) =>
-        !reportedTerminations.has(`${involvedObject.name} ${inCurrentWording(message)}`),
+        !reportedTerminations.has(`${involvedObject.name} ${updateOldWording(message)}`),
     )
     .map((event) => ({
       atMs: lastSeenMs(event),
-      text: shortened(event.message || event.reason || ""),
+      text: shortenMessage(event.message || event.reason || ""),
       count: event.series?.count ?? event.count ?? 1,
     }));
 }
 
 /** Rewrites a crash message from an earlier release, which said "ended" and described exit code 143 differently. */
-const inCurrentWording = (message: string) =>
+const updateOldWording = (message: string) =>
   message.replace(" ended: ", " exited: ").replace(/(?<=exit code 143), .*/, ", it received SIGTERM");
 
 const maxTextLength = 160;
 
-function shortened(message: string): string {
+function shortenMessage(message: string): string {
   const text = message
     .trim()
     .replace("(combined from similar events): ", "")

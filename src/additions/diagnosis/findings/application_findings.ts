@@ -31,23 +31,23 @@ interface WorkloadStatus {
  * Returns one finding for each failing application. Pods of a workload are not reported individually, because they are
  * replaced frequently.
  */
-export function applicationFindings(all: Applications): Finding[] {
+export function applicationFindings(applications: Applications): Finding[] {
   const workloads: WorkloadStatus[] = [
-    ...all.deployments.map(({ metadata, spec, status }) => ({
+    ...applications.deployments.map(({ metadata, spec, status }) => ({
       typeName: "deployment",
       metadata,
       labels: spec.selector.matchLabels,
       wanted: spec.replicas ?? 1,
       ready: status.readyReplicas ?? 0,
     })),
-    ...all.statefulSets.map(({ metadata, spec, status }) => ({
+    ...applications.statefulSets.map(({ metadata, spec, status }) => ({
       typeName: "statefulset",
       metadata,
       labels: spec.selector?.matchLabels,
       wanted: spec.replicas ?? 1,
       ready: status.readyReplicas ?? 0,
     })),
-    ...all.daemonSets.map(({ metadata, spec, status }) => ({
+    ...applications.daemonSets.map(({ metadata, spec, status }) => ({
       typeName: "daemonset",
       metadata,
       labels: spec.selector?.matchLabels,
@@ -56,9 +56,9 @@ export function applicationFindings(all: Applications): Finding[] {
     })),
   ];
   return [
-    ...workloads.flatMap((one) => workloadFindings(one, all.pods)),
-    ...all.pods.flatMap(unmanagedPodFindings),
-    ...jobFindings(all.jobs),
+    ...workloads.flatMap((one) => workloadFindings(one, applications.pods)),
+    ...applications.pods.flatMap(unmanagedPodFindings),
+    ...jobFindings(applications.jobs),
   ];
 }
 
@@ -70,8 +70,8 @@ function workloadFindings(
   const { namespace = "default", name } = metadata;
   const workloadPods = pods.filter((pod) => pod.metadata.namespace === namespace && hasLabels(pod, labels));
   if (ready + workloadPods.filter(hasFinished).length >= wanted) return [];
-  const failing = workloadPods.find((pod) => !isReady(pod) && !isDone(pod));
-  const why = failing === undefined ? "" : `: ${podSummary(failing).status}`;
+  const failingPod = workloadPods.find((pod) => !isReady(pod) && !isDone(pod));
+  const why = failingPod === undefined ? "" : `: ${podSummary(failingPod).status}`;
   const isDown = ready === 0;
   return [
     {
@@ -87,8 +87,8 @@ function workloadFindings(
 }
 
 function hasLabels({ metadata }: Observed<Pod>, labels: WorkloadStatus["labels"]): boolean {
-  const wanted = Object.entries(labels ?? {});
-  return wanted.length > 0 && wanted.every(([key, value]) => metadata.labels?.[key] === value);
+  const requiredLabels = Object.entries(labels ?? {});
+  return requiredLabels.length > 0 && requiredLabels.every(([key, value]) => metadata.labels?.[key] === value);
 }
 
 /** Reports a pod that is not ready and has no controller to re-create it. */
@@ -118,13 +118,13 @@ function jobFindings(jobs: readonly Observed<Job>[]): Finding[] {
     const owner = ownerReferences.find(({ controller }) => controller === true)?.name;
     return `${namespace}/${owner ?? name}`;
   });
-  return [...byOwner].flatMap(([about, owned]): Finding[] => {
-    const ended = owned.filter(({ status }) => status.conditions?.some((one) => isFinished(one)));
+  return [...byOwner].flatMap(([about, ownedJobs]): Finding[] => {
+    const finishedJobs = ownedJobs.filter(({ status }) => status.conditions?.some((one) => isFinished(one)));
     const createdMs = ({ metadata }: Observed<Job>) => timeMs(metadata.creationTimestamp) ?? 0;
-    const last = ended.sort((a, b) => createdMs(b) - createdMs(a))[0];
-    const failure = last?.status.conditions?.find(({ type, status }) => type === "Failed" && status === "True");
-    if (last === undefined || failure === undefined) return [];
-    const { namespace, name } = last.metadata;
+    const newestJob = finishedJobs.sort((a, b) => createdMs(b) - createdMs(a))[0];
+    const failure = newestJob?.status.conditions?.find(({ type, status }) => type === "Failed" && status === "True");
+    if (newestJob === undefined || failure === undefined) return [];
+    const { namespace, name } = newestJob.metadata;
     return [
       {
         id: "JobFailed",

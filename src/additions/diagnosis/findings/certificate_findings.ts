@@ -51,14 +51,17 @@ export function certificateFindings(certificate: CertificateView, nowMs: number)
     command,
     autoFixable: false,
   };
-  const invalid = (finding: string): Finding[] => [{ id: "CertificateInvalid", severity: "high", finding, ...common }];
+  const invalidFinding = (finding: string): Finding[] => [
+    { id: "CertificateInvalid", severity: "high", finding, ...common },
+  ];
   const date = new Date(notAfterMs).toISOString().slice(0, 10);
   const label = certificateLabel(name);
-  const leftMs = notAfterMs - nowMs;
-  if (leftMs <= 0) return invalid(`${label} expired on ${date}`);
-  if (notBeforeMs > nowMs) return invalid(`${label} is not valid yet: this host's clock may be wrong`);
-  if (leftMs >= warningPeriodMs(certificate)) return [];
-  const [count, unit] = leftMs < dayMs ? [Math.floor(leftMs / hourMs), "hour"] : [Math.floor(leftMs / dayMs), "day"];
+  const remainingMs = notAfterMs - nowMs;
+  if (remainingMs <= 0) return invalidFinding(`${label} expired on ${date}`);
+  if (notBeforeMs > nowMs) return invalidFinding(`${label} is not valid yet: this host's clock may be wrong`);
+  if (remainingMs >= warningPeriodMs(certificate)) return [];
+  const [count, unit] =
+    remainingMs < dayMs ? [Math.floor(remainingMs / hourMs), "hour"] : [Math.floor(remainingMs / dayMs), "day"];
   const finding = `${label} expires on ${date}, in ${count} ${unit}${count === 1 ? "" : "s"}`;
   return [{ id: "CertificateEnds", severity: "medium", finding, ...common }];
 }

@@ -78,7 +78,7 @@ export function clusterFindings(snapshot: ClusterSnapshot): Finding[] {
 }
 
 /** The host ports that pods and Services request. */
-export function sharedPorts({ pods, services }: ClusterSnapshot): number[] {
+export function requestedHostPorts({ pods, services }: ClusterSnapshot): number[] {
   const podPorts = pods
     .filter(({ spec }) => spec.hostNetwork !== true)
     .flatMap(({ spec }) =>
@@ -96,17 +96,17 @@ export function sharedPorts({ pods, services }: ClusterSnapshot): number[] {
 function memberFindings({ servers }: ClusterSnapshot): Finding[] {
   if (servers === undefined) return [];
   const voting = servers.members.filter(({ role }) => role !== "learner");
-  const lost = voting.filter(({ connected }) => !connected).map(({ name }) => name);
-  if (lost.length > 0)
+  const lostNames = voting.filter(({ connected }) => !connected).map(({ name }) => name);
+  if (lostNames.length > 0)
     return [
       {
         id: "MemberLost",
         severity: "high",
-        finding: `${lost.join(" and ")} ${lost.length === 1 ? "is" : "are"} unreachable`,
+        finding: `${lostNames.join(" and ")} ${lostNames.length === 1 ? "is" : "are"} unreachable`,
         risk: servers.hasQuorum
           ? "if another server fails, the cluster may lose quorum"
           : "quorum is lost: writes are rejected until another server is back; pods keep running, but freeze if their volumes have automatic failover",
-        command: `wherry member list   # start ${lost[0]}; if it is permanently lost: wherry member remove ${lost[0]}`,
+        command: `wherry member list   # start ${lostNames[0]}; if it is permanently lost: wherry member remove ${lostNames[0]}`,
         autoFixable: false,
       },
     ];
@@ -131,14 +131,14 @@ function memberFindings({ servers }: ClusterSnapshot): Finding[] {
 function fullStoreFindings({ servers }: ClusterSnapshot): Finding[] {
   const members = servers?.members ?? [];
   const voting = members.filter(({ role }) => role !== "learner");
-  const writable = voting.filter(({ connected, fullDisk }) => connected && fullDisk === undefined).length;
-  const spare = writable - (Math.floor(voting.length / 2) + 1);
+  const writableCount = voting.filter(({ connected, fullDisk }) => connected && fullDisk === undefined).length;
+  const toleratedFailures = writableCount - (Math.floor(voting.length / 2) + 1);
   const effect =
-    spare < 0
+    toleratedFailures < 0
       ? "all writes are rejected"
-      : spare === 0
+      : toleratedFailures === 0
         ? "one more failure would stop all writes"
-        : `${spare} more may fail`;
+        : `${toleratedFailures} more may fail`;
   return members.flatMap(({ name, fullDisk }): Finding[] =>
     fullDisk === undefined
       ? []
@@ -148,7 +148,7 @@ function fullStoreFindings({ servers }: ClusterSnapshot): Finding[] {
             about: name,
             severity: "high",
             finding: `the server ${name} cannot write: the disk of ${fullDisk} is full`,
-            risk: `${writable} of ${voting.length} voting servers can write, so ${effect}`,
+            risk: `${writableCount} of ${voting.length} voting servers can write, so ${effect}`,
             command: `df -h ${quoted(fullDisk)}   # on ${name}: free some space; writes resume automatically`,
             autoFixable: false,
           },
@@ -208,16 +208,16 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
  * How far a node's Lease time may be ahead of or behind the local clock. A Lease is renewed only periodically, so the
  * tolerance for being behind is much larger.
  */
-const [aheadMs, behindMs] = [5000, 60_000];
+const [maxAheadMs, maxBehindMs] = [5000, 60_000];
 
 function clockFindings({ leases, nodes, nowMs }: ClusterSnapshot): Finding[] {
   return leases.flatMap(({ metadata: { name }, spec }): Finding[] => {
-    const renewed = timeMs(spec.renewTime);
+    const renewedAtMs = timeMs(spec.renewTime);
     const node = nodes.find((one) => one.metadata.name === name);
     const isReady = node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
-    if (renewed === undefined || isReady !== true) return [];
-    const skewMs = renewed - nowMs;
-    if (skewMs < aheadMs && skewMs > -behindMs) return [];
+    if (renewedAtMs === undefined || isReady !== true) return [];
+    const skewMs = renewedAtMs - nowMs;
+    if (skewMs < maxAheadMs && skewMs > -maxBehindMs) return [];
     return [
       {
         id: "ClockOff",
@@ -299,13 +299,13 @@ function claimFindings({ claims, pods, nowMs }: ClusterSnapshot): Finding[] {
   return claims
     .filter(({ status, metadata }) => status.phase !== "Bound" && !isYoung(metadata, nowMs))
     .flatMap(({ metadata: { namespace, name }, status }): Finding[] => {
-      const users = pods.filter(
+      const consumerPods = pods.filter(
         ({ metadata, spec }) =>
           metadata.namespace === namespace &&
           spec.volumes?.some((volume) => volume.persistentVolumeClaim?.claimName === name),
       );
       // A PVC that no pod uses may just be waiting for its first consumer.
-      if (users.length === 0 && status.phase !== "Lost") return [];
+      if (consumerPods.length === 0 && status.phase !== "Lost") return [];
       return [
         {
           id: "ClaimUnbound",

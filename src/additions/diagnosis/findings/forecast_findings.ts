@@ -35,13 +35,13 @@ export function diskForecastFindings(nodes: Forecast["nodes"]): Finding[] {
       const isTrusted = watchedMinutes >= trustedMinutes;
       if (isTrusted ? days > soonDays : days >= 1) return currentFindings;
       const dailyGrowth = formatBytes(disk.growthBytesPerDay ?? 0);
-      const left = days < 1 ? "under a day" : days < 2 ? "1 day" : `${Math.floor(days)} days`;
+      const timeLeft = days < 1 ? "under a day" : days < 2 ? "1 day" : `${Math.floor(days)} days`;
       const basis = isTrusted ? "" : ` (measured over only ${watchedMinutes} minutes)`;
       const growthFinding: Finding = {
         id: "DiskFills",
         about: name,
         severity: days < urgentDays ? "high" : "medium",
-        finding: `${name}: the disk of ${disk.path} grows by ${dailyGrowth} a day and will be full in ${left}${basis}`,
+        finding: `${name}: the disk of ${disk.path} grows by ${dailyGrowth} a day and will be full in ${timeLeft}${basis}`,
         risk: "pods are evicted as the disk fills up; on a completely full disk, the cluster cannot store changes",
         command: `du -xh --max-depth=2 ${quoted(disk.path)} | sort -h | tail   # on ${name}`,
         autoFixable: false,

@@ -5,7 +5,7 @@ import { command } from "../command_text.ts";
 import { hasProblem } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
 import { isWithinGrace } from "../pod_view.ts";
-import { ingressesTo } from "../routing.ts";
+import { ingressesRoutingTo } from "../routing.ts";
 
 export function healthFindings(
   apps: readonly ClusterApp[],
@@ -60,13 +60,15 @@ function strayServiceFindings(
   { services, ingresses }: Pick<ClusterObjects, "services" | "ingresses">,
   nowMs: number,
 ): Finding[] {
-  const used = new Set(apps.flatMap((app) => app.services));
+  const appServices = new Set(apps.flatMap((app) => app.services));
   return services.flatMap((service): Finding[] => {
     const { namespace, name, creationTimestamp } = service.metadata;
     const { selector = {}, type } = service.spec;
-    if (used.has(service) || Object.keys(selector).length === 0 || isWithinGrace(creationTimestamp, nowMs)) return [];
+    if (appServices.has(service) || Object.keys(selector).length === 0 || isWithinGrace(creationTimestamp, nowMs))
+      return [];
     const sameNamespace = ingresses.filter(({ metadata }) => metadata.namespace === namespace);
-    if (type !== "LoadBalancer" && type !== "NodePort" && ingressesTo([service], sameNamespace).length === 0) return [];
+    if (type !== "LoadBalancer" && type !== "NodePort" && ingressesRoutingTo([service], sameNamespace).length === 0)
+      return [];
     return [
       {
         id: "ServiceWithoutEndpoints",

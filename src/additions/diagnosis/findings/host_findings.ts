@@ -17,7 +17,7 @@ export function hostFindings(hostInfo: HostDiagnostics, sharedPorts: readonly nu
     ...bootFindings(hostInfo),
     ...inotifyFindings(hostInfo),
     ...portFindings(hostInfo, sharedPorts),
-    ...hostInfo.missingPrograms.map(missingProgram),
+    ...hostInfo.missingPrograms.map(missingProgramFinding),
   ];
 }
 
@@ -25,14 +25,14 @@ export function hostFindings(hostInfo: HostDiagnostics, sharedPorts: readonly nu
  * The default pod and Service CIDRs of `wherry up`. Each row has the range, its flag, an alternative range and its
  * purpose.
  */
-const ranges = [
+const defaultRanges = [
   ["10.42.0.0/16", "--cluster-cidr", "10.52.0.0/16", "pods"],
   ["10.43.0.0/16", "--service-cidr", "10.53.0.0/16", "Services"],
 ] as const;
 
 /** Additional checks for a host on which Wherry is not installed yet. */
 export function beforeInstallFindings(hostInfo: HostDiagnostics): Finding[] {
-  const overlapFindings = ranges.flatMap(([range, flag, other, purpose]): Finding[] => {
+  const overlapFindings = defaultRanges.flatMap(([range, flag, alternative, purpose]): Finding[] => {
     const route = hostInfo.routes.find((one) => overlap(one, range));
     if (route === undefined) return [];
     return [
@@ -41,13 +41,13 @@ export function beforeInstallFindings(hostInfo: HostDiagnostics): Finding[] {
         severity: "high",
         finding: `this host has a route to ${route}, which overlaps the address range for ${purpose} (${range})`,
         risk: `${purpose} and hosts on that network cannot reach each other`,
-        command: `wherry up ${flag} ${other}   # or any other unused range`,
+        command: `wherry up ${flag} ${alternative}   # or any other unused range`,
         autoFixable: false,
       },
     ];
   });
   if (hostInfo.firewall === undefined) return overlapFindings;
-  const open = { firewalld: "firewall-cmd --permanent --add-port=", ufw: "ufw allow " }[hostInfo.firewall];
+  const openPortCommand = { firewalld: "firewall-cmd --permanent --add-port=", ufw: "ufw allow " }[hostInfo.firewall];
   return [
     ...overlapFindings,
     {
@@ -55,7 +55,7 @@ export function beforeInstallFindings(hostInfo: HostDiagnostics): Finding[] {
       severity: "low",
       finding: `${hostInfo.firewall} is active on this host`,
       risk: "the firewall may block other servers and clients; Wherry allows pod traffic automatically",
-      command: ["6443/tcp", "2380/tcp"].map((port) => open + port).join(" && "),
+      command: ["6443/tcp", "2380/tcp"].map((port) => openPortCommand + port).join(" && "),
       autoFixable: false,
     },
   ];
@@ -70,8 +70,8 @@ function overlap(one: string, other: string): boolean {
 
 const percent = (part: number, total: number) => Math.round((100 * part) / total);
 
-function severityOf(free: number, high: number, medium: number): Severity | undefined {
-  return free < high ? "high" : free < medium ? "medium" : undefined;
+function severityOf(freeFraction: number, high: number, medium: number): Severity | undefined {
+  return freeFraction < high ? "high" : freeFraction < medium ? "medium" : undefined;
 }
 
 /** Reports a disk that is low on space or inodes. At high severity, the kubelet is evicting pods or soon will. */
@@ -114,7 +114,7 @@ export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInod
 function memoryFindings({ memory }: HostDiagnostics): Finding[] {
   if (memory === undefined) return [];
   const severity = severityOf(memory.availableBytes / memory.totalBytes, 0.05, 0.1);
-  const command = { command: "wherry top pods -A --sort-by=memory", autoFixable: false };
+  const remedy = { command: "wherry top pods -A --sort-by=memory", autoFixable: false };
   if (severity !== undefined)
     return [
       {
@@ -122,7 +122,7 @@ function memoryFindings({ memory }: HostDiagnostics): Finding[] {
         severity,
         finding: `memory is low: ${percent(memory.availableBytes, memory.totalBytes)} % of ${formatCapacity(memory.totalBytes)} is available`,
         risk: "the kernel's OOM killer terminates processes, starting with the largest",
-        ...command,
+        ...remedy,
       },
     ];
   if (memory.swapBytes === 0 || memory.freeSwapBytes / memory.swapBytes > 0.2) return [];
@@ -132,7 +132,7 @@ function memoryFindings({ memory }: HostDiagnostics): Finding[] {
       severity: "medium",
       finding: `${percent(memory.swapBytes - memory.freeSwapBytes, memory.swapBytes)} % of swap is in use`,
       risk: "the host slows down, and then the kernel's OOM killer terminates processes",
-      ...command,
+      ...remedy,
     },
   ];
 }
@@ -253,9 +253,10 @@ function shimFindings({ docker }: HostDiagnostics): Finding[] {
 function withLiveRestore(settings: string): string | undefined {
   if (settings.includes("'")) return undefined;
   try {
-    const present: unknown = settings.trim() === "" ? {} : JSON.parse(settings);
-    if (typeof present !== "object" || present === null || Array.isArray(present)) return undefined;
-    return JSON.stringify({ ...present, "live-restore": true });
+    const parsedSettings: unknown = settings.trim() === "" ? {} : JSON.parse(settings);
+    if (typeof parsedSettings !== "object" || parsedSettings === null || Array.isArray(parsedSettings))
+      return undefined;
+    return JSON.stringify({ ...parsedSettings, "live-restore": true });
   } catch {
     return undefined;
   }
@@ -306,7 +307,7 @@ function portFindings({ listening }: HostDiagnostics, sharedPorts: readonly numb
     ({ protocol, program, isWherry }) => protocol === "TCP" && !isWherry && !ownPrograms.test(program ?? ""),
   );
   return foreignListeners.flatMap(({ port, program = "another process" }): Finding[] => {
-    const wherryPurpose = ownPorts.find(([wanted]) => wanted === port)?.[1];
+    const wherryPurpose = ownPorts.find(([ownPort]) => ownPort === port)?.[1];
     if (wherryPurpose === undefined && !sharedPorts.includes(port)) return [];
     return [
       {
@@ -326,7 +327,7 @@ function portFindings({ listening }: HostDiagnostics, sharedPorts: readonly numb
 
 const packages: Readonly<Record<string, string>> = { nft: "nftables", ip: "iproute2", nsenter: "util-linux" };
 
-function missingProgram(program: string): Finding {
+function missingProgramFinding(program: string): Finding {
   return {
     id: "ProgramMissing",
     severity: "high",

@@ -56,8 +56,8 @@ interface Problem extends Omit<Finding, "about" | "autoFixable"> {
 function problemsOf(source: SourceView, isWanted: (object: SourceObject) => boolean): Problem[] {
   const { name, state, status } = source;
   if (state === "Paused") return [];
-  const show = `wherry source show ${name}`;
-  const problems = status.error === undefined ? [] : [errorProblem(name, status.error, show)];
+  const showCommand = `wherry source show ${name}`;
+  const problems = status.error === undefined ? [] : [errorProblem(name, status.error, showCommand)];
   const overrides = status.drift.flatMap(({ object, override }) =>
     override && isWanted(object) ? [{ ...override, what: `${object.namespace}/${object.name}` }] : [],
   );
@@ -69,30 +69,30 @@ function problemsOf(source: SourceView, isWanted: (object: SourceObject) => bool
       severity: "medium",
       finding: `the app ${first.what} does not run what the Git source ${name} says: ${first.message}${more}`,
       risk: "commits may have no effect on the app",
-      command: overrides.length === 1 ? first.command : show,
+      command: overrides.length === 1 ? first.command : showCommand,
     });
   }
-  const drifted = status.drift.filter(({ override }) => override === undefined).length;
-  if (drifted > 0 && status.error === undefined)
+  const driftedCount = status.drift.filter(({ override }) => override === undefined).length;
+  if (driftedCount > 0 && status.error === undefined)
     problems.push({
       id: "SourceDrifted",
       severity: "low",
-      finding: `${drifted === 1 ? "1 object differs" : `${drifted} objects differ`} from the Git source ${name}`,
+      finding: `${driftedCount === 1 ? "1 object differs" : `${driftedCount} objects differ`} from the Git source ${name}`,
       risk: "the next commit or sync reverts the changes that were made in the cluster",
-      command: show,
+      command: showCommand,
     });
   return problems;
 }
 
 /** The first line of an error message. If that line ends with a colon, the next line is included too. */
-const firstCause = (message: string) => message.replace(/:\n\s*/g, ": ").split("\n")[0];
+const firstLineOf = (message: string) => message.replace(/:\n\s*/g, ": ").split("\n")[0];
 
 function errorProblem(name: string, error: NonNullable<SourceView["status"]["error"]>, command: string): Problem {
   const commit = error.commit && `the commit ${error.commit.id.slice(0, 7)}`;
   const { notRolledBack, logLines = [] } = error;
   const details = [
-    error.hazards?.[0]?.message ?? firstCause(error.message),
-    ...(notRolledBack === undefined ? [] : [`It was not rolled back, because ${firstCause(notRolledBack)}`]),
+    error.hazards?.[0]?.message ?? firstLineOf(error.message),
+    ...(notRolledBack === undefined ? [] : [`It was not rolled back, because ${firstLineOf(notRolledBack)}`]),
     ...(logLines.length === 0
       ? []
       : [

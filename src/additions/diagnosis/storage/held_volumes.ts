@@ -13,7 +13,7 @@ import { podsUsing } from "./local_volumes.ts";
 import type { StorageState } from "./storage_state.ts";
 
 /** The age at which a hold becomes a finding. A newer hold most likely belongs to a command that is still running. */
-const overdueMs = 600_000;
+const overdueAfterMs = 600_000;
 
 function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volumes">) {
   return volumes.flatMap((volume) => {
@@ -77,8 +77,8 @@ export function diagnoseSavedPod(
   );
   if (held === undefined) return undefined;
   const state = "stopped until its volume is released";
-  const nothing = { timeline: [], containers: [], lastLogLines: [] };
-  return { subject: `pod/${name}`, namespace, state, healthy: false, causes: [causeOf(held)], ...nothing };
+  const emptyDetails = { timeline: [], containers: [], lastLogLines: [] };
+  return { subject: `pod/${name}`, namespace, state, healthy: false, causes: [causeOf(held)], ...emptyDetails };
 }
 
 function causeOf({ hold, summary }: { readonly hold: VolumeHold; readonly summary: string }): Cause {
@@ -97,7 +97,7 @@ function causeOf({ hold, summary }: { readonly hold: VolumeHold; readonly summar
  */
 export function heldVolumeFindings(state: StorageState): Finding[] {
   const paths = heldPaths(state)
-    .filter(({ sinceMs }) => state.nowMs - sinceMs >= overdueMs)
+    .filter(({ sinceMs }) => state.nowMs - sinceMs >= overdueAfterMs)
     .map(
       ({ path, summary, finish }): Finding => ({
         id: "VolumeHeld",
@@ -110,7 +110,7 @@ export function heldVolumeFindings(state: StorageState): Finding[] {
       }),
     );
   const volumes = heldVolumes(state)
-    .filter(({ hold }) => state.nowMs - (timeMs(hold.since) ?? 0) >= overdueMs)
+    .filter(({ hold }) => state.nowMs - (timeMs(hold.since) ?? 0) >= overdueAfterMs)
     .map(
       ({ hold, about, summary, isNeeded }): Finding => ({
         id: "VolumeHeld",

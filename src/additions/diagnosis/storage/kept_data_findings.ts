@@ -20,28 +20,28 @@ const significantShare = 0.05;
  * thresholds, so that there is time to act.
  */
 const lowSpaceShare = 0.2;
-const maxNamed = 3;
+const maxListed = 3;
 
 export function keptDataFindings(kept: readonly KeptData[]): Finding[] {
-  return [...Map.groupBy(kept, ({ node }) => node)].flatMap(([node, all]): Finding[] => {
-    const total = all.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
-    const isLowOnSpace = all.some(({ disk }) => disk && disk.availableBytes < lowSpaceShare * disk.sizeBytes);
+  return [...Map.groupBy(kept, ({ node }) => node)].flatMap(([node, entries]): Finding[] => {
+    const total = entries.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
+    const isLowOnSpace = entries.some(({ disk }) => disk && disk.availableBytes < lowSpaceShare * disk.sizeBytes);
     const isLarge =
-      total >= significantBytes || all.some(({ disk }) => disk && total >= significantShare * disk.sizeBytes);
+      total >= significantBytes || entries.some(({ disk }) => disk && total >= significantShare * disk.sizeBytes);
     if (!isLowOnSpace && !isLarge) return [];
-    const largest = all.toSorted((a, b) => (b.bytes ?? 0) - (a.bytes ?? 0));
-    const named = largest.slice(0, maxNamed).map(({ subject, reason }) => `${subject} (${reason})`);
-    const more = all.length > maxNamed ? ` and ${all.length - maxNamed} more` : "";
+    const largestFirst = entries.toSorted((a, b) => (b.bytes ?? 0) - (a.bytes ?? 0));
+    const descriptions = largestFirst.slice(0, maxListed).map(({ subject, reason }) => `${subject} (${reason})`);
+    const more = entries.length > maxListed ? ` and ${entries.length - maxListed} more` : "";
     return [
       {
         id: "TrashKeepsData",
         about: node,
         severity: isLowOnSpace && isLarge ? "medium" : "low",
-        finding: `the trash of the node ${node} keeps ${formatBytes(total)} that does not expire: ${named.join(", ")}${more}`,
+        finding: `the trash of the node ${node} keeps ${formatBytes(total)} that does not expire: ${descriptions.join(", ")}${more}`,
         risk: isLowOnSpace
           ? "its disk is short of space, and pods are evicted before this data is deleted"
           : "it takes space until you purge it",
-        command: `wherry undelete --list   # then, if it is not needed: wherry volume purge --id ${largest[0]?.id}`,
+        command: `wherry undelete --list   # then, if it is not needed: wherry volume purge --id ${largestFirst[0]?.id}`,
         autoFixable: false,
       },
     ];

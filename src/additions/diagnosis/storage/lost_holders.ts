@@ -24,10 +24,10 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
     // Skip the Conflict state, in which another node has the data. replica_problems.ts reports it.
     if (state === "Conflict" || (holderNode !== undefined && !isUnreachable(holderNode))) return [];
     const about = `${namespace}/${name}`;
-    const where = holderNode === undefined ? "no longer in the cluster" : "unreachable";
-    const blocked = record.requested?.action === "promote" ? undefined : record.failoverBlocked;
-    const obstacle = blocked === undefined ? "" : `, and its automatic failover is blocked: ${blocked}`;
-    const problem = (evidence: string, text: string, line: string, hint: string): VolumeProblem[] => [
+    const holderStatus = holderNode === undefined ? "no longer in the cluster" : "unreachable";
+    const blockedReason = record.requested?.action === "promote" ? undefined : record.failoverBlocked;
+    const obstacle = blockedReason === undefined ? "" : `, and its automatic failover is blocked: ${blockedReason}`;
+    const problem = (evidence: string, text: string, commandLine: string, hint: string): VolumeProblem[] => [
       {
         about,
         hint,
@@ -35,9 +35,9 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
         risk: ` until ${holder} is back or the volume has another holder`,
         cause: {
           id: holderNode === undefined ? "VolumeOnRemovedNode" : "VolumeOnLostNode",
-          summary: `the replicated volume of the PVC ${about} is held by the node ${holder}, which is ${where}${obstacle}`,
+          summary: `the replicated volume of the PVC ${about} is held by the node ${holder}, which is ${holderStatus}${obstacle}`,
           evidence,
-          remedy: { text, command: line },
+          remedy: { text, command: commandLine },
         },
       },
     ];
@@ -47,7 +47,7 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
       .flatMap((member) => replicaRecordOf(member) ?? [])
       .filter((member) => member.holder === holder);
     const successor = record.requested?.node ?? standby ?? "";
-    if (blocked === undefined && reachableNodes.includes(successor) && [record, ...group].every(isFailingOver)) {
+    if (blockedReason === undefined && reachableNodes.includes(successor) && [record, ...group].every(isFailingOver)) {
       const list = command(["volume", "list"], namespace);
       return problem(
         `it is ${state}`,
@@ -69,12 +69,12 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
         .map((node) => ({ node, ageMs: ageOn(node, age) }))
         .flatMap(({ node, ageMs }) => (ageMs === undefined ? [] : [{ node, ageMs }]))
         .sort((a, b) => a.ageMs - b.ageMs)[0];
-    const complete = newest("ageMs");
-    const best = complete ?? newest("ownAgeMs");
-    if (best === undefined) {
-      const remove = holderNode === undefined ? "" : `run "${command(["delete", "node", holder])}", and then `;
+    const completeCopy = newest("ageMs");
+    const bestCopy = completeCopy ?? newest("ownAgeMs");
+    if (bestCopy === undefined) {
+      const removeAdvice = holderNode === undefined ? "" : `run "${command(["delete", "node", holder])}", and then `;
       const haveAllReported = reachableNodes.every((node) => reportOf(node) !== undefined);
-      const check = haveAllReported
+      const checkAdvice = haveAllReported
         ? ""
         : `"${command(["volume", "copies", name], namespace)}" shows which nodes have a copy. `;
       const hasLostStandby =
@@ -84,14 +84,14 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
         : "it has no standby with a complete copy";
       return problem(
         hasLostStandby ? `its standby ${standby} is unavailable too` : noCopyEvidence,
-        `${check}Bring back a node that has the data if you can. Otherwise ${remove}restore the last backup`,
+        `${checkAdvice}Bring back a node that has the data if you can. Otherwise ${removeAdvice}restore the last backup`,
         restoreCommand(volume, { namespace, name }),
         `only if ${holder} is permanently lost and deleted`,
       );
     }
-    const { node, ageMs } = best;
+    const { node, ageMs } = bestCopy;
     const promote = ["volume", "promote", name, ...(node === standby ? [] : ["--to", node])];
-    if (complete === undefined)
+    if (completeCopy === undefined)
       return problem(
         `${node} has a copy that is ${humanDuration(ageMs)} old, but not from one instant with the workload's other volumes`,
         `Start ${holder} again if you can. Otherwise make sure that it is powered off, and restore the last backup or ` +

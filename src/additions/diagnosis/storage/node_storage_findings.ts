@@ -29,7 +29,7 @@ export interface NodeStorage {
   readonly kept: readonly { readonly volume: string; readonly snapshot: string }[];
 }
 
-const minFreeShare = 0.1;
+const minFreeFraction = 0.1;
 
 export function nodeStorageFindings(
   input: ProtectionInput & { readonly nodeStorage?: readonly NodeStorage[] },
@@ -41,7 +41,7 @@ export function nodeStorageFindings(
     ...poolFindings(report),
     ...damageFindings(report, volumes),
     ...fullVolumeFindings(report, volumes),
-    ...keptFindings(report, volumes),
+    ...keptDataFindings(report, volumes),
   ]);
 }
 
@@ -73,7 +73,7 @@ function poolFindings({ node, poolSpace, poolProblem }: NodeStorage): Finding[] 
         command: `mount -a; journalctl -u wherry -n 30   # on ${node}`,
       },
     ];
-  const isLow = poolSpace !== undefined && poolSpace.freeBytes < minFreeShare * poolSpace.totalBytes;
+  const isLow = poolSpace !== undefined && poolSpace.freeBytes < minFreeFraction * poolSpace.totalBytes;
   const cause = isLow
     ? `${formatBytes(poolSpace.freeBytes)} of ${formatBytes(poolSpace.totalBytes)} is free`
     : poolProblem?.message;
@@ -138,7 +138,7 @@ function fullVolumeFindings({ nearlyFull = [] }: NodeStorage, volumes: readonly 
   });
 }
 
-function keptFindings({ node, kept }: NodeStorage, volumes: readonly VolumeProtection[]): Finding[] {
+function keptDataFindings({ node, kept }: NodeStorage, volumes: readonly VolumeProtection[]): Finding[] {
   return volumes.flatMap(({ volume, about, claim, namespace }): Finding[] => {
     const names = kept.filter((each) => each.volume === volume.metadata.name).map(({ snapshot }) => snapshot);
     const [oldest] = names;

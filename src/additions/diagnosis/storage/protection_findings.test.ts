@@ -18,18 +18,18 @@ const volume = (annotations: Record<string, string>, spec: object, createdMinute
   spec: { claimRef: { namespace: "shop", name: "data", uid: "owner" }, ...spec },
   status: { phase: "Bound" },
 });
-const onN1 = {
+const localSpecOnN1 = {
   local: { path: "/srv/db" },
   nodeAffinity: {
     required: { nodeSelectorTerms: [{ matchFields: [{ key: "metadata.name", operator: "In", values: ["n1"] }] }] },
   },
 };
-function backedUp(result: string, minutesAgo: number) {
+function backedUpVolume(result: string, minutesAgo: number) {
   const lastGood = { time: timeAgo(result === "good" ? minutesAgo : 1500), to: "/b", backup: "x.age", bytes: 1 };
   const lastAttempt = { time: timeAgo(minutesAgo), result, problem: "the disk is full" };
-  return volume({ "wherry.io/backup-status": JSON.stringify({ version: 1, lastGood, lastAttempt }) }, onN1);
+  return volume({ "wherry.io/backup-status": JSON.stringify({ version: 1, lastGood, lastAttempt }) }, localSpecOnN1);
 }
-function replicated(fields: object, volumeAttributes = {}) {
+function replicatedVolume(fields: object, volumeAttributes = {}) {
   const record = {
     version: 1,
     sequence: 1,
@@ -56,7 +56,7 @@ const schedule = (fields: object = {}, problem?: string) => ({
     ...fields,
   },
 });
-const optedOut = (namespace: string, uid: string) => ({
+const optedOutClaim = (namespace: string, uid: string) => ({
   metadata: { namespace, name: "data", uid, annotations: { "wherry.io/backup": "false" } },
   spec: { volumeName: "pv1" },
 });
@@ -68,21 +68,21 @@ const findingIds = (overrides: object) => findingsFor(overrides).map(({ id, seve
 
 describe("backups", () => {
   test("without a backup schedule, findings about a local volume have low severity", () => {
-    expect(findingIds({ volumes: [volume({}, onN1)] })).toEqual([]);
+    expect(findingIds({ volumes: [volume({}, localSpecOnN1)] })).toEqual([]);
     const nodeStorage = [{ node: "n1", resticProblem: "not installed", kept: [] }];
-    expect(findingIds({ volumes: [backedUp("failed", 5)], nodeStorage })).toEqual([
+    expect(findingIds({ volumes: [backedUpVolume("failed", 5)], nodeStorage })).toEqual([
       "ResticMissing low",
       "VolumeBackupFailed low",
     ]);
   });
 
   test("a failed or inconsistent backup is reported with its cause and the age of the last good one", () => {
-    expect(findingIds({ volumes: [backedUp("good", 59)], backups: schedule() })).toEqual([]);
-    expect(findingIds({ volumes: [backedUp("inconsistent", 59)], backups: schedule() })).toEqual([
+    expect(findingIds({ volumes: [backedUpVolume("good", 59)], backups: schedule() })).toEqual([]);
+    expect(findingIds({ volumes: [backedUpVolume("inconsistent", 59)], backups: schedule() })).toEqual([
       "VolumeBackupInconsistent medium",
     ]);
     const [failed, ...others] = findingsFor({
-      volumes: [backedUp("failed", 59)],
+      volumes: [backedUpVolume("failed", 59)],
       backups: schedule({ volumeProblem: "the same" }),
     });
     expect(others).toEqual([]);
@@ -92,46 +92,48 @@ describe("backups", () => {
   });
 
   test("a volume is overdue if it missed a scheduled backup after it was created", () => {
-    expect(findingIds({ volumes: [backedUp("good", 1500)], backups: schedule() })).toEqual([
+    expect(findingIds({ volumes: [backedUpVolume("good", 1500)], backups: schedule() })).toEqual([
       "VolumeBackupOverdue high",
     ]);
     const late = schedule({ last: timeAgo(1500), due: timeAgo(60) }, "MISSED");
-    expect(findingIds({ volumes: [backedUp("good", 1500)], backups: late })).toEqual(["VolumeBackupOverdue high"]);
-    expect(findingIds({ volumes: [backedUp("good", 5)], backups: late })).toEqual([]);
-    expect(findingIds({ volumes: [volume({}, onN1, 30)], backups: schedule() })).toEqual([]);
+    expect(findingIds({ volumes: [backedUpVolume("good", 1500)], backups: late })).toEqual([
+      "VolumeBackupOverdue high",
+    ]);
+    expect(findingIds({ volumes: [backedUpVolume("good", 5)], backups: late })).toEqual([]);
+    expect(findingIds({ volumes: [volume({}, localSpecOnN1, 30)], backups: schedule() })).toEqual([]);
   });
 
   test("excluded volumes and NFS volumes are never overdue", () => {
-    const claims = [optedOut("shop", "owner")];
-    expect(findingIds({ volumes: [volume({}, onN1)], claims, backups: schedule() })).toEqual([]);
+    const claims = [optedOutClaim("shop", "owner")];
+    expect(findingIds({ volumes: [volume({}, localSpecOnN1)], claims, backups: schedule() })).toEqual([]);
     expect(findingIds({ volumes: [volume({}, { nfs: {} })], backups: schedule() })).toEqual(["StorageNotBackedUp low"]);
     expect(findingIds({ volumes: [volume({}, { nfs: {} })], claims, backups: schedule() })).toEqual([]);
   });
 
-  test.each([optedOut("tenant", "other"), optedOut("shop", "successor")])(
+  test.each([optedOutClaim("tenant", "other"), optedOutClaim("shop", "successor")])(
     "opting out on an unrelated PVC does not hide a volume's failed backup",
     (claim) => {
-      const overrides = { volumes: [backedUp("failed", 59)], claims: [claim], backups: schedule() };
+      const overrides = { volumes: [backedUpVolume("failed", 59)], claims: [claim], backups: schedule() };
       expect(findingIds(overrides)).toEqual(["VolumeBackupFailed high"]);
     },
   );
 
   const compose = { labels: { [composeProjectLabel]: "shop", [composeServiceLabel]: "db" } };
-  const withBindMount = [pod("db", podSpec(["/srv/pgdata"]), compose)];
+  const podsWithBindMount = [pod("db", podSpec(["/srv/pgdata"]), compose)];
 
   test.each([
     [undefined, ["BindMountsNotBackedUp medium"]],
     ["off", []],
     ["on", []],
   ])("with bindMounts set to %s, a bind mount yields the findings %j", (bindMounts, expected) => {
-    expect(findingIds({ pods: withBindMount, backups: schedule({ bindMounts }) })).toEqual(expected);
+    expect(findingIds({ pods: podsWithBindMount, backups: schedule({ bindMounts }) })).toEqual(expected);
   });
 
   test("a bind mount that its node cannot back up is reported until the user excludes it", () => {
     const lastAttempt = { time: timeAgo(59), result: "excluded", problem: "it is in Wherry's data directory" };
     const itemStatuses = { "bind-mount/shop/shop/srv/pgdata@n1": { version: 1, title: "", lastAttempt } };
     const overrides = { backupObjects: { itemStatuses }, backups: schedule({ bindMounts: "on" }) };
-    expect(findingsFor({ ...overrides, pods: withBindMount })).toMatchObject([
+    expect(findingsFor({ ...overrides, pods: podsWithBindMount })).toMatchObject([
       { id: "MountsNotBackedUp", severity: "medium", finding: expect.stringContaining(lastAttempt.problem) },
     ]);
     const annotations = { "wherry.io/backup-skip-mounts": "/srv/pgdata" };
@@ -158,8 +160,8 @@ describe("backups", () => {
     const failed = { version: 1, title: "image shop:1", lastAttempt: { time: timeAgo(59), result: "failed" } };
     const items = ["bind-mount/shop/shop/srv/pgdata@n1", "dump/shop/pod/pg", "dump/shop/pod/gone", "image/shop:1"];
     const found = findingsFor({
-      volumes: [backedUp("failed", 59)],
-      pods: [...withBindMount, dumped],
+      volumes: [backedUpVolume("failed", 59)],
+      pods: [...podsWithBindMount, dumped],
       backupObjects: { itemStatuses: Object.fromEntries(items.map((id) => [id, failed])) },
       backups: schedule({ bindMounts: "on" }),
     });
@@ -172,7 +174,7 @@ describe("backups", () => {
   });
 
   test("a legacy schedule without volume backups is reported only if volumes exist", () => {
-    const [volumes, backups] = [[volume({}, onN1)], schedule({ volumes: undefined })];
+    const [volumes, backups] = [[volume({}, localSpecOnN1)], schedule({ volumes: undefined })];
     expect(findingsFor({ volumes, backups })).toMatchObject([
       { id: "VolumesNotBackedUp", severity: "medium", command: "wherry backup schedule --volumes" },
     ]);
@@ -185,43 +187,43 @@ describe("backups", () => {
     [{ checked: timeAgo(4000) }, "BackupCheckOverdue medium"],
     [{ volumeProblem: "dump of pod shop/db-0: NOT SAVED" }, "BackupIncomplete medium"],
   ])("the schedule's state %j is reported as %s", (fields, id) => {
-    expect(findingIds({ volumes: [backedUp("good", 59)], backups: schedule(fields) })).toEqual([id]);
+    expect(findingIds({ volumes: [backedUpVolume("good", 59)], backups: schedule(fields) })).toEqual([id]);
   });
 });
 
 describe("replicated volumes", () => {
-  const automatic = { failoverAfter: "30s" };
+  const autoFailoverParameters = { failoverAfter: "30s" };
 
   test.each([
     [{}, {}, []],
-    [{ armed: true }, automatic, []],
+    [{ armed: true }, autoFailoverParameters, []],
     [{ state: "Copying" }, {}, []],
     [{ state: "Alone", standby: undefined, since: timeAgo(0) }, {}, []],
     [{ state: "Alone", standby: undefined }, {}, ["VolumeNoStandby medium"]],
     [{ state: "Copying", since: timeAgo(45) }, {}, ["VolumeBehind medium"]],
     [{ state: "Behind", copiedAt: timeAgo(5) }, {}, ["VolumeBehind medium"]],
-    [{}, automatic, ["FailoverNotArmed medium"]],
-    [{ armed: true, failoverBlocked: "the standby is cordoned" }, automatic, ["FailoverNotArmed medium"]],
+    [{}, autoFailoverParameters, ["FailoverNotArmed medium"]],
+    [{ armed: true, failoverBlocked: "the standby is cordoned" }, autoFailoverParameters, ["FailoverNotArmed medium"]],
     [{ state: "Conflict" }, {}, ["VolumeConflict high"]],
-    [{ state: "Fencing", armed: true }, automatic, ["VolumeFrozen high"]],
+    [{ state: "Fencing", armed: true }, autoFailoverParameters, ["VolumeFrozen high"]],
     [{ state: "Promoting" }, {}, ["VolumePromotionStuck high"]],
     [{ version: 2 }, {}, ["ReplicaRecordUnreadable high"]],
   ])("the replication state %j with the parameters %j yields the findings %j", (fields, parameters, expected) => {
-    expect(findingIds({ volumes: [replicated(fields, parameters)] })).toEqual(expected);
+    expect(findingIds({ volumes: [replicatedVolume(fields, parameters)] })).toEqual(expected);
   });
 
   test("on a single server, having no standby is only informational", () => {
-    const volumes = [replicated({ state: "Alone", standby: undefined })];
+    const volumes = [replicatedVolume({ state: "Alone", standby: undefined })];
     expect(findingIds({ volumes, nodes: [node("n1")] })).toEqual(["VolumeNoStandby low"]);
   });
 
   test("a volume on a lost node gets no additional replication finding", () => {
     const nodes = [node("n1", "Unknown"), node("n2")];
-    expect(findingIds({ nodes, volumes: [replicated({ state: "Behind", copiedAt: timeAgo(3) })] })).toEqual([]);
+    expect(findingIds({ nodes, volumes: [replicatedVolume({ state: "Behind", copiedAt: timeAgo(3) })] })).toEqual([]);
   });
 
   test("a conflict is a cause only for the pods that use the volume", () => {
-    const volumes = [replicated({ state: "Conflict" })];
+    const volumes = [replicatedVolume({ state: "Conflict" })];
     const pod = (claimName: string) => ({
       metadata: { namespace: "shop" },
       spec: { volumes: [{ persistentVolumeClaim: { claimName } }] },
@@ -233,10 +235,10 @@ describe("replicated volumes", () => {
 
   test("without quorum, only volumes with active automatic failover are reported as frozen", () => {
     const withoutQuorum = { servers: { hasQuorum: false }, nodes: [] };
-    expect(findingIds({ ...withoutQuorum, volumes: [replicated({ armed: true }, automatic)] })).toEqual([
-      "VolumeFrozen high",
-    ]);
-    expect(findingIds({ ...withoutQuorum, volumes: [replicated({}, automatic)] })).toEqual([]);
+    expect(
+      findingIds({ ...withoutQuorum, volumes: [replicatedVolume({ armed: true }, autoFailoverParameters)] }),
+    ).toEqual(["VolumeFrozen high"]);
+    expect(findingIds({ ...withoutQuorum, volumes: [replicatedVolume({}, autoFailoverParameters)] })).toEqual([]);
   });
 
   test.each([
@@ -249,7 +251,7 @@ describe("replicated volumes", () => {
     [{ poolProblem: { isFull: false, message: "missing" } }, ["PoolUnavailable high"]],
     [{ kept: [{ volume: "pv1", snapshot: "kept-1" }] }, ["VolumeDataKept low"]],
   ])("the standby node's report %j yields the findings %j", (report, expected) => {
-    expect(findingIds({ volumes: [replicated({})], nodeStorage: [{ node: "n2", kept: [], ...report }] })).toEqual(
+    expect(findingIds({ volumes: [replicatedVolume({})], nodeStorage: [{ node: "n2", kept: [], ...report }] })).toEqual(
       expected,
     );
   });

@@ -36,7 +36,7 @@ export interface ReplicaInput extends ProtectionInput {
  */
 const settleMs = 60_000;
 /** How long the first copy may take before it is reported, because the volume may be large. */
-const firstCopyMs = 30 * 60_000;
+const firstCopyGraceMs = 30 * 60_000;
 
 export function replicaFindings(input: ReplicaInput): Finding[] {
   return replicatedVolumes(input).flatMap((row): Finding[] => {
@@ -44,8 +44,10 @@ export function replicaFindings(input: ReplicaInput): Finding[] {
     if (outage === undefined)
       return row.record === undefined ? [] : [...riskFindings(row, row.record, input), ...strandedFindings(row, input)];
     const { id, summary, risk, next, hint } = outage;
-    const line = `${next}   # ${hint}`;
-    return [{ id, about: row.about, severity: "high", finding: summary, risk, command: line, autoFixable: false }];
+    const commandLine = `${next}   # ${hint}`;
+    return [
+      { id, about: row.about, severity: "high", finding: summary, risk, command: commandLine, autoFixable: false },
+    ];
   });
 }
 
@@ -84,7 +86,7 @@ interface Outage extends Pick<Cause, "summary"> {
 
 function outageOf(row: VolumeProtection, input: ReplicaInput): Outage | undefined {
   const { about, claim, namespace, record, volume } = row;
-  const copies = command(["volume", "copies", claim], namespace);
+  const copiesCommand = command(["volume", "copies", claim], namespace);
   if (record === undefined)
     return {
       id: "ReplicaRecordUnreadable",
@@ -107,9 +109,9 @@ function outageOf(row: VolumeProtection, input: ReplicaInput): Outage | undefine
   if (state === "Conflict")
     return {
       id: "VolumeConflict",
-      summary: `the copies of the PVC ${about} disagree with the cluster's record${detail(reason)}`,
+      summary: `the copies of the PVC ${about} disagree with the cluster's record${reasonSuffix(reason)}`,
       risk: "no pod starts on the volume until you choose a copy; nothing is overwritten",
-      next: copies,
+      next: copiesCommand,
       hint: `compare the copies, then choose one with "${command(["volume", "promote", claim, "--to", "NODE"], namespace)}"`,
     };
   if (state === "Fencing")
@@ -123,7 +125,7 @@ function outageOf(row: VolumeProtection, input: ReplicaInput): Outage | undefine
   if (state !== "Promoting" || (reason === undefined && stateAgeMs(record, input) < settleMs)) return undefined;
   return {
     id: "VolumePromotionStuck",
-    summary: `the node ${holder} has not finished taking over the PVC ${about}${detail(reason)}`,
+    summary: `the node ${holder} has not finished taking over the PVC ${about}${reasonSuffix(reason)}`,
     risk: "no pod starts on the volume until it has",
     next: "journalctl -u wherry -n 30",
     hint: `on ${holder}; it retries automatically after you fix the cause`,
@@ -140,17 +142,17 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
     severity: Severity,
     finding: string,
     risk: string,
-    line: string,
-  ): Finding[] => [{ id, about, severity, finding, risk, command: line, autoFixable: false }];
+    commandLine: string,
+  ): Finding[] => [{ id, about, severity, finding, risk, command: commandLine, autoFixable: false }];
   const isSettled = stateAgeMs(record, input) >= settleMs;
-  const onlyCopy = `only ${holder} has its data`;
+  const onlyCopyRisk = `only ${holder} has its data`;
   if (state === "Alone" && isSettled)
     return makeFinding(
       "VolumeNoStandby",
       // Use low severity in a single-node cluster, which cannot have a standby.
       input.nodes.length === 1 ? "low" : "medium",
-      `the replicated PVC ${about} has no standby${detail(reason)}`,
-      onlyCopy,
+      `the replicated PVC ${about} has no standby${reasonSuffix(reason)}`,
+      onlyCopyRisk,
       input.nodes.length === 1
         ? `${command(["token", "create"])}   # then join a second server, with btrfs-progs installed`
         : `${command(["get", "nodes"])}   # another server must be ready, and have btrfs-progs installed`,
@@ -159,13 +161,13 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
   // If the StorageClass allows a long lag (maxLoss), the state stays Protected long after copying has stopped, so check
   // the copy's age too.
   const isStalled = state === "Protected" && (ageMs ?? 0) >= settleMs;
-  if (state === "Behind" || isStalled || (state === "Copying" && stateAgeMs(record, input) >= firstCopyMs)) {
-    const noFailover = isStalled ? "" : ", and there is no automatic failover";
+  if (state === "Behind" || isStalled || (state === "Copying" && stateAgeMs(record, input) >= firstCopyGraceMs)) {
+    const noFailoverNote = isStalled ? "" : ", and there is no automatic failover";
     return makeFinding(
       "VolumeBehind",
       "medium",
-      `the standby copy of the PVC ${about} on ${standby} is ${ageMs === undefined ? "incomplete" : `${humanDuration(ageMs)} old`}${detail(reason)}`,
-      ageMs === undefined ? onlyCopy : `if ${holder} fails, later writes are lost${noFailover}`,
+      `the standby copy of the PVC ${about} on ${standby} is ${ageMs === undefined ? "incomplete" : `${humanDuration(ageMs)} old`}${reasonSuffix(reason)}`,
+      ageMs === undefined ? onlyCopyRisk : `if ${holder} fails, later writes are lost${noFailoverNote}`,
       standby !== undefined && isLost(standby, input)
         ? `systemctl restart wherry   # on ${standby}, after you check its power and network`
         : `${command(["volume", "copies", claim], namespace)}   # copying resumes after you fix the cause`,
@@ -176,7 +178,7 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
   return makeFinding(
     "FailoverNotArmed",
     "medium",
-    `automatic failover of the PVC ${about} is not armed${detail(failoverBlocked)}`,
+    `automatic failover of the PVC ${about} is not armed${reasonSuffix(failoverBlocked)}`,
     `if ${holder} fails, its pods stay down until you promote the standby`,
     `${command(["describe", "pv", volume.metadata.name])}${failoverBlocked === undefined ? `   # its events give the cause, such as no watchdog on ${holder}` : ""}`,
   );
@@ -200,7 +202,7 @@ function strandedFindings({ about, volume, claim, namespace }: VolumeProtection,
   });
 }
 
-const detail = (reason: string | undefined) => (reason === undefined ? "" : `: ${reason}`);
+const reasonSuffix = (reason: string | undefined) => (reason === undefined ? "" : `: ${reason}`);
 const stateAgeMs = ({ since }: ReplicaRecord, { nowMs }: ReplicaInput) => nowMs - (timeMs(since) ?? 0);
 
 function isLost(name: string, { nodes }: ReplicaInput): boolean {

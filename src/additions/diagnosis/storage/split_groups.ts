@@ -21,13 +21,13 @@ export function splitGroupFindings({ volumes, claims, pods }: ProtectionInput): 
     if (first === undefined || members.every(({ node }) => node === first.node)) return [];
     if (members.some(({ volume }) => holdOf(volume) || changingStates.includes(replicaRecordOf(volume)?.state)))
       return [];
-    const where = members.map(({ name, node }) => `${name} on ${node}`).join(", ");
+    const locations = members.map(({ name, node }) => `${name} on ${node}`).join(", ");
     return [
       {
         id: "VolumesOnDifferentNodes",
         about: `${first.namespace}/${first.name}`,
         severity: "high",
-        finding: `volumes that pods in ${first.namespace} use together are on different nodes: ${where}`,
+        finding: `volumes that pods in ${first.namespace} use together are on different nodes: ${locations}`,
         risk: "the pods cannot be scheduled",
         command: command(["volume", "move", first.name, "--to", first.node], first.namespace),
         autoFixable: false,

@@ -16,12 +16,12 @@ import {
 } from "./volume_protection.ts";
 
 /** The command that saves the schedule again, which immediately starts a backup and a verification of its data. */
-const runSchedule = command(["backup", "schedule", "--volumes"]);
+const rescheduleCommand = command(["backup", "schedule", "--volumes"]);
 /**
  * The time after which a verification of the backup data is overdue. A schedule verifies the data after a backup, at
  * most once a day.
  */
-const checkOverdueMs = 48 * 3_600_000;
+const verificationOverdueMs = 48 * 3_600_000;
 
 export function volumeBackupFindings(input: ProtectionInput & { readonly nowMs: number }): Finding[] {
   const all = itemProtection(input);
@@ -30,10 +30,11 @@ export function volumeBackupFindings(input: ProtectionInput & { readonly nowMs: 
   const isScheduled = schedule?.volumes === "on";
   const itemFindings = items.flatMap((row) => itemFinding(row, isScheduled, input.nowMs) ?? []);
   if (schedule === undefined) return itemFindings;
-  if (!isScheduled) return [...withoutVolumes(schedule, items), ...itemFindings, ...checkFindings(schedule, [])];
+  if (!isScheduled)
+    return [...volumesOffFindings(schedule, items), ...itemFindings, ...verificationFindings(schedule, [])];
   return [
     ...(itemFindings.length > 0 ? itemFindings : incompleteBackupFindings(schedule)),
-    ...checkFindings(schedule, items),
+    ...verificationFindings(schedule, items),
     ...leftOutFindings(all),
   ];
 }
@@ -46,7 +47,7 @@ function namesOf([first, ...others]: readonly ItemProtection[]): string {
   return `${first && nameOf(first)}${others.length === 0 ? "" : ` and ${others.length} more`}`;
 }
 
-const outcomes = {
+const findingsByBackupState = {
   failed: { id: "VolumeBackupFailed", severity: "high", text: "failed" },
   inconsistent: { id: "VolumeBackupInconsistent", severity: "medium", text: "is inconsistent" },
   overdue: { id: "VolumeBackupOverdue", severity: "high", text: "is overdue" },
@@ -55,7 +56,7 @@ const outcomes = {
 function itemFinding(row: ItemProtection, isScheduled: boolean, nowMs: number): Finding | undefined {
   const { kind, claim, backup, backupProblem = "no cause was recorded", lastGoodMs } = row;
   if (backup !== "failed" && backup !== "inconsistent" && backup !== "overdue") return undefined;
-  const { id, severity, text } = outcomes[backup];
+  const { id, severity, text } = findingsByBackupState[backup];
   return {
     id: kind === "dump" || kind === "image" ? "BackupIncomplete" : id,
     about: claim === undefined ? row.id : `${row.namespace}/${claim}`,
@@ -69,14 +70,14 @@ function itemFinding(row: ItemProtection, isScheduled: boolean, nowMs: number): 
         ? "it has no good backup, so its data is lost if its disk fails"
         : `its last good backup is ${humanDuration(nowMs - lastGoodMs)} old; later changes cannot be restored`,
     command: isScheduled
-      ? `${runSchedule}   # after you fix the cause; backs up now`
+      ? `${rescheduleCommand}   # after you fix the cause; backs up now`
       : `${command(["backup", "now", "--to", "DESTINATION"])}   # after you fix the cause`,
     autoFixable: false,
   };
 }
 
 /** Reports a schedule that does not save volume data. If the user chose that with --no-volumes, the severity is low. */
-function withoutVolumes({ volumes }: ScheduleState, items: readonly ItemProtection[]): Finding[] {
+function volumesOffFindings({ volumes }: ScheduleState, items: readonly ItemProtection[]): Finding[] {
   if (items.length === 0) return [];
   const cause = volumes === "off" ? "was set with --no-volumes" : "is from an earlier release";
   const hasBindMounts = volumes === undefined && items.some(({ kind }) => kind === "bind-mount");
@@ -86,7 +87,7 @@ function withoutVolumes({ volumes }: ScheduleState, items: readonly ItemProtecti
       severity: volumes === "off" ? "low" : "medium",
       finding: `the backup schedule ${cause}, and does not save volume data${hasBindMounts ? " or bind mounts" : ""}`,
       risk: `a restore brings back the objects, but not the data of ${namesOf(items)}`,
-      command: hasBindMounts ? `${runSchedule} --bind-mounts` : runSchedule,
+      command: hasBindMounts ? `${rescheduleCommand} --bind-mounts` : rescheduleCommand,
       autoFixable: false,
     },
   ];
@@ -102,7 +103,7 @@ const leftOutIds = [
   "HostPathsNotBackedUp",
   "StorageNotBackedUp",
 ] as const;
-export const isLeftOut = (findingId: string): boolean => leftOutIds.some((id) => id === findingId);
+export const isLeftOutFinding = (findingId: string): boolean => leftOutIds.some((id) => id === findingId);
 
 /**
  * Reports data that backups leave out. Host paths and other storage types get low severity, because they often hold
@@ -112,42 +113,42 @@ function leftOutFindings(all: readonly ItemProtection[]): Finding[] {
   const unrequested = all.filter(({ backup }) => backup === "not-requested");
   const unsupported = all.filter(({ backup }) => backup === "unsupported");
   const unsupportedPaths = unsupported.filter(({ kind }) => kind === "bind-mount" || kind === "host-path");
-  const finding = (
+  const findingFor = (
     id: (typeof leftOutIds)[number],
     items: readonly ItemProtection[],
     cause: string,
-    line: (first: ItemProtection) => string,
+    commandFor: (first: ItemProtection) => string,
   ): Finding[] =>
     items.slice(0, 1).map((first) => ({
       id,
       severity: id === "BindMountsNotBackedUp" || id === "MountsNotBackedUp" ? "medium" : "low",
       finding: `the backups leave out ${namesOf(items)}, because ${cause}`,
       risk: "a restore does not bring that data back",
-      command: line(first),
+      command: commandFor(first),
       autoFixable: false,
     }));
   return [
-    ...finding(
+    ...findingFor(
       "BindMountsNotBackedUp",
       unrequested.filter(({ kind }) => kind === "bind-mount"),
       "the schedule is from an earlier release",
       () => `${command(["backup", "schedule", "--bind-mounts"])}   # or --no-bind-mounts, if they need no backup`,
     ),
-    ...finding(
+    ...findingFor(
       "MountsNotBackedUp",
       unsupportedPaths,
       unsupportedPaths[0]?.backupProblem ?? "",
       ({ path = "", namespace, workload = "pod/NAME" }) =>
         `${command(["edit", workload], namespace)}   # mount another directory, or add ${skipMountsAnnotation}: ${path} if it needs no backup`,
     ),
-    ...finding(
+    ...findingFor(
       "HostPathsNotBackedUp",
       unrequested.filter(({ kind }) => kind === "host-path"),
       "host paths are saved only on request",
       ({ path = "", namespace, workload = "pod/NAME" }) =>
         `${command(["edit", workload], namespace)}   # add the pod annotation ${includeMountsAnnotation}: ${path}, or ${skipMountsAnnotation} if it needs no backup`,
     ),
-    ...finding(
+    ...findingFor(
       "StorageNotBackedUp",
       unsupported.filter((row) => !unsupportedPaths.includes(row)),
       "only local and replicated volumes are saved",
@@ -172,13 +173,13 @@ function incompleteBackupFindings({ volumeProblem }: ScheduleState): Finding[] {
       severity: "medium",
       finding: `the last scheduled backup is incomplete: ${volumeProblem}`,
       risk: "that part cannot be restored from this backup",
-      command: `${runSchedule}   # after you fix the cause; backs up now`,
+      command: `${rescheduleCommand}   # after you fix the cause; backs up now`,
       autoFixable: false,
     },
   ];
 }
 
-function checkFindings(schedule: ScheduleState, items: readonly ItemProtection[]): Finding[] {
+function verificationFindings(schedule: ScheduleState, items: readonly ItemProtection[]): Finding[] {
   const { to, file = "FILE", set, last, checked, checkProblem } = schedule;
   if (checkProblem !== undefined)
     return [
@@ -193,14 +194,14 @@ function checkFindings(schedule: ScheduleState, items: readonly ItemProtection[]
     ];
   const [lastMs, sinceMs] = [timeMs(last), timeMs(checked ?? set)];
   const hasData = items.some(({ lastGoodMs }) => lastGoodMs !== undefined);
-  if (!hasData || lastMs === undefined || sinceMs === undefined || lastMs - sinceMs < checkOverdueMs) return [];
+  if (!hasData || lastMs === undefined || sinceMs === undefined || lastMs - sinceMs < verificationOverdueMs) return [];
   return [
     {
       id: "BackupCheckOverdue",
       severity: "medium",
       finding: `the volume data in ${to} has not been read back since ${checked ?? "the schedule was set"}`,
       risk: "damage to the backups would not be noticed until a restore",
-      command: `${runSchedule}   # backs up and checks now`,
+      command: `${rescheduleCommand}   # backs up and checks now`,
       autoFixable: false,
     },
   ];

@@ -50,13 +50,16 @@ function strandedVolumes({ nodes, pods, volumes = [] }: StorageState): VolumePro
       volume.nodeNames.some((wanted) => wanted === name || wanted === labels?.[hostnameLabel]),
     );
     if (volume.claim === undefined || !volumeNodes.every(isUnreachable)) return [];
-    const users = podsUsing(pods, volume.claim);
-    const stored = volumes.find(({ metadata }) => metadata.name === volume.name);
-    const restore = restoreCommand(stored, volume.claim);
+    const claimPods = podsUsing(pods, volume.claim);
+    const persistentVolume = volumes.find(({ metadata }) => metadata.name === volume.name);
+    const restore = restoreCommand(persistentVolume, volume.claim);
     const [volumeNode] = volumeNodes;
     return volumeNode === undefined
-      ? withHoldRemedy(onRemovedNode(volume, volume.claim, users, restore), stored && holdOf(stored))
-      : onLostNode(volume, volume.claim, users, volumeNode.metadata.name, restore);
+      ? withHoldRemedy(
+          removedNodeProblem(volume, volume.claim, claimPods, restore),
+          persistentVolume && holdOf(persistentVolume),
+        )
+      : lostNodeProblem(volume, volume.claim, claimPods, volumeNode.metadata.name, restore);
   });
 }
 
@@ -75,7 +78,7 @@ function withHoldRemedy(problem: VolumeProblem, hold: VolumeHold | undefined): V
   };
 }
 
-function onLostNode(
+function lostNodeProblem(
   { path }: LocalVolume,
   claim: ClaimName,
   pods: VolumeProblem["pods"],
@@ -107,7 +110,7 @@ function onLostNode(
   };
 }
 
-function onRemovedNode(
+function removedNodeProblem(
   { path, nodeNames: [node = ""] }: LocalVolume,
   claim: ClaimName,
   pods: VolumeProblem["pods"],
@@ -136,12 +139,12 @@ function onRemovedNode(
 }
 
 /** Matches the node's FailedMount message for a missing directory, which has the same wording as the kubelet's. */
-const missingPath = /for volume "([^"]+)" : path "(.+)" does not exist$/;
+const missingPathPattern = /for volume "([^"]+)" : path "(.+)" does not exist$/;
 /** The reasons that a container may report while it waits for a mount. */
-const mountWaits = new Set(["ContainerCreating", "PodInitializing", "CrashLoopBackOff"]);
+const mountWaitReasons = new Set(["ContainerCreating", "PodInitializing", "CrashLoopBackOff"]);
 
 function missingDirectories({ pods, volumes = [], events = [] }: StorageState): VolumeProblem[] {
-  const blocked = pods.flatMap((pod) => {
+  const blockedPods = pods.flatMap((pod) => {
     const { name, namespace, uid } = pod.metadata;
     const node = pod.spec.nodeName;
     if (!node || isReady(pod) || isDone(pod)) return [];
@@ -149,21 +152,23 @@ function missingDirectories({ pods, volumes = [], events = [] }: StorageState): 
     const event = eventsOf({ events }, "Pod", name, "FailedMount").find(
       ({ involvedObject }) => involvedObject.namespace === namespace && (involvedObject.uid ?? uid) === uid,
     );
-    const [evidence, volume, path] = missingPath.exec(event?.message ?? "") ?? [];
+    const [evidence, volume, path] = missingPathPattern.exec(event?.message ?? "") ?? [];
     if (event === undefined || evidence === undefined || volume === undefined || path === undefined) return [];
     return hasMountedSince(pod, lastSeenMs(event)) ? [] : [{ pod, node, volume, path, evidence: event.message }];
   });
-  return [...Map.groupBy(blocked, ({ volume }) => volume).values()].flatMap((group): VolumeProblem[] => {
+  return [...Map.groupBy(blockedPods, ({ volume }) => volume).values()].flatMap((group): VolumeProblem[] => {
     const [first] = group;
     if (first === undefined) return [];
     const { node, volume, path, evidence } = first;
     const claim = localVolumes(volumes).find(({ name }) => name === volume)?.claim;
     const about = claim === undefined ? volume : `${claim.namespace}/${claim.name}`;
-    const stored = volumes.find(({ metadata }) => metadata.name === volume);
+    const persistentVolume = volumes.find(({ metadata }) => metadata.name === volume);
     const subject = claim?.name ?? `pv/${volume}`;
     const adopt = command(["volume", "adopt", subject, "--node", node, "--path", "DIRECTORY"], claim?.namespace);
     const restore =
-      claim === undefined ? "" : `If it was deleted, restore a backup with "${restoreCommand(stored, claim)}". `;
+      claim === undefined
+        ? ""
+        : `If it was deleted, restore a backup with "${restoreCommand(persistentVolume, claim)}". `;
     const problem: VolumeProblem = {
       about,
       pods: group.map(({ pod }) => pod),
@@ -178,10 +183,10 @@ function missingDirectories({ pods, volumes = [], events = [] }: StorageState): 
           command: `mount -a && ls -ld ${quoted(path)}`,
         },
       },
-      risk: `; creating the directory with mkdir would give an empty volume${claim === undefined ? "" : `, and "${restoreCommand(stored, claim)}" restores a backup`}`,
+      risk: `; creating the directory with mkdir would give an empty volume${claim === undefined ? "" : `, and "${restoreCommand(persistentVolume, claim)}" restores a backup`}`,
       hint: `on ${node}; if the data is elsewhere, run "${adopt}"`,
     };
-    return [withHoldRemedy(problem, stored && holdOf(stored))];
+    return [withHoldRemedy(problem, persistentVolume && holdOf(persistentVolume))];
   });
 }
 
@@ -193,6 +198,6 @@ function hasMountedSince(pod: Observed<Pod>, atMs: number): boolean {
   return statusesOf(pod).some(({ state, lastState }) => {
     const reason = state?.waiting?.reason;
     const started = state?.running ?? state?.terminated ?? lastState?.terminated;
-    return (reason !== undefined && !mountWaits.has(reason)) || (timeMs(started?.startedAt) ?? 0) > atMs;
+    return (reason !== undefined && !mountWaitReasons.has(reason)) || (timeMs(started?.startedAt) ?? 0) > atMs;
   });
 }

@@ -135,13 +135,13 @@ function protectionOf(item: Item, statuses: ItemStatuses, backups: Backups): Bac
   const { lastGood, lastAttempt } = backupStatusOfItem(item, statuses) ?? {};
   return {
     node: item.node,
-    backup: whyLeftOut(item, backups) ?? resultOf(item, lastAttempt, backups),
+    backup: exclusionResultOf(item, backups) ?? resultOf(item, lastAttempt, backups),
     backupProblem: lastAttempt?.problem,
     lastGoodMs: timeMs(lastGood?.time),
   };
 }
 
-function whyLeftOut({ kind, coverage: { action } }: Item, backups: Backups): BackupResult | undefined {
+function exclusionResultOf({ kind, coverage: { action } }: Item, backups: Backups): BackupResult | undefined {
   if (action === "excluded" || action === "unsupported") return action;
   if (action === "on-request") return "not-requested";
   const { volumes, bindMounts } = scheduleOf(backups) ?? {};

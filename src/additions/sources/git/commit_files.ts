@@ -20,7 +20,7 @@ const maxLinkBytes = 4096;
 const maxDepth = 100;
 
 const parentOf = (path: string) => path.slice(0, Math.max(0, path.lastIndexOf("/")));
-const joined = (directory: string, name: string) => (directory === "" ? name : `${directory}/${name}`);
+const joinPath = (directory: string, name: string) => (directory === "" ? name : `${directory}/${name}`);
 const isWithin = (path: string, directory: string) =>
   directory === "" || path === directory || path.startsWith(`${directory}/`);
 
@@ -31,7 +31,7 @@ const isWithin = (path: string, directory: string) =>
 export async function commitFiles(fetched: FetchedCommit, path: string, limits: FileLimits): Promise<CommitFiles> {
   const tree = await Tree.read(fetched, limits);
   const resolvedPath = tree.resolve("", path);
-  if (resolvedPath === outside)
+  if (resolvedPath === outsideRepository)
     throw new SourceError("Invalid", `the path ${path} is a symlink to outside the repository`);
   if (resolvedPath === undefined)
     throw new SourceError("NotFound", `the commit has no file or directory ${path}. Add it, or choose another path`);
@@ -45,8 +45,9 @@ export async function commitFiles(fetched: FetchedCommit, path: string, limits: 
       ([name, { id, isExecutable }]) =>
         [relative(name), { bytes: blobs.get(id) ?? new Uint8Array(), isExecutable }] as const,
     );
-    const partial = root === "" ? [] : [`the repository is too large to read in full, so only ${root}/ is available`];
-    return { files: new Map(files), path: relative(path), notes: [...partial, ...selection.notes] };
+    const partialReadNotes =
+      root === "" ? [] : [`the repository is too large to read in full, so only ${root}/ is available`];
+    return { files: new Map(files), path: relative(path), notes: [...partialReadNotes, ...selection.notes] };
   }
   throw new SourceError(
     "TooLarge",
@@ -54,7 +55,7 @@ export async function commitFiles(fetched: FetchedCommit, path: string, limits: 
   );
 }
 
-const outside = Symbol("outside the repository");
+const outsideRepository = Symbol("outside the repository");
 
 class Tree {
   readonly #entries: ReadonlyMap<string, TreeEntry>;
@@ -75,7 +76,7 @@ class Tree {
     this.#entries = entries;
     this.#targets = targets;
     for (const path of entries.keys()) {
-      if (path.length > maxLinkBytes || path.split("/").length > maxDepth) throw tooComplex();
+      if (path.length > maxLinkBytes || path.split("/").length > maxDepth) throw tooComplexError();
       for (let child = path; child !== ""; child = parentOf(child)) {
         this.#step();
         const siblings = this.#children.get(parentOf(child));
@@ -86,7 +87,7 @@ class Tree {
   }
 
   #step(): void {
-    if (this.#stepsLeft-- <= 0) throw tooComplex();
+    if (this.#stepsLeft-- <= 0) throw tooComplexError();
   }
 
   isDirectory(path: string): boolean {
@@ -94,7 +95,7 @@ class Tree {
   }
 
   /** Like realpath(3). Returns undefined for a missing file and for a loop. */
-  resolve(directory: string, path: string): string | typeof outside | undefined {
+  resolve(directory: string, path: string): string | typeof outsideRepository | undefined {
     const pending = path.split("/").reverse();
     let current = directory;
     let hops = 0;
@@ -102,11 +103,11 @@ class Tree {
       this.#step();
       if (part === "" || part === ".") continue;
       if (!this.isDirectory(current)) return undefined;
-      if (part === ".." && current === "") return outside;
-      const next = part === ".." ? parentOf(current) : joined(current, part);
+      if (part === ".." && current === "") return outsideRepository;
+      const next = part === ".." ? parentOf(current) : joinPath(current, part);
       const target = this.#targets.get(next);
       if (target === undefined) current = next;
-      else if (target.startsWith("/")) return outside;
+      else if (target.startsWith("/")) return outsideRepository;
       else if (++hops > maxLinkHops) return undefined;
       else pending.push(...target.split("/").reverse());
     }
@@ -122,11 +123,11 @@ class Tree {
     const notes: string[] = [];
     let bytes = 0;
     const visit = (name: string, path: string, ancestors: readonly string[]): boolean => {
-      if (ancestors.length > maxDepth) throw tooComplex();
+      if (ancestors.length > maxDepth) throw tooComplexError();
       const resolvedPath = this.resolve(parentOf(path), path.slice(path.lastIndexOf("/") + 1));
-      if (resolvedPath === outside && isWithin(name, deployDirectory))
+      if (resolvedPath === outsideRepository && isWithin(name, deployDirectory))
         throw new SourceError("Invalid", `${name} is a symlink to outside the repository. Remove it, or commit a copy`);
-      if (resolvedPath === outside || resolvedPath === undefined || ancestors.includes(resolvedPath)) {
+      if (resolvedPath === outsideRepository || resolvedPath === undefined || ancestors.includes(resolvedPath)) {
         const reason =
           this.#entries.get(path)?.type === "submodule" ? "a submodule" : "a symlink that cannot be followed";
         if (notes.length < 10) notes.push(`${name} is ${reason}, so it is left out`);
@@ -138,9 +139,9 @@ class Tree {
         bytes += entry.size;
         return bytes <= limits.bytes && files.size <= limits.files;
       }
-      const above = [...ancestors, resolvedPath];
+      const childAncestors = [...ancestors, resolvedPath];
       return [...(this.#children.get(resolvedPath) ?? [])].every((child) =>
-        visit(joined(name, child.slice(child.lastIndexOf("/") + 1)), child, above),
+        visit(joinPath(name, child.slice(child.lastIndexOf("/") + 1)), child, childAncestors),
       );
     };
     const start = this.resolve("", root);
@@ -148,6 +149,6 @@ class Tree {
   }
 }
 
-function tooComplex(): SourceError {
+function tooComplexError(): SourceError {
   return new SourceError("TooLarge", "the commit's directories or symlinks are nested too deeply. Simplify them");
 }

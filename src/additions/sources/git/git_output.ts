@@ -28,9 +28,14 @@ export const commitFormat = "%H%x00%ct%x00%an%x00%s";
 
 export function parseCommit(output: string): Commit {
   const [id = "", seconds = "", author = "", subject = ""] = output.split("\0");
-  const line = (text: string) => text.replace(/\p{Cc}/gu, "").slice(0, 200);
+  const sanitizeLine = (text: string) => text.replace(/\p{Cc}/gu, "").slice(0, 200);
   const timeMs = /^\d{1,11}$/.test(seconds) ? Number(seconds) * 1000 : 0;
-  return { id, subject: line(subject), author: line(author), time: `${new Date(timeMs).toISOString().slice(0, 19)}Z` };
+  return {
+    id,
+    subject: sanitizeLine(subject),
+    author: sanitizeLine(author),
+    time: `${new Date(timeMs).toISOString().slice(0, 19)}Z`,
+  };
 }
 
 export const maxTreeEntries = 50_000;
@@ -46,12 +51,12 @@ export function parseTree(output: string): Map<string, TreeEntry> {
       throw new SourceError("Invalid", 'the commit contains a file whose path has an empty, "." or ".." component');
     const type = mode === "120000" ? "symlink" : mode === "160000" ? "submodule" : "file";
     entries.set(path, { type, id, size: Number(size) || 0, isExecutable: mode === "100755" });
-    if (entries.size > maxTreeEntries) throw tooManyFiles();
+    if (entries.size > maxTreeEntries) throw tooManyFilesError();
   }
   return entries;
 }
 
-export function tooManyFiles(): SourceError {
+export function tooManyFilesError(): SourceError {
   return new SourceError("TooLarge", `the commit has more than ${maxTreeEntries} files. Use a smaller repository`);
 }
 
@@ -76,9 +81,9 @@ export const maxDownloadBytes = 256 * 1024 * 1024;
  */
 export function gitFailure(stderr: string, { host, port, transport }: RepositoryUrl): SourceError {
   const localOutput = stderr.replace(/^(remote:|fatal: remote error:).*$/gm, "");
-  const unreachable = (reason: string) =>
+  const unreachableError = (reason: string) =>
     new SourceError("Unreachable", `cannot connect to ${host} port ${port}: ${reason}. Check the URL and the network`);
-  const denied = (message: string) => new SourceError("AuthenticationFailed", message);
+  const authenticationError = (message: string) => new SourceError("AuthenticationFailed", message);
   const status = /returned error: (\d{3})/.exec(localOutput)?.[1];
   // index-pack prints nothing if the file size limit kills it, but it prints an error for every other failure.
   const isKilled =
@@ -93,35 +98,43 @@ export function gitFailure(stderr: string, { host, port, transport }: Repository
   if (/cannot run ssh|ssh: (command )?not found/.test(localOutput))
     return new SourceError("GitMissing", "ssh is not installed on the server. Run: apt install openssh-client");
   if (/Host key verification failed/.test(localOutput))
-    return denied(`the host key of ${host} is not among the source's known hosts. Verify the key, then update them`);
+    return authenticationError(
+      `the host key of ${host} is not among the source's known hosts. Verify the key, then update them`,
+    );
   if (/Load key|invalid format/.test(localOutput))
-    return denied("the SSH key cannot be loaded. Use a private key in OpenSSH's format, without a passphrase");
+    return authenticationError(
+      "the SSH key cannot be loaded. Use a private key in OpenSSH's format, without a passphrase",
+    );
   if (/Permission denied \(/.test(localOutput))
-    return denied(`${host} rejected the SSH key. Add its public key as a deploy key`);
+    return authenticationError(`${host} rejected the SSH key. Add its public key as a deploy key`);
   if (
     /could not read (Username|Password)|Authentication failed/.test(localOutput) ||
     status === "401" ||
     status === "403"
   )
-    return denied(`${host} denied access. Check the URL, and give a valid token if the repository is private`);
+    return authenticationError(
+      `${host} denied access. Check the URL, and give a valid token if the repository is private`,
+    );
   if (/certificate|CAfile|CA cert/i.test(localOutput))
-    return unreachable("its TLS certificate is not trusted. If a private CA issued it, give that CA's certificate");
+    return unreachableError(
+      "its TLS certificate is not trusted. If a private CA issued it, give that CA's certificate",
+    );
   if (/Connection refused|Couldn't connect|Could not connect|Failed to connect/i.test(localOutput))
-    return unreachable("the connection failed");
-  if (/timed out|too slow/i.test(localOutput)) return unreachable("the connection timed out");
-  if (/No route to host|Network is unreachable/.test(localOutput)) return unreachable("there is no route to it");
-  if (/Could not resolve/.test(localOutput)) return unreachable("its name or the proxy's name does not resolve");
+    return unreachableError("the connection failed");
+  if (/timed out|too slow/i.test(localOutput)) return unreachableError("the connection timed out");
+  if (/No route to host|Network is unreachable/.test(localOutput)) return unreachableError("there is no route to it");
+  if (/Could not resolve/.test(localOutput)) return unreachableError("its name or the proxy's name does not resolve");
   if (status?.startsWith("3"))
     return new SourceError(
       "NotFound",
       `${host} responded with a redirect, which is not followed. Use the exact clone URL, which usually ends in .git`,
     );
-  if (status !== undefined && status !== "404") return unreachable(`it responded with HTTP status ${status}`);
+  if (status !== undefined && status !== "404") return unreachableError(`it responded with HTTP status ${status}`);
   if (/dumb http/.test(localOutput))
     return new SourceError("Invalid", `${host} supports only Git's dumb HTTP protocol. Use git http-backend, or SSH`);
-  if (/gnutls|SSL|TLS/.test(localOutput) && transport === "https") return unreachable("the TLS connection failed");
+  if (/gnutls|SSL|TLS/.test(localOutput) && transport === "https") return unreachableError("the TLS connection failed");
   if (/early EOF|unexpected disconnect|Connection reset|Connection closed/.test(localOutput))
-    return unreachable("the connection was closed");
+    return unreachableError("the connection was closed");
   return new SourceError(
     "NotFound",
     `${host} port ${port} does not serve a readable Git repository at this path. Check the URL and the access rights`,

@@ -33,14 +33,14 @@ function extract(archive: string, output: number | "pipe") {
   // Decompression takes most of the staging time, and xz before 5.6 uses one thread by default.
   const env = { XZ_DEFAULTS: "--threads=2", ...process.env };
   const tar = spawn("tar", args, { env, stdio: ["ignore", output, "pipe"], timeout: programTimeoutMs });
-  let errors = "";
+  let stderrText = "";
   tar.stderr?.on("data", (chunk: Buffer) => {
-    errors = (errors + chunk.toString()).slice(0, 500);
+    stderrText = (stderrText + chunk.toString()).slice(0, 500);
   });
   const finished = once(tar, "close").then(([code]) => {
     if (code === 0) return;
     throw new Error(
-      `cannot unpack the executable (${errors.trim().split("\n")[0] || "tar was stopped"}); check that the file is wherry-VERSION-linux-ARCH.tar.xz, and that xz is installed`,
+      `cannot unpack the executable (${stderrText.trim().split("\n")[0] || "tar was stopped"}); check that the file is wherry-VERSION-linux-ARCH.tar.xz, and that xz is installed`,
     );
   });
   return { tar, finished };
@@ -97,7 +97,7 @@ export async function versionOf(executable: string): Promise<string> {
 }
 
 /** Returns the reason why the executable cannot be replaced, or undefined if it can. */
-export async function whyIrreplaceable(
+export async function whyNotReplaceable(
   executable: string,
   packageFiles = "/var/lib/dpkg/info/wherry.list",
 ): Promise<string | undefined> {

@@ -40,20 +40,20 @@ export class UpgradeFiles {
    * because that name appears in process lists.
    */
   readonly next: string;
-  readonly #previous: string;
+  readonly #previousPath: string;
   /**
    * The path of a copy of the running executable. The copy is needed because another node on this host may replace the
    * original before this node is upgraded.
    */
-  readonly #outgoing: string;
+  readonly #outgoingPath: string;
   readonly #archives: string;
   readonly #dataDir: string;
 
   constructor(dataDir: string) {
     this.directory = join(dataDir, "upgrade");
     this.next = join(this.directory, "next", "wherry");
-    this.#previous = join(this.directory, "previous", "wherry");
-    this.#outgoing = join(this.directory, "outgoing", "wherry");
+    this.#previousPath = join(this.directory, "previous", "wherry");
+    this.#outgoingPath = join(this.directory, "outgoing", "wherry");
     this.#dataDir = dataDir;
     this.#archives = join(this.directory, "archive");
   }
@@ -96,7 +96,7 @@ export class UpgradeFiles {
     if (staged?.source === source) return staged;
     await rm(dirname(this.next), { recursive: true, force: true });
     await mkdir(dirname(this.next), { recursive: true, mode: 0o700 });
-    if (archive === undefined) await linkOrCopy(this.#previous, this.next);
+    if (archive === undefined) await linkOrCopy(this.#previousPath, this.next);
     else await this.#unpack(archive);
     const executable = { version: await versionOf(this.next), source };
     await writeJson(`${this.next}.json`, executable);
@@ -119,8 +119,8 @@ export class UpgradeFiles {
 
   /** Saves the running executable, so that a rollback is possible even if `install` never runs on this node. */
   async keepOutgoing(running: string, version: string): Promise<void> {
-    if ((await readJson(`${this.#outgoing}.json`, Executable))?.version !== version)
-      await this.#saveCopy(running, version, this.#outgoing);
+    if ((await readJson(`${this.#outgoingPath}.json`, Executable))?.version !== version)
+      await this.#saveCopy(running, version, this.#outgoingPath);
   }
 
   async #saveCopy(executable: string, version: string, path: string): Promise<void> {
@@ -138,7 +138,7 @@ export class UpgradeFiles {
       // Ignore errors: the rollback has succeeded, and the next start also deletes the previous executable.
       return this.discardPrevious().catch(() => undefined);
     }
-    await replace(executable, this.next, () => this.#saveCopy(executable, version, this.#previous));
+    await replace(executable, this.next, () => this.#saveCopy(executable, version, this.#previousPath));
   }
 
   /** Finishes an installation. The new version calls this at its first start. */
@@ -146,11 +146,11 @@ export class UpgradeFiles {
     // Earlier releases install a hard link, which has the data directory's SELinux label. Restore the original
     // attributes.
     if ((await isSameFile(executable, this.next)) && (await this.staged())?.source !== "previous")
-      await copyAttributes(this.#previous, executable);
-    const outgoing = await readJson(`${this.#outgoing}.json`, Executable);
+      await copyAttributes(this.#previousPath, executable);
+    const outgoing = await readJson(`${this.#outgoingPath}.json`, Executable);
     if (!isUntried || outgoing === undefined || outgoing.version === version) return;
-    await rm(dirname(this.#previous), { recursive: true, force: true });
-    await rename(dirname(this.#outgoing), dirname(this.#previous));
+    await rm(dirname(this.#previousPath), { recursive: true, force: true });
+    await rename(dirname(this.#outgoingPath), dirname(this.#previousPath));
     await realDisk.syncDirectory(this.directory);
   }
 
@@ -161,7 +161,7 @@ export class UpgradeFiles {
   async previous(version: string): Promise<EarlierVersion | undefined> {
     const latest =
       (await this.#unrecordedPrevious()) ?? (await readRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
-    return latest?.replacedBy === version && latest.executable !== undefined && existsSync(this.#previous)
+    return latest?.replacedBy === version && latest.executable !== undefined && existsSync(this.#previousPath)
       ? latest
       : undefined;
   }
@@ -171,12 +171,17 @@ export class UpgradeFiles {
    * every release writes next to the replaced executable. Earlier releases write only that file.
    */
   async #unrecordedPrevious(): Promise<EarlierVersion | undefined> {
-    const metadata = await readJson(`${this.#previous}.json`, Executable);
+    const metadata = await readJson(`${this.#previousPath}.json`, Executable);
     if (metadata === undefined) return undefined;
     const attempt = await this.attempt();
-    const installed = attempt?.phase === "failed" ? undefined : attempt;
+    const successfulAttempt = attempt?.phase === "failed" ? undefined : attempt;
     const { version } = metadata;
-    return { version, executable: this.#previous, replacedBy: installed?.version, backup: installed?.backup };
+    return {
+      version,
+      executable: this.#previousPath,
+      replacedBy: successfulAttempt?.version,
+      backup: successfulAttempt?.backup,
+    };
   }
 
   /**
@@ -184,22 +189,24 @@ export class UpgradeFiles {
    * same version as the running one.
    */
   async recordPrevious(executable: string, version: string): Promise<void> {
-    const added = await this.#unrecordedPrevious();
-    if (added !== undefined && added.version !== version) {
+    const unrecordedVersion = await this.#unrecordedPrevious();
+    if (unrecordedVersion !== undefined && unrecordedVersion.version !== version) {
       await updateRecord(realDisk, this.#dataDir, (record) => {
-        const otherVersions = (record.earlierVersions ?? []).filter((earlier) => earlier.version !== added.version);
-        const earlierVersions = [added, ...otherVersions.map(withoutExecutable)].slice(0, retainedVersions);
+        const otherVersions = (record.earlierVersions ?? []).filter(
+          (earlier) => earlier.version !== unrecordedVersion.version,
+        );
+        const earlierVersions = [unrecordedVersion, ...otherVersions.map(withoutExecutable)].slice(0, retainedVersions);
         return { ...record, executable, version, earlierVersions };
       });
-      await rm(`${this.#previous}.json`);
-      await realDisk.syncDirectory(dirname(this.#previous));
+      await rm(`${this.#previousPath}.json`);
+      await realDisk.syncDirectory(dirname(this.#previousPath));
     }
-    const latest = added ?? (await readRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
+    const latest = unrecordedVersion ?? (await readRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
     if (latest?.version === version && latest.executable !== undefined) await this.discardPrevious();
   }
 
   async discardPrevious(): Promise<void> {
-    await rm(dirname(this.#previous), { recursive: true, force: true });
+    await rm(dirname(this.#previousPath), { recursive: true, force: true });
     await updateRecord(realDisk, this.#dataDir, (record) => ({
       ...record,
       earlierVersions: record.earlierVersions?.map(withoutExecutable),
@@ -208,7 +215,7 @@ export class UpgradeFiles {
 
   /** Deletes what was staged, and every archive whose checksum is not in `keep`. */
   async discard(keep: readonly string[] = []): Promise<void> {
-    for (const path of [this.next, this.#outgoing]) {
+    for (const path of [this.next, this.#outgoingPath]) {
       await rm(`${path}.json`, { force: true });
       await rm(dirname(path), { recursive: true, force: true });
     }

@@ -30,15 +30,15 @@ import { loadLibc } from "../../../env/real/net/libc.ts";
 import { readRecord, updateRecord } from "../../installation/record.ts";
 import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import { requireVersion } from "../data_version.ts";
-import { whyIrreplaceable } from "./executable.ts";
+import { whyNotReplaceable } from "./executable.ts";
 import { type InstallationOptions, NodeInstallation } from "./installation.ts";
 import { probationMs } from "./probation.ts";
 import { rollBackLocally } from "./rollback.ts";
 
 let directory: string;
 let executable: string;
-let executed: string[];
-let printed: string[];
+let executedPaths: string[];
+let printedLines: string[];
 const dataDir = () => join(directory, "data");
 const attemptFile = () => join(dataDir(), "upgrade", "attempt.json");
 
@@ -51,7 +51,7 @@ const oldScript = () => script("0.2.0", confirmCommand());
 beforeEach(() => {
   directory = realpathSync(mkdtempSync(join(tmpdir(), "wherry-installation-")));
   executable = join(directory, "wherry");
-  [executed, printed] = [[], []];
+  [executedPaths, printedLines] = [[], []];
   mkdirSync(dataDir());
   writeFileSync(executable, oldScript(), { mode: 0o755 });
 });
@@ -69,9 +69,9 @@ async function boot(version: string, options: Partial<InstallationOptions> = {})
     uptimeMs: () => 0,
     clock: realClock,
     blocker: async () => undefined,
-    print: (line) => printed.push(line),
+    print: (line) => printedLines.push(line),
     lock: async () => async () => {},
-    execute: (path) => executed.push(path),
+    execute: (path) => executedPaths.push(path),
     ...options,
   });
   return { node, exitCode: await node.beforeStart(), attempt: (await node.handle({ type: "status" })).attempt };
@@ -102,7 +102,7 @@ const cutPowerIn = (phase: string) =>
 test("installs a confirmed executable, and can restore the previous executable once", async () => {
   await requestTrial(confirmCommand());
   await boot("0.2.0");
-  expect([executed, readFileSync(executable, "utf8")]).toEqual([[executable], script("0.3.0", confirmCommand())]);
+  expect([executedPaths, readFileSync(executable, "utf8")]).toEqual([[executable], script("0.3.0", confirmCommand())]);
   const { node, attempt } = await boot("0.3.0");
   expect(attempt?.phase).toBe("installed");
 
@@ -120,7 +120,7 @@ test.each([
   await requestTrial(body, timeoutMs);
   const { exitCode, attempt } = await boot("0.2.0");
   expect(attempt).toMatchObject({ phase: "failed", error: expect.stringContaining(error) });
-  expect([exitCode, executed, readFileSync(executable, "utf8")]).toEqual([undefined, [], oldScript()]);
+  expect([exitCode, executedPaths, readFileSync(executable, "utf8")]).toEqual([undefined, [], oldScript()]);
 });
 
 test("after a power cut during the trial, the new executable is not run again", async () => {
@@ -134,7 +134,7 @@ test("after a power cut that follows the confirmation, the installation is finis
   await requestTrial("exit 1");
   cutPowerIn("confirmed");
   await boot("0.2.0");
-  expect([executed, readFileSync(executable, "utf8")]).toEqual([[executable], script("0.3.0", "exit 1")]);
+  expect([executedPaths, readFileSync(executable, "utf8")]).toEqual([[executable], script("0.3.0", "exit 1")]);
 });
 
 test("rejects damaged, non-Wherry and outdated archives without leaving files behind", async () => {
@@ -157,15 +157,15 @@ test("an executable that is too old for the data directory does not start", asyn
   await requireVersion(realDisk, dataDir(), { release: "0.3.0", format: "new-things" });
   await requireVersion(realDisk, dataDir(), { release: "0.2.0", format: "older-things" });
   expect((await boot("0.2.0")).exitCode).toBe(2);
-  expect(printed.join()).toContain("the data uses new-things, which requires 0.3.0 or later");
+  expect(printedLines.join()).toContain("the data uses new-things, which requires 0.3.0 or later");
   expect((await boot("0.3.0")).exitCode).toBeUndefined();
 });
 
 test("an executable installed by the Debian package cannot be replaced", async () => {
   const packageFiles = join(directory, "wherry.list");
-  expect(await whyIrreplaceable(executable, packageFiles)).toBeUndefined();
+  expect(await whyNotReplaceable(executable, packageFiles)).toBeUndefined();
   writeFileSync(packageFiles, `/usr\n${executable}\n`);
-  expect(await whyIrreplaceable(executable, packageFiles)).toContain("Debian package");
+  expect(await whyNotReplaceable(executable, packageFiles)).toContain("Debian package");
 });
 
 test.skipIf(process.getuid?.() !== 0)("uploads and trial runs fail on a full disk (needs root)", async () => {
@@ -199,7 +199,7 @@ async function upgrade(oldBody = "echo ready now; exec sleep 60"): Promise<void>
   await requestTrial(confirmCommand());
   await boot("0.2.0");
   await updateRecord(realDisk, dataDir(), (record) => ({ ...record, executable, version: "0.3.0" }));
-  executed = [];
+  executedPaths = [];
 }
 
 describe("a version on probation", () => {
@@ -211,32 +211,34 @@ describe("a version on probation", () => {
   };
   /** Starts the new version up to `times` times. Each run counts as a crash, unless `stop` shuts it down cleanly. */
   async function run(times: number, options: Partial<InstallationOptions> = {}, stop = (_: NodeInstallation) => {}) {
-    for (let count = 0; count < times && executed.length === 0; count++) {
+    for (let count = 0; count < times && executedPaths.length === 0; count++) {
       const { node, exitCode } = await boot("0.3.0", { clock, ...options });
       if (exitCode === undefined) await node.markReady();
       stop(node);
     }
   }
-  const expectNewVersion = () => expect([executed, installedText()]).toEqual([[], script("0.3.0", confirmCommand())]);
+  const expectNewVersion = () =>
+    expect([executedPaths, installedText()]).toEqual([[], script("0.3.0", confirmCommand())]);
 
   test("is rolled back after three crashes, and the reason is reported", async () => {
     await upgrade();
     await run(3, {}, (node) => node.beforeExit(1));
     expectNewVersion();
     await run(1);
-    expect([executed, installedText()]).toEqual([[executable], expect.stringContaining("0.2.0")]);
+    expect([executedPaths, installedText()]).toEqual([[executable], expect.stringContaining("0.2.0")]);
     const { node, attempt } = await boot("0.2.0");
     expect(attempt).toMatchObject({ id: "1", phase: "failed", error: expect.stringContaining("crashed 3 times") });
     expect((await statusOf(node)).previous).toBeUndefined();
   });
 
   let boots = 0;
-  const inUse = async (path: string) => (path === dataDir() ? Promise.reject(new Error("in use")) : async () => {});
+  const failingLock = async (path: string) =>
+    path === dataDir() ? Promise.reject(new Error("in use")) : async () => {};
   test.each<[string, Partial<InstallationOptions>, (node: NodeInstallation) => void]>([
     ["power cuts", { bootId: async () => `boot ${boots++}` }, () => {}],
     ["stops by SIGTERM, even if it is then killed", {}, (node) => node.cancelRestart()],
     ["exits for invalid settings", {}, (node) => node.beforeExit(2)],
-    ["starts of a second process", { lock: inUse }, () => {}],
+    ["starts of a second process", { lock: failingLock }, () => {}],
     ["crashes once upgrades are turned off", { blocker: async () => "turned off" }, () => {}],
   ])("is not rolled back after %s", async (_, options, stop) => {
     await upgrade();
@@ -261,7 +263,7 @@ describe("a version on probation", () => {
       await upgrade(body);
       await run(4);
       expectNewVersion();
-      expect(printed.join()).toContain("0.2.0 exited with code 1 too");
+      expect(printedLines.join()).toContain("0.2.0 exited with code 1 too");
     },
   );
 
@@ -282,7 +284,7 @@ describe("a version on probation", () => {
     writeFileSync(join(directory, "fix"), script("0.3.1"), { mode: 0o755 });
     await upgrade(`mv ${directory}/fix ${executable}; echo ready now; exec sleep 60`);
     await run(4);
-    expect([executed, installedText()]).toEqual([[executable], script("0.3.1")]);
+    expect([executedPaths, installedText()]).toEqual([[executable], script("0.3.1")]);
   });
 
   test("is not rolled back if the stored data requires the new version", async () => {
@@ -290,7 +292,10 @@ describe("a version on probation", () => {
     await requireVersion(realDisk, dataDir(), { release: "0.3.0", format: "new-things" });
     await run(4);
     expectNewVersion();
-    expect([existsSync(`${directory}/ran`), printed.join()]).toEqual([false, expect.stringContaining("new-things")]);
+    expect([existsSync(`${directory}/ran`), printedLines.join()]).toEqual([
+      false,
+      expect.stringContaining("new-things"),
+    ]);
     await expect(rollBackLocally(dataDir(), noLock)).rejects.toThrow("0.2.0 is too old");
   });
 });
@@ -371,10 +376,10 @@ test.each([
 });
 
 test("an archive or executable for another architecture is recognized and rejected", async () => {
-  const other = processArchitecture() === "amd64" ? "arm64" : "amd64";
+  const otherArchitecture = processArchitecture() === "amd64" ? "arm64" : "amd64";
   const elf = Buffer.alloc(1 << 20);
   elf.set([0x7f, 0x45, 0x4c, 0x46, 2, 1]);
-  elf.writeUInt16LE(architectureNames[other].elfMachine, 18);
+  elf.writeUInt16LE(architectureNames[otherArchitecture].elfMachine, 18);
   const { node } = await boot("0.2.0");
   const uploads = [elf, archiveOf(elf)].map((bytes) => ({
     bytes,
@@ -383,8 +388,9 @@ test("an archive or executable for another architecture is recognized and reject
   const keep = uploads.map(({ sha256 }) => sha256);
   for (const { bytes, sha256 } of uploads)
     await node.handle({ type: "write", sha256, size: bytes.length, offset: 0, keep, data: bytes.toString("base64") });
-  for (const sha256 of keep) expect((await node.handle({ type: "inspect", sha256 })).data).toBe(other);
-  for (const { bytes } of uploads) await expect(stage(node, bytes)).rejects.toThrow(`the archive is for ${other}`);
+  for (const sha256 of keep) expect((await node.handle({ type: "inspect", sha256 })).data).toBe(otherArchitecture);
+  for (const { bytes } of uploads)
+    await expect(stage(node, bytes)).rejects.toThrow(`the archive is for ${otherArchitecture}`);
   expect(installedText()).toBe(oldScript());
 });
 

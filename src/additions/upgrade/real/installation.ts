@@ -10,7 +10,7 @@ import { realDisk } from "../../../env/real/fs/disk.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { whyTooOld } from "../data_version.ts";
 import type { Installation, NodeRequest, NodeStatus } from "../node_protocol.ts";
-import { soakWithinMs } from "../status.ts";
+import { legacySoakTimeMs } from "../status.ts";
 import { isSameFile, versionOf } from "./executable.ts";
 import { type Attempt, UpgradeFiles } from "./files.ts";
 import { type NextAction, Probation } from "./probation.ts";
@@ -49,7 +49,7 @@ export class NodeInstallation implements Installation {
   #attempt: Attempt | undefined;
   #isTrial = false;
   #readySinceMs: number | undefined;
-  #replacement: { readonly file: string; readonly version: Promise<string> } | undefined;
+  #replacementVersionCache: { readonly file: string; readonly version: Promise<string> } | undefined;
   #isRestarting = false;
   #queue: Promise<unknown> = Promise.resolve();
 
@@ -76,9 +76,9 @@ export class NodeInstallation implements Installation {
    */
   async beforeStart(): Promise<number | undefined> {
     const { dataDir, version, executable, print } = this.#options;
-    const tooOld = await whyTooOld(realDisk, dataDir, version);
-    if (tooOld !== undefined) {
-      print(`error: ${tooOld}`);
+    const tooOldMessage = await whyTooOld(realDisk, dataDir, version);
+    if (tooOldMessage !== undefined) {
+      print(`error: ${tooOldMessage}`);
       return 2;
     }
     const attempt = await this.#files.attempt();
@@ -89,10 +89,11 @@ export class NodeInstallation implements Installation {
       return undefined;
     }
     let next: NextAction = "start";
-    if (attempt !== undefined && isInProgress(attempt)) next = await this.#locked(() => this.#continue(attempt));
+    if (attempt !== undefined && isInProgress(attempt))
+      next = await this.#withLock(() => this.#continueUpgrade(attempt));
     if (next === "start") {
       await this.#files.recordPrevious(executable, version).catch(() => undefined);
-      if (await this.#probation.load()) next = await this.#locked(() => this.#probation.beforeStart());
+      if (await this.#probation.load()) next = await this.#withLock(() => this.#probation.beforeStart());
     }
     if (next === "execute") this.#options.execute(executable, this.#options.args);
     return next === "start" ? undefined : 0;
@@ -101,7 +102,7 @@ export class NodeInstallation implements Installation {
   /**
    * Runs `action` under a lock, so that a second "wherry up" does not mistake a running trial for an interrupted one.
    */
-  async #locked(action: () => Promise<NextAction>): Promise<NextAction> {
+  async #withLock(action: () => Promise<NextAction>): Promise<NextAction> {
     const unlock = await this.#options.lock(this.#files.directory).catch((error: unknown) => {
       if (error instanceof Error && "code" in error && error.code === "ENOSPC") return async () => {};
       throw error;
@@ -127,7 +128,7 @@ export class NodeInstallation implements Installation {
     this.#probation.markStopped();
   }
 
-  async #continue(attempt: Attempt): Promise<NextAction> {
+  async #continueUpgrade(attempt: Attempt): Promise<NextAction> {
     const { version, executable, args, clock, print } = this.#options;
     const files = this.#files;
     if (attempt.version === version) {
@@ -206,7 +207,7 @@ export class NodeInstallation implements Installation {
     if (request.type === "confirm") {
       if (!this.#isTrial || attempt?.id !== request.id) throw new Error("this node is not trying that upgrade");
       const nowMs = this.#options.clock.monotonicMs();
-      if (request.isSoaked === true || nowMs - (this.#readySinceMs ?? nowMs) >= soakWithinMs(attempt.timeoutMs))
+      if (request.isSoaked === true || nowMs - (this.#readySinceMs ?? nowMs) >= legacySoakTimeMs(attempt.timeoutMs))
         await this.#saveAttemptAndStop({ ...attempt, phase: "confirmed", backup: request.backup });
       return undefined;
     }
@@ -235,8 +236,8 @@ export class NodeInstallation implements Installation {
 
   async #stage({ archive }: Extract<NodeRequest, { type: "stage" }>): Promise<void> {
     const { version } = await this.#files.stage(archive);
-    const tooOld = await whyTooOld(realDisk, this.#options.dataDir, version);
-    if (tooOld !== undefined) throw new Error(tooOld);
+    const tooOldMessage = await whyTooOld(realDisk, this.#options.dataDir, version);
+    if (tooOldMessage !== undefined) throw new Error(tooOldMessage);
     const { executable, running, version: runningVersion } = this.#options;
     if (archive === undefined || version === runningVersion) return;
     await this.#files.keepOutgoing((await isSameFile(executable, running)) ? executable : running, runningVersion);
@@ -251,9 +252,9 @@ export class NodeInstallation implements Installation {
     if (await isSameFile(executable, running)) return undefined;
     const fileStats = await stat(executable).catch(() => undefined);
     const file = `${fileStats?.ino} ${fileStats?.ctimeMs}`;
-    if (this.#replacement?.file !== file)
-      this.#replacement = { file, version: versionOf(executable).catch(() => "unknown") };
-    const installed = await this.#replacement.version;
+    if (this.#replacementVersionCache?.file !== file)
+      this.#replacementVersionCache = { file, version: versionOf(executable).catch(() => "unknown") };
+    const installed = await this.#replacementVersionCache.version;
     return installed === version ? undefined : installed;
   }
 

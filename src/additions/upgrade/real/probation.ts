@@ -100,11 +100,11 @@ export class Probation {
     // Another process still holds the lock, so this one will fail to start anyway.
     if (unlock === undefined || this.#state === undefined) return "start";
     await unlock();
-    const [last, bootId] = [await readJson(this.#runPath, RunMarker), await this.#options.bootId()];
+    const [lastRun, bootId] = [await readJson(this.#runPath, RunMarker), await this.#options.bootId()];
     await rm(this.#runPath, { force: true }).catch(() => undefined);
     // A marker from an earlier boot means that the host rebooted or lost power, which does not count as a crash.
-    if (last?.bootId === bootId) {
-      const crash = { afterMs: Math.min(uptimeMs() - last.startedMs, probationMs), wasReady: last.wasReady };
+    if (lastRun?.bootId === bootId) {
+      const crash = { afterMs: Math.min(uptimeMs() - lastRun.startedMs, probationMs), wasReady: lastRun.wasReady };
       await this.#save({ ...this.#state, crashes: [...this.#state.crashes, crash] });
     }
     const next = this.#state.crashes.length < crashLimit ? "start" : await this.#rollBack(this.#state);
@@ -137,8 +137,8 @@ export class Probation {
       if (blocker !== undefined) throw new Error(blocker);
       const previous = await stagePrevious(this.#files, dataDir, version);
       print(`${reason}; trying the previous version, ${previous}`);
-      const provingMs = Math.max(...crashes.map(({ afterMs }) => afterMs)) + marginMs;
-      const result = await runTrial(this.#files.next, args, readyTimeoutMs, clock, provingMs);
+      const requiredUptimeMs = Math.max(...crashes.map(({ afterMs }) => afterMs)) + marginMs;
+      const result = await runTrial(this.#files.next, args, readyTimeoutMs, clock, requiredUptimeMs);
       if (result.isInterrupted) return "exit";
       if (!result.isProven) throw new Error(`${previous} ${result.outcome} too, so the cause is not the new version`);
       if (crashes.at(-1)?.wasReady === false && state.previousStarts !== true) {

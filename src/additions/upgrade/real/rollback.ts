@@ -5,7 +5,7 @@ import { isOlderRelease } from "../../../lib/version.ts";
 import { readRecord } from "../../installation/record.ts";
 import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import { whyTooOld } from "../data_version.ts";
-import { versionOf, whyIrreplaceable } from "./executable.ts";
+import { versionOf, whyNotReplaceable } from "./executable.ts";
 import { UpgradeFiles } from "./files.ts";
 
 /**
@@ -27,10 +27,10 @@ export async function stagePrevious(files: UpgradeFiles, dataDir: string, versio
 
 async function throwIfTooOld(files: UpgradeFiles, dataDir: string, version: string): Promise<void> {
   const { version: previous = version, backup } = (await files.previous(version)) ?? {};
-  const tooOld = await whyTooOld(realDisk, dataDir, previous);
+  const tooOldReason = await whyTooOld(realDisk, dataDir, previous);
   const backupHint =
     backup === undefined ? "" : `. The backup from before the upgrade is ${backup.path} on ${backup.node}`;
-  if (tooOld !== undefined) throw new Error(tooOld + backupHint);
+  if (tooOldReason !== undefined) throw new Error(tooOldReason + backupHint);
   // Only servers record which storage formats the cluster has used, so an agent must assume that every format is in
   // use.
   const [unsupportedFormat] =
@@ -81,7 +81,7 @@ export async function rollBackLocally(
     throw new Error(`cannot read a node's installation record in ${dataDir}; run this as root, or set --data-dir`);
   if (!(await realDisk.exists(files.directory)))
     throw new Error(`there is nothing to roll back: wherry upgrade has not changed the node in ${dataDir}`);
-  const blocker = await whyIrreplaceable(executable);
+  const blocker = await whyNotReplaceable(executable);
   if (blocker !== undefined) throw new Error(blocker);
   const unlock = await lock(files.directory).catch((cause: unknown) => {
     throw new Error("cannot lock the node, which may be trying another version; wait for that, or stop it", { cause });

@@ -2,15 +2,15 @@
 import { readFile } from "node:fs/promises";
 import { uptime } from "node:os";
 import { realClock } from "../../../env/real/clock.ts";
-import { whyIrreplaceable } from "./executable.ts";
+import { whyNotReplaceable } from "./executable.ts";
 import { type InstallationOptions, NodeInstallation } from "./installation.ts";
 
 interface ProcessOptions extends Pick<InstallationOptions, "dataDir" | "version" | "print" | "lock"> {
   /** Returns the reason why the settings forbid an upgrade, or undefined if they allow it. */
-  readonly forbidden: (isCompiled: boolean) => string | undefined;
+  readonly whyUpgradeForbidden: (isCompiled: boolean) => string | undefined;
 }
 
-export function installationOfProcess({ forbidden, ...options }: ProcessOptions): NodeInstallation {
+export function installationOfProcess({ whyUpgradeForbidden, ...options }: ProcessOptions): NodeInstallation {
   const executable = process.execPath;
   const installation = new NodeInstallation({
     ...options,
@@ -20,7 +20,7 @@ export function installationOfProcess({ forbidden, ...options }: ProcessOptions)
     bootId,
     uptimeMs: () => uptime() * 1000,
     clock: realClock,
-    blocker: async () => forbidden(import.meta.url.includes("$bunfs")) ?? whyIrreplaceable(executable),
+    blocker: async () => whyUpgradeForbidden(import.meta.url.includes("$bunfs")) ?? whyNotReplaceable(executable),
     execute: (path, args) => process.execve?.(path, [path, ...args], process.env),
   });
   process.on("exit", (code) => installation.beforeExit(code));
@@ -33,7 +33,7 @@ export function installationOfProcess({ forbidden, ...options }: ProcessOptions)
  */
 async function bootId(): Promise<string> {
   const read = (path: string) => readFile(path, "utf8").catch(() => "");
-  const init = await read("/proc/1/stat");
-  const startTime = init.slice(init.lastIndexOf(")") + 2).split(" ")[19] ?? "";
+  const initStat = await read("/proc/1/stat");
+  const startTime = initStat.slice(initStat.lastIndexOf(")") + 2).split(" ")[19] ?? "";
   return `${(await read("/proc/sys/kernel/random/boot_id")).trim()} ${startTime}`;
 }

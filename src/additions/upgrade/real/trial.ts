@@ -27,14 +27,14 @@ export async function runTrial(
    */
   requiredUptimeMs?: number,
 ): Promise<TrialResult> {
-  const ended = Promise.withResolvers<string>();
+  const exit = Promise.withResolvers<string>();
   let [isInterrupted, hasTimedOut, isProven] = [false, false, false];
   const startedMs = clock.monotonicMs();
   const child = spawn(executable, args, {
     stdio: ["ignore", requiredUptimeMs === undefined ? "inherit" : "pipe", "inherit"],
   });
-  child.on("error", (error) => ended.resolve(`could not be started (${describeError(error)})`));
-  child.on("exit", (code, signal) => ended.resolve(signal ? `was killed by ${signal}` : `exited with code ${code}`));
+  child.on("error", (error) => exit.resolve(`could not be started (${describeError(error)})`));
+  child.on("exit", (code, signal) => exit.resolve(signal ? `was killed by ${signal}` : `exited with code ${code}`));
   const stop = () => {
     child.kill("SIGTERM");
     timers.push(clock.schedule(killAfterMs, () => child.kill("SIGKILL")));
@@ -63,7 +63,7 @@ export async function runTrial(
   };
   const ignore = () => {};
   process.on("SIGTERM", interrupt).on("SIGINT", interrupt).on("SIGHUP", ignore);
-  const outcome = await ended.promise;
+  const outcome = await exit.promise;
   process.off("SIGTERM", interrupt).off("SIGINT", interrupt).off("SIGHUP", ignore);
   child.stdout?.destroy();
   for (const timer of timers) timer.cancel();

@@ -70,12 +70,12 @@ function dumpIds(pod: string): [string, ...string[]] {
 export function entriesOf(
   snapshots: readonly LabelledSnapshot[],
   manifest: DataManifest | undefined,
-  identify: ItemIdResolver,
+  resolveItemId: ItemIdResolver,
 ): BackupEntry[] {
   if (manifest === undefined)
     return snapshots.map((snapshot) => ({
       ...fromLabel(snapshot.label),
-      item: identify(snapshot.label),
+      item: resolveItemId(snapshot.label),
       state: isConsistent(snapshot) ? "good" : "flawed",
     }));
   return manifest.items

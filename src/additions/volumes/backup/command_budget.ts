@@ -37,8 +37,8 @@ export class CommandBudget {
    * `onTimeout` receives a phrase to append to "the command".
    */
   start({ timeoutMs }: PodSettings, onTimeout: (reason: string) => void): () => void {
-    const isOwnTimeout = this.#usedMs + timeoutMs < this.#limitMs;
-    const reason = isOwnTimeout
+    const timesOutBeforeLimit = this.#usedMs + timeoutMs < this.#limitMs;
+    const reason = timesOutBeforeLimit
       ? `did not finish within ${timeoutMs / 1000}s: raise ${podAnnotations.timeout}`
       : `was stopped, because ${this.#describeLimit()}`;
     const untilUsedMs = Math.min(this.#usedMs + timeoutMs, this.#limitMs);

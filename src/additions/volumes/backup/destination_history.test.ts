@@ -18,7 +18,7 @@ import { repositoryName } from "./repository.ts";
 
 const archiveOf = (day: number, cluster = "ours") => backupName(day * 86_400_000, ownerOf(cluster, "1", "nightly"));
 
-describe.each(["/backups", "s3://harbour"])("the check for lost backups at the destination %s", (to) => {
+describe.each(["/backups", "s3://harbour"])("the check for lost backups at the destination %s", (destinationUrl) => {
   async function setUp() {
     const random = new SeededRandom(1);
     const client = new Client(new FakeApi(new VirtualClock(), random));
@@ -26,17 +26,19 @@ describe.each(["/backups", "s3://harbour"])("the check for lost backups at the d
     const repository = repositoryName(await ensurePassword(client, random));
     const [disk, bucket] = [new SimulatedDisk({ random }), new TestBucket()];
     await disk.makeDirectory(`/backups/${repository}`);
-    const destination = destinationAt(to, testAccess, { disk, httpClient: bucket.httpClient });
+    const destination = destinationAt(destinationUrl, testAccess, { disk, httpClient: bucket.httpClient });
     const put = async (name: string) =>
-      to === "/backups" ? disk.writeFileAtomic(`${to}/${name}`, new Uint8Array(1)) : bucket.put(name);
+      destinationUrl === "/backups"
+        ? disk.writeFileAtomic(`${destinationUrl}/${name}`, new Uint8Array(1))
+        : bucket.put(name);
     const check = (acceptMissing = false) => checkDestination(client, destination, { acceptMissing });
     return { client, destination, put, check, config: `${repository}/config` };
   }
 
   test("fails if the restic repository or the last scheduled archive is missing", async () => {
-    const { client, destination, put, check, config } = await setUp();
+    const { client, destination, put, check, config: resticConfig } = await setUp();
     await check();
-    for (const name of [archiveOf(1), archiveOf(2), archiveOf(3, "another"), config]) await put(name);
+    for (const name of [archiveOf(1), archiveOf(2), archiveOf(3, "another"), resticConfig]) await put(name);
     await recordBackup(client, destination, archiveOf(2));
     await recordBackup(client, destination, backupName(9e9));
     await check();
@@ -44,15 +46,19 @@ describe.each(["/backups", "s3://harbour"])("the check for lost backups at the d
     await expect(check()).rejects.toThrow(`Missing: the archive ${archiveOf(2)}.`);
     await put(archiveOf(4));
     await check();
-    await destination.remove(config);
+    await destination.remove(resticConfig);
     await expect(check()).rejects.toThrow("Missing: the volume data");
   });
 
   test("detects lost backups from the status that an older Wherry release recorded", async () => {
     const { client, check } = await setUp();
     const [backup, time] = [archiveOf(1), "1970-01-02T00:00:00Z"];
-    await client.create(configMapKind, { metadata: scheduleObject, data: { to, file: backup } });
-    const status = { version: 1, lastGood: { time, to, backup, bytes: 1 }, lastAttempt: { time, result: "good" } };
+    await client.create(configMapKind, { metadata: scheduleObject, data: { to: destinationUrl, file: backup } });
+    const status = {
+      version: 1,
+      lastGood: { time, to: destinationUrl, backup, bytes: 1 },
+      lastAttempt: { time, result: "good" },
+    };
     await client.create(persistentVolumeKind, {
       metadata: { name: "data", annotations: { [backupStatusAnnotation]: JSON.stringify(status) } },
       spec: { capacity: { storage: "1Gi" }, accessModes: ["ReadWriteOnce"], hostPath: { path: "/data" } },
@@ -60,6 +66,6 @@ describe.each(["/backups", "s3://harbour"])("the check for lost backups at the d
     await expect(check()).rejects.toThrow(/Missing: the archive .* and the volume data/);
     await check(true);
     await check();
-    expect(await lastGoodBackups(client, to)).toEqual([]);
+    expect(await lastGoodBackups(client, destinationUrl)).toEqual([]);
   });
 });

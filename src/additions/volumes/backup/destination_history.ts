@@ -148,7 +148,7 @@ export async function checkDestination(
   { acceptMissing }: CheckOptions = {},
 ): Promise<void> {
   const to = destination.name;
-  const inspection = await inspect(client, destination);
+  const inspection = await inspectDestination(client, destination);
   const { names, archive, repository, lacksArchive, lacksRepository } = inspection;
   if (acceptMissing === true || inspection.isAccepted) {
     await dropLastGood(client, to, (backup) => lacksRepository || !names.includes(backup));
@@ -164,12 +164,12 @@ export async function checkDestination(
 
 /** Like `checkDestination`, but for a report: it changes nothing, and returns the problem. */
 export async function findLoss(client: Client, destination: Destination): Promise<string | undefined> {
-  const inspection = await inspect(client, destination);
+  const inspection = await inspectDestination(client, destination);
   const loss = inspection.isAccepted ? undefined : describeLoss(destination.name, inspection);
   return loss && `${vanishedPhrase} ${destination.name}. ${loss}`;
 }
 
-async function inspect(client: Client, destination: Destination) {
+async function inspectDestination(client: Client, destination: Destination) {
   const to = destination.name;
   const record = await findRecord(client, to);
   const archive = await lastArchive(client, to);
@@ -181,7 +181,7 @@ async function inspect(client: Client, destination: Destination) {
   return { names, archive, repository, lacksArchive, lacksRepository, isAccepted: record?.acceptsMissing === true };
 }
 
-function describeLoss(to: string, inspection: Awaited<ReturnType<typeof inspect>>): string | undefined {
+function describeLoss(to: string, inspection: Awaited<ReturnType<typeof inspectDestination>>): string | undefined {
   const { archive, repository, lacksArchive, lacksRepository } = inspection;
   const missing = [
     ...(lacksArchive ? [`the archive ${archive}`] : []),

@@ -74,8 +74,8 @@ export function jobsOfEarlierRequest({ volumes, images }: EarlierRequest, pods: 
   ]);
   // Merge the groups of volumes that one pod uses, so that they are captured together.
   for (const pod of pods.filter(({ status }) => status.phase !== "Succeeded" && status.phase !== "Failed")) {
-    const used = groups.filter((group) => group.some((job) => usesStorage(pod, job)));
-    if (used.length > 1) groups = [...groups.filter((group) => !used.includes(group)), used.flat()];
+    const podGroups = groups.filter((group) => group.some((job) => usesStorage(pod, job)));
+    if (podGroups.length > 1) groups = [...groups.filter((group) => !podGroups.includes(group)), podGroups.flat()];
   }
   return {
     groups: groups.map((members) => ({ id: "", namespace: members[0]?.claim?.split("/")[0] ?? "", members })),
@@ -96,26 +96,26 @@ export async function saveOnEarlierNode(
   { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (progress: Transfer) => void },
 ): Promise<SaveResult> {
   const { repository, backup, groups, images } = request;
-  const finished: EarlierResult[] = [];
+  const partialResults: EarlierResult[] = [];
   let failure = `node ${node} did not save it: back up again`;
-  const fail = (error: unknown) => {
+  const recordFailure = (error: unknown) => {
     signal.throwIfAborted();
     failure = describeError(error);
   };
   const earlierRequest = { repository, backup, volumes: volumesOf(request), images };
   const handleProgress = (progress: EarlierProgress) =>
-    "finished" in progress ? void finished.push(progress.finished) : onProgress(progress);
-  const reported =
+    "finished" in progress ? void partialResults.push(progress.finished) : onProgress(progress);
+  const nodeResults =
     (await caller
       .call(node, earlierBackupOperation, earlierRequest, { signal, onProgress: handleProgress })
-      .catch(fail)) ?? finished;
+      .catch(recordFailure)) ?? partialResults;
   // An earlier release does not return snapshot IDs, so look them up in the repository.
-  const listed = reported.some(({ saved }) => saved !== undefined)
-    ? await caller.call(node, listSnapshots, { repository }, { signal }).catch(fail)
+  const listedSnapshots = nodeResults.some(({ saved }) => saved !== undefined)
+    ? await caller.call(node, listSnapshots, { repository }, { signal }).catch(recordFailure)
     : [];
-  const snapshots = snapshotsOfBackup(listed ?? [], backup).filter(({ label }) => label.node === node);
+  const snapshots = snapshotsOfBackup(listedSnapshots ?? [], backup).filter(({ label }) => label.node === node);
   const results = [...earlierNames(request)].map(([item, { kind, name }]): JobResult => {
-    const { saved, problem, frozenMs } = reported.find((one) => one.kind === kind && one.name === name) ?? {};
+    const { saved, problem, frozenMs } = nodeResults.find((one) => one.kind === kind && one.name === name) ?? {};
     const snapshotId = snapshots.find(({ label, tags }) => {
       return label.kind === kind && tags.includes(`${kind === "dump" ? "pod" : kind}=${name}`);
     })?.id;
@@ -127,7 +127,7 @@ export async function saveOnEarlierNode(
   const paths = groups.flatMap(({ members }) => members.filter(({ kind }) => kind === "path"));
   return {
     results: [...results, ...paths.map(({ item }) => ({ item, problem }))],
-    problems: reported.flatMap((result) => (result.kind === "command" ? (result.problem ?? []) : [])),
+    problems: nodeResults.flatMap((result) => (result.kind === "command" ? (result.problem ?? []) : [])),
     superseded: [],
   };
 }

@@ -42,7 +42,7 @@ export interface GroupEffects extends PathEffects {
 }
 
 /** The name of the temporary pool snapshot. It never changes, because restic detects unchanged files by path. */
-const poolSnapshot = `${snapshotPrefixes.backup}data`;
+const poolSnapshotName = `${snapshotPrefixes.backup}data`;
 
 /** The timeout for inspecting a path, which may be on a hung network file system. */
 const inspectTimeoutMs = 60_000;
@@ -65,7 +65,7 @@ export class GroupBackup {
   readonly #group: GroupJob;
   readonly #results: JobResult[] = [];
   /** Every restic snapshot that was created, by ID. Snapshots that no member keeps are removed with `restic forget`. */
-  readonly #created = new Map<string, Consistency>();
+  readonly #createdSnapshots = new Map<string, Consistency>();
   #members: Member[] = [];
   #frozenMs: number | undefined;
 
@@ -87,12 +87,12 @@ export class GroupBackup {
     }
     // A restore or a failover may have replaced the data while it was read.
     await this.#forEachOrFail(this.#members, ({ job }) => this.#checkOwnership(job));
-    const unwanted = [...this.#created.keys()].filter(
+    const unusedSnapshotIds = [...this.#createdSnapshots.keys()].filter(
       (id) => !this.#members.some(({ saved }) => saved?.snapshotId === id),
     );
     // An unused snapshot that is tagged as consistent must be removed now. The others are removed after the backup.
-    const wronglyTaggedIds = unwanted.filter((id) => this.#created.get(id) !== "inconsistent");
-    superseded.push(...unwanted.filter((id) => !wronglyTaggedIds.includes(id)));
+    const wronglyTaggedIds = unusedSnapshotIds.filter((id) => this.#createdSnapshots.get(id) !== "inconsistent");
+    superseded.push(...unusedSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
     if (wronglyTaggedIds.length > 0) await slot.acquire().then(() => discardSnapshots(this.#run, wronglyTaggedIds));
     for (const { job, saved, problem, excludes = [] } of this.#members)
       this.#results.push({
@@ -159,13 +159,13 @@ export class GroupBackup {
   }
 
   async #deletePoolSnapshot({ poolVolume }: Member): Promise<void> {
-    if (poolVolume !== undefined) await this.#effects.pool.deleteSnapshot(poolVolume, poolSnapshot);
+    if (poolVolume !== undefined) await this.#effects.pool.deleteSnapshot(poolVolume, poolSnapshotName);
   }
 
   async #capture(): Promise<void> {
-    const admitted = this.#members;
+    const initialMembers = this.#members;
     // Delete any pool snapshots that a crashed backup left behind.
-    await this.#forEachOrFail(admitted, (member) => this.#deletePoolSnapshot(member));
+    await this.#forEachOrFail(initialMembers, (member) => this.#deletePoolSnapshot(member));
     try {
       if (await this.#captureUnused()) return;
       const failureReason = await this.#captureInUse().then(() => undefined, describeError);
@@ -175,7 +175,7 @@ export class GroupBackup {
       const unsaved = this.#members.filter(({ saved }) => saved === undefined);
       await this.#forEachOrFail(unsaved, (member) => this.#livePass(member));
     } finally {
-      for (const member of admitted) await this.#deletePoolSnapshot(member).catch(() => undefined);
+      for (const member of initialMembers) await this.#deletePoolSnapshot(member).catch(() => undefined);
     }
   }
 
@@ -188,7 +188,7 @@ export class GroupBackup {
     if (before.running.length > 0) return false;
     const summaries = new Map<Member, BackupSummary>();
     await this.#forEachOrFail(this.#members, async (member) => {
-      if (member.poolVolume !== undefined) await this.#effects.pool.snapshot(member.poolVolume, poolSnapshot);
+      if (member.poolVolume !== undefined) await this.#effects.pool.snapshot(member.poolVolume, poolSnapshotName);
       else summaries.set(member, await this.#runResticPass(member, "unused"));
     });
     if ((await this.#containers()).started.some((id) => !before.started.includes(id))) {
@@ -204,22 +204,24 @@ export class GroupBackup {
     const pods = (await this.#containers()).runningPods.map(podSettings);
     const poolVolume = this.#members[0]?.poolVolume;
     if (this.#members.length === 1 && poolVolume !== undefined) {
-      await this.#betweenCommands(pods, () => this.#effects.pool.snapshot(poolVolume, poolSnapshot));
+      await this.#withPreAndPostCommands(pods, () => this.#effects.pool.snapshot(poolVolume, poolSnapshotName));
       return this.#recordSaved(new Map(), "snapshot");
     }
     const unfreezable = pods.find(({ freezeLimitMs }) => freezeLimitMs === 0);
     if (unfreezable !== undefined) {
-      await this.#betweenCommands(pods, () => this.#forEachOrFail(this.#members, (member) => this.#livePass(member)));
+      await this.#withPreAndPostCommands(pods, () =>
+        this.#forEachOrFail(this.#members, (member) => this.#livePass(member)),
+      );
       throw new BackupError(`pod ${unfreezable.name} was not frozen, because its ${podAnnotations.freezeLimit} is 0`);
     }
     const withoutPoolSnapshot = this.#members.filter((member) => member.poolVolume === undefined);
     await this.#forEachOrFail(withoutPoolSnapshot, (member) => this.#livePass(member));
     if (this.#members.length === 0) return;
     // The live pass can take hours, during which the pods may have been replaced.
-    const current = (await this.#containers()).runningPods.map(podSettings);
-    const limits = current.map(({ freezeLimitMs }) => freezeLimitMs);
+    const currentPods = (await this.#containers()).runningPods.map(podSettings);
+    const limits = currentPods.map(({ freezeLimitMs }) => freezeLimitMs);
     const limitMs = limits.length === 0 ? defaultFreezeLimitMs : Math.min(...limits);
-    await this.#recordSaved(await this.#betweenCommands(current, () => this.#frozenPass(limitMs)), "frozen");
+    await this.#recordSaved(await this.#withPreAndPostCommands(currentPods, () => this.#frozenPass(limitMs)), "frozen");
   }
 
   async #frozenPass(limitMs: number): Promise<Map<Member, BackupSummary>> {
@@ -241,7 +243,7 @@ export class GroupBackup {
     const readAll = async () => {
       for (const member of this.#members) {
         deadline.signal.throwIfAborted();
-        if (member.poolVolume !== undefined) await pool.snapshot(member.poolVolume, poolSnapshot);
+        if (member.poolVolume !== undefined) await pool.snapshot(member.poolVolume, poolSnapshotName);
         else summaries.set(member, await this.#runResticPass(member, "frozen", deadline.signal));
       }
     };
@@ -266,7 +268,7 @@ export class GroupBackup {
    * Runs `work` between the pods' pre and post commands. Post commands run even if a pre command failed or the backup
    * was cancelled, because they release locks.
    */
-  async #betweenCommands<T>(pods: readonly PodSettings[], work: () => Promise<T>): Promise<T> {
+  async #withPreAndPostCommands<T>(pods: readonly PodSettings[], work: () => Promise<T>): Promise<T> {
     const { slot, budget, postBudget, signal, problems } = this.#run;
     const podsAwaitingPost: PodSettings[] = [];
     const runPreCommands = async () => {
@@ -320,7 +322,7 @@ export class GroupBackup {
     const isFromPool = consistency === "snapshot" && poolVolume !== undefined;
     const label = this.#labelOf(job, consistency);
     const backUp = (parentId: string | undefined) =>
-      repository.backUpDirectory(isFromPool ? pool.snapshotPath(poolVolume, poolSnapshot) : member.directory, {
+      repository.backUpDirectory(isFromPool ? pool.snapshotPath(poolVolume, poolSnapshotName) : member.directory, {
         tags: this.#run.tagsOf(label),
         parentId,
         excludes: [...job.excludes, ...excludes, ...(job.kind === "path" ? standardExcludes : [])],
@@ -334,7 +336,7 @@ export class GroupBackup {
       if (parentId === undefined || !describeError(error).includes(parentId.slice(0, 8))) throw error;
       return backUp(undefined);
     });
-    this.#created.set(summary.snapshotId, consistency);
+    this.#createdSnapshots.set(summary.snapshotId, consistency);
     // Unreadable files are tolerated in a live pass, because running pods may delete files.
     if (summary.unreadable === undefined || consistency === "inconsistent") return summary;
     throw new BackupError(`some files cannot be read: check the disk of node ${node} (${summary.unreadable})`);

@@ -21,7 +21,7 @@ function ignoreNotFound(error: unknown): undefined {
   return undefined;
 }
 
-const backupIn = (to: string, status: VolumeBackupStatus | undefined): string | undefined =>
+const lastGoodBackupAt = (to: string, status: VolumeBackupStatus | undefined): string | undefined =>
   status?.lastGood !== undefined && isSameDestination(status.lastGood.to, to) ? status.lastGood.backup : undefined;
 
 /** Returns the names of the backups at the destination `to` that are recorded as a last good backup. */
@@ -31,14 +31,14 @@ export async function lastGoodBackups(client: Client, to: string): Promise<strin
     (await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound))?.data,
   );
   return [...volumes.map(backupStatusOf), ...Object.values(nonVolumeStatuses)].flatMap(
-    (status) => backupIn(to, status) ?? [],
+    (status) => lastGoodBackupAt(to, status) ?? [],
   );
 }
 
 /** Clears each `lastGood` that refers to a backup at the destination `to` for which `isGone` returns true. */
 export async function dropLastGood(client: Client, to: string, isGone: (backup: string) => boolean): Promise<void> {
   const isStale = (status: VolumeBackupStatus | undefined) => {
-    const backup = backupIn(to, status);
+    const backup = lastGoodBackupAt(to, status);
     return backup !== undefined && isGone(backup);
   };
   for (const volume of (await client.listAll(persistentVolumeKind)).items) {
@@ -50,11 +50,11 @@ export async function dropLastGood(client: Client, to: string, isGone: (backup: 
       .patch(persistentVolumeKind, { name }, "application/merge-patch+json", { metadata: { annotations } })
       .catch(ignoreNotFound);
   }
-  const object = await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound);
-  const statuses = parseItemStatuses(object?.data);
-  const stale = Object.values(statuses).filter(isStale);
-  if (object === undefined || stale.length === 0) return;
-  for (const status of stale) delete status.lastGood;
-  const data = { ...object.data, [itemStatusKey]: JSON.stringify(statuses) };
-  await client.update(configMapKind, { ...editable(object), data });
+  const configMap = await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound);
+  const statuses = parseItemStatuses(configMap?.data);
+  const staleStatuses = Object.values(statuses).filter(isStale);
+  if (configMap === undefined || staleStatuses.length === 0) return;
+  for (const status of staleStatuses) delete status.lastGood;
+  const data = { ...configMap.data, [itemStatusKey]: JSON.stringify(statuses) };
+  await client.update(configMapKind, { ...editable(configMap), data });
 }

@@ -22,7 +22,7 @@ import { maintenanceOperation, surveyOperation } from "./operations.ts";
 import { findPassword } from "./password.ts";
 import { type Repository, repositoryName } from "./repository.ts";
 import type { Snapshot } from "./restic.ts";
-import { expiredSnapshots, keptBeyondPolicy } from "./retention.ts";
+import { backupsKeptBeyondPolicy, expiredSnapshots } from "./retention.ts";
 import { labelSnapshots } from "./tags.ts";
 
 /**
@@ -79,20 +79,24 @@ export async function maintainDestination(
   let [unadopted, kept] = [0, [] as KeptBackup[]];
   try {
     const password = await findPassword(cluster.client);
-    const isPresent = password !== undefined && (await hasRepository(destination, repositoryName(password)));
+    const repositoryExists = password !== undefined && (await hasRepository(destination, repositoryName(password)));
     // Without a repository, clear the check state: the user has removed it and accepted the loss.
-    if (!isPresent) check = {};
-    const opened = isPresent
-      ? await open(cluster, { ...target, password }, retention.latest, signal).catch(recordProblem)
+    if (!repositoryExists) check = {};
+    const openedRepository = repositoryExists
+      ? await openRepository(cluster, { ...target, password }, retention.latest, signal).catch(recordProblem)
       : undefined;
-    const shouldCheck = opened !== undefined && before !== undefined && isCheckDue(before, cluster.clock.now());
-    if (shouldCheck) check = await verifyNextPart(cluster, opened, before, signal);
+    const shouldCheck =
+      openedRepository !== undefined && before !== undefined && isCheckDue(before, cluster.clock.now());
+    if (shouldCheck) check = await verifyNextPart(cluster, openedRepository, before, signal);
     // Nothing is deleted from a repository that has failed its check.
-    const intact = check.checkProblem === undefined ? opened : undefined;
-    const listed = await withFixedListing(destination);
-    const contents = await readContents(cluster, listed, password, retention);
-    kept = keptBeyondPolicy({ ...contents, snapshots: isPresent ? intact?.snapshots : [] }, retention);
-    const pruned = await prune(listed, { ...retention, needed: kept.map(({ backup }) => backup) }, signal);
+    const intactRepository = check.checkProblem === undefined ? openedRepository : undefined;
+    const listedDestination = await withFixedListing(destination);
+    const contents = await readContents(cluster, listedDestination, password, retention);
+    kept = backupsKeptBeyondPolicy(
+      { ...contents, snapshots: repositoryExists ? intactRepository?.snapshots : [] },
+      retention,
+    );
+    const pruned = await prune(listedDestination, { ...retention, needed: kept.map(({ backup }) => backup) }, signal);
     unadopted = pruned.unadopted;
     if (pruned.problem !== undefined) problems.push(pruned.problem);
     const remainingFiles = new Set((await destination.list()).map(({ name }) => name));
@@ -102,10 +106,12 @@ export async function maintainDestination(
       const isExpired = (backup: string) => !remainingFiles.has(backup) && isManaged(backup, retention);
       // `restic prune` rewrites data, so it runs only after the daily verification. For a schedule without
       // verification, it runs whenever a snapshot is forgotten.
-      const compacts = shouldCheck ? "always" : before === undefined ? "if-changed" : "never";
+      const pruneMode = shouldCheck ? "always" : before === undefined ? "if-changed" : "never";
       const { released = [] } = retention.schedule;
-      if (intact !== undefined)
-        kept.push(...(await forget(cluster, intact, { isExpired, released, compacts }, signal)));
+      if (intactRepository !== undefined)
+        kept.push(
+          ...(await forgetExpiredSnapshots(cluster, intactRepository, { isExpired, released, pruneMode }, signal)),
+        );
     }
   } catch (error) {
     recordProblem(error);
@@ -115,7 +121,7 @@ export async function maintainDestination(
 }
 
 /** Lists the snapshots through the first node that can open the repository, trying ready nodes first. */
-async function open(
+async function openRepository(
   { client, caller, clock }: VolumeCluster,
   repository: Repository,
   latest: string,
@@ -197,27 +203,27 @@ interface ForgetOptions {
   /** Backups that the user allowed to be deleted, even if they hold the last copy of some data. */
   readonly released: readonly string[];
   /** When to run `restic prune`, which frees the space of forgotten snapshots. */
-  readonly compacts: "always" | "if-changed" | "never";
+  readonly pruneMode: "always" | "if-changed" | "never";
 }
 
 /**
  * Runs `restic forget` on the snapshots of expired backups. Returns the expired backups that still have a snapshot,
  * because it is the last copy of its data.
  */
-async function forget(
+async function forgetExpiredSnapshots(
   { caller }: VolumeCluster,
   { node, repository, snapshots }: OpenedRepository,
-  { isExpired, released, compacts }: ForgetOptions,
+  { isExpired, released, pruneMode }: ForgetOptions,
   signal: AbortSignal,
 ): Promise<KeptBackup[]> {
-  const orphans = labelSnapshots(snapshots).filter(({ label }) => isExpired(label.backup));
-  const expired = [...new Set(orphans.map(({ label }) => label.backup))];
-  const ids = new Set(expiredSnapshots(snapshots, expired, released));
-  if (ids.size > 0 || compacts === "always") {
-    const request = { repository, forget: expired, released: [...released], prune: compacts !== "never" };
+  const snapshotsOfExpired = labelSnapshots(snapshots).filter(({ label }) => isExpired(label.backup));
+  const expiredBackups = [...new Set(snapshotsOfExpired.map(({ label }) => label.backup))];
+  const idsToForget = new Set(expiredSnapshots(snapshots, expiredBackups, released));
+  if (idsToForget.size > 0 || pruneMode === "always") {
+    const request = { repository, forget: expiredBackups, released: [...released], prune: pruneMode !== "never" };
     await caller.call(node, maintenanceOperation, request, { signal });
   }
-  const keptLabels = orphans.filter(({ id }) => !ids.has(id)).map(({ label }) => label);
+  const keptLabels = snapshotsOfExpired.filter(({ id }) => !idsToForget.has(id)).map(({ label }) => label);
   return [...Map.groupBy(keptLabels, ({ backup }) => backup)].reverse().map(([backup, labels]) => {
     const titles = labels.map((label) => `the ${fromLabel(label).title}`).join(" and ");
     return { backup, reason: `it is the last backup of ${titles}. Its archive is gone, so only restic can restore it` };

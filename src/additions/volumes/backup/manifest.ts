@@ -66,11 +66,11 @@ const derive = (password: string, purpose: string | Uint8Array): Buffer =>
 const keyOf = (password: string, backup: string): Buffer => derive(password, `manifest key of ${backup}`);
 
 export async function writeManifest(destination: Destination, manifest: DataManifest, password: string): Promise<void> {
-  const plain = Buffer.from(JSON.stringify(manifest));
+  const plaintext = Buffer.from(JSON.stringify(manifest));
   // The nonce is derived from the plaintext, so that it is never reused for a different plaintext.
-  const nonce = derive(password, plain).subarray(0, nonceBytes);
+  const nonce = derive(password, plaintext).subarray(0, nonceBytes);
   const cipher = createCipheriv("aes-256-gcm", keyOf(password, manifest.backup), nonce);
-  const file = Buffer.concat([header, nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
+  const file = Buffer.concat([header, nonce, cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]);
   await writeSmallFile(destination, manifestFileName(manifest.backup), file);
 }
 
@@ -86,15 +86,15 @@ export async function readManifest(
   const name = manifestFileName(backup);
   const stored = (await destination.list()).find((file) => file.name === name);
   if (stored === undefined) return undefined;
-  const damaged = (cause?: unknown) =>
+  const damagedError = (cause?: unknown) =>
     new BackupError(
       `the manifest ${destination.name}/${name} is damaged, or belongs to another backup. Use another backup, or another copy of this file. If you remove the file, the backup is restored from its snapshots alone`,
       { cause },
     );
-  if (stored.bytes > maxManifestBytes) throw damaged();
+  if (stored.bytes > maxManifestBytes) throw damagedError();
   const file = Buffer.concat(await Array.fromAsync(destination.read(name)));
   const version = /^wherry-manifest-(\d+)\n/.exec(file.subarray(0, 32).toString("latin1"))?.[1];
-  if (version === undefined) throw damaged();
+  if (version === undefined) throw damagedError();
   if (version !== "1")
     throw new BackupError(
       `the manifest ${destination.name}/${name} has format ${version}: restore it with a newer Wherry`,
@@ -103,9 +103,9 @@ export async function readManifest(
     const start = header.length + nonceBytes;
     const decipher = createDecipheriv("aes-256-gcm", keyOf(password, backup), file.subarray(header.length, start));
     decipher.setAuthTag(file.subarray(-tagBytes));
-    const plain = Buffer.concat([decipher.update(file.subarray(start, -tagBytes)), decipher.final()]);
-    return DataManifest.parse(JSON.parse(plain.toString()));
+    const plaintext = Buffer.concat([decipher.update(file.subarray(start, -tagBytes)), decipher.final()]);
+    return DataManifest.parse(JSON.parse(plaintext.toString()));
   } catch (cause) {
-    throw damaged(cause);
+    throw damagedError(cause);
   }
 }

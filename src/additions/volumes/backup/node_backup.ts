@@ -185,8 +185,8 @@ export class NodeBackup {
     });
     // Prefer the newest consistent snapshot as the parent, because another backup may be about to forget an
     // inconsistent snapshot.
-    const earlier = labelSnapshots(found).sort((a, b) => Number(isConsistent(a)) - Number(isConsistent(b)));
-    return new Map(earlier.map(({ id, label }) => [subjectOf(label), id]));
+    const candidates = labelSnapshots(found).sort((a, b) => Number(isConsistent(a)) - Number(isConsistent(b)));
+    return new Map(candidates.map(({ id, label }) => [subjectOf(label), id]));
   }
 
   /**
@@ -196,7 +196,7 @@ export class NodeBackup {
    * for as long as its command runs, and streaming first would need an extra `restic unlock`. However, streaming does
    * not wait for another namespace whose backup commands are slow.
    */
-  async #saveAll(request: SaveRequest, run: NodeRun, finish: (results: JobResult[]) => void): Promise<void> {
+  async #saveAll(request: SaveRequest, run: NodeRun, onFinished: (results: JobResult[]) => void): Promise<void> {
     const effects = this.#effects;
     const { clock } = effects;
     const { groups, images, dumps, commandLimitMs, dumpLimitBytes: limitBytes } = request;
@@ -204,10 +204,10 @@ export class NodeBackup {
     const locks = { main: this.#resticLock, slowDump: this.#slowDumpLock };
     const namespaceRuns = [...new Set([...groups, ...dumps].map(({ namespace }) => namespace))].map((namespace) => {
       const budgets = { budget: newBudget(), postBudget: newBudget() };
-      const slow = Promise.withResolvers<void>();
+      const becameSlow = Promise.withResolvers<void>();
       const runJob = async (job: (jobRun: JobRun) => Promise<JobResult[]>) => {
-        const slot = new ResticSlot(locks, clock, run.signal, slow.resolve);
-        finish(await job({ ...run, ...budgets, slot }).finally(() => slot.release()));
+        const slot = new ResticSlot(locks, clock, run.signal, becameSlow.resolve);
+        onFinished(await job({ ...run, ...budgets, slot }).finally(() => slot.release()));
       };
       const lock = this.#namespaceLocks.get(namespace) ?? new Mutex();
       this.#namespaceLocks.set(namespace, lock);
@@ -220,19 +220,19 @@ export class NodeBackup {
           });
       };
       const savingGroups = saveGroups();
-      return { namespace, runJob, savingGroups, doneOrSlow: Promise.race([savingGroups, slow.promise]) };
+      return { namespace, runJob, savingGroups, doneOrSlow: Promise.race([savingGroups, becameSlow.promise]) };
     });
-    const streamsMayStart = allFinished(namespaceRuns.map(({ doneOrSlow }) => doneOrSlow));
+    const streamsMayStart = awaitAll(namespaceRuns.map(({ doneOrSlow }) => doneOrSlow));
     const saveImages = async () => {
       await streamsMayStart;
       for (const image of images)
-        finish([await this.#resticLock.run(run.signal, () => saveImage(effects, run, image))]);
+        onFinished([await this.#resticLock.run(run.signal, () => saveImage(effects, run, image))]);
     };
     const options = { limitBytes, taken: new Set(dumps.map(({ pod }) => pod)) };
-    await allFinished([
+    await awaitAll([
       saveImages(),
       ...namespaceRuns.map(async ({ namespace, runJob, savingGroups }) => {
-        await allFinished([savingGroups, streamsMayStart]);
+        await awaitAll([savingGroups, streamsMayStart]);
         for (const dump of dumps.filter((one) => one.namespace === namespace))
           await runJob(async (jobRun) => [await saveDump(effects, jobRun, dump, options)]);
       }),
@@ -250,7 +250,7 @@ export class NodeBackup {
 }
 
 /** Like Promise.all, but waits for every promise before it throws, so that all post-backup commands have run. */
-async function allFinished(work: readonly Promise<void>[]): Promise<void> {
+async function awaitAll(work: readonly Promise<void>[]): Promise<void> {
   await Promise.allSettled(work);
   await Promise.all(work);
 }

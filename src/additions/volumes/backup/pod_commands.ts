@@ -35,9 +35,9 @@ export async function* commandOutput(
     stopped.reject(failure(reason));
     stream.close();
   };
-  const stopCounting = budget.start(pod, stop);
+  const stopBudgetTimer = budget.start(pod, stop);
   const cancel = () => {
-    stopCounting();
+    stopBudgetTimer();
     stop("was cancelled");
   };
   signal?.addEventListener("abort", cancel);
@@ -54,7 +54,7 @@ export async function* commandOutput(
     const code = await Promise.race([stopped.promise, stream.exitCode]);
     if (code !== 0) throw failure(`failed with exit code ${code ?? "unknown"}${stderr ? `: ${stderr.trim()}` : ""}`);
   } finally {
-    stopCounting();
+    stopBudgetTimer();
     signal?.removeEventListener("abort", cancel);
     stream.close();
   }

@@ -39,40 +39,46 @@ export const podName = ({ metadata }: Observed<Pod>): string => `${metadata.name
 /** Parses the pod's backup annotations. Throws BackupError if an annotation is invalid. */
 export function podSettings(pod: Observed<Pod>): PodSettings {
   const { uid, annotations = {} } = pod.metadata;
-  const invalid = (key: string, advice: string) =>
+  const invalidAnnotationError = (key: string, advice: string) =>
     new BackupError(`the annotation ${key} of pod ${podName(pod)} is invalid: ${advice}`);
-  const duration = (key: string, defaultMs: number, minMs: number) => {
+  const parseDuration = (key: string, defaultMs: number, minMs: number) => {
     const text = annotations[key];
     const value = text === undefined ? defaultMs : text === "0" ? 0 : durationMs(text);
     if (value !== undefined && value >= minMs && value <= 24 * 3_600_000) return value;
-    throw invalid(key, `use a duration of up to 24h, such as "30s", not ${JSON.stringify(text)}`);
+    throw invalidAnnotationError(key, `use a duration of up to 24h, such as "30s", not ${JSON.stringify(text)}`);
   };
   // Errors do not include the annotation's value, because a command may contain a password.
-  const command = (key: string) => {
+  const parseCommand = (key: string) => {
     const text = annotations[key]?.trim();
     if (text === undefined) return undefined;
     if (text !== "" && !/^\[\s*["\]]/.test(text)) return ["/bin/sh", "-c", text];
     try {
       return z.array(z.string()).min(1).parse(JSON.parse(text));
     } catch {
-      throw invalid(key, 'use a shell command, or a JSON array such as ["pg_dumpall", "-U", "postgres"]');
+      throw invalidAnnotationError(
+        key,
+        'use a shell command, or a JSON array such as ["pg_dumpall", "-U", "postgres"]',
+      );
     }
   };
-  const names = [...pod.spec.containers, ...(pod.spec.initContainers ?? [])].map(({ name }) => name);
-  const container = annotations[podAnnotations.container] ?? names[0] ?? "";
-  if (!names.includes(container))
-    throw invalid(podAnnotations.container, `use one of ${names.join(", ")}, not ${JSON.stringify(container)}`);
+  const containerNames = [...pod.spec.containers, ...(pod.spec.initContainers ?? [])].map(({ name }) => name);
+  const container = annotations[podAnnotations.container] ?? containerNames[0] ?? "";
+  if (!containerNames.includes(container))
+    throw invalidAnnotationError(
+      podAnnotations.container,
+      `use one of ${containerNames.join(", ")}, not ${JSON.stringify(container)}`,
+    );
   return {
     uid,
     name: podName(pod),
     container,
     commands: {
-      pre: command(podAnnotations.pre),
-      post: command(podAnnotations.post),
-      dump: command(podAnnotations.dump),
+      pre: parseCommand(podAnnotations.pre),
+      post: parseCommand(podAnnotations.post),
+      dump: parseCommand(podAnnotations.dump),
     },
-    timeoutMs: duration(podAnnotations.timeout, defaultTimeoutMs, 1),
-    freezeLimitMs: duration(podAnnotations.freezeLimit, defaultFreezeLimitMs, 0),
+    timeoutMs: parseDuration(podAnnotations.timeout, defaultTimeoutMs, 1),
+    freezeLimitMs: parseDuration(podAnnotations.freezeLimit, defaultFreezeLimitMs, 0),
   };
 }
 

@@ -60,13 +60,15 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const isSetUp = nodes.length === 0 || nodes.some(({ obstacle }) => obstacle?.needsSetup !== true);
   const imageFaults = nodes.flatMap(({ name, found }) => (found?.imageProblems ?? []).map((one) => ({ ...one, name })));
   const hasAllImages = nodes.every(({ found, imageProblem }) => found && !imageProblem) && imageFaults.length === 0;
-  const existing = new Set(items.map(({ id }) => id));
+  const currentItemIds = new Set(items.map(({ id }) => id));
   const { checkProblem } = await lastCheck(client, options.target.to);
   const plan: BackupPlan = {
     ...{ items, statuses, obstacles, isSetUp },
     password: hasVolumeData ? password : undefined,
     clusterUid: input.namespaces?.find(({ metadata }) => metadata.name === "kube-system")?.metadata.uid ?? "",
-    goneItems: Object.keys(statuses).filter((id) => !existing.has(id) && (hasAllImages || !id.startsWith("image/"))),
+    goneItems: Object.keys(statuses).filter(
+      (id) => !currentItemIds.has(id) && (hasAllImages || !id.startsWith("image/")),
+    ),
     problems: [
       ...new Set(workloadsOf(input).flatMap(mountAnnotationProblems)),
       ...imageFaults.flatMap(({ name, image, problem, isInvalidName }) =>
@@ -112,28 +114,28 @@ function imagesInUse({
 
 async function surveyNodes(options: VolumeBackupOptions, items: readonly Item[], images: string[]) {
   const all = images.length === 0 ? [] : (await options.client.listAll(nodeKind)).items;
-  const withItems = new Set(items.flatMap(({ node }) => node ?? []));
-  const names = new Set([...all.map(({ metadata }) => metadata.name), ...withItems]);
+  const nodesWithItems = new Set(items.flatMap(({ node }) => node ?? []));
+  const names = new Set([...all.map(({ metadata }) => metadata.name), ...nodesWithItems]);
   const nodes = await Promise.all([...names].map((name) => surveyNode(options, name, images)));
   const writers = nodes
-    .filter(({ name, found, obstacle }) => !obstacle && (withItems.has(name) || found?.localImages.length))
+    .filter(({ name, found, obstacle }) => !obstacle && (nodesWithItems.has(name) || found?.localImages.length))
     .map(({ name }) => name);
-  const unshared = await checkSharedDirectory(options, writers, options.target.to);
-  return nodes.map((node): SurveyedNode => ({ ...node, obstacle: node.obstacle ?? unshared.get(node.name) }));
+  const sharingObstacles = await checkSharedDirectory(options, writers, options.target.to);
+  return nodes.map((node): SurveyedNode => ({ ...node, obstacle: node.obstacle ?? sharingObstacles.get(node.name) }));
 }
 
 function localImagesOf(nodes: readonly SurveyedNode[], inUse: readonly string[], statuses: ItemStatuses) {
   // Sort the nodes that can run restic first, so that one of them saves an image that several nodes have.
-  const found: LocalImageOnNode[] = nodes
+  const localImages: LocalImageOnNode[] = nodes
     .toSorted((a, b) => Number(a.obstacle !== undefined) - Number(b.obstacle !== undefined))
     .flatMap(({ name: node, found }) => (found?.localImages ?? []).map((image) => ({ ...image, node })));
   const unreachableNode = nodes.find(({ found, obstacle }) => found === undefined && obstacle?.needsSetup === false);
-  if (unreachableNode === undefined) return found;
+  if (unreachableNode === undefined) return localImages;
   // A node is down. If an image was backed up before and no other node has it, attribute it to that node, so that its
   // backup is reported as failed.
-  const missing = new Set(inUse.flatMap((image) => normalizedTag(image) ?? []));
-  for (const { image } of found) missing.delete(normalizedTag(image) ?? "");
+  const unlocatedTags = new Set(inUse.flatMap((image) => normalizedTag(image) ?? []));
+  for (const { image } of localImages) unlocatedTags.delete(normalizedTag(image) ?? "");
   const previouslySavedImages = Object.keys(statuses).flatMap((id) => /^image\/([^#]+)$/.exec(id)?.[1] ?? []);
-  const lost = previouslySavedImages.filter((image) => missing.has(normalizedTag(image) ?? ""));
-  return [...found, ...lost.map((image) => ({ node: unreachableNode.name, image, imageId: "" }))];
+  const unavailableImages = previouslySavedImages.filter((image) => unlocatedTags.has(normalizedTag(image) ?? ""));
+  return [...localImages, ...unavailableImages.map((image) => ({ node: unreachableNode.name, image, imageId: "" }))];
 }

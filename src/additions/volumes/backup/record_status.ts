@@ -60,9 +60,9 @@ function nextStatus(before: VolumeBackupStatus | undefined, outcome: Outcome, at
 }
 
 export async function recordOutcomes(client: Client, outcomes: readonly Outcome[], attempt: Attempt): Promise<void> {
-  const recorded = outcomes.filter((outcome) => resultOf(outcome) !== undefined);
-  for (const outcome of recorded) await recordOnVolume(client, outcome, attempt).catch(ignoreNotFound);
-  const nonVolumeOutcomes = recorded.filter(({ item }) => item.volume === undefined);
+  const outcomesToRecord = outcomes.filter((outcome) => resultOf(outcome) !== undefined);
+  for (const outcome of outcomesToRecord) await recordOnVolume(client, outcome, attempt).catch(ignoreNotFound);
+  const nonVolumeOutcomes = outcomesToRecord.filter(({ item }) => item.volume === undefined);
   if (nonVolumeOutcomes.length === 0) return;
   await updateItemStatuses(client, (statuses) => {
     const changed = nonVolumeOutcomes.flatMap((outcome) => {

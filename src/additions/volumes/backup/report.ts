@@ -66,15 +66,15 @@ export interface ReportLine {
  */
 export function describeLeftOut(items: readonly ManifestItem[]): ReportLine[] {
   // Many pods mount the same system paths, so those share one line.
-  const isPlainSystem = ({ gap, path = "" }: ManifestItem) =>
+  const isSystemPathOrSocket = ({ gap, path = "" }: ManifestItem) =>
     gap?.cause === "system" && (isSystemPath(path) || path.endsWith(".sock"));
   const lines = items.flatMap((item): ReportLine[] => {
     const { title, gap } = item;
-    if (gap === undefined || gap.cause === "failed" || isPlainSystem(item)) return [];
+    if (gap === undefined || gap.cause === "failed" || isSystemPathOrSocket(item)) return [];
     const severity = gap.cause === "excluded" || gap.cause === "deleted" ? "note" : "warning";
     return [{ severity, text: `${title} is left out, because ${gap.reason}` }];
   });
-  const paths = [...new Set(items.filter(isPlainSystem).map(({ path }) => path))].join(", ");
+  const paths = [...new Set(items.filter(isSystemPathOrSocket).map(({ path }) => path))].join(", ");
   return paths === ""
     ? lines
     : [...lines, { severity: "note", text: `system paths and sockets are left out: ${paths}` }];

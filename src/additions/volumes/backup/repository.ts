@@ -71,8 +71,8 @@ export async function readKeyFile(
 ): Promise<string | undefined> {
   const name = keyFileName(backup);
   if (!(await destination.list()).some((file) => file.name === name)) return undefined;
-  const plain = await decryptBackup(`${destination.name}/${name}`, destination.read(name), decryption);
-  return Buffer.concat(await Array.fromAsync(plain)).toString();
+  const plaintext = await decryptBackup(`${destination.name}/${name}`, destination.read(name), decryption);
+  return Buffer.concat(await Array.fromAsync(plaintext)).toString();
 }
 
 async function* singleChunk(bytes: Uint8Array): AsyncGenerator<Uint8Array> {

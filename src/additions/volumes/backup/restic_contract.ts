@@ -23,13 +23,13 @@ export function resticContract(getImplementation: () => ResticUnderTest): void {
       { to: getImplementation().destination, password: "secret" },
       new AbortController().signal,
     );
-  const saved = { file: "one", "kept/file": "two", "kept/videos/film": "three" };
+  const savedFiles = { file: "one", "kept/file": "two", "kept/videos/film": "three" };
   let snapshot: Snapshot;
 
   async function savesAndRestores(): Promise<void> {
     const { directory, write, readFiles } = getImplementation();
-    const excluded = { "videos/film": "anchored", "kept/a.tmp": "at any depth" };
-    for (const [path, text] of Object.entries({ ...saved, ...excluded }))
+    const excludedFiles = { "videos/film": "anchored", "kept/a.tmp": "at any depth" };
+    for (const [path, text] of Object.entries({ ...savedFiles, ...excludedFiles }))
       await write(`${directory}/data/${path}`, text);
     expect(await codeOf(open().snapshots())).toBe("NoRepository");
     await open().init();
@@ -43,7 +43,7 @@ export function resticContract(getImplementation: () => ResticUnderTest): void {
       undefined,
     ]);
     await open().restore(snapshot, `${directory}/all`);
-    expect(await readFiles(`${directory}/all/data`)).toEqual(saved);
+    expect(await readFiles(`${directory}/all/data`)).toEqual(savedFiles);
   }
 
   async function readsOnePath(): Promise<void> {

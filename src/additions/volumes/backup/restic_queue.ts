@@ -104,11 +104,11 @@ export class ResticSlot {
    * can start.
    */
   async waitForStream<T>(streaming: Promise<T>): Promise<T> {
-    const finished = new AbortController();
+    const streamFinished = new AbortController();
     const timer = this.#clock.schedule(commandGraceMs, () => {
-      this.#locks.slowDump.acquire(finished.signal).then(
+      this.#locks.slowDump.acquire(streamFinished.signal).then(
         (release) => {
-          if (finished.signal.aborted) return release();
+          if (streamFinished.signal.aborted) return release();
           this.release();
           this.#release = release;
         },
@@ -121,7 +121,7 @@ export class ResticSlot {
       return await streaming;
     } finally {
       timer.cancel();
-      finished.abort();
+      streamFinished.abort();
     }
   }
 }

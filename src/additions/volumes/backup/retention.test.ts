@@ -6,7 +6,7 @@ import { planPrune } from "../../backup/prune.ts";
 import { type RetentionPolicy, retainedBackups, retentionFields } from "../../backup/retention.ts";
 import type { DataManifest, ManifestItem } from "./manifest.ts";
 import type { Snapshot } from "./restic.ts";
-import { expiredSnapshots, keptBeyondPolicy } from "./retention.ts";
+import { backupsKeptBeyondPolicy, expiredSnapshots } from "./retention.ts";
 import { type SnapshotLabel, tagsOf } from "./tags.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
@@ -37,7 +37,7 @@ class SimulatedDestination {
   imagesInUse = ["app:1"];
   released: string[] = [];
   nowMs = Date.parse("2026-01-01T03:00Z");
-  kept: ReturnType<typeof keptBeyondPolicy> = [];
+  kept: ReturnType<typeof backupsKeptBeyondPolicy> = [];
   readonly policy: RetentionPolicy;
 
   constructor(policy: RetentionPolicy) {
@@ -57,7 +57,7 @@ class SimulatedDestination {
     const retention = { schedule, owner, incarnation: "1", latest };
     const { files, manifests, imagesInUse } = this;
     const snapshots = isUnlisted ? undefined : this.snapshots;
-    this.kept = keptBeyondPolicy({ files, manifests, imagesInUse, snapshots }, retention);
+    this.kept = backupsKeptBeyondPolicy({ files, manifests, imagesInUse, snapshots }, retention);
     const { remove } = planPrune(files, { ...retention, needed: this.kept.map(({ backup }) => backup) });
     this.files = files.filter((name) => !remove.includes(archiveOfCompanionFile(name) ?? name));
     for (const name of remove) manifests.delete(name);
@@ -81,8 +81,8 @@ class SimulatedDestination {
       const [kind, , name = ""] = id.split("/");
       const group = id === wal ? data : id;
       const volume = `pv-${name}-${this.generation}`;
-      const owned = kind === "claim" ? { volume, claim: { name, uid: `uid-${volume}` } } : {};
-      const record = { id, kind: "claim" as const, title: id, group, excludes: [], ...owned };
+      const claimFields = kind === "claim" ? { volume, claim: { name, uid: `uid-${volume}` } } : {};
+      const record = { id, kind: "claim" as const, title: id, group, excludes: [], ...claimFields };
       if (outcome === "excluded" || outcome === "failed") return [{ ...record, gap: { cause: outcome, reason: "" } }];
       const consistency = outcome === "good" ? "frozen" : "inconsistent";
       const common = { backup, node: "n1", ...(format === "earlier" ? {} : { item: id, group }) };
@@ -115,7 +115,7 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))(
     /** The items and item groups that were excluded or absent on some night. Their older backups expire normally. */
     const retired = new Set<readonly string[]>();
     const outcomes: Record<string, Outcome> = {};
-    const earlierNights = randomBelow(10);
+    const oldFormatNights = randomBelow(10);
     for (let night = 0; night < 40; night++) {
       // An outcome persists for several nights, like an outage. Only directories can be inconsistent.
       const item = items[randomBelow(12)];
@@ -125,7 +125,7 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))(
         outcomes[item] = nextOutcome === "inconsistent" && [dump, image].includes(item) ? "failed" : nextOutcome;
       if (randomBelow(25) === 0) history.generation++;
       const unusualFormat = (["interrupted", "objects-only"] as const)[randomBelow(12)];
-      const format = night < earlierNights ? "earlier" : (unusualFormat ?? "complete");
+      const format = night < oldFormatNights ? "earlier" : (unusualFormat ?? "complete");
       const isUnlisted = randomBelow(10) === 0;
       const backup = history.backUp({ outcomes, format, isUnlisted }, (1 + randomBelow(100)) * 3_600_000);
       for (const [itemSet, backups] of goodBackups) {
@@ -134,7 +134,7 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))(
           backups.unshift({ backup, generation: history.generation });
         if (states.some((state) => state === "excluded" || state === "absent")) retired.add(itemSet);
         // Older releases do not record which items belong together.
-        if (itemSet.length > 1 && history.manifests.size === 0 && earlierNights > 0) {
+        if (itemSet.length > 1 && history.manifests.size === 0 && oldFormatNights > 0) {
           backups.length = 0;
           continue;
         }

@@ -63,11 +63,14 @@ const keyFunctions: readonly ((entry: BackupEntry) => string)[] = [
 /**
  * Returns the scheduled backups that must be kept although the retention policy alone would delete them, newest first.
  */
-export function keptBeyondPolicy(contents: DestinationContents, retention: Omit<Retention, "needed">): KeptBackup[] {
+export function backupsKeptBeyondPolicy(
+  contents: DestinationContents,
+  retention: Omit<Retention, "needed">,
+): KeptBackup[] {
   const { schedule, latest } = retention;
   const policy = policyOf(schedule);
-  const others = contents.files.filter((name) => name !== latest && isManaged(name, retention));
-  const names = [latest, ...others.sort().reverse()];
+  const olderNames = contents.files.filter((name) => name !== latest && isManaged(name, retention));
+  const names = [latest, ...olderNames.sort().reverse()];
   const backups = readBackups(names, contents);
   const retainedNames = retainedBackups(names, policy);
   const released = new Set(schedule.released);
@@ -81,7 +84,7 @@ export function keptBeyondPolicy(contents: DestinationContents, retention: Omit<
   // every backup that may have data.
   const series = contents.snapshots === undefined ? [] : seriesOf(backups);
   for (const one of series)
-    for (const name of one.tracksSpecificVolume ? [] : retainedOf(one, backups, policy))
+    for (const name of one.tracksSpecificVolume ? [] : retainedGoodBackups(one, backups, policy))
       keep(name, `it is a good backup of ${one.title}, and failed backups do not count`, one.namespace);
   for (const one of series)
     for (const name of lastCopiesOf(one, backups, retainedNames, released))
@@ -94,20 +97,22 @@ export function keptBeyondPolicy(contents: DestinationContents, retention: Omit<
     const found = kept.get(backup.name);
     if (found === undefined) return [];
     // Releasing a backup deletes all of it, so the reason must name everything that would be lost.
-    const others = new Set([...retainedNames].filter((name) => name !== backup.name));
-    const lost = withoutOverlaps(series.filter((one) => isLastCopy(backup, one, backups, others)));
-    const reasons = new Set([found.reason, ...lost.map((one) => lastBackupReason(one, backups))]);
-    const isOfOneNamespace = lost.every(({ namespace }) => namespace === undefined || namespace === found.namespace);
+    const otherRetainedNames = new Set([...retainedNames].filter((name) => name !== backup.name));
+    const lostSeries = withoutOverlaps(series.filter((one) => isLastCopy(backup, one, backups, otherRetainedNames)));
+    const reasons = new Set([found.reason, ...lostSeries.map((one) => lastBackupReason(one, backups))]);
+    const isOfOneNamespace = lostSeries.every(
+      ({ namespace }) => namespace === undefined || namespace === found.namespace,
+    );
     return [{ ...found, reason: [...reasons].join("; "), namespace: isOfOneNamespace ? found.namespace : undefined }];
   });
 }
 
 /** Drops each series that shares an item with an earlier series in the list. */
 function withoutOverlaps(series: readonly Series[]): Series[] {
-  const named = new Set<string>();
+  const seenItems = new Set<string>();
   return series.filter(({ items }) => {
-    if (items.some((item) => named.has(item))) return false;
-    for (const item of items) named.add(item);
+    if (items.some((item) => seenItems.has(item))) return false;
+    for (const item of items) seenItems.add(item);
     return true;
   });
 }
@@ -118,8 +123,8 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
   const identify = createItemIdResolver(snapshots, [...contents.manifests.values()]);
   const byBackup = Map.groupBy(snapshots, ({ label }) => label.backup);
   const images = new Set(contents.imagesInUse.map((image) => normalizedTag(image) ?? image));
-  const newest = names.map((name) => contents.manifests.get(name)).find((manifest) => manifest !== undefined);
-  const claims = new Set(newest?.items.map(({ claim }) => claim?.uid));
+  const newestManifest = names.map((name) => contents.manifests.get(name)).find((manifest) => manifest !== undefined);
+  const claims = new Set(newestManifest?.items.map(({ claim }) => claim?.uid));
   // Protect only the images and ephemeral volumes that are still in use. Each rollout replaces them, so protecting old
   // ones would keep every backup.
   const isProtected = ({ item, isEphemeral, claimUid }: BackupEntry) => {
@@ -182,7 +187,7 @@ function stateIn({ byKey }: Backup, { keys }: Series): BackupEntry["state"] | un
  * Returns the good backups of the series that the policy retains. After the item disappears from the manifests, each
  * new backup also counts against the policy, so that the backups of a deleted PVC expire normally.
  */
-function retainedOf(series: Series, backups: readonly Backup[], policy: RetentionPolicy): string[] {
+function retainedGoodBackups(series: Series, backups: readonly Backup[], policy: RetentionPolicy): string[] {
   const lastAttempt = backups.findIndex((backup) => stateIn(backup, series) !== undefined);
   const laterBackups = backups.slice(0, lastAttempt).filter(({ hasManifest }) => hasManifest);
   const good = backups.filter((backup) => backup.hasKeyFile && stateIn(backup, series) === "good");
@@ -213,7 +218,7 @@ function lastCopiesOf(
   });
 }
 
-/** Whether `backup` would be the last copy of the series if only the backups named in `others` remained. */
+/** Whether `backup` would be the last copy of the series if only the backups named in `otherRetainedNames` remained. */
 function isLastCopy(backup: Backup, series: Series, backups: readonly Backup[], others: ReadonlySet<string>): boolean {
   const [target] = copiesOf(series, [backup]);
   if (target === undefined) return false;

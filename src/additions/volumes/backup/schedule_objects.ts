@@ -13,11 +13,11 @@ import {
   type BackupSchedule,
   BackupState,
   isSameDestination,
+  publicSettingsOf,
   readSchedule,
   scheduleIdOf,
   scheduleKey,
   scheduleObject,
-  stateOfSchedule,
 } from "../../backup/schedule.ts";
 import { applyChange, type ScheduleChange, type ScheduleSettings } from "../../backup/schedule_change.ts";
 import { findRecord, lastArchive, lastCheck, updateRecord } from "./destination_history.ts";
@@ -38,7 +38,7 @@ export async function findSchedule(client: Client): Promise<BackupSchedule | und
 /**
  * Returns the current schedule, for a caller that is about to replace it. An unparsable schedule is treated as missing.
  */
-export function findReplacedSchedule(client: Client): Promise<BackupSchedule | undefined> {
+export function findScheduleToReplace(client: Client): Promise<BackupSchedule | undefined> {
   return findSchedule(client).catch((error: unknown) => {
     if (!(error instanceof BackupError)) throw error;
     return undefined;
@@ -64,10 +64,10 @@ export function writeSchedule(client: Client, schedule: BackupSchedule): Promise
 /** Returns the settings that would result from `change`, without storing them. */
 export async function plannedSettings(
   client: Client,
-  before: BackupSchedule | undefined,
+  oldSchedule: BackupSchedule | undefined,
   change: ScheduleChange,
 ): Promise<ScheduleSettings> {
-  return applyChange(before, change, change.to === undefined ? undefined : await findRecord(client, change.to));
+  return applyChange(oldSchedule, change, change.to === undefined ? undefined : await findRecord(client, change.to));
 }
 
 export interface ScheduleActions {
@@ -89,35 +89,35 @@ const maxReleased = 1000;
  */
 export async function setSchedule(
   { client, clock, random }: { readonly client: Client; readonly clock: Clock; readonly random: Random },
-  before: BackupSchedule | undefined,
+  oldSchedule: BackupSchedule | undefined,
   settings: ScheduleSettings,
   { release = [], acceptMissing }: ScheduleActions = {},
 ): Promise<BackupSchedule> {
   const setAt = rfc3339(clock.now());
   const sameDestinationSchedule =
-    before !== undefined && isSameDestination(before.to, settings.to) ? before : undefined;
+    oldSchedule !== undefined && isSameDestination(oldSchedule.to, settings.to) ? oldSchedule : undefined;
   const released = [...new Set([...(sameDestinationSchedule?.released ?? []), ...release])].slice(-maxReleased);
   const schedule: BackupSchedule = {
     ...settings,
     version: 1,
-    id: before === undefined ? uuid(random) : scheduleIdOf(before),
+    id: oldSchedule === undefined ? uuid(random) : scheduleIdOf(oldSchedule),
     adopted: sameDestinationSchedule?.adopted,
     released: released.length === 0 ? undefined : released,
     set: setAt,
   };
-  if (before !== undefined) await saveToHistory(client, before);
+  if (oldSchedule !== undefined) await saveToHistory(client, oldSchedule);
   if (acceptMissing === true) await updateRecord(client, settings.to, { acceptsMissing: true });
   const kept = sameDestinationSchedule && (await findBackupState(client))?.kept;
   const check = await lastCheck(client, settings.to);
-  await writeBackupState(client, { ...stateOfSchedule(schedule), ...check, kept, due: setAt });
+  await writeBackupState(client, { ...publicSettingsOf(schedule), ...check, kept, due: setAt });
   await writeSchedule(client, schedule);
   return schedule;
 }
 
 /** Turns off scheduled backups. Existing backups are not deleted. */
 export async function removeSchedule(client: Client): Promise<void> {
-  const before = await findReplacedSchedule(client);
-  if (before !== undefined) await saveToHistory(client, before);
+  const oldSchedule = await findScheduleToReplace(client);
+  if (oldSchedule !== undefined) await saveToHistory(client, oldSchedule);
   await client.delete(secretKind, scheduleObject).catch(ignoreNotFound);
   await client.delete(configMapKind, scheduleObject).catch(ignoreNotFound);
 }

@@ -78,13 +78,13 @@ export async function saveDump(effects: StreamEffects, run: JobRun, job: DumpJob
  * Finds the pod to dump, or else another pod of its workload. The pod may have been replaced while the volumes were
  * saved, which can take hours.
  */
-function findPod(pods: readonly Observed<Pod>[], job: DumpJob, taken: Set<string>): Observed<Pod> {
-  const running = pods.filter((pod) => pod.metadata.namespace === job.namespace && hasDumpCommand(pod));
+function findPod(pods: readonly Observed<Pod>[], job: DumpJob, assignedPods: Set<string>): Observed<Pod> {
+  const candidates = pods.filter((pod) => pod.metadata.namespace === job.namespace && hasDumpCommand(pod));
   const found =
-    running.find((pod) => podName(pod) === job.pod) ??
-    running.find((pod) => workloadOfPod(pod).name === job.workload && !taken.has(podName(pod)));
+    candidates.find((pod) => podName(pod) === job.pod) ??
+    candidates.find((pod) => workloadOfPod(pod).name === job.workload && !assignedPods.has(podName(pod)));
   if (found === undefined) throw new BackupError("its pod is no longer running: back up again when it is");
-  taken.add(podName(found));
+  assignedPods.add(podName(found));
   return found;
 }
 

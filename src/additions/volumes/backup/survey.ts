@@ -42,14 +42,14 @@ const surveyTimeoutMs = 60_000;
 export async function surveyNode(options: SurveyOptions, name: string, images: string[]): Promise<SurveyedNode> {
   const { clock, signal, nodeWaitMs = 0 } = options;
   for (const deadlineMs = clock.monotonicMs() + nodeWaitMs; ; await sleep(clock, 5000, signal)) {
-    const withImages = await survey(options, name, images);
+    const withImages = await requestSurvey(options, name, images);
     // Return on success, or if the node needs setup. Other failures may be temporary.
     if (withImages.obstacle?.needsSetup !== false) return withImages;
     // Retry without images. On a node with an older Wherry release, one bad image fails the whole request, which must
     // not prevent the volumes from being saved.
-    const withoutImages = images.length === 0 ? withImages : await survey(options, name, []);
+    const withoutImages = images.length === 0 ? withImages : await requestSurvey(options, name, []);
     if (withoutImages.obstacle?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
-    const retried = withoutImages.found === undefined ? withImages : await survey(options, name, images);
+    const retried = withoutImages.found === undefined ? withImages : await requestSurvey(options, name, images);
     return retried.found === undefined ? { ...withoutImages, imageProblem: withImages.obstacle.problem } : retried;
   }
 }
@@ -58,16 +58,17 @@ export async function surveyNode(options: SurveyOptions, name: string, images: s
  * Checks that each node can see the destination directory, and returns the problems by node name. The nodes look for a
  * temporary probe file, because the backup's archive is written only after this check.
  */
-export async function checkSharedDirectory(options: SurveyOptions, nodes: readonly string[], to: string) {
+export async function checkSharedDirectory(options: SurveyOptions, nodes: readonly string[], directory: string) {
   const { destination, random } = options;
   const obstacles = new Map<string, Obstacle>();
-  if (!to.startsWith("/") || nodes.length === 0) return obstacles;
+  if (!directory.startsWith("/") || nodes.length === 0) return obstacles;
   const probe = `.wherry-probe-${Buffer.from(random.bytes(8)).toString("hex")}`;
   await writeSmallFile(destination, probe, Buffer.alloc(0));
   try {
-    const surveys = await Promise.all(nodes.map((node) => survey(options, node, [], `${to}/${probe}`)));
+    const surveys = await Promise.all(nodes.map((node) => requestSurvey(options, node, [], `${directory}/${probe}`)));
     for (const { name, found, obstacle } of surveys) {
-      if (found?.hasFile === false) obstacles.set(name, { problem: describeUnshared(name, to), needsSetup: true });
+      if (found?.hasFile === false)
+        obstacles.set(name, { problem: describeUnshared(name, directory), needsSetup: true });
       else if (obstacle !== undefined) obstacles.set(name, obstacle);
     }
     return obstacles;
@@ -76,17 +77,22 @@ export async function checkSharedDirectory(options: SurveyOptions, nodes: readon
   }
 }
 
-export function describeUnshared(node: string, to: string): string {
+export function describeUnshared(node: string, directory: string): string {
   const advice = "mount the same share at that path on every node, or back up to an S3 bucket";
-  return `node ${node} does not see the directory ${to} that has the archive: ${advice}`;
+  return `node ${node} does not see the directory ${directory} that has the archive: ${advice}`;
 }
 
-async function survey(options: SurveyOptions, name: string, images: string[], file?: string): Promise<SurveyedNode> {
+async function requestSurvey(
+  options: SurveyOptions,
+  name: string,
+  images: string[],
+  file?: string,
+): Promise<SurveyedNode> {
   const { caller, clock, signal } = options;
   const timeout = abortAfter(clock, surveyTimeoutMs);
   try {
-    const limits = { signal: AbortSignal.any([signal, timeout.signal]) };
-    const found = await caller.call(name, surveyOperation, { images, file }, limits);
+    const callOptions = { signal: AbortSignal.any([signal, timeout.signal]) };
+    const found = await caller.call(name, surveyOperation, { images, file }, callOptions);
     if (found.resticProblem === undefined) return { name, found };
     return { name, found, obstacle: { problem: `on node ${name}, ${found.resticProblem}`, needsSetup: true } };
   } catch (error) {

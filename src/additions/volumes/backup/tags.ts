@@ -12,7 +12,7 @@ import type { Snapshot } from "./restic.ts";
 export const Consistency = z.enum(["snapshot", "frozen", "unused", "inconsistent"]);
 export type Consistency = z.infer<typeof Consistency>;
 
-const common = {
+const commonFields = {
   /** The file name of the archive with the cluster's objects. */
   backup: z.string(),
   node: z.string(),
@@ -24,7 +24,7 @@ const common = {
 export const SnapshotLabel = z.discriminatedUnion("kind", [
   z.object({
     kind: z.literal("volume"),
-    ...common,
+    ...commonFields,
     /** The PersistentVolume's name. */
     volume: z.string(),
     /** The PVC, as "NAMESPACE/NAME". Absent if the volume had no claim. */
@@ -36,7 +36,7 @@ export const SnapshotLabel = z.discriminatedUnion("kind", [
   /** A bind mount or host path: a directory, or a single file. Earlier releases ignore these snapshots. */
   z.object({
     kind: z.literal("path"),
-    ...common,
+    ...commonFields,
     item: z.string(),
     group: z.string(),
     namespace: z.string(),
@@ -45,9 +45,9 @@ export const SnapshotLabel = z.discriminatedUnion("kind", [
     consistency: Consistency,
   }),
   /** The output of a pod's dump command, as one file. `pod` is "NAMESPACE/NAME". */
-  z.object({ kind: z.literal("dump"), ...common, pod: z.string() }),
+  z.object({ kind: z.literal("dump"), ...commonFields, pod: z.string() }),
   /** An image, as one file in the format of `docker save`. `image` is the tag that it is loaded under. */
-  z.object({ kind: z.literal("image"), ...common, image: z.string(), imageId: z.string() }),
+  z.object({ kind: z.literal("image"), ...commonFields, image: z.string(), imageId: z.string() }),
 ]);
 export type SnapshotLabel = z.infer<typeof SnapshotLabel>;
 

@@ -92,15 +92,19 @@ class TestCluster {
   snapshots: Snapshot[] = [];
   hasRestic = true;
   isDamaged = false;
-  nested: string[] = [];
+  nestedSubvolumes: string[] = [];
   duringPass = async (_consistency: string) => {};
   /** The maximum number of restic commands that have run at once. */
-  maxRestics = 0;
-  #restics = 0;
+  maxConcurrentRestics = 0;
+  #runningRestics = 0;
   #nextId = 0;
 
   /** Starts a node. With `isOlderRelease`, it simulates an older Wherry release, which lacks the newer RPCs. */
-  startNode(nodeName: string, disk: NodeBackupEffects["disk"] = this.disk, { isEarlier = false } = {}): void {
+  startNode(
+    nodeName: string,
+    disk: NodeBackupEffects["disk"] = this.disk,
+    { isEarlier: isOlderRelease = false } = {},
+  ): void {
     const { client, clock, steps, files } = this;
     const node = new NodeBackup({
       ...{ nodeName, client, clock, disk, dataDir: "/srv/wherry" },
@@ -151,7 +155,7 @@ class TestCluster {
         hasData: async () => true,
         dataPath: (volume) => `/pool/${volume}`,
         snapshotPath: (volume) => `/pool/${volume}@`,
-        nestedSubvolumes: async () => this.nested,
+        nestedSubvolumes: async () => this.nestedSubvolumes,
         snapshot: async (volume, name) => ({ name, id: "", createdAtMs: steps.push(`snapshot ${volume}`) }),
         deleteSnapshot: async () => {},
       },
@@ -160,8 +164,8 @@ class TestCluster {
     handlers.handle(surveyOperation, ({ images, file }) => node.survey(images, file));
     handlers.handle(earlierBackupOperation, (request, context) => node.saveForEarlierRelease(request, context));
     handlers.handle(listSnapshots, async () => this.snapshots);
-    if (!isEarlier) handlers.handle(saveOperation, (request, context) => node.save(request, context));
-    if (!isEarlier) handlers.handle(forgetOperation, (request) => node.forget(request, signal));
+    if (!isOlderRelease) handlers.handle(saveOperation, (request, context) => node.save(request, context));
+    if (!isOlderRelease) handlers.handle(forgetOperation, (request) => node.forget(request, signal));
     handlers.handle(backupNamesOperation, ({ repository }) => node.backupNames(repository, signal));
     handlers.handle(maintenanceOperation, (request) => node.maintain(request, signal));
   }
@@ -192,8 +196,8 @@ class TestCluster {
   };
 
   async #countAsResticRun(work: () => Promise<unknown>): Promise<void> {
-    this.maxRestics = Math.max(this.maxRestics, ++this.#restics);
-    await work().finally(() => this.#restics--);
+    this.maxConcurrentRestics = Math.max(this.maxConcurrentRestics, ++this.#runningRestics);
+    await work().finally(() => this.#runningRestics--);
   }
 
   #store({ tags }: BackupOptions) {
@@ -208,7 +212,7 @@ class TestCluster {
   ): Promise<void> {
     await this.files.makeDirectory(`/data/${name}/files`, 0o755);
     const claim = await this.client.create(persistentVolumeClaimKind, { metadata: { namespace, name }, spec: {} });
-    const onNode = { key: "kubernetes.io/hostname", operator: "In", values: [node] };
+    const nodeRequirement = { key: "kubernetes.io/hostname", operator: "In", values: [node] };
     const record = isReplicated ? { [replicaAnnotation]: JSON.stringify(firstReplicaRecord(node, 0)) } : {};
     await this.client.create(persistentVolumeKind, {
       metadata: { name, annotations: { ...annotations, ...record } },
@@ -216,7 +220,7 @@ class TestCluster {
         accessModes: ["ReadWriteOnce"],
         capacity: { storage: "1Gi" },
         claimRef: { namespace, name, uid: claim.metadata.uid },
-        nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [onNode] }] } },
+        nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [nodeRequirement] }] } },
         ...(isReplicated
           ? { csi: { driver: replicatedDriver, volumeHandle: name } }
           : { local: { path: `/data/${name}` } }),
@@ -321,7 +325,7 @@ scenario("a replicated volume is not frozen, unless a snapshot would miss a nest
   await cluster.addPod(["data"]);
   await cluster.backUp();
   expect(cluster.steps.splice(0)).toEqual(["snapshot data", "snapshot /pool/data@"]);
-  cluster.nested = ["inner"];
+  cluster.nestedSubvolumes = ["inner"];
   await cluster.backUp();
   expect(cluster.steps).toEqual(["inconsistent /pool/data", "freeze", "frozen /pool/data", "thaw"]);
 });
@@ -329,13 +333,13 @@ scenario("a replicated volume is not frozen, unless a snapshot would miss a nest
 scenario("thaws the pods at the freeze limit, and does not count that backup as good", async (cluster) => {
   await cluster.addVolume("data");
   await cluster.addPod(["data"], { "freeze-limit": "5s" });
-  const good = await cluster.backUp();
+  const goodReport = await cluster.backUp();
   cluster.duringPass = async (consistency) => (consistency === "frozen" ? cluster.clock.advance(5000) : undefined);
   const { items } = await cluster.backUp();
   expect(items).toMatchObject([{ frozenMs: 5000, gap: { reason: expect.stringContaining("within 5s") } }]);
   expect(cluster.kept()).toEqual(["data frozen", "data inconsistent"]);
   expect(await cluster.status("data")).toMatchObject({
-    lastGood: { backup: good.backup },
+    lastGood: { backup: goodReport.backup },
     lastAttempt: { result: "inconsistent" },
   });
 });
@@ -410,11 +414,11 @@ scenario("without restic, nothing but the archive is written", async (cluster) =
 
 scenario("a schedule waits for a node that is still starting", async (cluster) => {
   await cluster.addVolume("data", { node: "n2" });
-  const finished = cluster.backUp({}, 120_000);
+  const pendingBackup = cluster.backUp({}, 120_000);
   while (cluster.nodes.calls.length === 0) await Bun.sleep(1);
   cluster.startNode("n2");
   for (; cluster.nodes.calls.length === 1; await Bun.sleep(1)) cluster.clock.advance(1000);
-  await finished;
+  await pendingBackup;
   expect(cluster.kept()).toEqual(["data unused"]);
 });
 
@@ -430,22 +434,22 @@ scenario("fails a whole group if one of its volumes fails, unless that volume wa
   await cluster.addVolume("data");
   await cluster.addVolume("wal");
   await cluster.addPod(["data", "wal"]);
-  const good = await cluster.backUp();
+  const goodReport = await cluster.backUp();
   await cluster.files.moveDirectory("/data/wal", "/data/moved");
-  const broken = await cluster.backUp();
-  expect(verdictOf(broken)).toBe("failed");
-  expect(await cluster.manifest(broken.backup)).toMatchObject([
+  const failedReport = await cluster.backUp();
+  expect(verdictOf(failedReport)).toBe("failed");
+  expect(await cluster.manifest(failedReport.backup)).toMatchObject([
     { snapshot: {}, gap: { cause: "failed", reason: expect.stringContaining("volume shop/wal") } },
     { gap: { cause: "failed" } },
   ]);
-  expect((await cluster.status("data"))?.lastGood?.backup).toBe(good.backup);
+  expect((await cluster.status("data"))?.lastGood?.backup).toBe(goodReport.backup);
 
   cluster.duringPass = async (consistency) => {
     if (consistency === "frozen") await cluster.client.delete(persistentVolumeKind, { name: "wal" });
   };
-  const afterwards = await cluster.backUp();
-  expect(verdictOf(afterwards)).toBe("saved");
-  expect(afterwards.items.map(({ gap }) => gap?.cause)).toEqual([undefined, "deleted"]);
+  const reportAfterDeletion = await cluster.backUp();
+  expect(verdictOf(reportAfterDeletion)).toBe("saved");
+  expect(reportAfterDeletion.items.map(({ gap }) => gap?.cause)).toEqual([undefined, "deleted"]);
 });
 
 scenario("backs up bind mounts with their group, and reports the paths that are left out", async (cluster) => {
@@ -562,7 +566,7 @@ for (const node of ["n1", "n2"])
         await cluster.addPod(["data"], { "pre-command": "pre", "dump-command": "dump" });
         const startedMs = cluster.clock.now();
         let verdict: string | undefined;
-        const finished = cluster.backUp({ commandLimitMs: 120_000 }).then((report) => {
+        const pendingBackup = cluster.backUp({ commandLimitMs: 120_000 }).then((report) => {
           verdict = verdictOf(report);
           return report;
         });
@@ -570,12 +574,12 @@ for (const node of ["n1", "n2"])
         await cluster.until(() => cluster.kept().includes("dump"));
         expect(cluster.clock.now() - startedMs).toBeLessThan(100_000);
         await cluster.until(() => verdict !== undefined);
-        expect([verdict, describeGaps(await finished).at(-1)?.text]).toEqual([
+        expect([verdict, describeGaps(await pendingBackup).at(-1)?.text]).toEqual([
           "failed",
           expect.stringContaining("--command-limit"),
         ]);
         expect(cluster.steps.filter((step) => step === `run ${text}`)).toHaveLength(1);
-        if (node === "n1") expect(cluster.maxRestics).toBe(text === "large hang" ? 2 : 1);
+        if (node === "n1") expect(cluster.maxConcurrentRestics).toBe(text === "large hang" ? 2 : 1);
       },
     );
 

@@ -76,9 +76,9 @@ export class VolumeBackup {
   readonly #outcomes: Outcome[] = [];
   readonly #problems: string[];
   readonly #warnings: string[];
-  readonly #superseded: string[] = [];
+  readonly #supersededSnapshots: string[] = [];
   /** Makes the groups finish one at a time, because they all write their results to the same ConfigMap. */
-  #concluding = Promise.resolve();
+  #finishGroupQueue = Promise.resolve();
   /** The node that runs `restic forget` at the end: any node that reported superseded snapshots. */
   #nodeForForget: string | undefined;
 
@@ -99,17 +99,19 @@ export class VolumeBackup {
       this.#plan.items.filter((item) => !this.#recordIfSkipped(item)),
       ({ node = "" }) => node,
     );
-    const access = password === undefined ? undefined : { ...target, password };
-    if (access !== undefined) await this.#saveOnNodes(access, itemsByNode);
-    await this.#concluding;
+    const repository = password === undefined ? undefined : { ...target, password };
+    if (repository !== undefined) await this.#saveOnNodes(repository, itemsByNode);
+    await this.#finishGroupQueue;
     signal.throwIfAborted();
     const items = this.#outcomes.toSorted((a, b) => (a.item.id < b.item.id ? -1 : 1));
-    if (access !== undefined) {
+    if (repository !== undefined) {
       const manifest = { version: 1 as const, backup, clusterUid, created, items: items.map(manifestItemOf) };
-      await writeManifest(destination, manifest, access.password).catch(this.#noteFailure("write the manifest"));
-      await this.#forgetSuperseded(access);
+      await writeManifest(destination, manifest, repository.password).catch(
+        this.#failureRecorder("write the manifest"),
+      );
+      await this.#forgetSuperseded(repository);
     }
-    await dropItemStatuses(client, goneItems).catch(this.#noteFailure("record the results"));
+    await dropItemStatuses(client, goneItems).catch(this.#failureRecorder("record the results"));
     return { items, problems: this.#problems, warnings: this.#warnings };
   }
 
@@ -131,7 +133,7 @@ export class VolumeBackup {
     return gap !== undefined || obstacle !== undefined;
   }
 
-  async #saveOnNodes(repository: Repository, work: ReadonlyMap<string, readonly Item[]>): Promise<void> {
+  async #saveOnNodes(repository: Repository, itemsByNode: ReadonlyMap<string, readonly Item[]>): Promise<void> {
     const { destination, encryption, settings } = this.#options;
     const { backup } = this.#attempt;
     try {
@@ -139,12 +141,12 @@ export class VolumeBackup {
       // backup's key.
       await writeKeyFile(destination, backup, repository.password, encryption);
     } catch (error) {
-      this.#noteFailure("write the key file")(error);
-      return this.#failRemaining([...work.values()].flat(), describeError(error));
+      this.#failureRecorder("write the key file")(error);
+      return this.#failRemaining([...itemsByNode.values()].flat(), describeError(error));
     }
     const { commandLimitMs, dumpLimitBytes } = settings;
     const running: Promise<boolean>[] = [];
-    const requests = [...work].map(([node, items]) => {
+    const requests = [...itemsByNode].map(([node, items]) => {
       const jobs = jobsOf(items, this.#plan.statuses);
       return { node, items, request: { repository, backup, commandLimitMs, dumpLimitBytes, ...jobs } };
     });
@@ -154,9 +156,9 @@ export class VolumeBackup {
       running.push(this.#saveOnNode(node, items, request, opened.resolve).finally(opened.resolve));
       await opened.promise;
     }
-    const hasOperation = await Promise.all(running);
+    const supportsSaveOperation = await Promise.all(running);
     // Run nodes with an older Wherry release one at a time, because they sometimes lock the whole repository.
-    for (const { node, items, request } of requests.filter((_, index) => !hasOperation[index]))
+    for (const { node, items, request } of requests.filter((_, index) => !supportsSaveOperation[index]))
       await this.#saveOnEarlierNode(node, items, request);
   }
 
@@ -191,7 +193,7 @@ export class VolumeBackup {
     this.#recordResults(items, results);
     this.#failRemaining(items, `node ${node} did not report it: back up again`);
     this.#problems.push(...problems);
-    this.#superseded.push(...superseded);
+    this.#supersededSnapshots.push(...superseded);
     if (superseded.length > 0) this.#nodeForForget = node;
   }
 
@@ -213,21 +215,21 @@ export class VolumeBackup {
     this.#reported.set(id, outcome);
     const members = (this.#groups.get(group) ?? []).map((item) => this.#reported.get(item.id));
     if (members.every((member) => member !== undefined))
-      this.#concluding = this.#concluding.then(() => this.#conclude(members));
+      this.#finishGroupQueue = this.#finishGroupQueue.then(() => this.#finishGroup(members));
   }
 
   /** Records and reports the final results of a group. Never throws. */
-  async #conclude(reported: readonly Outcome[]): Promise<void> {
+  async #finishGroup(reported: readonly Outcome[]): Promise<void> {
     const { client, signal, onProgress } = this.#options;
     if (signal.aborted) return;
-    const members = propagateGroupFailure(await this.#skipDeleted(reported).catch(() => reported));
+    const members = propagateGroupFailure(await this.#reclassifyDeleted(reported).catch(() => reported));
     this.#outcomes.push(...members);
-    await recordOutcomes(client, members, this.#attempt).catch(this.#noteFailure("record the results"));
+    await recordOutcomes(client, members, this.#attempt).catch(this.#failureRecorder("record the results"));
     for (const finished of members) onProgress?.({ finished });
   }
 
   /** Marks items that failed because they no longer exist as deleted instead of failed. */
-  async #skipDeleted(members: readonly Outcome[]): Promise<readonly Outcome[]> {
+  async #reclassifyDeleted(members: readonly Outcome[]): Promise<readonly Outcome[]> {
     const mayBeDeleted = (member: Outcome) =>
       hasFailed(member) && member.item.kind !== "image" && member.needsSetup === undefined;
     const failedMember = members.find(mayBeDeleted);
@@ -251,13 +253,13 @@ export class VolumeBackup {
     const { caller, signal } = this.#options;
     if (this.#nodeForForget === undefined) return;
     await caller
-      .call(this.#nodeForForget, forgetOperation, { repository, snapshots: this.#superseded }, { signal })
+      .call(this.#nodeForForget, forgetOperation, { repository, snapshots: this.#supersededSnapshots }, { signal })
       .catch(() => {
         // A failure is harmless: the manifest does not name these snapshots, and they expire with their backup.
       });
   }
 
-  #noteFailure(action: string): (error: unknown) => void {
+  #failureRecorder(action: string): (error: unknown) => void {
     return (error) => void this.#problems.push(`cannot ${action}: ${describeError(error)}`);
   }
 }

@@ -59,8 +59,8 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
   await change({ standby: "n2", state: "Protected" });
 
   const docker = new SimDocker({ clock, random, images: ["busybox"] });
-  const connected = (call: ApiCall) => api.send(call);
-  const host = { resets: 0, warnings: [] as string[], send: connected };
+  const sendToApi = (call: ApiCall) => api.send(call);
+  const host = { resets: 0, warnings: [] as string[], send: sendToApi };
   const guard = new SimGuard(clock, docker, () => {
     host.resets++;
     docker.restart();
@@ -101,7 +101,7 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
     start: () => complete(start()),
     runPod: (node: Started, attempt?: number) => complete(runPod(node, attempt)),
     disconnect: () => Object.assign(host, { send: () => new Promise(() => undefined) }),
-    reconnect: () => Object.assign(host, { send: connected }),
+    reconnect: () => Object.assign(host, { send: sendToApi }),
     state() {
       if (![...docker.containers.values()].some(({ state }) => state === "running")) return "stopped";
       return docker.frozenPods.has(pod.uid) ? "frozen" : "running";
@@ -207,9 +207,9 @@ armedTest("a graceful shutdown disarms the volume, and the next start arms it ag
   node.kill();
   await fixture.clock.advance(60_000);
   expect([fixture.state(), fixture.record().armed, fixture.guard.isRunning]).toEqual(["running", false, false]);
-  const next = await fixture.start();
+  const restartedNode = await fixture.start();
   await fixture.clock.runUntil(() => fixture.record().armed, 5000);
-  next.kill();
+  restartedNode.kill();
   await fixture.clock.advance(15_300);
   expect(fixture.state()).toBe("frozen");
 });
@@ -237,11 +237,11 @@ armedTest("after a reboot, no container starts without a lease", async (fixture,
   fixture.docker.restart();
   fixture.guard.reboot();
   await fixture.change({ state: "Fencing" });
-  const next = await fixture.start();
-  expect(await fixture.runPod(next, 1).catch(String)).toContain("this node has no lease on volume pvc-");
+  const restartedNode = await fixture.start();
+  expect(await fixture.runPod(restartedNode, 1).catch(String)).toContain("this node has no lease on volume pvc-");
   await fixture.change({ state: "Protected" });
-  await fixture.runPod(next, 1);
-  next.kill();
+  await fixture.runPod(restartedNode, 1);
+  restartedNode.kill();
   await fixture.clock.advance(15_300);
   expect(fixture.state()).toBe("frozen");
 });
@@ -272,16 +272,16 @@ armedTest("pods do not freeze while failover is blocked for their volume", async
 test("a timed-out write cannot arm the volume after the guard has stopped", async () => {
   await simulate(1, async (sim) => {
     const fixture = await setUpHolder(sim);
-    let delayed: ApiCall | undefined;
+    let delayedCall: ApiCall | undefined;
     fixture.host.send = (call) => {
-      if (call.verb !== "patch" || delayed !== undefined) return fixture.api.send(call);
-      delayed = call;
+      if (call.verb !== "patch" || delayedCall !== undefined) return fixture.api.send(call);
+      delayedCall = call;
       return new Promise(() => undefined);
     };
     const { fence } = await fixture.start();
-    await sim.clock.runUntil(() => delayed !== undefined, 5000);
+    await sim.clock.runUntil(() => delayedCall !== undefined, 5000);
     await fixture.done(fence.disarm());
-    await (delayed && fixture.api.send(delayed).catch(() => undefined));
+    await (delayedCall && fixture.api.send(delayedCall).catch(() => undefined));
     expect([fixture.record().armed, fixture.guard.isRunning]).toEqual([false, false]);
   });
 });

@@ -31,8 +31,8 @@ import {
   type Lease,
   leaseAfterRead,
   noLease,
-  orderFor,
   parseEpochs,
+  podDeadline,
   renewEveryMs,
 } from "./lease.ts";
 
@@ -74,7 +74,7 @@ export class Fence {
   readonly #loggedAsFrozen = new Set<string>();
   /** The last reason that was reported for not arming each volume. */
   readonly #reportedObstacles = new Map<string, string>();
-  readonly #beingKilled = new Set<string>();
+  readonly #stoppingSandboxIds = new Set<string>();
   #mayRenew: (volumeName: string) => boolean = () => true;
   #mayArm: (volumeName: string) => boolean = () => true;
   #isStopping = false;
@@ -93,7 +93,7 @@ export class Fence {
     this.#orders = new Map(orders.map((order) => [order.podUid, order]));
     for (const { podUid, epochs: text, until } of orders) {
       const epochs = parseEpochs(text);
-      this.#options.pods.inherit(podUid, epochs);
+      this.#options.pods.getOrAdd(podUid, epochs);
       const expiresAtMs = until === "kill" ? 0 : until;
       for (const name of epochs.keys()) this.#leases.set(name, { epoch: undefined, expiresAtMs, mayBeArmed: true });
     }
@@ -220,19 +220,19 @@ export class Fence {
     // Leases are renewed even if Docker does not respond, but no volume is armed until its pods are known.
     await this.#withTimeout(pods.survey()).catch(() => undefined);
     const names = new Set([...this.#heldInCache, ...this.#leases.keys(), ...pods.volumeNames()]);
-    const held = (await Promise.all([...names].map((name) => this.#renewLease(name)))).filter(
+    const heldVolumes = (await Promise.all([...names].map((name) => this.#renewLease(name)))).filter(
       (one) => one !== undefined,
     );
-    const toArm = held.filter((one) => this.#shouldArm(one)).map(({ volume }) => volume.metadata.name);
+    const toArm = heldVolumes.filter((one) => this.#shouldArm(one)).map(({ volume }) => volume.metadata.name);
     await this.#instructGuard(toArm);
-    const written = await Promise.all(held.map((one) => this.#recordArmed(one, toArm)));
-    if (written.includes("disarmed")) await this.#instructGuard([]);
+    const armResults = await Promise.all(heldVolumes.map((one) => this.#recordArmed(one, toArm)));
+    if (armResults.includes("disarmed")) await this.#instructGuard([]);
     this.#killSuperseded();
-    const used = pods.volumeNames();
+    const volumesInUse = pods.volumeNames();
     for (const name of names) {
       const { epoch, mayBeArmed } = this.#leases.get(name) ?? noLease;
-      const isOver = epoch === "lost" || (epoch === undefined && !mayBeArmed);
-      if (!isOver || used.has(name)) continue;
+      const isLeaseObsolete = epoch === "lost" || (epoch === undefined && !mayBeArmed);
+      if (!isLeaseObsolete || volumesInUse.has(name)) continue;
       this.#leases.delete(name);
       this.#reportedObstacles.delete(name);
     }
@@ -249,8 +249,8 @@ export class Fence {
       });
       const record = volume && replicaRecordOf(volume);
       if (volume !== undefined && record === undefined) throw new Error("its record is unreadable");
-      const read = { record, requestedAtMs, mayRenew: this.#mayRenew(name) };
-      this.#leases.set(name, leaseAfterRead(this.#leases.get(name) ?? noLease, read, nodeName));
+      const readResult = { record, requestedAtMs, mayRenew: this.#mayRenew(name) };
+      this.#leases.set(name, leaseAfterRead(this.#leases.get(name) ?? noLease, readResult, nodeName));
       return volume !== undefined && record?.holder === nodeName ? { volume, record } : undefined;
     } catch (error) {
       log.debug("cannot renew a volume's lease", { volume: name, error: describeError(error) });
@@ -263,14 +263,14 @@ export class Fence {
     if (this.#isStopping || !canFailOver(record)) return false;
     if (!record.armed && !(pods.isSurveyed && this.#mayArm(volume.metadata.name))) return false;
     if (clock.monotonicMs() < (this.#guardFailure?.retryAtMs ?? 0)) return false;
-    return pods.unfreezable(volume.metadata.name) === undefined;
+    return pods.findUnfreezablePod(volume.metadata.name) === undefined;
   }
 
   async #instructGuard(toArm: readonly string[]): Promise<void> {
     const { guard, pods, clock, log } = this.#options;
     const armed = [...this.#leases].filter(([, { mayBeArmed }]) => mayBeArmed).map(([name]) => name);
     const guarded = new Set([...armed, ...toArm]);
-    const orders = pods.list().flatMap(({ uid, epochs }) => orderFor(uid, epochs, this.#leases, guarded) ?? []);
+    const orders = pods.list().flatMap(({ uid, epochs }) => podDeadline(uid, epochs, this.#leases, guarded) ?? []);
     try {
       if (guarded.size > 0) {
         this.#orders ??= new Map();
@@ -304,11 +304,11 @@ export class Fence {
     const armed = toArm.includes(name) && this.#guardFailure === undefined;
     this.#reportObstacle(held, armed);
     const lease = this.#leases.get(name) ?? noLease;
-    const next = withArmed(record, nodeName, armed);
-    if (next === undefined || (armed ? record.armed : !lease.mayBeArmed)) return undefined;
+    const newRecord = withArmed(record, nodeName, armed);
+    if (newRecord === undefined || (armed ? record.armed : !lease.mayBeArmed)) return undefined;
     this.#leases.set(name, { ...lease, mayBeArmed: true });
     try {
-      const patch = replicaRecordPatch(volume, next, clock.now());
+      const patch = replicaRecordPatch(volume, newRecord, clock.now());
       await this.#withTimeout(client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch));
     } catch (error) {
       log.debug("cannot arm or disarm a volume; retrying", { volume: name, error: describeError(error) });
@@ -324,7 +324,7 @@ export class Fence {
     const { name } = volume.metadata;
     if (isArmed) this.#reportedObstacles.delete(name);
     if (isArmed || !canFailOver(record)) return;
-    const uid = pods.unfreezable(name);
+    const uid = pods.findUnfreezablePod(name);
     const cause = uid === undefined ? this.#guardFailure?.message : `the cgroup of pod ${uid} has no freezer`;
     if (cause === undefined || cause === this.#reportedObstacles.get(name)) return;
     this.#reportedObstacles.set(name, cause);
@@ -340,14 +340,14 @@ export class Fence {
     for (const { uid, epochs, sandboxIds } of pods.list()) {
       if (!isSuperseded(epochs, this.#leases)) continue;
       for (const id of sandboxIds) {
-        if (this.#beingKilled.has(id)) continue;
-        this.#beingKilled.add(id);
+        if (this.#stoppingSandboxIds.has(id)) continue;
+        this.#stoppingSandboxIds.add(id);
         log.warn("killing a pod because its volume has moved to another node", { podUid: uid });
         runtime
           .stopPodSandbox(id)
           .then(() => pods.removeSandbox(id))
           .catch((error: unknown) => log.warn("cannot stop a pod; retrying", { error: describeError(error) }))
-          .finally(() => this.#beingKilled.delete(id));
+          .finally(() => this.#stoppingSandboxIds.delete(id));
       }
     }
   }

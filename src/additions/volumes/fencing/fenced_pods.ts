@@ -60,7 +60,7 @@ export class FencedPods {
   }
 
   /** Returns the tracked pod, adding it if necessary. */
-  inherit(uid: string, epochs: Epochs): FencedPod {
+  getOrAdd(uid: string, epochs: Epochs): FencedPod {
     return this.#pods.get(uid) ?? this.#add({ uid, epochs, sandboxIds: new Set(), canFreeze: true });
   }
 
@@ -74,7 +74,7 @@ export class FencedPods {
    * have stopped.
    */
   addSandbox(uid: string, epochs: Epochs, sandboxId: string): void {
-    this.inherit(uid, epochs).sandboxIds.add(sandboxId);
+    this.getOrAdd(uid, epochs).sandboxIds.add(sandboxId);
   }
 
   /** Stops tracking a sandbox. Call it after the sandbox and its containers have stopped. */
@@ -101,7 +101,7 @@ export class FencedPods {
   }
 
   /** The UID of a pod that uses the volume and cannot be frozen. */
-  unfreezable(volumeName: string): string | undefined {
+  findUnfreezablePod(volumeName: string): string | undefined {
     return this.list().find(({ epochs, canFreeze }) => !canFreeze && epochs.has(volumeName))?.uid;
   }
 }

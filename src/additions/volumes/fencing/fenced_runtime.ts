@@ -66,9 +66,9 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
     async exec(id, execOptions) {
       await options.paused?.untilThawed(id);
       return runtime.exec(id, execOptions).catch(async (error: unknown) => {
-        const pause = options.paused?.untilThawed(id);
-        if (pause === undefined) throw error;
-        await pause;
+        const thawed = options.paused?.untilThawed(id);
+        if (thawed === undefined) throw error;
+        await thawed;
         return runtime.exec(id, execOptions);
       });
     },
@@ -108,7 +108,7 @@ function volumeLookup({ client, pods }: FencedRuntimeOptions): (pod: SandboxConf
     const pod = pods.get(namespace, name);
     // The pod is either static (it cannot have claims) or deleted (its containers are not started).
     if (pod?.metadata.uid !== uid) return [];
-    const found = new Set<string>();
+    const fencedVolumeNames = new Set<string>();
     for (const { persistentVolumeClaim, ephemeral, name: volumeName } of pod.spec.volumes ?? []) {
       const claimName = persistentVolumeClaim?.claimName ?? (ephemeral && `${name}-${volumeName}`);
       if (claimName === undefined) continue;
@@ -116,9 +116,9 @@ function volumeLookup({ client, pods }: FencedRuntimeOptions): (pod: SandboxConf
       if (!spec.volumeName) throw new RuntimeError("Unavailable", `The claim ${namespace}/${claimName} is not bound`);
       const volume = await client.get(persistentVolumeKind, { name: spec.volumeName });
       if (isReplicated(volume) && replicationParameters(volume).failoverAfterMs !== undefined)
-        found.add(spec.volumeName);
+        fencedVolumeNames.add(spec.volumeName);
     }
-    if (pods.get(namespace, name)?.metadata.uid === uid) cache.set(uid, [...found]);
-    return [...found];
+    if (pods.get(namespace, name)?.metadata.uid === uid) cache.set(uid, [...fencedVolumeNames]);
+    return [...fencedVolumeNames];
   };
 }

@@ -61,14 +61,14 @@ export function isSuperseded(epochs: Epochs, leases: ReadonlyMap<string, Lease>)
 }
 
 /** Returns the pod's deadline for the guard, or undefined if the pod uses no guarded volume. */
-export function orderFor(
+export function podDeadline(
   podUid: string,
   epochs: Epochs,
   leases: ReadonlyMap<string, Lease>,
-  guarded: ReadonlySet<string>,
+  guardedVolumes: ReadonlySet<string>,
 ): GuardOrder | undefined {
   const expiryTimes = [...epochs.keys()]
-    .filter((name) => guarded.has(name))
+    .filter((name) => guardedVolumes.has(name))
     .map((name) => leases.get(name)?.expiresAtMs ?? 0);
   if (expiryTimes.length === 0) return undefined;
   return {

@@ -65,18 +65,18 @@ export function expectedPods(
       })
       .sort((a, b) => (a.rank < b.rank ? -1 : 1));
   const [first] = sortByArrival(groupVolumes);
-  const earlier = sortByArrival(volumes).filter(({ volume, record, stage, rank }) => {
+  const earlierVolumes = sortByArrival(volumes).filter(({ volume, record, stage, rank }) => {
     if (groupVolumes.some(({ metadata }) => metadata.name === volume.metadata.name)) return false;
     if (first !== undefined && rank >= first.rank) return false;
     if (stage !== stages.leaving) return true;
     return record.holder === first?.record.holder && record.standby === nodeName && isLeaving(record, nodes);
   });
-  if (earlier.length === 0) return [];
-  const keys = earlier.flatMap(({ volume }) => claimKeyOf(volume) ?? []);
+  if (earlierVolumes.length === 0) return [];
+  const claimKeys = earlierVolumes.flatMap(({ volume }) => claimKeyOf(volume) ?? []);
   // If a pod was deleted and not yet replaced, its workload's template is used instead.
   return workloadsOf(objects)
     .flatMap((workload) => {
-      const indexOf = (claim: string) => keys.indexOf(`${workload.namespace}/${claim}`);
+      const indexOf = (claim: string) => claimKeys.indexOf(`${workload.namespace}/${claim}`);
       const moving = workload.claims.filter((claim) => indexOf(claim) >= 0);
       if (moving.length === 0 || workload.isIdle || workload.pod?.spec.nodeName === nodeName) return [];
       return { ...workload, moving, order: Math.min(...moving.map(indexOf)) };

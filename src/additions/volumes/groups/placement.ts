@@ -37,7 +37,7 @@ export interface PlacementOptions {
 /** A stub random source. The filter plugins use no randomness, and informers use it only for retry jitter. */
 const noRandom: Random = { bytes: (length) => new Uint8Array(length), fraction: () => 0 };
 
-function warningsTo(warn: Log["warn"]): Log {
+function warningLog(warn: Log["warn"]): Log {
   const log: Log = { debug: () => undefined, info: () => undefined, warn, error: warn, with: () => log };
   return log;
 }
@@ -66,15 +66,15 @@ export class Placement {
       deployments: deployments.list(),
       statefulSets: statefulSets.list(),
     });
-    const host = { ...context, random: noRandom, log: warningsTo(() => undefined), retry: () => undefined };
+    const host = { ...context, random: noRandom, log: warningLog(() => undefined), retry: () => undefined };
     this.#plugins = plugins.map((create) => create(host));
   }
 
   /** Returns why a workload could not run on the node, or undefined if all workloads could. */
   whyNot(group: Members, nodeName: string, { ignoreCordon = false }: PlacementOptions = {}): string | undefined {
     const groupPodUids = new Set(group.workloads.map(({ pod }) => pod?.metadata.uid));
-    const others = this.#pods.list().filter((pod) => isPodActive(pod) && !groupPodUids.has(pod.metadata.uid));
-    const byNode = Map.groupBy(others, ({ spec }) => spec.nodeName);
+    const otherPods = this.#pods.list().filter((pod) => isPodActive(pod) && !groupPodUids.has(pod.metadata.uid));
+    const byNode = Map.groupBy(otherPods, ({ spec }) => spec.nodeName);
     const views = this.#nodes.list().map((node) => {
       const { name } = node.metadata;
       return nodeView(ignoreCordon && name === nodeName ? uncordoned(node) : node, byNode.get(name) ?? []);
@@ -84,11 +84,11 @@ export class Placement {
     const otherNodes = views.filter((view) => view !== target);
     const volumes = group.items.flatMap(({ volume }) => volume ?? []);
     // Reserve capacity for other workloads that are expected to move to this node.
-    const expected = expectedPods(this.#objects(), volumes, nodeName).filter(
+    const arrivingWorkloads = expectedPods(this.#objects(), volumes, nodeName).filter(
       (other) => !group.workloads.some(({ namespace, name }) => namespace === other.namespace && name === other.name),
     );
     const arrivingNames: string[] = [];
-    for (const workload of withoutReplaced(expected)) {
+    for (const workload of withoutReplaced(arrivingWorkloads)) {
       const pod = this.#podFor(workload, workload.moving);
       if (filterFailureReason(pod, target, otherNodes, this.#plugins) !== undefined) continue;
       target = withPod(target, pod);
@@ -96,22 +96,23 @@ export class Placement {
     }
     const claims = group.items.flatMap(({ claim }) => claim?.metadata.name ?? []);
     const hasImageVolumes = group.items.some(({ kind }) => kind === "image-volume");
-    const rules = this.#plugins.filter(({ name }) => !hasImageVolumes || name !== "ComposeImageVolumes");
+    const filterPlugins = this.#plugins.filter(({ name }) => !hasImageVolumes || name !== "ComposeImageVolumes");
     // Retry the workloads that do not fit after placing the others, because one workload may have a pod affinity to
     // another.
-    for (let waiting = withoutReplaced(group.workloads); waiting.length > 0; ) {
+    for (let unplaced = withoutReplaced(group.workloads); unplaced.length > 0; ) {
       const failed: { readonly workload: Workload; readonly reason: string }[] = [];
-      for (const workload of waiting) {
+      for (const workload of unplaced) {
         const pod = this.#podFor(workload, claims);
-        const reason = nodeNameConflict(workload, nodeName) ?? filterFailureReason(pod, target, otherNodes, rules);
+        const reason =
+          nodeNameConflict(workload, nodeName) ?? filterFailureReason(pod, target, otherNodes, filterPlugins);
         if (reason !== undefined) failed.push({ workload, reason });
         else if (!workload.isIdle) target = withPod(target, pod);
       }
       const [first] = failed;
       const note = arrivingNames.length === 0 ? "" : ` (also on the way there: ${arrivingNames.join(", ")})`;
-      if (first !== undefined && failed.length === waiting.length)
+      if (first !== undefined && failed.length === unplaced.length)
         return `${first.workload.name} cannot run on node ${nodeName}: ${first.reason}${note}`;
-      waiting = failed.map(({ workload }) => workload);
+      unplaced = failed.map(({ workload }) => workload);
     }
     return undefined;
   }
@@ -120,12 +121,12 @@ export class Placement {
    * Builds the workload's next pod for the scheduler's filters. It omits `movingClaims`, which move with the pod, and
    * the claims that are not bound yet.
    */
-  #podFor({ namespace, name, labels, annotations, spec, pod }: Workload, moving: readonly string[]): ObservedPod {
+  #podFor({ namespace, name, labels, annotations, spec, pod }: Workload, movingClaims: readonly string[]): ObservedPod {
     const podName = pod?.metadata.name ?? name.slice(name.indexOf("/") + 1);
     const volumes = (spec.volumes ?? []).filter((volume) => {
       const claim = claimOf(podName, volume);
       if (claim === undefined) return true;
-      if (volume.ephemeral !== undefined || moving.includes(claim)) return false;
+      if (volume.ephemeral !== undefined || movingClaims.includes(claim)) return false;
       return this.#claims.get(namespace, claim)?.status.phase === "Bound";
     });
     // Default the requests to the limits, as the API server does for a pod but not for a template.
@@ -135,13 +136,13 @@ export class Placement {
     }));
     const identity = { uid: `${namespace}/${name}`, resourceVersion: "", creationTimestamp: "" };
     const metadata = { ...identity, ...pod?.metadata, namespace, name: podName, labels, annotations };
-    const { nodeName: _, ...unscheduled } = spec;
+    const { nodeName: _, ...unscheduledSpec } = spec;
     // Safe cast: the filters read only the metadata and the spec.
     return {
       apiVersion: "v1",
       kind: "Pod",
       metadata,
-      spec: { ...unscheduled, volumes, containers },
+      spec: { ...unscheduledSpec, volumes, containers },
       status: {},
     } as ObservedPod;
   }
@@ -165,13 +166,16 @@ function filterFailureReason(
   pod: ObservedPod,
   target: NodeView,
   otherNodes: readonly NodeView[],
-  rules: readonly SchedulerPlugin[],
+  filterPlugins: readonly SchedulerPlugin[],
 ): string | undefined {
-  const failure = filterFailureOn(pod, target, [target, ...otherNodes], rules);
+  const failure = filterFailureOn(pod, target, [target, ...otherNodes], filterPlugins);
   if (failure === undefined) return undefined;
   const afterPreemption = withoutPods(target, ({ spec }) => (spec.priority ?? 0) < (pod.spec.priority ?? 0));
   const mayPreempt = failure.resolvable && pod.spec.preemptionPolicy !== "Never";
-  if (mayPreempt && filterFailureOn(pod, afterPreemption, [afterPreemption, ...otherNodes], rules) === undefined)
+  if (
+    mayPreempt &&
+    filterFailureOn(pod, afterPreemption, [afterPreemption, ...otherNodes], filterPlugins) === undefined
+  )
     return undefined;
   return failure.reasons.map((reason) => reason.replace(/^node\(s\) /, "the node ")).join(", ");
 }
@@ -191,15 +195,15 @@ export async function whyNotPlaceable(
   options: PlacementOptions = {},
 ): Promise<Map<string, string>> {
   const stop = new AbortController();
-  const limit = abortAfter(clock, syncTimeoutMs);
+  const timeout = abortAfter(clock, syncTimeoutMs);
   let cause = `no response within ${syncTimeoutMs / 1000}s`;
-  const log = warningsTo((_, fields) => {
+  const log = warningLog((_, fields) => {
     cause = String(fields?.error);
     if (/forbidden/i.test(cause)) stop.abort();
   });
   const informers = new Informers({ client, clock, random: noRandom, log });
   const placement = new Placement({ client, informers, clock });
-  const signal = AbortSignal.any([stop.signal, limit.signal]);
+  const signal = AbortSignal.any([stop.signal, timeout.signal]);
   try {
     informers.start(signal);
     await syncedOrAborted([informers.synced()], signal);
@@ -212,7 +216,7 @@ export async function whyNotPlaceable(
       }),
     );
   } finally {
-    limit.cancel();
+    timeout.cancel();
     stop.abort();
   }
 }

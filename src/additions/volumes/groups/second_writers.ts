@@ -49,9 +49,9 @@ function writtenClaims({ spec: { volumes = [], containers } }: Workload): string
  * are meant to be shared.
  */
 export function writersIn(input: InventoryInput): Writer[] {
-  const active = workloadsOf(input).filter(mayWrite);
+  const activeWorkloads = workloadsOf(input).filter(mayWrite);
   const sharedClaims = (input.claims ?? []).filter(({ spec }) => spec.accessModes?.includes("ReadWriteMany"));
-  const claimWriters = active.flatMap((workload) =>
+  const claimWriters = activeWorkloads.flatMap((workload) =>
     writtenClaims(workload)
       .filter(
         (name) =>
@@ -59,7 +59,7 @@ export function writersIn(input: InventoryInput): Writer[] {
       )
       .map((name) => ({ workload, data: `the claim ${workload.namespace}/${name}` })),
   );
-  const hostPathWriters = hostPathItems(active, input.namespaces ?? [])
+  const hostPathWriters = hostPathItems(activeWorkloads, input.namespaces ?? [])
     .filter(({ coverage }) => coverage.action !== "system")
     .flatMap(({ workloads, path: data = "", node, coverage: { action } }) =>
       workloads.map((workload) => ({ workload, data, node, isUnsaved: action !== "save" && action !== "invalid" })),
@@ -123,8 +123,8 @@ export async function whySecondWriter(client: Client, toRestore: WorkloadsToRest
     if (workload.isIdle || existing.some(({ name }) => name === workload.name)) continue;
     const other = liveWriters.find((each) => areInConflict(writer, each) && isNewWriter(each));
     if (other === undefined) continue;
-    const through = other.data === data ? "" : ` through ${other.data}`;
-    return `${workload.name} would start and write to ${data}, which ${other.workload.name} of namespace ${other.workload.namespace} now uses${through}. Stop that workload first. If both may write there, add --allow-second-writer`;
+    const viaText = other.data === data ? "" : ` through ${other.data}`;
+    return `${workload.name} would start and write to ${data}, which ${other.workload.name} of namespace ${other.workload.namespace} now uses${viaText}. Stop that workload first. If both may write there, add --allow-second-writer`;
   }
   return undefined;
 }

@@ -113,7 +113,7 @@ export async function stopGroupPods(
     for (const { metadata } of pods) seenPodUids.add(metadata.uid);
   }
   for (const { volumeName, pods } of podsByMember) await savePods(client, volumeName, pods);
-  const held = podsByMember.map(({ volumeName, nodeName, pods }) => ({
+  const heldVolumes = podsByMember.map(({ volumeName, nodeName, pods }) => ({
     subject: `volume "${volumeName}"`,
     pods,
     async whyInUse() {
@@ -122,7 +122,7 @@ export async function stopGroupPods(
       return isInUse ? `a container on node "${nodeName}" still uses it` : undefined;
     },
   }));
-  await deletePodsOf(cluster, held, options);
+  await deletePodsOf(cluster, heldVolumes, options);
 }
 
 /**

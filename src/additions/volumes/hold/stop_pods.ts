@@ -38,20 +38,20 @@ const stopMarginMs = 60_000;
  * re-created later. Returns `hold` itself if there is no manifest to add.
  */
 export function withSavedPods<Hold extends VolumeHold>(hold: Hold, pods: readonly Observed<Pod>[]): Hold {
-  const added = pods
+  const newEntries = pods
     .filter((pod) => needsRecreating(pod) && !hold.pods?.some(({ uid }) => uid === pod.metadata.uid))
     .map((pod) => ({ uid: pod.metadata.uid, manifest: manifestOf(pod) }));
-  return added.length === 0 ? hold : { ...hold, pods: [...added, ...(hold.pods ?? [])] };
+  return newEntries.length === 0 ? hold : { ...hold, pods: [...newEntries, ...(hold.pods ?? [])] };
 }
 
 /** Deletes the pods, and waits until nothing uses the storage. Throws 504 if that takes too long. */
 export async function deletePodsOf(
   { client, clock }: Api,
-  held: readonly HeldStorage[],
+  heldStorage: readonly HeldStorage[],
   options: { readonly signal?: AbortSignal | undefined; readonly report?: ((line: string) => void) | undefined },
 ): Promise<void> {
   const { signal } = options;
-  const allPods = held.flatMap(({ pods }) => pods);
+  const allPods = heldStorage.flatMap(({ pods }) => pods);
   const { items: nodes } = await client.list(nodeKind);
   for (const { metadata, spec } of allPods) {
     options.report?.(`stopping pod ${metadata.namespace}/${metadata.name}`);
@@ -66,7 +66,7 @@ export async function deletePodsOf(
   const graceSeconds = Math.max(0, ...allPods.map(({ spec }) => Number(spec.terminationGracePeriodSeconds ?? 30)));
   const limitMs = graceSeconds * 1000 + stopMarginMs;
   const deadlineMs = clock.monotonicMs() + limitMs;
-  for (const { subject, pods, whyInUse } of held) {
+  for (const { subject, pods, whyInUse } of heldStorage) {
     const whyStillInUse = async () => {
       for (const { metadata, spec } of pods)
         if ((await findPod(client, metadata))?.metadata.uid === metadata.uid)

@@ -14,12 +14,12 @@ export async function podsOfVolume(client: Client, volume: Observed<PersistentVo
   if (!namespace || !name) return [];
   const { items } = await client.listAll(podKind, { namespace });
   return items.filter(
-    ({ metadata, spec: pod, status }) =>
-      pod.nodeName &&
+    ({ metadata, spec, status }) =>
+      spec.nodeName &&
       status.phase !== "Succeeded" &&
       status.phase !== "Failed" &&
       (metadata.uid === lastPodUid ||
-        pod.volumes?.some((volume) =>
+        spec.volumes?.some((volume) =>
           volume.ephemeral === undefined
             ? volume.persistentVolumeClaim?.claimName === name
             : `${metadata.name}-${volume.name}` === name,

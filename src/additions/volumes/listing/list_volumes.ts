@@ -40,8 +40,8 @@ export async function listVolumes(
       const request = {
         volumes: nodeVolumes.map(({ metadata, spec }) => ({ name: metadata.name, path: spec.local?.path })),
       };
-      const measured = await caller.call(nodeName, volumeSizes, request, { signal: timeout.signal });
-      for (const [name, bytes] of Object.entries(measured)) sizes.set(name, bytes);
+      const measuredSizes = await caller.call(nodeName, volumeSizes, request, { signal: timeout.signal });
+      for (const [name, bytes] of Object.entries(measuredSizes)) sizes.set(name, bytes);
     } catch (error) {
       const reason = timeout.signal.aborted ? `no result within ${timeoutMs / 1000} s` : describeError(error);
       warnings.push(`cannot measure the volumes on node ${nodeName}: ${reason}`);
@@ -49,13 +49,16 @@ export async function listVolumes(
       timeout.cancel();
     }
   };
-  const [ages] = await Promise.all([
+  const [standbyAgesMs] = await Promise.all([
     Promise.all(volumes.map((volume) => standbyAgeMs(cluster, volume))),
     ...[...Map.groupBy(volumes.filter(isMeasurable), nodeOfVolume)].map(measure),
   ]);
   const sortKey = (row: VolumeRow) => `${row.namespace ?? ""} ${row.claim ?? ""} ${row.name}`;
   const rows = volumes
-    .map((volume, index) => ({ ...volumeRow(volume, ages[index]), usedBytes: sizes.get(volume.metadata.name) }))
+    .map((volume, index) => ({
+      ...volumeRow(volume, standbyAgesMs[index]),
+      usedBytes: sizes.get(volume.metadata.name),
+    }))
     .sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1));
   return { volumes: rows, warnings: warnings.sort() };
 }

@@ -26,8 +26,8 @@ export function serveVolumeSizes(
     const usedBytesByPath = await diskStats.usedBytes(volumes.flatMap(({ path }) => path ?? []));
     const sizes: Record<string, number> = {};
     for (const { name, path } of volumes) {
-      const isPooled = path === undefined && pool !== undefined && (await pool.hasData(name));
-      const bytes = isPooled ? (await pool.usage(name)).usedBytes : usedBytesByPath.get(path ?? "");
+      const isInPool = path === undefined && pool !== undefined && (await pool.hasData(name));
+      const bytes = isInPool ? (await pool.usage(name)).usedBytes : usedBytesByPath.get(path ?? "");
       if (bytes !== undefined) sizes[name] = bytes;
     }
     return sizes;

@@ -70,20 +70,20 @@ export async function adoptDirectory(
   const warnings = hold === undefined ? await checkGroup(cluster, volume, nodeName, path) : [];
   const command = `wherry volume adopt ${volumeArguments(volume)}`;
   const flags = `--node ${nodeName} --path ${shellQuote(path)}${options.allowEmpty ? " --allow-empty" : ""}`;
-  const request = {
+  const holdRequest = {
     operation: "adopt",
     reason: `it is adopting ${path} on node ${nodeName}`,
     finish: `${command} ${flags}`,
     cancel: `${command} --cancel`,
     data: { nodeName, path },
   };
-  await holdVolume(cluster, volumeName, request, { ...options, nodeName: oldNodeObject?.metadata.name });
+  await holdVolume(cluster, volumeName, holdRequest, { ...options, nodeName: oldNodeObject?.metadata.name });
   await relocate(client, volumeName, { nodeName, path }, (current) => {
     const { operation, data } = holdOf(current) ?? {};
     return operation === "adopt" && data?.nodeName === nodeName && data.path === path;
   });
   // Stop the pods again, because a pod that was scheduled to the old node in the meantime could never start there.
-  await holdVolume(cluster, volumeName, request, { ...options, nodeName: undefined });
+  await holdVolume(cluster, volumeName, holdRequest, { ...options, nodeName: undefined });
   await releaseHold(cluster, volumeName, "adopt");
   if (localPathLocation(volume) !== undefined && lastSegment(path) !== lastSegment(oldPath))
     report("the volume's reclaim policy is now Retain, because Wherry did not create this directory");
@@ -149,15 +149,15 @@ async function chooseDirectory(
     throw rejection(`the path "${requestedPath}" must be absolute, below /, and without "." or ".."`);
   // For an undefined path, the node inspects the volume's default location in its storage directory.
   const candidates = path !== undefined ? [path] : localPathLocation(volume) ? [oldPath, undefined] : [oldPath];
-  const found = await Promise.all(
+  const inspections = await Promise.all(
     candidates.map((each) => caller.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path: each })),
   );
-  if (found.some(({ containsStorage }) => containsStorage))
+  if (inspections.some(({ containsStorage }) => containsStorage))
     throw rejection(
       `${path ?? oldPath} contains all volumes of node "${nodeName}". Give the directory of this one volume`,
     );
   const pathsWith = (wanted: string) => [
-    ...new Set(found.filter(({ state }) => state === wanted).map((inspection) => inspection.path)),
+    ...new Set(inspections.filter(({ state }) => state === wanted).map((inspection) => inspection.path)),
   ];
   const [[pathWithData, secondWithData], [emptyPath]] = [pathsWith("data"), pathsWith("empty")];
   if (secondWithData !== undefined)
@@ -168,8 +168,10 @@ async function chooseDirectory(
     throw rejection(
       `${emptyPath} on node "${nodeName}" is empty. Check that its disk is mounted, or add --allow-empty to start without data`,
     );
-  const tried = [...new Set(found.map((inspection) => inspection.path))].join(" or ");
-  throw rejection(`node "${nodeName}" has no directory ${tried}. Give the directory that has the data with --path`);
+  const triedPaths = [...new Set(inspections.map((inspection) => inspection.path))].join(" or ");
+  throw rejection(
+    `node "${nodeName}" has no directory ${triedPaths}. Give the directory that has the data with --path`,
+  );
 }
 
 /**

@@ -19,7 +19,7 @@ export async function recordImageVolume(
   record: ImageVolume,
   volume: { readonly id: string; readonly hostPath: string },
 ): Promise<string> {
-  const created = await createVolume(client, record, { ...volume, podUid: "" });
-  await ensureClaim(client, created, record);
-  return created.spec.claimRef?.name ?? "";
+  const persistentVolume = await createVolume(client, record, { ...volume, podUid: "" });
+  await ensureClaim(client, persistentVolume, record);
+  return persistentVolume.spec.claimRef?.name ?? "";
 }

@@ -18,7 +18,7 @@ setDefaultTimeout(simulationTimeoutMs);
 /** A simulated two-node cluster with one volume and one database pod that uses it. */
 type MoveFixture = Awaited<ReturnType<typeof startMoveFixture>>;
 const noReports = { report: () => {} };
-const withFixture = (body: (fixture: MoveFixture) => Promise<void>, restartPolicy?: string) =>
+const withMoveFixture = (body: (fixture: MoveFixture) => Promise<void>, restartPolicy?: string) =>
   simulate(1, async (sim) => body(await startMoveFixture(sim, restartPolicy)));
 const errorOf = ({ run }: MoveFixture, work: Promise<unknown>) => run(work.then(() => "no error", String));
 
@@ -36,7 +36,7 @@ async function expectSettled(fixture: MoveFixture, nodeName: "n1" | "n2", data =
 }
 
 test("moves a volume with its latest writes, and re-creates its pod on the target node", async () => {
-  await withFixture(async (fixture) => {
+  await withMoveFixture(async (fixture) => {
     const report = (line: string) => {
       if (line.startsWith("stopping pod")) fixture.disks.n1.directories.set(fixture.path, "ledger and more");
     };
@@ -53,7 +53,7 @@ test("moves a volume with its latest writes, and re-creates its pod on the targe
 });
 
 test("a move re-creates a pod even if its spec fails a newer validation rule", async () => {
-  await withFixture(async (fixture) => {
+  await withMoveFixture(async (fixture) => {
     const { client } = fixture.cluster;
     const { spec } = editable(await fixture.run(client.get(podKind, dbPod)));
     await fixture.run(client.delete(podKind, dbPod, { gracePeriodSeconds: 0 }));
@@ -65,7 +65,7 @@ test("a move re-creates a pod even if its spec fails a newer validation rule", a
 });
 
 test.each(["finished", "cancelled"])("after a power cut at any step, a move can be %s", async (recovery) => {
-  await withFixture(async (fixture) => {
+  await withMoveFixture(async (fixture) => {
     let from: "n1" | "n2" = "n1";
     for (let step = 1; ; step++) {
       const to: "n1" | "n2" = from === "n1" ? "n2" : "n1";
@@ -91,7 +91,7 @@ test.each(["finished", "cancelled"])("after a power cut at any step, a move can 
 });
 
 test("rolls back the move if the data stream is interrupted", async () => {
-  await withFixture(async (fixture) => {
+  await withMoveFixture(async (fixture) => {
     fixture.nodes.truncateNextResponse("move-read", 20);
     expect(await errorOf(fixture, moveVolume(fixture.cluster, fixture.name, "n2", noReports))).toContain(
       "the stream was cut",
@@ -107,7 +107,7 @@ test("rolls back the move if the data stream is interrupted", async () => {
 });
 
 test("rejects an impossible move before stopping any pod", async () => {
-  await withFixture(async (fixture) => {
+  await withMoveFixture(async (fixture) => {
     const { cluster, client, name, disks, run } = fixture;
     const { uid } = (await run(client.get(podKind, dbPod))).metadata;
     const move = (to = "n2") => errorOf(fixture, moveVolume(cluster, name, to, noReports));
@@ -128,7 +128,7 @@ test("rejects an impossible move before stopping any pod", async () => {
 });
 
 test("a running pod with restartPolicy Never is stopped only with force", async () => {
-  await withFixture(async (fixture) => {
+  await withMoveFixture(async (fixture) => {
     const status = { containerStatuses: [{ name: "db", containerID: "docker://1" }] };
     await fixture.run(
       fixture.client.patch(podKind, dbPod, "application/merge-patch+json", { status }, { subresource: "status" }),
@@ -142,7 +142,7 @@ test("a running pod with restartPolicy Never is stopped only with force", async 
 });
 
 test("a renamed node can adopt a volume's directory after the old node is deleted", async () => {
-  await withFixture(async (fixture) => {
+  await withMoveFixture(async (fixture) => {
     const { cluster, client, name, disks, run } = fixture;
     const adopt = (path?: string) => adoptDirectory(cluster, name, { ...noReports, nodeName: "n2", path });
     fixture.stopN1();

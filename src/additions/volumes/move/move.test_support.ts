@@ -115,8 +115,8 @@ export async function startMoveFixture(sim: Simulation, restartPolicy = "Always"
       },
     }),
   );
-  const created: PersistentVolume = localPathVolume(claim, localPathClass, "n1", "/n1");
-  const { metadata, spec } = await run(client.create(persistentVolumeKind, created));
+  const newVolume: PersistentVolume = localPathVolume(claim, localPathClass, "n1", "/n1");
+  const { metadata, spec } = await run(client.create(persistentVolumeKind, newVolume));
   const path = spec.local?.path ?? "";
   disks.n1.directories.set(path, "ledger");
   const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "data" } }];

@@ -69,7 +69,7 @@ export async function moveVolume(
     if (hold !== undefined && !isReplicated(member) && (move?.to !== to || move.cancelled))
       throw heldError(member.metadata.name, hold);
   }
-  const held = movingVolumesIn(members);
+  const alreadyHeld = movingVolumesIn(members);
   const notOnTarget = members.filter((member) => (nodeOfVolume(member) ?? to) !== to);
   const replicated = notOnTarget.filter(isReplicated);
   const unheldLocalVolumes = notOnTarget.filter(
@@ -81,12 +81,12 @@ export async function moveVolume(
     if (switchoverVolume !== undefined)
       await switchOver(cluster, switchoverVolume.metadata.name, to, { force, onProgress: report });
   };
-  if (held.length === 0 && unheldLocalVolumes.length + replicated.length === 0)
+  if (alreadyHeld.length === 0 && unheldLocalVolumes.length + replicated.length === 0)
     return isReplicated(volume) && switchOver(cluster, volumeName, to, { force, onProgress: report });
-  const [interrupted] = held;
+  const [interrupted] = alreadyHeld;
   if (interrupted === undefined) await checkGroupFits(cluster, group, to);
   else report(`continuing the interrupted move from ${interrupted.from} to ${to}`);
-  if (held.length + unheldLocalVolumes.length === 0) return switchOverReplicated().then(() => true);
+  if (alreadyHeld.length + unheldLocalVolumes.length === 0) return switchOverReplicated().then(() => true);
 
   for (const member of [...unheldLocalVolumes, ...replicated]) {
     const { name, deletionTimestamp } = member.metadata;
@@ -104,27 +104,27 @@ export async function moveVolume(
   const [volumeNeedingStandby] = interrupted === undefined ? replicated : [];
   if (volumeNeedingStandby !== undefined)
     await prepareStandby(cluster, volumeNeedingStandby.metadata.name, to, { onProgress: report });
-  const attempt = `${volume.metadata.resourceVersion}-${clock.now()}`;
+  const attemptId = `${volume.metadata.resourceVersion}-${clock.now()}`;
   for (const { volumeName, from, usedBytes } of transfers) {
     report(`copying ${formatBytes(usedBytes)} from ${from} to ${to} while the pods run`);
     const onProgress = ({ bytes }: { readonly bytes: number }) => options.onProgress?.(bytes, usedBytes);
-    await cluster.caller.call(to, copyLive, { volumeName, id: attempt }, { onProgress });
+    await cluster.caller.call(to, copyLive, { volumeName, id: attemptId }, { onProgress });
   }
 
   const sharedMoveFields = {
     to,
     volumes: members.map(({ metadata }) => metadata.name).join(","),
-    id: interrupted?.id ?? attempt,
+    id: interrupted?.id ?? attemptId,
   };
-  const added = transfers.map(({ usedBytes: _, ...transfer }) => ({ ...transfer, ...sharedMoveFields }));
-  await holdForMove(cluster, added, `wherry volume move ${volumeArguments(volume)}`);
-  const moving = [...held, ...added];
+  const newlyHeld = transfers.map(({ usedBytes: _, ...transfer }) => ({ ...transfer, ...sharedMoveFields }));
+  await holdForMove(cluster, newlyHeld, `wherry volume move ${volumeArguments(volume)}`);
+  const moving = [...alreadyHeld, ...newlyHeld];
   try {
     const switched = members.filter((member) => !notOnTarget.includes(member)).map(({ metadata }) => metadata.name);
     await switchDirectories(
       cluster,
       moving.filter((each) => !switched.includes(each.volumeName)),
-      attempt,
+      attemptId,
       options,
     );
     await switchOverReplicated();
@@ -262,8 +262,8 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
   const moving = movingVolumesIn(members);
   const [first] = moving;
   if (first === undefined) {
-    const other = holdOf(volume);
-    if (other !== undefined && !wasSwitching) throw heldError(volumeName, other);
+    const otherHold = holdOf(volume);
+    if (otherHold !== undefined && !wasSwitching) throw heldError(volumeName, otherHold);
     return wasSwitching;
   }
   const isSwitched = (name: string) =>
@@ -272,8 +272,10 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
     rejection(
       `volume "${volumeName}" is already on node "${first.to}": finish the move with "${members.map(holdOf).find(Boolean)?.finish}"`,
     );
-  const planned = first.volumes?.split(",") ?? namesOf(moving);
-  const hasUnswitchedVolume = members.some(({ metadata: { name } }) => planned.includes(name) && !isSwitched(name));
+  const plannedVolumeNames = first.volumes?.split(",") ?? namesOf(moving);
+  const hasUnswitchedVolume = members.some(
+    ({ metadata: { name } }) => plannedVolumeNames.includes(name) && !isSwitched(name),
+  );
   if (!hasUnswitchedVolume && !moving.some(({ cancelled }) => cancelled)) throw alreadyMovedError();
 
   // Cancel the holds of the volumes that are still on the source node first. After that, no other command can finish

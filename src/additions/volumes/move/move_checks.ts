@@ -118,9 +118,9 @@ export async function checkDirectories(
       throw rejection(
         `${target.path} already exists on node "${to}". Rename it there, or use it as the volume's data with "wherry volume adopt"`,
       );
-    const base = isImageVolume ? "docker" : parentOf(target.path);
-    const bytes = (neededBytes.get(base) ?? 0) + usedBytes;
-    neededBytes.set(base, bytes);
+    const fileSystem = isImageVolume ? "docker" : parentOf(target.path);
+    const bytes = (neededBytes.get(fileSystem) ?? 0) + usedBytes;
+    neededBytes.set(fileSystem, bytes);
     if (target.freeBytes < bytes + reserveBytes)
       throw rejection(
         `node "${to}" has ${formatBytes(target.freeBytes)} free for ${target.path}, but the move needs ` +

@@ -65,7 +65,7 @@ const reportEveryMs = 500;
 /** The state of a first pass is discarded if no second pass follows within this time. */
 const abandonAfterMs = 3_600_000;
 
-const rejection = (message: string) => new StatusError(409, "MoveRefused", message);
+const moveRejectedError = (message: string) => new StatusError(409, "MoveRefused", message);
 
 /**
  * Returns the staging directory, which is next to the volume's directory. For a Docker volume it is in Docker's root
@@ -94,7 +94,7 @@ export class NodeMoves {
   serve(handlers: OperationHandlers): void {
     const mutex = this.#mutex;
     handlers.handle(inspectDirectory, async ({ volumeName, path }) =>
-      this.#inspect(path ?? (await this.#provisionedPath(await this.#volume(volumeName)))),
+      this.#inspect(path ?? (await this.#provisionedPath(await this.#getVolume(volumeName)))),
     );
     handlers.handle(copyLive, (attempt, context) =>
       mutex.run(attempt.volumeName, () => this.#copyLive(attempt, context)),
@@ -122,21 +122,21 @@ export class NodeMoves {
       }
   }
 
-  #volume(name: string): Promise<Volume> {
+  #getVolume(name: string): Promise<Volume> {
     return this.#options.client.get(persistentVolumeKind, { name });
   }
 
-  #locationOf(volume: Volume) {
+  #requireLocation(volume: Volume) {
     const location = locationOf(volume);
     if (location === undefined)
-      throw rejection(`volume "${volume.metadata.name}" is neither a local-path volume nor an image volume`);
+      throw moveRejectedError(`volume "${volume.metadata.name}" is neither a local-path volume nor an image volume`);
     return location;
   }
 
   /** Returns the directory that this node's provisioner would have created for the volume. */
   async #provisionedPath(volume: Volume): Promise<string> {
     const { client, baseDirectory } = this.#options;
-    const { path } = this.#locationOf(volume);
+    const { path } = this.#requireLocation(volume);
     const image = imageVolumeOf(volume);
     if (image !== undefined) return this.#dockerPath(image.dockerVolume);
     const { items } = await client.list(storageClassKind);
@@ -150,7 +150,7 @@ export class NodeMoves {
    */
   async #dockerPath(name: string): Promise<string> {
     const { docker, directories, nodeName } = this.#options;
-    if (docker === undefined) throw rejection(`node "${nodeName}" has no Docker volumes`);
+    if (docker === undefined) throw moveRejectedError(`node "${nodeName}" has no Docker volumes`);
     const isNew = !(await docker.exists(name));
     const path = await docker.ensure(name);
     // Remove the temporary volume only if it is empty. A new Docker volume adopts any data that is already in its
@@ -171,14 +171,15 @@ export class NodeMoves {
   }
 
   async #sourcePath(volumeName: string): Promise<string> {
-    const { nodeName, path } = this.#locationOf(await this.#volume(volumeName));
-    if (nodeName !== this.#options.nodeName) throw rejection(`volume "${volumeName}" is now on node "${nodeName}"`);
+    const { nodeName, path } = this.#requireLocation(await this.#getVolume(volumeName));
+    if (nodeName !== this.#options.nodeName)
+      throw moveRejectedError(`volume "${volumeName}" is now on node "${nodeName}"`);
     if ((await this.#options.files.kindOf(path)) === "directory") return path;
-    throw rejection(`the directory ${path} of volume "${volumeName}" is missing on node "${nodeName}"`);
+    throw moveRejectedError(`the directory ${path} of volume "${volumeName}" is missing on node "${nodeName}"`);
   }
 
   async *#read({ volumeName, id, part }: Attempt & { readonly part: DownloadPart }, signal: AbortSignal): Bytes {
-    const copies = await this.#options.copies();
+    const copier = await this.#options.copies();
     const path = await this.#sourcePath(volumeName);
     const forget = () => {
       this.#baselines.get(volumeName)?.timer?.cancel();
@@ -186,14 +187,14 @@ export class NodeMoves {
     };
     const existing = this.#baselines.get(volumeName);
     if (part === "live") {
-      const baseline = await copies.baseline(path, signal);
-      yield* copies.archive(path, true, signal);
+      const baseline = await copier.baseline(path, signal);
+      yield* copier.archive(path, true, signal);
       forget();
       this.#baselines.set(volumeName, { id, baseline, timer: this.#options.clock.schedule(abandonAfterMs, forget) });
     } else if (part === "all") {
       forget();
-      yield* copies.archive(path, false, signal);
-    } else if (existing?.id !== id) throw rejection("the source no longer has the state of the first pass");
+      yield* copier.archive(path, false, signal);
+    } else if (existing?.id !== id) throw moveRejectedError("the source no longer has the state of the first pass");
     else if (part === "unchanged") yield* existing.baseline.unchanged(signal);
     else {
       forget();
@@ -227,7 +228,7 @@ export class NodeMoves {
     await this.#options.directories.remove(staging);
   }
 
-  async #newStaging({ metadata, spec }: Volume, staging: string): Promise<void> {
+  async #recreateStaging({ metadata, spec }: Volume, staging: string): Promise<void> {
     const { directories } = this.#options;
     await this.#clearStaging(metadata.name, staging);
     await directories.create(staging);
@@ -239,15 +240,15 @@ export class NodeMoves {
   async #copyLive(attempt: Attempt, context: OperationContext<CopyProgress>): Promise<CopyProgress> {
     const { volumeName, id } = attempt;
     const { clock, log } = this.#options;
-    const copies = await this.#options.copies();
-    const volume = await this.#volume(volumeName);
+    const copier = await this.#options.copies();
+    const volume = await this.#getVolume(volumeName);
     const staging = stagingDirectoryOf(await this.#provisionedPath(volume), volume);
-    const { download, copied } = this.#downloader(this.#locationOf(volume).nodeName, attempt, context);
+    const { download, copied } = this.#downloader(this.#requireLocation(volume).nodeName, attempt, context);
     try {
-      await this.#newStaging(volume, staging);
-      await copies.extract(staging, download("live"), context.signal);
+      await this.#recreateStaging(volume, staging);
+      await copier.extract(staging, download("live"), context.signal);
       // Sync now, so that there is less to sync while the pods are stopped.
-      await copies.sync(staging, context.signal);
+      await copier.sync(staging, context.signal);
     } catch (error) {
       await this.#clearStaging(volumeName, staging);
       throw error;
@@ -266,28 +267,28 @@ export class NodeMoves {
     const { volumeName, id } = attempt;
     const { signal } = context;
     const { nodeName, caller, directories, docker, log } = this.#options;
-    const copies = await this.#options.copies();
-    const volume = await this.#volume(volumeName);
+    const copier = await this.#options.copies();
+    const volume = await this.#getVolume(volumeName);
     const move = moveRecordOf(volume);
     if (move?.to !== nodeName || move.cancelled || move.toPath !== (await this.#provisionedPath(volume)))
-      throw rejection(`volume "${volumeName}" is not held for a move to node "${nodeName}"`);
+      throw moveRejectedError(`volume "${volumeName}" is not held for a move to node "${nodeName}"`);
     const staging = stagingDirectoryOf(move.toPath, volume);
     const { download, copied } = this.#downloader(move.from, attempt, context);
     const verify = async (path: string) => {
       const [sourceSummary, targetSummary] = await Promise.all([
         caller.call(move.from, summarizeVolume, { volumeName }, { signal }),
-        copies.summarize(path, signal),
+        copier.summarize(path, signal),
       ]);
       if (sourceSummary.digest === targetSummary.digest) return;
-      throw rejection(
+      throw moveRejectedError(
         `the copy ${path} on node "${nodeName}" (${targetSummary.entries} entries) differs from the volume (${sourceSummary.entries} ` +
           "entries). Check that no process on the host writes to the volume, and that both file systems support owners and modes",
       );
     };
     const copyChanges = async () => {
       try {
-        await copies.prune(staging, download("unchanged"), signal);
-        await copies.extract(staging, download("changes"), signal);
+        await copier.prune(staging, download("unchanged"), signal);
+        await copier.extract(staging, download("changes"), signal);
         await verify(staging);
         return true;
       } catch (error) {
@@ -307,16 +308,16 @@ export class NodeMoves {
       if (state !== "missing" && (state !== "empty" || dockerVolume === undefined)) await verify(move.toPath);
       else {
         if (this.#staged.get(volumeName)?.id !== id || !(await copyChanges())) {
-          await this.#newStaging(volume, staging);
-          await copies.extract(staging, download("all"), signal);
+          await this.#recreateStaging(volume, staging);
+          await copier.extract(staging, download("all"), signal);
           await verify(staging);
         }
-        await copies.sync(staging, signal);
+        await copier.sync(staging, signal);
         if (dockerVolume !== undefined) {
           await docker?.ensure(dockerVolume);
           await directories.removeEmpty(move.toPath);
         }
-        await copies.rename(staging, move.toPath);
+        await copier.rename(staging, move.toPath);
       }
       return copied;
     } finally {
@@ -326,9 +327,9 @@ export class NodeMoves {
 
   async #discard(volumeName: string): Promise<object> {
     const { nodeName, caller, trash, docker } = this.#options;
-    const volume = await this.#volume(volumeName);
+    const volume = await this.#getVolume(volumeName);
     const move = moveRecordOf(volume);
-    const current = this.#locationOf(volume);
+    const current = this.#requireLocation(volume);
     await this.#clearStaging(volumeName, stagingDirectoryOf(await this.#provisionedPath(volume), volume));
     if (move === undefined || current.nodeName === nodeName) return {};
     const isSource = move.from === nodeName;
@@ -337,7 +338,9 @@ export class NodeMoves {
     // permanently.
     const { state } = await caller.call(current.nodeName, inspectDirectory, { volumeName, path: current.path });
     if (state !== "data" && state !== "empty")
-      throw rejection(`the directory ${current.path} is missing on node "${current.nodeName}", so this copy is kept`);
+      throw moveRejectedError(
+        `the directory ${current.path} is missing on node "${current.nodeName}", so this copy is kept`,
+      );
     const group = isSource && move.id !== undefined ? `move-${move.id}` : undefined;
     const path = isSource ? move.fromPath : move.toPath;
     // For a Docker volume, write this node's location into the trash entry, because `wherry undelete` re-creates the

@@ -5,8 +5,8 @@
 import { z } from "zod";
 import type { Download, Operation } from "../../rpc/operation.ts";
 
-const name = z.string().min(1);
-const VolumeRequest = z.object({ volumeName: name });
+const nonEmptyString = z.string().min(1);
+const VolumeRequest = z.object({ volumeName: nonEmptyString });
 type VolumeRequest = z.infer<typeof VolumeRequest>;
 const Empty = z.object({});
 
@@ -37,7 +37,7 @@ export type CopyProgress = z.infer<typeof CopyProgress>;
 export const copyLive: Operation<VolumeRequest & { id: string }, CopyProgress, CopyProgress> = {
   name: "move-copy",
   allowed: "admins",
-  request: VolumeRequest.extend({ id: name }),
+  request: VolumeRequest.extend({ id: nonEmptyString }),
   result: CopyProgress,
   progress: CopyProgress,
 };
@@ -73,7 +73,7 @@ export type DownloadPart = z.infer<typeof DownloadPart>;
 export const readVolume: Download<VolumeRequest & { id: string; part: DownloadPart }> = {
   name: "move-read",
   allowed: "servers",
-  request: VolumeRequest.extend({ id: name, part: DownloadPart }),
+  request: VolumeRequest.extend({ id: nonEmptyString, part: DownloadPart }),
 };
 
 /** Returns the entry count and a metadata checksum of the volume's directory, for verifying a copy. */

@@ -32,10 +32,10 @@ export function withLocation(volume: Volume, { nodeName, path }: Location) {
   const image = imageVolumeOf(volume);
   const annotations = image && { [imageVolumeKey]: JSON.stringify({ ...image, node: nodeName }) };
   copy.metadata.annotations = { ...copy.metadata.annotations, ...annotations };
-  const provisioned = localPathLocation(volume);
+  const provisionedLocation = localPathLocation(volume);
   // The provisioner deletes only directories that have the name it generated. So if the directory's name changes, turn
   // the volume into a statically provisioned one.
-  if (provisioned !== undefined && lastSegment(provisioned.path) !== lastSegment(path)) {
+  if (provisionedLocation !== undefined && lastSegment(provisionedLocation.path) !== lastSegment(path)) {
     delete copy.metadata.annotations?.[volumeAnnotations.provisionedBy];
     copy.metadata.finalizers = copy.metadata.finalizers?.filter((each) => each !== localPathFinalizer);
     copy.spec.persistentVolumeReclaimPolicy = "Retain";
@@ -61,11 +61,11 @@ export async function relocate(
     try {
       await client.update(persistentVolumeKind, copy);
       const { namespace, name } = volume.spec.claimRef ?? {};
-      const record = copy.metadata.annotations?.[imageVolumeKey];
-      if (record === undefined || name === undefined) return;
+      const locationAnnotation = copy.metadata.annotations?.[imageVolumeKey];
+      if (locationAnnotation === undefined || name === undefined) return;
       // For a Docker volume that backs an image's VOLUME path, the PVC has a copy of the location annotation, so update
       // that too. Only restores use the PVC's copy. Nodes ignore the node name in it.
-      const patch = { metadata: { annotations: { [imageVolumeKey]: record } } };
+      const patch = { metadata: { annotations: { [imageVolumeKey]: locationAnnotation } } };
       await client
         .patch(persistentVolumeClaimKind, { namespace, name }, "application/merge-patch+json", patch)
         .catch((error: unknown) => {

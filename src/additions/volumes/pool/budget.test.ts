@@ -11,7 +11,7 @@ const gibibyte = 2 ** 30;
  * file is on a 100 GiB disk. `total` and `free` describe the pool, and `available` is the disk's free space, all in
  * GiB.
  */
-function poolImage(
+function budgetInput(
   total: number,
   free: number,
   available: number,
@@ -37,15 +37,15 @@ test.each<[Partial<ThresholdFlags>, boolean, number]>([
 ])(
   "with the eviction flags %j and isImageFs %j, the pool image leaves %d GiB of its disk free",
   (flags, isImageFs, floor) => {
-    expect(diskFloorBytes(poolImage(2, 0, 50, flags, isImageFs).disk)).toBe(floor * gibibyte);
-    expect(planGrowth(poolImage(2, 0, floor + 0.5, flags, isImageFs))).toBe(0.5 * gibibyte);
+    expect(diskFloorBytes(budgetInput(2, 0, 50, flags, isImageFs).disk)).toBe(floor * gibibyte);
+    expect(planGrowth(budgetInput(2, 0, floor + 0.5, flags, isImageFs))).toBe(0.5 * gibibyte);
   },
 );
 
 test("the image file shrinks when the pool is empty or its disk is nearly full", () => {
-  expect(planShrink(poolImage(40, 40, 50))).toEqual({ bytes: 38 * gibibyte, isUrgent: false });
-  expect(planShrink(poolImage(40, 8, 50))).toBeUndefined();
-  expect(planShrink(poolImage(40, 8, 10))).toEqual({ bytes: 5 * gibibyte, isUrgent: true });
+  expect(planShrink(budgetInput(40, 40, 50))).toEqual({ bytes: 38 * gibibyte, isUrgent: false });
+  expect(planShrink(budgetInput(40, 8, 50))).toBeUndefined();
+  expect(planShrink(budgetInput(40, 8, 10))).toEqual({ bytes: 5 * gibibyte, isUrgent: true });
 });
 
 test("the pool does not oscillate between growing and shrinking", () => {
@@ -53,16 +53,16 @@ test("the pool does not oscillate between growing and shrinking", () => {
     for (const freeShare of [0, 0.05, 0.2, 0.5, 0.9, 1])
       for (const available of [0, 10, 11.5, 12.6, 15, 16, 39]) {
         const free = total * freeShare;
-        const resized = (delta: number) => poolImage(total + delta, free + delta, available - delta);
-        const [growth, shrink] = [planGrowth(resized(0)), planShrink(resized(0))?.bytes ?? 0];
-        if (growth > 0) expect([shrink, planShrink(resized(growth / gibibyte))]).toEqual([0, undefined]);
-        if (shrink > 0) expect(planGrowth(resized(-shrink / gibibyte))).toBe(0);
+        const inputAfterResize = (delta: number) => budgetInput(total + delta, free + delta, available - delta);
+        const [growth, shrink] = [planGrowth(inputAfterResize(0)), planShrink(inputAfterResize(0))?.bytes ?? 0];
+        if (growth > 0) expect([shrink, planShrink(inputAfterResize(growth / gibibyte))]).toEqual([0, undefined]);
+        if (shrink > 0) expect(planGrowth(inputAfterResize(-shrink / gibibyte))).toBe(0);
       }
 });
 
 test("replication continues when disk space is low, but stops just before pods would be evicted", () => {
-  expect(planBudget(poolImage(10, 2, 12)).copyBytes).toBeGreaterThan(0);
-  expect(planBudget({ ...poolImage(10, 1.25, 10), volumes: [] })).toMatchObject({ copyBytes: 0, isShort: true });
+  expect(planBudget(budgetInput(10, 2, 12)).copyBytes).toBeGreaterThan(0);
+  expect(planBudget({ ...budgetInput(10, 1.25, 10), volumes: [] })).toMatchObject({ copyBytes: 0, isShort: true });
 });
 
 test.each([

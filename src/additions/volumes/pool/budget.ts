@@ -76,7 +76,7 @@ function diskDeficitBytes(disk: ImageDisk, marginShare: number): number {
 /** Below this fraction of the safety margin, an eviction is close, and the pool stops accepting copies. */
 const urgentMarginShare = 0.25;
 /** Below this fraction of the safety margin, the image file shrinks to give space back to the disk. */
-const shortMarginShare = 0.5;
+const shrinkMarginShare = 0.5;
 
 const targetFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
   Math.max(headroomBytes, (space.totalBytes - space.freeBytes) / 5);
@@ -106,7 +106,7 @@ export function planBudget(input: BudgetInput): Budget {
   const reserveBytes = Math.min(demandBytes, Math.max(headroomBytes, capacityBytes / 20), capacityBytes / 2);
   const deficitBytes = disk === undefined ? 0 : diskDeficitBytes(disk, urgentMarginShare);
   const unmetDeficitBytes = deficitBytes - Math.max(0, space.freeBytes - minFreeBytes(input));
-  const lowBytes = Math.max(capacityBytes / 10, Math.min(headroomBytes, capacityBytes / 4));
+  const nearlyFullBytes = Math.max(capacityBytes / 10, Math.min(headroomBytes, capacityBytes / 4));
   return {
     volumes,
     availableBytes,
@@ -114,7 +114,7 @@ export function planBudget(input: BudgetInput): Budget {
     copyBytes: deficitBytes > 0 ? 0 : Math.max(0, availableBytes - reserveBytes - copyMarginBytes(input, reserveBytes)),
     isShort: availableBytes < reserveBytes || unmetDeficitBytes > 0,
     minReleaseBytes: Math.max(copyMarginBytes(input, 0) / 32, reserveBytes / 16, deficitBytes / 16),
-    isNearlyFull: availableBytes + incomingBytes < lowBytes,
+    isNearlyFull: availableBytes + incomingBytes < nearlyFullBytes,
   };
 }
 
@@ -134,18 +134,18 @@ export function planGrowth(input: BudgetInput, extraBytes = 0): number {
 export function planShrink(input: BudgetInput): { bytes: number; isUrgent: boolean } | undefined {
   const { space, disk, headroomBytes } = input;
   if (disk === undefined) return undefined;
-  const inMebibytes = (bytes: number) => Math.floor(bytes / mebibyte) * mebibyte;
+  const roundDownToMebibyte = (bytes: number) => Math.floor(bytes / mebibyte) * mebibyte;
   const surplusBytes = Math.min(space.freeBytes - 1.5 * targetFreeBytes(input), space.totalBytes - 2 * headroomBytes);
-  if (diskDeficitBytes(disk, shortMarginShare) === 0) {
+  if (diskDeficitBytes(disk, shrinkMarginShare) === 0) {
     const isWorthwhile = surplusBytes >= Math.max(headroomBytes / 4, space.totalBytes / 10);
-    return isWorthwhile ? { bytes: inMebibytes(surplusBytes), isUrgent: false } : undefined;
+    return isWorthwhile ? { bytes: roundDownToMebibyte(surplusBytes), isUrgent: false } : undefined;
   }
   // Unless an eviction is close, keep enough free space in the pool for replication to continue.
   const { reserveBytes } = planBudget(input);
   const isEvictionClose = diskDeficitBytes(disk, urgentMarginShare) > 0;
   const keptBytes = minFreeBytes(input) + (isEvictionClose ? 0 : reserveBytes + copyMarginBytes(input, reserveBytes));
   const bytes = Math.max(surplusBytes, Math.min(diskDeficitBytes(disk, 1), space.freeBytes - keptBytes));
-  return bytes >= 16 * mebibyte ? { bytes: inMebibytes(bytes), isUrgent: true } : undefined;
+  return bytes >= 16 * mebibyte ? { bytes: roundDownToMebibyte(bytes), isUrgent: true } : undefined;
 }
 
 function describeSpace(input: BudgetInput): string {
@@ -164,7 +164,7 @@ export function checkNotNearlyFull(input: BudgetInput): void {
     throw new PoolError("NoSpace", `the pool is short of space: ${describeSpace(input)}. ${freeSpaceAdvice}`);
 }
 
-function noSpace(what: string, input: BudgetInput): PoolError {
+function noSpaceError(what: string, input: BudgetInput): PoolError {
   const { reserveBytes } = planBudget(input);
   const reserve = reserveBytes > 0 ? `; ${formatBytes(reserveBytes)} is reserved for the node's own volumes` : "";
   return new PoolError(
@@ -174,7 +174,7 @@ function noSpace(what: string, input: BudgetInput): PoolError {
 }
 
 export const noSpaceForCopy = (volume: string, input: BudgetInput): PoolError =>
-  noSpace(`a copy of volume ${volume}`, input);
+  noSpaceError(`a copy of volume ${volume}`, input);
 
 /**
  * Throws if `bytes` of restored data do not fit in the pool. No space is reserved for `volume` itself, because the
@@ -184,5 +184,5 @@ export function checkRestoreFits(volume: string, bytes: number, input: BudgetInp
   const inputWithoutVolume = { ...input, volumes: input.volumes.filter(({ name }) => name !== volume) };
   const { availableBytes, reserveBytes } = planBudget(inputWithoutVolume);
   if (bytes > availableBytes - reserveBytes)
-    throw noSpace(`${formatBytes(bytes)} of volume ${volume}`, inputWithoutVolume);
+    throw noSpaceError(`${formatBytes(bytes)} of volume ${volume}`, inputWithoutVolume);
 }

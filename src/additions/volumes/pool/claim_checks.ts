@@ -11,7 +11,7 @@ type Claim = Observed<PersistentVolumeClaim>;
 const minVolumeBytes = 8 * 2 ** 20;
 
 export const bytesOf = (quantity: string | undefined): number => integerValue(parseQuantity(quantity ?? "0"));
-export const limitOf = ({ spec }: Observed<PersistentVolume>): number => bytesOf(spec.capacity?.storage);
+export const capacityBytesOf = ({ spec }: Observed<PersistentVolume>): number => bytesOf(spec.capacity?.storage);
 
 /** Returns the reason why no node can provision the claim, or undefined if the claim is supported. */
 export function whyUnsupported({ spec }: Claim, parameters: Readonly<Record<string, string>>): string | undefined {

@@ -41,13 +41,13 @@ const isSettled = ({ state, requested }: ReplicaRecord) =>
 export async function releaseCopy(options: ReleaseOptions, minBytes: number): Promise<boolean> {
   const { pool, volumes, nodeName, log } = options;
   const candidates: Candidate[] = [];
-  const skip = (volume: string) => (error: unknown) =>
+  const logFailure = (volume: string) => (error: unknown) =>
     void log.debug("cannot release a copy", { volume, error: describeError(error) });
   for (const volume of await pool.volumes()) {
     const object = volumes.byKey(volume);
     const record = object && replicaRecordOf(object);
     if (record === undefined || !isSettled(record)) continue;
-    const candidate = await candidateOf(options, volume, record).catch(skip(volume));
+    const candidate = await candidateOf(options, volume, record).catch(logFailure(volume));
     if (candidate !== undefined) candidates.push(candidate);
   }
   // Start with the volumes that this node holds. Deleting their snapshots forces a full transfer, but the standby keeps
@@ -55,8 +55,8 @@ export async function releaseCopy(options: ReleaseOptions, minBytes: number): Pr
   const isHeldHere = ({ record }: Candidate) => record.holder === nodeName;
   candidates.sort((a, b) => Number(isHeldHere(b)) - Number(isHeldHere(a)) || b.bytes - a.bytes);
   for (const candidate of candidates) {
-    const release = isHeldHere(candidate) ? deleteHolderSnapshot : deleteStandbyCopy;
-    if (await release(options, candidate, minBytes).catch(skip(candidate.volume))) return true;
+    const deleteSnapshots = isHeldHere(candidate) ? deleteHolderSnapshot : deleteStandbyCopy;
+    if (await deleteSnapshots(options, candidate, minBytes).catch(logFailure(candidate.volume))) return true;
   }
   return false;
 }
@@ -64,9 +64,9 @@ export async function releaseCopy(options: ReleaseOptions, minBytes: number): Pr
 async function candidateOf({ pool, nodeName }: ReleaseOptions, volume: string, record: ReplicaRecord) {
   const copies = await copiesOf(pool, volume);
   const isHolder = record.holder === nodeName;
-  const measured = isHolder ? copies[0] : copies.at(-1);
-  if (measured === undefined || (await pool.hasData(volume)) !== isHolder) return undefined;
-  const { totalBytes, exclusiveBytes } = await pool.snapshotBytes(volume, measured.name);
+  const measuredCopy = isHolder ? copies[0] : copies.at(-1);
+  if (measuredCopy === undefined || (await pool.hasData(volume)) !== isHolder) return undefined;
+  const { totalBytes, exclusiveBytes } = await pool.snapshotBytes(volume, measuredCopy.name);
   return { volume, record, copies, bytes: isHolder ? exclusiveBytes : totalBytes };
 }
 
@@ -94,9 +94,10 @@ async function deleteStandbyCopy(options: ReleaseOptions, candidate: Candidate, 
   if (bytes < minBytes) return false;
   // Delete the copy only if the holder responds and has an intact snapshot with the same ID. Otherwise the copy may be
   // the only one with some of the data.
-  const holder = await readCopyStatus(options, record.holder, volume);
-  const isRedundant = holder.damage === undefined && holder.copies.some(({ id }) => id === copies.at(-1)?.id);
-  if (!holder.hasData || holder.epoch !== record.epoch || !isRedundant) return false;
+  const holderStatus = await readCopyStatus(options, record.holder, volume);
+  const isRedundant =
+    holderStatus.damage === undefined && holderStatus.copies.some(({ id }) => id === copies.at(-1)?.id);
+  if (!holderStatus.hasData || holderStatus.epoch !== record.epoch || !isRedundant) return false;
   const reason = `node ${nodeName} has deleted its copy, because it has not enough space in the pool for its own volumes`;
   const markBehind = () =>
     changeRecord(client, volume, clock.now(), (current) => {

@@ -9,7 +9,7 @@ import { describeError } from "../../../env/log.ts";
 import { isReplicated, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Trash } from "../trash/trash.ts";
-import { limitOf } from "./claim_checks.ts";
+import { capacityBytesOf } from "./claim_checks.ts";
 import { type ReleaseOptions, releaseCopy } from "./copy_release.ts";
 import { PoolError } from "./pool.ts";
 import { isVolumeNearlyFull } from "./quota.ts";
@@ -26,7 +26,7 @@ export interface MaintenanceOptions extends ReleaseOptions {
 const checkEveryMs = 2000;
 const retryAfterMs = 15_000;
 const shrinkRetryMs = 300_000;
-const relieveLimitMs = 60_000;
+const reclaimTimeoutMs = 60_000;
 const scrubCheckMs = 60_000;
 const scrubRetryMs = 3_600_000;
 const repeatWarningMs = 600_000;
@@ -34,7 +34,7 @@ const repeatWarningMs = 600_000;
  * How often to check whether a pool has appeared, on a node that has none. The interval can be long, because the wait
  * ends early when the cluster gets a replicated volume. Before that, only a restore can create a pool.
  */
-const unusedCheckMs = 600_000;
+const noPoolCheckMs = 600_000;
 
 const isNoSpace = (error: unknown) => error instanceof PoolError && error.code === "NoSpace";
 
@@ -42,7 +42,7 @@ export class PoolMaintenance {
   readonly #options: MaintenanceOptions;
   readonly #warnedAtMs = new Map<string, number>();
   #nextShrinkAtMs = 0;
-  #nextReleaseAtMs = 0;
+  #nextCopyDeletionAtMs = 0;
   #diskReclaim: Promise<void> | undefined;
 
   constructor(options: MaintenanceOptions) {
@@ -58,13 +58,13 @@ export class PoolMaintenance {
      * Runs `step` in a loop. `step` returns the delay before its next run. Each step has its own loop, so that a slow
      * step does not delay the other steps.
      */
-    const repeat = async (firstMs: number, step: () => Promise<number>) => {
-      await sleep(clock, firstMs, signal);
+    const repeat = async (initialDelayMs: number, step: () => Promise<number>) => {
+      await sleep(clock, initialDelayMs, signal);
       while (!signal.aborted) {
         // If the check fails, run the step anyway, because the step reports the error.
         if (await pool.isInitialized().catch(() => true)) await sleep(clock, await step(), signal);
         else {
-          await sleep(clock, unusedCheckMs, replicatedVolumeSeen.signal);
+          await sleep(clock, noPoolCheckMs, replicatedVolumeSeen.signal);
           await sleep(clock, checkEveryMs, signal);
         }
       }
@@ -82,19 +82,19 @@ export class PoolMaintenance {
    */
   async relieveDisk(): Promise<void> {
     const { clock, pool, log } = this.#options;
-    const relieve = async () => {
+    const reclaim = async () => {
       if (!(await pool.isInitialized())) return;
       await pool.freeDeleted();
       await pool.shrink();
-      while (await this.#releaseIfShort()) await pool.shrink();
+      while (await this.#deleteCopiesIfLowOnSpace()) await pool.shrink();
     };
     const done = new AbortController();
-    this.#diskReclaim ??= relieve()
+    this.#diskReclaim ??= reclaim()
       .catch((error: unknown) => log.warn("cannot shrink the volume pool's image", { error: describeError(error) }))
       .finally(() => {
         this.#diskReclaim = undefined;
       });
-    await Promise.race([this.#diskReclaim, sleep(clock, relieveLimitMs, done.signal)]);
+    await Promise.race([this.#diskReclaim, sleep(clock, reclaimTimeoutMs, done.signal)]);
     done.abort();
   }
 
@@ -105,7 +105,7 @@ export class PoolMaintenance {
         () => undefined,
         (error: unknown) => (isNoSpace(error) ? error : Promise.reject(error)),
       );
-      if (clock.monotonicMs() >= this.#nextReleaseAtMs && (await this.#releaseIfShort())) return 0;
+      if (clock.monotonicMs() >= this.#nextCopyDeletionAtMs && (await this.#deleteCopiesIfLowOnSpace())) return 0;
       if (noSpaceError !== undefined && (await trash.purgeOldest(pool.root).catch(() => false))) return 0;
       if (noSpaceError !== undefined)
         this.#warnAboutPool("PoolNearlyFull", "the volume pool is nearly full", noSpaceError);
@@ -118,15 +118,15 @@ export class PoolMaintenance {
   }
 
   /** Deletes replication snapshots if the pool is short of space. Returns whether it deleted any. */
-  async #releaseIfShort(): Promise<boolean> {
+  async #deleteCopiesIfLowOnSpace(): Promise<boolean> {
     const { clock, pool, volumes } = this.#options;
     if (!volumes.hasSynced || !(await pool.budget()).isShort) return false;
     await pool.freeDeleted();
     const budget = await pool.budget();
-    const hasReleased = budget.isShort && (await releaseCopy(this.#options, budget.minReleaseBytes));
-    if (hasReleased) await pool.freeDeleted();
-    else if (budget.isShort) this.#nextReleaseAtMs = clock.monotonicMs() + retryAfterMs;
-    return hasReleased;
+    const hasDeleted = budget.isShort && (await releaseCopy(this.#options, budget.minReleaseBytes));
+    if (hasDeleted) await pool.freeDeleted();
+    else if (budget.isShort) this.#nextCopyDeletionAtMs = clock.monotonicMs() + retryAfterMs;
+    return hasDeleted;
   }
 
   async #shrink(): Promise<void> {
@@ -145,7 +145,7 @@ export class PoolMaintenance {
       const volume = volumes.byKey(liveVolume.name);
       if (volume === undefined) continue;
       try {
-        await pool.fitQuota(liveVolume.name, limitOf(volume));
+        await pool.fitQuota(liveVolume.name, capacityBytesOf(volume));
         if (!isVolumeNearlyFull(liveVolume)) continue;
         // Read the usage again, because `fitQuota` may have found that much of it is btrfs overhead and not file data.
         const remeasured = (await pool.budget()).volumes.find(({ name }) => name === liveVolume.name);

@@ -36,7 +36,7 @@ export function poolContract(
   nodes: () => readonly [PoolUnderTest, PoolUnderTest],
   smallNode: () => Promise<PoolUnderTest>,
 ): void {
-  const names = async (pool: Pool, volume: string) => (await pool.snapshots(volume)).map(({ name }) => name);
+  const snapshotNames = async (pool: Pool, volume: string) => (await pool.snapshots(volume)).map(({ name }) => name);
   async function volumeWithSnapshot(volume: string) {
     const [a, b] = nodes();
     await a.pool.create(volume, limitBytes);
@@ -58,13 +58,13 @@ export function poolContract(
     await a.pool.create("basic", limitBytes);
     await a.pool.snapshot("basic", "earlier-name");
     expect([await a.read("basic", "first"), await a.read("basic")]).toEqual([{ file: "one" }, { file: "two" }]);
-    expect(await names(a.pool, "basic")).toEqual(["first", "earlier-name"]);
+    expect(await snapshotNames(a.pool, "basic")).toEqual(["first", "earlier-name"]);
     await expectCode(a.pool.snapshot("basic", "first"), "Exists");
     await expectCode(a.pool.snapshot("absent", "first"), "NotFound");
     for (const name of ["../x", "-r", "", "a/b"]) await expectCode(a.pool.snapshot("basic", name), "InvalidName");
     await a.pool.deleteSnapshot("basic", "first");
     await a.pool.deleteSnapshot("basic", "first");
-    expect(await names(a.pool, "basic")).toEqual(["earlier-name"]);
+    expect(await snapshotNames(a.pool, "basic")).toEqual(["earlier-name"]);
     await a.pool.remove("basic");
     expect(await a.pool.volumes()).not.toContain("basic");
   });
@@ -118,14 +118,14 @@ export function poolContract(
     // The last command of a btrfs stream has 10 bytes.
     for (const length of [0, bytes.length >> 1, bytes.length - 10])
       await expectCode(b.pool.receive("cut", "first", streamOf(bytes.subarray(0, length)), signal), "BadStream");
-    const broken = streamOf(bytes, new Error("connection reset"));
-    await expect(b.pool.receive("cut", "first", broken, signal)).rejects.toThrow("connection reset");
+    const failingStream = streamOf(bytes, new Error("connection reset"));
+    await expect(b.pool.receive("cut", "first", failingStream, signal)).rejects.toThrow("connection reset");
     await a.pool.snapshot("cut", "second");
     await expectCode(
       b.pool.receive("cut", "second", a.pool.send("cut", "second", "first", signal), signal),
       "BadStream",
     );
-    expect(await names(b.pool, "cut")).toEqual([]);
+    expect(await snapshotNames(b.pool, "cut")).toEqual([]);
     await b.pool.receive("cut", "first", streamOf(bytes), signal);
     expect(await b.read("cut", "first")).toEqual({ file: "one" });
   });
@@ -168,15 +168,15 @@ export function poolContract(
   });
 
   test("incoming copies and restores never use the space reserved for the node's own volumes", async () => {
-    const [[a], small] = [nodes(), await smallNode()];
-    await small.pool.create("own", limitBytes);
-    const onePercentBytes = Math.floor((await small.pool.budget()).availableBytes / 100);
-    await small.pool.setLimit("own", 35 * onePercentBytes);
+    const [[a], smallNodePool] = [nodes(), await smallNode()];
+    await smallNodePool.pool.create("own", limitBytes);
+    const onePercentBytes = Math.floor((await smallNodePool.pool.budget()).availableBytes / 100);
+    await smallNodePool.pool.setLimit("own", 35 * onePercentBytes);
     await a.pool.create("large", 256 * mebibyte);
     await a.write("large", "file", "x".repeat(45 * onePercentBytes));
     await a.pool.snapshot("large", "first");
     const copy = (volume: string) =>
-      small.pool.receive(volume, "first", a.pool.send("large", "first", undefined, signal), signal);
+      smallNodePool.pool.receive(volume, "first", a.pool.send("large", "first", undefined, signal), signal);
     const results = await Promise.allSettled(["one", "two", "three"].map(copy));
     const failures = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
     expect(failures.length).toBeGreaterThanOrEqual(2);
@@ -185,11 +185,11 @@ export function poolContract(
         code: "NoSpace",
         message: expect.stringContaining("reserved for the node's own"),
       });
-    const { availableBytes, isShort } = await small.pool.budget();
+    const { availableBytes, isShort } = await smallNodePool.pool.budget();
     expect(isShort).toBe(false);
-    await expectCode(small.pool.stage("restored", availableBytes - onePercentBytes), "NoSpace");
-    await small.write("own", "file", "x".repeat(32 * onePercentBytes));
-    await small.pool.snapshot("own", "synced");
+    await expectCode(smallNodePool.pool.stage("restored", availableBytes - onePercentBytes), "NoSpace");
+    await smallNodePool.write("own", "file", "x".repeat(32 * onePercentBytes));
+    await smallNodePool.pool.snapshot("own", "synced");
     await a.pool.remove("large");
   });
 

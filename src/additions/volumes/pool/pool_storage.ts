@@ -58,7 +58,7 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
     async setUp({ name, pod, root, readOnly, persistent, signal }) {
       if (persistent === undefined) throw new VolumeError(name, `${replicatedDriver} needs a PersistentVolumeClaim`);
       const isShared = await isLocalVolumeInUse(files, podsDir, name);
-      const wasMarked = (await files.list(markersDir(root))).includes(name);
+      const hadMarker = (await files.list(markersDir(root))).includes(name);
       // Create the pod's in-use marker before reading the volume's replication state. Because of this order, code that
       // changes the state and then finds no marker can be sure that every later pod sees the change. The local volume
       // plugin removes the marker when the pod is torn down.
@@ -67,7 +67,7 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
       try {
         await checkMountable(name);
       } catch (error) {
-        if (!wasMarked) await files.removeTree(`${markersDir(root)}/${name}`);
+        if (!hadMarker) await files.removeTree(`${markersDir(root)}/${name}`);
         throw error;
       }
       const fsGroup = fsGroupOf(pod);

@@ -32,7 +32,7 @@ import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts"
 import { isReleased } from "../../wherry_api/storage/local_path.ts";
 import { trashPoolVolume } from "../trash/pool_volumes.ts";
 import type { Trash } from "../trash/trash.ts";
-import { bytesOf, limitOf, whyUnsupported } from "./claim_checks.ts";
+import { bytesOf, capacityBytesOf, whyUnsupported } from "./claim_checks.ts";
 import type { Pool } from "./pool.ts";
 
 type Claim = Observed<PersistentVolumeClaim>;
@@ -86,11 +86,12 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
   volumes.on({ add: onVolume, update: onVolume });
 
   const reconcile = async (key: string) => {
-    const [claim, volume, copy] = [claims.byKey(key), volumes.byKey(key), deletedElsewhere.get(key)];
+    const [claim, volume, deletedVolume] = [claims.byKey(key), volumes.byKey(key), deletedElsewhere.get(key)];
     if (claim !== undefined) await (awaitsProvisioningOnNode(claim, nodeName) ? provision : expand)(options, claim);
-    else if (copy !== undefined) {
+    else if (deletedVolume !== undefined) {
       // If the volume has been undeleted in the meantime, this node's snapshots of it are needed again.
-      if (volume === undefined || volume.metadata.uid === copy.metadata.uid) await moveToTrash(options, copy);
+      if (volume === undefined || volume.metadata.uid === deletedVolume.metadata.uid)
+        await moveToTrash(options, deletedVolume);
       deletedElsewhere.delete(key);
     } else if (volume !== undefined && isReleased(volume) && replicaRecordOf(volume)?.holder === nodeName) {
       if (await options.isInUse(key)) return { requeueAfterMs: inUseRetryMs };
@@ -113,7 +114,7 @@ async function provision(
   const volume = replicatedVolume(claim, storageClass, nodeName, clock.now());
   const { name } = volume.metadata;
   if ((await findVolume(client, name)) !== undefined) return;
-  const fail = (why: string) =>
+  const reportFailure = (why: string) =>
     events.report(
       claim,
       "Warning",
@@ -121,9 +122,9 @@ async function provision(
       `failed to provision volume with StorageClass "${className}": ${why}`,
     );
   const unsupported = whyUnsupported(claim, storageClass.parameters ?? {});
-  if (unsupported !== undefined) return fail(unsupported);
+  if (unsupported !== undefined) return reportFailure(unsupported);
   await checkCluster?.().catch((error: unknown) => {
-    fail(describeError(error));
+    reportFailure(describeError(error));
     throw error;
   });
 
@@ -133,7 +134,7 @@ async function provision(
     await pool.create(name, bytesOf(claim.spec.resources?.requests?.storage));
     if ((await pool.readEpoch(name)) === undefined) await pool.writeEpoch(name, 1);
   } catch (error) {
-    fail(`on node ${nodeName}, ${describeError(error)}`);
+    reportFailure(`on node ${nodeName}, ${describeError(error)}`);
     // Remove the selected-node annotation, so that the scheduler chooses a node again.
     const copy = editable(claim);
     delete copy.metadata.annotations?.[volumeAnnotations.selectedNode];
@@ -157,7 +158,7 @@ async function expand({ client, events, volumes, pool, nodeName }: ProvisionerOp
   if (volume === undefined || replicaRecordOf(volume)?.holder !== nodeName) return;
   if (claim.status.phase !== "Bound" || volume.spec.claimRef?.uid !== claim.metadata.uid) return;
   const storage = claim.spec.resources?.requests?.storage ?? "0";
-  if (bytesOf(storage) > limitOf(volume)) {
+  if (bytesOf(storage) > capacityBytesOf(volume)) {
     await pool.setLimit(volume.metadata.name, bytesOf(storage)).catch((error: unknown) => {
       const message = `cannot resize volume ${volume.metadata.name} to ${storage}: ${describeError(error)}`;
       events.report(claim, "Warning", "VolumeResizeFailed", message);

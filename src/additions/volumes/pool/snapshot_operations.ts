@@ -8,11 +8,11 @@ import { replicaRecordOf, whyNotMountable } from "../../../kinds/storage/replica
 import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
 import type { Operation, OperationHandlers } from "../../rpc/operation.ts";
 import { type GroupSnapshotEffects, snapshotTogether } from "../replication/group_snapshot.ts";
-import { limitOf } from "./claim_checks.ts";
+import { capacityBytesOf } from "./claim_checks.ts";
 import { PoolError, type Snapshot, snapshotPrefixes } from "./pool.ts";
 
 /** The name prefixes of snapshots that a user took, and of snapshots that preserve replaced data. */
-const { user, kept } = snapshotPrefixes;
+const { user: userPrefix, kept: keptPrefix } = snapshotPrefixes;
 
 const VisibleSnapshot = z.object({
   name: z.string(),
@@ -63,7 +63,7 @@ export const deleteSnapshotOperation: Operation<SnapshotRequest, object> = {
 
 const RollbackRequest = SnapshotRequest.extend({
   /** The name of the snapshot that preserves the replaced data. If the name is in use, a number is appended. */
-  keepAs: z.string().startsWith(kept).optional(),
+  keepAs: z.string().startsWith(keptPrefix).optional(),
 });
 
 /** Replaces a volume's data with a snapshot. The caller must have put a hold on the volume and stopped its pods. */
@@ -79,7 +79,7 @@ export const timeName = (ms: number): string =>
   new Date(ms).toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-");
 
 /** Returns the first of `base`, `base-2`, `base-3` and so on that is not in `taken`. */
-export function freeName(base: string, taken: readonly string[]): string {
+export function unusedName(base: string, taken: readonly string[]): string {
   let name = base;
   for (let count = 2; taken.includes(name); count++) name = `${base}-${count}`;
   return name;
@@ -109,14 +109,14 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
     );
   /** Converts a stored snapshot to the form that users see, without the internal prefix and set suffix in its name. */
   const toVisible = (volumeName: string, { name, createdAtMs }: Snapshot): VisibleSnapshot => ({
-    name: name.startsWith(user) ? name.slice(user.length).replace(setSuffix, "") : name,
+    name: name.startsWith(userPrefix) ? name.slice(userPrefix.length).replace(setSuffix, "") : name,
     createdAtMs,
     path: pool.snapshotPath(volumeName, name),
     set: setSuffix.exec(name)?.[1],
     wasTakenAlong: Number(setSuffix.exec(name)?.[2]) > 0 || undefined,
   });
   const visibleSnapshotsOf = async (volumeName: string) =>
-    (await pool.snapshots(volumeName)).filter(({ name }) => name.startsWith(user) || name.startsWith(kept));
+    (await pool.snapshots(volumeName)).filter(({ name }) => name.startsWith(userPrefix) || name.startsWith(keptPrefix));
   const storedName = async (volumeName: string, name: string) =>
     (await visibleSnapshotsOf(volumeName)).find((snapshot) => toVisible(volumeName, snapshot).name === name)?.name;
   const requireMountableHere = async (name: string) => {
@@ -127,8 +127,8 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
   };
 
   const create = async (volumeNames: readonly string[], name: string): Promise<VisibleSnapshot> => {
-    if (!/^[a-z0-9][a-z0-9.-]{0,62}$/.test(name) || name.startsWith(kept) || setSuffix.test(name)) {
-      const rule = `use up to 63 lower-case letters, digits, dots and dashes, and do not start with "${kept}"`;
+    if (!/^[a-z0-9][a-z0-9.-]{0,62}$/.test(name) || name.startsWith(keptPrefix) || setSuffix.test(name)) {
+      const rule = `use up to 63 lower-case letters, digits, dots and dashes, and do not start with "${keptPrefix}"`;
       throw new StatusError(400, "BadRequest", `${JSON.stringify(name)} is not a valid snapshot name: ${rule}`);
     }
     for (const volumeName of volumeNames) {
@@ -144,9 +144,9 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
           `a snapshot${claimPhrase} would lack the files in the btrfs subvolumes ${nested.join(", ")}: replace them with ordinary directories`,
         );
     }
-    const set = String(Math.floor(clock.now())).padStart(13, "0");
-    const suffix = (index: number) => (volumeNames.length > 1 ? `.set-${set}-${index}` : "");
-    const requests = volumeNames.map((volume, index) => ({ volume, name: `${user}${name}${suffix(index)}` }));
+    const setId = String(Math.floor(clock.now())).padStart(13, "0");
+    const suffix = (index: number) => (volumeNames.length > 1 ? `.set-${setId}-${index}` : "");
+    const requests = volumeNames.map((volume, index) => ({ volume, name: `${userPrefix}${name}${suffix(index)}` }));
     const [first] = await snapshotTogether(options, requests);
     if (first === undefined) throw conflict("no volume was named");
     return toVisible(volumeNames[0] ?? "", first);
@@ -159,8 +159,8 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
   handle(createSnapshotSetOperation, ({ volumeNames, name }) => create(volumeNames, name));
 
   handle(deleteSnapshotOperation, async ({ volumeName, name }) => {
-    const stored = await storedName(volumeName, name);
-    if (stored !== undefined) await pool.deleteSnapshot(volumeName, stored);
+    const poolName = await storedName(volumeName, name);
+    if (poolName !== undefined) await pool.deleteSnapshot(volumeName, poolName);
     return {};
   });
 
@@ -168,17 +168,17 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
     const volume = await requireMountableHere(volumeName);
     if (holdOf(volume)?.operation !== rollbackOperation.name || (await options.isInUse(volumeName)))
       throw conflict(`cannot roll back volume ${volumeName}, because pods may be using it: run the command again`);
-    const stored = await storedName(volumeName, name);
-    if (stored === undefined) throw conflict(`node ${nodeName} has no snapshot "${name}" of volume ${volumeName}`);
+    const poolName = await storedName(volumeName, name);
+    if (poolName === undefined) throw conflict(`node ${nodeName} has no snapshot "${name}" of volume ${volumeName}`);
     // An older Wherry CLI omits `keepAs`. Reject its request, because that CLI would not roll back the other volumes in
     // the set.
-    if (keepAs === undefined && setSuffix.test(stored))
+    if (keepAs === undefined && setSuffix.test(poolName))
       throw conflict(`snapshot "${name}" covers several volumes: roll it back with an upgraded wherry command`);
-    const keptAs = freeName(
-      keepAs ?? `${kept}rollback-${timeName(clock.now())}`,
+    const keptAs = unusedName(
+      keepAs ?? `${keptPrefix}rollback-${timeName(clock.now())}`,
       (await pool.snapshots(volumeName)).map((snapshot) => snapshot.name),
     );
-    await pool.clone(volumeName, stored, { keepAs: keptAs, limitBytes: limitOf(volume) });
+    await pool.clone(volumeName, poolName, { keepAs: keptAs, limitBytes: capacityBytesOf(volume) });
     return { keptAs };
   });
 }

@@ -15,7 +15,7 @@ import type { HoldRequest, StopOptions } from "../hold/hold.ts";
 import { waitForReplacement } from "../replication/wait_for_round.ts";
 import { snapshotPrefixes } from "./pool.ts";
 import { type ClaimName, readSnapshotGroup, type SnapshotGroup, type SnapshotMember } from "./snapshot_group.ts";
-import { freeName, rollbackOperation, timeName, type VisibleSnapshot } from "./snapshot_operations.ts";
+import { rollbackOperation, timeName, unusedName, type VisibleSnapshot } from "./snapshot_operations.ts";
 import { findSnapshots, membersWithSnapshot, snapshotsOn } from "./snapshots.ts";
 
 export interface RollbackOptions extends Pick<StopOptions, "force" | "report"> {
@@ -39,18 +39,18 @@ const conflict = (message: string) => new StatusError(409, "Conflict", message);
 const namesOf = (members: readonly SnapshotMember[]) => members.map(({ volumeName }) => volumeName);
 
 /** Finds the volumes that an interrupted rollback still holds, even if the workloads have changed since. */
-function findInterruptedRollback({ target: named, others, namespaceVolumes: neighbours }: SnapshotGroup): {
+function findInterruptedRollback({ target, others, namespaceVolumes }: SnapshotGroup): {
   hold?: VolumeHold;
   held: SnapshotMember[];
 } {
-  const hold = [named, ...others].find((member) => member.hold?.operation === operation)?.hold;
+  const hold = [target, ...others].find((member) => member.hold?.operation === operation)?.hold;
   if (hold === undefined) return { held: [] };
   const isHeld = (member: SnapshotMember) =>
     member.hold?.operation === operation &&
-    (member === named ||
+    (member === target ||
       others.includes(member) ||
       (hold.data !== undefined && member.hold.data?.keepAs === hold.data.keepAs));
-  return { hold, held: neighbours.filter(isHeld) };
+  return { hold, held: namespaceVolumes.filter(isHeld) };
 }
 
 /** Stops the group's pods, replaces the data with the snapshot, and lets the pods start again. */
@@ -63,21 +63,27 @@ export async function rollBack(
   const group = await readSnapshotGroup(cluster.client, claim);
   const { hold, held } = findInterruptedRollback(group);
   const members = await chooseMembers(cluster, claim, group, name, options);
-  const cancel = `wherry volume rollback ${claim.name} --cancel -n ${claim.namespace}`;
+  const cancelCommand = `wherry volume rollback ${claim.name} --cancel -n ${claim.namespace}`;
   const { holder } = group.target.record;
   if (held.some((member) => !members.includes(member)))
     throw conflict(
-      `an interrupted rollback holds other volumes too: finish it with "${hold?.finish}", or run "${cancel}"`,
+      `an interrupted rollback holds other volumes too: finish it with "${hold?.finish}", or run "${cancelCommand}"`,
     );
 
-  const lists = await Promise.all(members.map(({ volumeName }) => snapshotsOn(cluster, holder, volumeName)));
-  const usedNames = lists.flat().map((snapshot) => snapshot.name);
+  const snapshotLists = await Promise.all(members.map(({ volumeName }) => snapshotsOn(cluster, holder, volumeName)));
+  const usedNames = snapshotLists.flat().map((snapshot) => snapshot.name);
   const keepAs =
-    hold?.data?.keepAs ?? freeName(`${snapshotPrefixes.kept}rollback-${timeName(cluster.clock.now())}`, usedNames);
-  const finish = `wherry volume rollback ${claim.name} ${name} -n ${claim.namespace}${options.allowMixed ? " --allow-mixed" : ""}`;
+    hold?.data?.keepAs ?? unusedName(`${snapshotPrefixes.kept}rollback-${timeName(cluster.clock.now())}`, usedNames);
+  const finishCommand = `wherry volume rollback ${claim.name} ${name} -n ${claim.namespace}${options.allowMixed ? " --allow-mixed" : ""}`;
   const reason = "it is being rolled back to a snapshot";
   // Reuse the hold of an interrupted rollback, even one to another snapshot, because every member is replaced anyway.
-  const request: HoldRequest = hold ?? { operation, reason, finish, cancel, data: { keepAs } };
+  const request: HoldRequest = hold ?? {
+    operation,
+    reason,
+    finish: finishCommand,
+    cancel: cancelCommand,
+    data: { keepAs },
+  };
   await holdGroup(
     cluster,
     members.map(({ volumeName }) => ({ volumeName, nodeName: holder, request })),
@@ -96,7 +102,7 @@ export async function rollBack(
     if (!(error instanceof StatusError && error.code < 500)) throw error;
     await undo(cluster, members, keepAs).catch((cause: unknown) => {
       throw conflict(
-        `${describeError(error)}. The volumes stay held, because ${describeError(cause)}. Run "${finish}" or "${cancel}"`,
+        `${describeError(error)}. The volumes stay held, because ${describeError(cause)}. Run "${finishCommand}" or "${cancelCommand}"`,
       );
     });
     throw error;
@@ -109,24 +115,24 @@ export async function rollBack(
 async function chooseMembers(
   cluster: VolumeCluster,
   claim: ClaimName,
-  { target: named, others, outsiders, namespaceVolumes: neighbours }: SnapshotGroup,
+  { target, others, outsiders, namespaceVolumes }: SnapshotGroup,
   name: string,
   { allowMixed = false }: RollbackOptions,
 ): Promise<SnapshotMember[]> {
-  const { holder } = named.record;
+  const { holder } = target.record;
   const rejection = (problem: string) => conflict(`cannot roll back claim "${claim.name}": ${problem}`);
   const found = await findSnapshots(cluster, claim, name);
   const snapshot = found.find(({ nodeName }) => nodeName === holder);
   if (snapshot === undefined) {
     const advice =
-      named.hold?.operation === operation
+      target.hold?.operation === operation
         ? `Run "wherry volume rollback ${claim.name} --cancel -n ${claim.namespace}", and move`
         : "Move";
     throw rejection(
       `the snapshot is on node ${found[0]?.nodeName}, but node ${holder} holds the volume. ${advice} the volume there first`,
     );
   }
-  const problem = [named, ...others].map(({ record }) => whyNotMountable(record, holder)).find(Boolean);
+  const problem = [target, ...others].map(({ record }) => whyNotMountable(record, holder)).find(Boolean);
   if (problem !== undefined) throw rejection(problem);
   const membersInSet = await membersWithSnapshot(cluster, others, snapshot);
   const leftOutTitles = [
@@ -139,13 +145,13 @@ async function chooseMembers(
     throw rejection(
       `its pods also use ${leftOutTitles.join(" and ")}, without a snapshot of the same instant. They would start on data from different times, which can corrupt a database. Restore a backup instead, or add --allow-mixed`,
     );
-  const volumesOutsideGroup = neighbours.filter((member) => member !== named && !others.includes(member));
+  const volumesOutsideGroup = namespaceVolumes.filter((member) => member !== target && !others.includes(member));
   const [formerGroupMember] = allowMixed ? [] : await membersInSameSet(cluster, holder, volumesOutsideGroup, snapshot);
   if (formerGroupMember !== undefined)
     throw rejection(
       `the snapshot was taken together with claim "${formerGroupMember.claimName}", but no workload uses both now, so that claim would keep its later data. Create the workload first, or add --allow-mixed`,
     );
-  return [named, ...membersInSet];
+  return [target, ...membersInSet];
 }
 
 /** Returns the members that have a snapshot on the node that was taken together with the given snapshot. */
@@ -181,9 +187,10 @@ export async function cancelRollback(cluster: VolumeCluster, claim: ClaimName): 
   if (hold === undefined) return false;
   const keepAs = hold.data?.keepAs;
   // Holds are released only after all volumes have been rolled back. So if one is released, it is too late to cancel.
-  const released = [group.target, ...group.others].filter((member) => !held.includes(member));
-  const rolledBack = keepAs === undefined ? [] : await membersWithSnapshot(cluster, released, { name: keepAs });
-  if (rolledBack.length > 0)
+  const releasedMembers = [group.target, ...group.others].filter((member) => !held.includes(member));
+  const rolledBackMembers =
+    keepAs === undefined ? [] : await membersWithSnapshot(cluster, releasedMembers, { name: keepAs });
+  if (rolledBackMembers.length > 0)
     throw conflict(`the rollback has replaced all volumes, so it cannot be cancelled: run "${hold.finish}"`);
   await undo(cluster, held, keepAs);
   return true;

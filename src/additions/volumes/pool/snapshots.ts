@@ -64,11 +64,11 @@ export async function createSnapshot(
   claim: ClaimName,
   name = timeName(cluster.clock.now()),
 ): Promise<CreatedSnapshot> {
-  const { target: named, others, outsiders } = await readSnapshotGroup(cluster.client, claim);
+  const { target, others, outsiders } = await readSnapshotGroup(cluster.client, claim);
   const {
     volumeName,
     record: { holder: nodeName },
-  } = named;
+  } = target;
   const result = { nodeName, along: others.map(({ claimName }) => claimName), outsiders, isNew: true };
   if (others.length === 0)
     return { ...(await cluster.caller.call(nodeName, createSnapshotOperation, { volumeName, name })), ...result };
@@ -80,7 +80,7 @@ export async function createSnapshot(
     (await membersWithSnapshot(cluster, others, existing)).length === others.length
   )
     return { ...existing, ...result, isNew: false };
-  const volumeNames = [named, ...others].map((member) => member.volumeName);
+  const volumeNames = [target, ...others].map((member) => member.volumeName);
   return { ...(await cluster.caller.call(nodeName, createSnapshotSetOperation, { volumeNames, name })), ...result };
 }
 
@@ -139,7 +139,7 @@ export async function deleteSnapshot(
   name: string,
   nodeName?: string,
 ): Promise<string[]> {
-  const { target: named, others } = await readSnapshotGroup(cluster.client, claim);
+  const { target, others } = await readSnapshotGroup(cluster.client, claim);
   const found = await findSnapshots(cluster, claim, name);
   const chosen = found.find((snapshot) =>
     nodeName === undefined ? found.length === 1 : snapshot.nodeName === nodeName,
@@ -149,7 +149,7 @@ export async function deleteSnapshot(
     throw new StatusError(409, "Conflict", `snapshot "${name}" is on ${nodes}: choose a node with --node`);
   }
   // An interrupted rollback preserved the previous data in this snapshot, and cannot be cancelled without it.
-  if (named.hold?.data?.keepAs === name) throw heldError(named.volumeName, named.hold);
-  await cluster.caller.call(chosen.nodeName, deleteSnapshotOperation, { volumeName: named.volumeName, name });
+  if (target.hold?.data?.keepAs === name) throw heldError(target.volumeName, target.hold);
+  await cluster.caller.call(chosen.nodeName, deleteSnapshotOperation, { volumeName: target.volumeName, name });
   return (await membersWithSnapshot(cluster, others, chosen).catch(() => [])).map(({ claimName }) => claimName);
 }

@@ -75,14 +75,14 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
     else if (state === "Switching" && old.state !== "Switching")
       events.report(volume, "Normal", "Switching", `Moving the volume from node ${holder} to node ${standby}`);
     else if (epoch !== old.epoch && promotion?.kind !== "switchover") {
-      const copied = old.copiedAt === undefined ? "" : ` from the copy of ${old.copiedAt}`;
-      const message = `Node ${holder} takes over${copied}. Later writes stay on node ${old.holder}`;
+      const copyTimeText = old.copiedAt === undefined ? "" : ` from the copy of ${old.copiedAt}`;
+      const message = `Node ${holder} takes over${copyTimeText}. Later writes stay on node ${old.holder}`;
       events.report(volume, "Warning", "Promoted", message);
       log.warn("promoted a copy of a volume", { volume: volume.metadata.name, holder, epoch, kind: promotion?.kind });
     }
   };
 
-  const query = (node: string, members: readonly Member[]) =>
+  const queryCopyStatuses = (node: string, members: readonly Member[]) =>
     Promise.all(members.map(async ({ name }) => [name, await readCopyStatus(options, node, name)] as const)).then(
       (entries) => new Map(entries),
       () => "unreachable" as const,
@@ -124,7 +124,7 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
     const observed = { ...observer.observe(group), statuses };
     let plan = planGroup(observed);
     while (plan.action === "query") {
-      statuses.set(plan.node, await query(plan.node, members));
+      statuses.set(plan.node, await queryCopyStatuses(plan.node, members));
       plan = planGroup({ ...observed, nowMs: clock.now() });
     }
     if (plan.action === "wait") return { requeueAfterMs: Math.min(Math.ceil(plan.forMs ?? resyncMs), resyncMs) };

@@ -53,16 +53,16 @@ export async function snapshotTogether(
   if (specs.length <= 1) return takeAll();
   try {
     await pool.sync();
-    const before = await containersOf(effects, specs);
+    const containersBefore = await containersOf(effects, specs);
     // `isAtRest` means that no container can write: each is stopped or already frozen by fencing.
-    if (before.isAtRest || freezer === undefined) {
+    if (containersBefore.isAtRest || freezer === undefined) {
       const snapshots = await takeAll();
       for (const { volume, name } of specs)
         if (await pool.hasChangedSince(volume, name)) throw new Error(`volume ${volume} changed during the snapshots`);
       return snapshots;
     }
-    const snapshots = await freezer.whileFrozen(before.running, freezeLimitMs, takeAll);
-    if ((await containersOf(effects, specs)).started.some((id) => !before.started.includes(id)))
+    const snapshots = await freezer.whileFrozen(containersBefore.running, freezeLimitMs, takeAll);
+    if ((await containersOf(effects, specs)).started.some((id) => !containersBefore.started.includes(id)))
       throw new Error("a container started during the snapshots");
     return snapshots;
   } catch (error) {

@@ -83,7 +83,7 @@ export function whyPinned({ items }: Pick<Group, "items">, nodeName: string): st
  * Returns the volumes that are snapshotted and copied together with the given volume, sorted by name. Returns undefined
  * until all of them are ready, because copying only some would replace the standby's last consistent set of copies.
  */
-export function copiedWith(subject: Member, find: (name: string) => Volume | undefined): Member[] | undefined {
+export function volumesCopiedWith(subject: Member, find: (name: string) => Volume | undefined): Member[] | undefined {
   const { group, holder, standby } = subject.record;
   // An older Wherry release drops `group` from the records that it writes. Such volumes are copied alone.
   const members = (group ?? [subject.name])

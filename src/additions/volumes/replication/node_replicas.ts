@@ -21,7 +21,7 @@ import { PoolError, snapshotPrefixes } from "../pool/pool.ts";
 import { changeRecord } from "./change_record.ts";
 import { readCopyStatuses } from "./copy_status.ts";
 import { recoverUndeletedVolume, trashIfDeleted } from "./deleted_volumes.ts";
-import { copiedWith, type Member, memberOf } from "./groups.ts";
+import { type Member, memberOf, volumesCopiedWith } from "./groups.ts";
 import { readLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
 import { describeDisagreement, describeNewerCopy, type PoolState, planNode, withConflict } from "./node_plan.ts";
@@ -46,8 +46,8 @@ const podStopPollMs = 500;
 const takeOverPollMs = 100;
 const retryMs = 5000;
 const strandedPollMs = 30_000;
-const deletedPollMs = 10 * 60_000;
-const compareTimeoutMs = 2000;
+const deletedVolumePollMs = 10 * 60_000;
+const copyStatusTimeoutMs = 2000;
 
 const rolesOf = (record: ReplicaRecord | undefined) => `${record?.epoch} ${record?.holder} ${record?.standby}`;
 
@@ -66,7 +66,7 @@ export class NodeReplicas {
    */
   readonly #transfers = new Map<string, AbortController>();
   /** The volumes for which a DataStranded event has been reported: their old data cannot be preserved as a snapshot. */
-  readonly #stranded = new Set<string>();
+  readonly #reportedAsStranded = new Set<string>();
   /**
    * The epoch in which each volume's record was last checked against the data on the other nodes. The epoch increases
    * whenever the holder changes.
@@ -122,7 +122,11 @@ export class NodeReplicas {
       // Reconcile each group only under the queue key of its first volume.
       const [first = name] = names;
       if (first !== name) return void this.#queue.add(first);
-      return { requeueAfterMs: await this.#exclusively(names, signal, (own) => this.#reconcile(name, names, own)) };
+      return {
+        requeueAfterMs: await this.#runExclusive(names, signal, (taskSignal) =>
+          this.#reconcile(name, names, taskSignal),
+        ),
+      };
     };
     // Use many workers, because an initial copy can take hours and must not delay the replication of other volumes.
     const workers = 64;
@@ -161,20 +165,22 @@ export class NodeReplicas {
     if (record === undefined || this.#comparedEpochs.get(name) === record.epoch) return;
     const nodes = (await client.list(nodeKind)).items.map(({ metadata }) => metadata.name);
     const otherNodes = nodes.filter((other) => other !== nodeName);
-    const statuses = await readCopyStatuses(this.#context, otherNodes, name, compareTimeoutMs);
+    const statuses = await readCopyStatuses(this.#context, otherNodes, name, copyStatusTimeoutMs);
     for (const [node, state] of [...statuses, [nodeName, await this.#poolState(name)] as const]) {
-      const why = describeDisagreement(record, node, state);
-      if (why === undefined) continue;
+      const disagreement = describeDisagreement(record, node, state);
+      if (disagreement === undefined) continue;
       await this.#recordConflict(name, (currentRecord) => describeDisagreement(currentRecord, node, state));
-      throw new Error(`the copies of volume ${name} disagree: ${why}`);
+      throw new Error(`the copies of volume ${name} disagree: ${disagreement}`);
     }
     await ensureEpochMarker(this.#context, name, record.epoch);
     const local = await copiesOf(pool, name);
-    const own = { epoch: record.epoch, local, lineage: await readLineage(pool, name, local) };
-    const [why] = [...statuses].flatMap(([node, { copies }]) => describeNewerCopy(own, node, copies) ?? []);
-    if (why !== undefined) {
-      await this.#recordConflict(name, ({ epoch }) => (epoch === record.epoch ? why : undefined));
-      throw new Error(`the copies of volume ${name} disagree: ${why}`);
+    const localState = { epoch: record.epoch, local, lineage: await readLineage(pool, name, local) };
+    const [newerCopyReason] = [...statuses].flatMap(
+      ([node, { copies }]) => describeNewerCopy(localState, node, copies) ?? [],
+    );
+    if (newerCopyReason !== undefined) {
+      await this.#recordConflict(name, ({ epoch }) => (epoch === record.epoch ? newerCopyReason : undefined));
+      throw new Error(`the copies of volume ${name} disagree: ${newerCopyReason}`);
     }
     this.#comparedEpochs.set(name, record.epoch);
   }
@@ -185,12 +191,12 @@ export class NodeReplicas {
    */
   #volumesCopiedWith(name: string): Member[] | undefined {
     const find = (each: string) => this.#volumes.get(undefined, each);
-    const own = memberOf(find(name));
-    return own?.record.holder === this.#context.nodeName ? copiedWith(own, find) : undefined;
+    const member = memberOf(find(name));
+    return member?.record.holder === this.#context.nodeName ? volumesCopiedWith(member, find) : undefined;
   }
 
   /** Runs one task at a time for each volume. */
-  #exclusively<T>(
+  #runExclusive<T>(
     names: readonly string[],
     signal: AbortSignal,
     task: (signal: AbortSignal) => Promise<T>,
@@ -241,10 +247,10 @@ export class NodeReplicas {
     return { epoch: await pool.readEpoch(name), hasData: await pool.hasData(name), copies: await copiesOf(pool, name) };
   }
 
-  async #recordConflict(name: string, whyOf: (record: ReplicaRecord) => string | undefined): Promise<void> {
+  async #recordConflict(name: string, conflictReasonOf: (record: ReplicaRecord) => string | undefined): Promise<void> {
     const { client, clock } = this.#context;
     await changeRecord(client, name, clock.now(), (record) => {
-      const why = record.state === "Conflict" ? undefined : whyOf(record);
+      const why = record.state === "Conflict" ? undefined : conflictReasonOf(record);
       return why === undefined ? undefined : withConflict(record, name, why);
     });
   }
@@ -258,7 +264,7 @@ export class NodeReplicas {
       this.#senders.delete(name);
       this.#comparedEpochs.delete(name);
       if ((await this.#read(name)) !== undefined) return undefined;
-      return (await trashIfDeleted(context, name)) ? undefined : deletedPollMs;
+      return (await trashIfDeleted(context, name)) ? undefined : deletedVolumePollMs;
     }
     const cachedRecord = memberOf(cached)?.record;
     if (cachedRecord === undefined) return undefined;
@@ -322,20 +328,20 @@ export class NodeReplicas {
     const { name, volume } = member;
     try {
       const isDone = await stepDown(this.#context, member);
-      this.#stranded.delete(name);
+      this.#reportedAsStranded.delete(name);
       return isDone ? 0 : podStopPollMs;
     } catch (error) {
       if (!(error instanceof PoolError) || error.code !== "Nested") throw error;
       const message = `Node ${this.#context.nodeName} cannot set its former data aside: ${error.message}`;
-      if (!this.#stranded.has(name)) this.#context.events.report(volume, "Warning", "DataStranded", message);
-      this.#stranded.add(name);
+      if (!this.#reportedAsStranded.has(name)) this.#context.events.report(volume, "Warning", "DataStranded", message);
+      this.#reportedAsStranded.add(name);
       return strandedPollMs;
     }
   }
 
   #sync(request: SyncRequest, signal: AbortSignal): Promise<null> {
     const { nodeName } = this.#context;
-    return this.#exclusively([request.volume], signal, async (own) => {
+    return this.#runExclusive([request.volume], signal, async (taskSignal) => {
       // The cached record is enough to accept a copy, so replication continues while the cluster has no quorum.
       const accepts = (volume: Volume | undefined) =>
         volume !== undefined && !isBeingDeleted(volume) && isAddressedTo(nodeName, request, replicaRecordOf(volume));
@@ -345,7 +351,7 @@ export class NodeReplicas {
       }
       const volume = this.#volumes.get(undefined, request.volume) ?? (await this.#read(request.volume));
       await recoverUndeletedVolume(this.#context, volume);
-      await this.#receiver.sync(request, memberOf(volume)?.record.state === "Fencing", own);
+      await this.#receiver.sync(request, memberOf(volume)?.record.state === "Fencing", taskSignal);
       return null;
     });
   }

@@ -78,7 +78,7 @@ export const isAvailable = (node: NodeState | undefined) => node?.isReady === tr
 export const titlesOf = (members: readonly MemberState[]) => members.map(({ title }) => title).join(", ");
 
 /** Returns a plan that sets fields in each volume's record, or undefined if that would change nothing. */
-export function update(
+export function planRecordUpdate(
   members: readonly MemberState[],
   fieldsOf: (record: ReplicaRecord, member: MemberState) => Partial<ReplicaRecord> | false,
 ): Plan | undefined {

@@ -54,8 +54,8 @@ interface History {
   readonly unfitAtMs: Map<string, number>;
 }
 
-const byClaim = "replica claim";
-const byNamespace = "replica namespace";
+const claimIndex = "replica claim";
+const namespaceIndex = "replica namespace";
 const readyOf = ({ status }: Observed<Node>) => status.conditions?.find(({ type }) => type === "Ready");
 
 export class Observer {
@@ -74,9 +74,9 @@ export class Observer {
     this.#placement = new Placement(options);
     const volumes = informers.of(persistentVolumeKind);
     this.#volumes = volumes;
-    volumes.addIndex(byNamespace, ({ spec }) => [spec.claimRef?.namespace ?? ""]);
+    volumes.addIndex(namespaceIndex, ({ spec }) => [spec.claimRef?.namespace ?? ""]);
     const enqueueIn = (namespace = "") => {
-      for (const volume of volumes.byIndex(byNamespace, namespace)) enqueue(volume);
+      for (const volume of volumes.byIndex(namespaceIndex, namespace)) enqueue(volume);
     };
     volumes.on({
       update: (volume) => {
@@ -88,8 +88,8 @@ export class Observer {
       },
     });
     const watch = <T extends KubeObject>(kind: Kind<T>) => {
-      const changed = (object: Observed<T>) => enqueueIn(anyObserved<T>(object).metadata.namespace);
-      informers.of(kind).on({ add: changed, update: changed, delete: changed });
+      const onChange = (object: Observed<T>) => enqueueIn(anyObserved<T>(object).metadata.namespace);
+      informers.of(kind).on({ add: onChange, update: onChange, delete: onChange });
     };
     watch(persistentVolumeClaimKind);
     watch(podKind);
@@ -98,14 +98,14 @@ export class Observer {
     watch(daemonSetKind);
     watch(cronJobKind);
     informers.of(namespaceKind);
-    informers.of(podKind).addIndex(byClaim, claimKeysOf);
+    informers.of(podKind).addIndex(claimIndex, claimKeysOf);
     const nodeChanged = (node: Observed<Node>) => {
-      const isReady = readyOf(node)?.status;
-      this.#trackSince(this.#lostAtMs, node.metadata.name, isReady === "Unknown");
+      const readyStatus = readyOf(node)?.status;
+      this.#trackSince(this.#lostAtMs, node.metadata.name, readyStatus === "Unknown");
       this.#trackSince(
         this.#unavailableAtMs,
         node.metadata.name,
-        isReady !== "True" || node.spec.unschedulable === true,
+        readyStatus !== "True" || node.spec.unschedulable === true,
       );
       for (const volume of volumes.list()) enqueue(volume);
     };
@@ -122,7 +122,7 @@ export class Observer {
     const namespace = requestedMember.volume.spec.claimRef?.namespace ?? "";
     const list = <T extends KubeObject>(kind: Kind<T>) => informers.of(kind).list(namespace);
     const inventory = takeInventory({
-      volumes: this.#volumes.byIndex(byNamespace, namespace),
+      volumes: this.#volumes.byIndex(namespaceIndex, namespace),
       claims: list(persistentVolumeClaimKind),
       pods: list(podKind),
       deployments: list(deploymentKind),
@@ -139,7 +139,7 @@ export class Observer {
   }
 
   podsOf({ volume }: Member): readonly Observed<Pod>[] {
-    return this.#options.informers.of(podKind).byIndex(byClaim, claimKeyOf(volume) ?? "");
+    return this.#options.informers.of(podKind).byIndex(claimIndex, claimKeyOf(volume) ?? "");
   }
 
   isLost(nodeName: string): boolean {
@@ -191,12 +191,12 @@ export class Observer {
     const { name } = node.metadata;
     const ready = readyOf(node);
     const [isServer, isReady] = [this.#options.isServer(name), ready?.status === "True"];
-    const unfit =
+    const unfitReason =
       isServer && isReady
         ? (whyPinned(group, name) ?? this.#placement.whyNot(group, name, { ignoreCordon: true }))
         : undefined;
     const histories = group.members.map((member) => this.#historyOf(member));
-    for (const { unfitAtMs } of histories) this.#trackSince(unfitAtMs, name, unfit !== undefined);
+    for (const { unfitAtMs } of histories) this.#trackSince(unfitAtMs, name, unfitReason !== undefined);
     const lostForMs = this.#elapsed(this.#lostAtMs.get(name));
     // Also use the condition's timestamp, because this leader may have been elected after the node was lost.
     const nowMs = this.#options.clock.now();
@@ -210,22 +210,22 @@ export class Observer {
       lostForMs,
       silentForMs: Math.min(unknownForMs + this.#options.detectionMs(name), ...armedForMs),
       unavailableForMs: this.#elapsed(this.#unavailableAtMs.get(name)) ?? 0,
-      unfit,
+      unfit: unfitReason,
       unfitForMs: this.#elapsed(histories[0]?.unfitAtMs.get(name)) ?? 0,
     };
   }
 
   #historyOf({ name, volume, record }: Member): History {
     const version = `${volume.metadata.uid}/${record.sequence}`;
-    const old = this.#histories.get(name);
-    if (old?.version === version) return old;
+    const oldHistory = this.#histories.get(name);
+    if (oldHistory?.version === version) return oldHistory;
     const nowMs = this.#options.clock.monotonicMs();
     const history = {
       version,
       changedAtMs: nowMs,
       isArmed: record.armed,
-      armedAtMs: record.armed && old?.isArmed === false ? nowMs : old?.armedAtMs,
-      unfitAtMs: old?.unfitAtMs ?? new Map<string, number>(),
+      armedAtMs: record.armed && oldHistory?.isArmed === false ? nowMs : oldHistory?.armedAtMs,
+      unfitAtMs: oldHistory?.unfitAtMs ?? new Map<string, number>(),
     };
     this.#histories.set(name, history);
     return history;

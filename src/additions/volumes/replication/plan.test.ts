@@ -13,8 +13,8 @@ import { planGroup, planPod, replaceStandbyAfterMs } from "./plan.ts";
 const copiedAt = "2026-01-01T00:00:00Z";
 // By default, node "a" is the holder (it serves the volume) and node "b" is the standby (it stores the copy). "Armed"
 // means that automatic failover is enabled. A "group" is the volumes that the same pods use.
-const base: ReplicaRecord = { ...firstReplicaRecord("a", 0), standby: "b", state: "Protected", armed: true };
-const copy: CopyStatus = {
+const baseRecord: ReplicaRecord = { ...firstReplicaRecord("a", 0), standby: "b", state: "Protected", armed: true };
+const standbyStatus: CopyStatus = {
   epoch: 1,
   hasData: false,
   inTrash: false,
@@ -22,7 +22,7 @@ const copy: CopyStatus = {
   ageMs: 0,
   kept: [],
 };
-const healthy = {
+const healthyNode = {
   isServer: true,
   isReady: true,
   isCordoned: false,
@@ -32,7 +32,7 @@ const healthy = {
   unfit: undefined,
   unfitForMs: 0,
 };
-const lost = { isReady: false, lostForMs: 0 };
+const lostNode = { isReady: false, lostForMs: 0 };
 type Nodes = Record<string, Partial<NodeState>>;
 
 type Overrides = Partial<Observation & MemberState> & { status?: CopyStatus };
@@ -45,7 +45,7 @@ function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: 
     members: Object.entries(records).map(([name, record]) => ({
       name,
       title: name,
-      record: { ...base, ...(group && { group, copiedTogether: true }), ...record },
+      record: { ...baseRecord, ...(group && { group, copiedTogether: true }), ...record },
       parameters: { failoverAfterMs: 30_000, maxLossMs: 60_000 },
       unchangedForMs: 0,
       isInUse: true,
@@ -54,9 +54,11 @@ function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: 
       ...overrides,
     })),
     nowMs: 0,
-    nodes: Object.entries({ a: {}, b: {}, ...nodes }).map(([name, state]) => ({ name, ...healthy, ...state })),
+    nodes: Object.entries({ a: {}, b: {}, ...nodes }).map(([name, state]) => ({ name, ...healthyNode, ...state })),
     hasThirdVote: true,
-    statuses: new Map(["b", "c"].map((node) => [node, new Map(names.map((name) => [name, overrides.status ?? copy]))])),
+    statuses: new Map(
+      ["b", "c"].map((node) => [node, new Map(names.map((name) => [name, overrides.status ?? standbyStatus]))]),
+    ),
     ...overrides,
   });
   return Object.fromEntries(plan.action === "write" ? plan.changes.map(({ name, record }) => [name, record]) : []);
@@ -68,10 +70,10 @@ const nextRecord = (record: Partial<ReplicaRecord>, nodes: Nodes, overrides: Ove
 
 test("fencing starts 30 s before failoverAfter, and the standby is promoted 30 s later", () => {
   const parameters = { failoverAfterMs: 60_000, maxLossMs: 60_000 };
-  expect(nextRecord({ copiedAt }, { a: { ...lost, lostForMs: 29_999 } }, { parameters })).toBeUndefined();
-  expect(nextRecord({ copiedAt }, { a: { ...lost, lostForMs: 30_000 } }, { parameters })?.state).toBe("Fencing");
-  expect(nextRecord({ state: "Fencing" }, { a: lost }, { unchangedForMs: 29_999 })).toBeUndefined();
-  const promoted = nextRecord({ state: "Fencing" }, { a: lost }, { unchangedForMs: 30_000 });
+  expect(nextRecord({ copiedAt }, { a: { ...lostNode, lostForMs: 29_999 } }, { parameters })).toBeUndefined();
+  expect(nextRecord({ copiedAt }, { a: { ...lostNode, lostForMs: 30_000 } }, { parameters })?.state).toBe("Fencing");
+  expect(nextRecord({ state: "Fencing" }, { a: lostNode }, { unchangedForMs: 29_999 })).toBeUndefined();
+  const promoted = nextRecord({ state: "Fencing" }, { a: lostNode }, { unchangedForMs: 30_000 });
   expect(promoted).toMatchObject({ state: "Promoting", epoch: 2, holder: "b", armed: false });
   expect(nextRecord({ state: "Fencing" }, {}, { unchangedForMs: 30_000 })).toMatchObject({
     state: "Protected",
@@ -80,11 +82,11 @@ test("fencing starts 30 s before failoverAfter, and the standby is promoted 30 s
 });
 
 test("failover requires an armed, Protected volume and a ready standby with a copy", () => {
-  expect(nextRecord({ copiedAt, armed: false }, { a: lost })).toBeUndefined();
-  expect(nextRecord({ copiedAt, state: "Behind" }, { a: lost })).toBeUndefined();
-  expect(nextRecord({ copiedAt }, { a: lost, b: lost })).toBeUndefined();
-  const status = { ...copy, copies: [] };
-  expect(nextRecord({ state: "Fencing" }, { a: lost }, { unchangedForMs: 30_000, status })?.state).toBe("Behind");
+  expect(nextRecord({ copiedAt, armed: false }, { a: lostNode })).toBeUndefined();
+  expect(nextRecord({ copiedAt, state: "Behind" }, { a: lostNode })).toBeUndefined();
+  expect(nextRecord({ copiedAt }, { a: lostNode, b: lostNode })).toBeUndefined();
+  const status = { ...standbyStatus, copies: [] };
+  expect(nextRecord({ state: "Fencing" }, { a: lostNode }, { unchangedForMs: 30_000, status })?.state).toBe("Behind");
 });
 
 test("reports why failover is blocked by a missing third vote or an unusable standby", () => {
@@ -94,16 +96,16 @@ test("reports why failover is blocked by a missing third vote or an unusable sta
     [{ b: { isCordoned: true } }, {}, "wherry uncordon b"],
   ];
   for (const [nodes, overrides, reason] of cases) {
-    const blocked = nextRecord({ copiedAt }, { a: lost, ...nodes }, overrides);
+    const blocked = nextRecord({ copiedAt }, { a: lostNode, ...nodes }, overrides);
     expect(blocked?.failoverBlocked).toContain(reason);
-    expect(nextRecord({ ...blocked }, { a: lost, ...nodes }, overrides)).toBeUndefined();
+    expect(nextRecord({ ...blocked }, { a: lostNode, ...nodes }, overrides)).toBeUndefined();
   }
 });
 
 test("a manual promotion fences an armed holder, and starts an epoch above all known epochs", () => {
   const requested = { node: "b", action: "promote", afterEpoch: 7 } as const;
-  expect(nextRecord({ requested }, { a: lost })).toMatchObject({ state: "Fencing", epoch: 1 });
-  expect(nextRecord({ requested, armed: false }, { a: lost })).toMatchObject({ state: "Promoting", epoch: 8 });
+  expect(nextRecord({ requested }, { a: lostNode })).toMatchObject({ state: "Fencing", epoch: 1 });
+  expect(nextRecord({ requested, armed: false }, { a: lostNode })).toMatchObject({ state: "Promoting", epoch: 8 });
 });
 
 test("a volume leaves a cordoned node only if it is unused and its pods can run on the standby", () => {
@@ -115,21 +117,21 @@ test("a volume leaves a cordoned node only if it is unused and its pods can run 
 });
 
 test("another server replaces a standby that has been down for ten minutes", () => {
-  const b = { ...lost, unavailableForMs: replaceStandbyAfterMs };
-  expect(nextRecord({}, { b: lost, c: {} })).toBeUndefined();
+  const b = { ...lostNode, unavailableForMs: replaceStandbyAfterMs };
+  expect(nextRecord({}, { b: lostNode, c: {} })).toBeUndefined();
   expect(nextRecord({}, { b, c: {} })).toMatchObject({ standby: "c", state: "Copying" });
   expect(nextRecord({}, { b, c: { isServer: false } })).toBeUndefined();
-  expect(nextRecord({ copiedAt }, { a: lost, b, c: {} })).toBeUndefined();
+  expect(nextRecord({ copiedAt }, { a: lostNode, b, c: {} })).toBeUndefined();
 });
 
 test("a server without btrfs does not become the standby", () => {
-  const status = { ...copy, unsupported: "btrfs-progs is missing" };
+  const status = { ...standbyStatus, unsupported: "btrfs-progs is missing" };
   const alone = nextRecord({ state: "Alone", standby: undefined }, {}, { status });
   expect(alone).toMatchObject({ state: "Alone", reason: expect.stringContaining("btrfs-progs") });
 });
 
 test("deletes old pods after a promotion, and force-deletes them on a lost node", () => {
-  const record = { ...base, holder: "b", promotion: { from: "a", at: copiedAt, kind: "automatic" } } as const;
+  const record = { ...baseRecord, holder: "b", promotion: { from: "a", at: copiedAt, kind: "automatic" } } as const;
   const pod = { nodeName: "a", createdAtMs: 0, isTerminating: false };
   expect([planPod(record, pod, true), planPod(record, pod, false)]).toEqual(["force", "delete"]);
   expect(planPod(record, { ...pod, nodeName: "b" }, false)).toBeUndefined();
@@ -137,26 +139,31 @@ test("deletes old pods after a promotion, and force-deletes them on a lost node"
 });
 
 test("a node detects conflicts with the record, and removes its copy only once it is replaced", () => {
-  expect(planNode(base, "a", { epoch: 2, hasData: true, copies: [] })).toBe("conflict");
-  expect(planNode(base, "b", { epoch: 1, hasData: true, copies: [] })).toBe("conflict");
-  expect(planNode({ ...base, epoch: 2 }, "b", { epoch: 1, hasData: true, copies: [] })).toBe("step down");
-  expect(planNode({ ...base, state: "Copying" }, "c", copy)).toBe("nothing");
-  expect(planNode(base, "c", copy)).toBe("remove copies");
+  expect(planNode(baseRecord, "a", { epoch: 2, hasData: true, copies: [] })).toBe("conflict");
+  expect(planNode(baseRecord, "b", { epoch: 1, hasData: true, copies: [] })).toBe("conflict");
+  expect(planNode({ ...baseRecord, epoch: 2 }, "b", { epoch: 1, hasData: true, copies: [] })).toBe("step down");
+  expect(planNode({ ...baseRecord, state: "Copying" }, "c", standbyStatus)).toBe("nothing");
+  expect(planNode(baseRecord, "c", standbyStatus)).toBe("remove copies");
 });
 
 test("rejects a StorageClass with an unknown parameter or an invalid duration", () => {
-  const errors = (parameters: Record<string, string>) => checkReplicationParameters(parameters, "parameters").length;
-  expect(errors({ failoverAfter: "30s", maxLoss: "2m" })).toBe(0);
-  expect([{ failoverAfter: "29s" }, { maxLoss: "soon" }, { copies: "3" }].map((each) => errors(each as never))).toEqual(
-    [1, 1, 1],
-  );
+  const countErrors = (parameters: Record<string, string>) =>
+    checkReplicationParameters(parameters, "parameters").length;
+  expect(countErrors({ failoverAfter: "30s", maxLoss: "2m" })).toBe(0);
+  expect(
+    [{ failoverAfter: "29s" }, { maxLoss: "soon" }, { copies: "3" }].map((each) => countErrors(each as never)),
+  ).toEqual([1, 1, 1]);
 });
 
 test("does not fail over to a copy that is missing more than maxLoss of writes", () => {
-  const status = { ...copy, ageMs: 100_000 };
+  const status = { ...standbyStatus, ageMs: 100_000 };
   for (const state of ["Protected", "Fencing"] as const) {
     const recordAfterSilence = (silentForMs: number, idleCopy?: string) =>
-      nextRecord({ state, copiedAt, idleCopy }, { a: { ...lost, silentForMs } }, { status, unchangedForMs: 30_000 });
+      nextRecord(
+        { state, copiedAt, idleCopy },
+        { a: { ...lostNode, silentForMs } },
+        { status, unchangedForMs: 30_000 },
+      );
     const nextState = state === "Protected" ? "Fencing" : "Promoting";
     expect(recordAfterSilence(39_000)).toMatchObject({
       state: "Behind",
@@ -172,40 +179,46 @@ test("does not fail over to a copy that is missing more than maxLoss of writes",
 });
 
 test("a group is promoted from its newest set of snapshots taken at the same instant", () => {
-  const withCopies = (...names: string[]) => ({ ...copy, copies: names.map((name) => ({ name, id: name, ageMs: 0 })) });
+  const withCopies = (...names: string[]) => ({
+    ...standbyStatus,
+    copies: names.map((name) => ({ name, id: name, ageMs: 0 })),
+  });
   const failOver = (data: CopyStatus, wal: CopyStatus) => {
     const statuses = new Map([["b", new Map(Object.entries({ data, wal }))]]);
     const fencing = { state: "Fencing" } as const;
-    return plannedRecords({ data: fencing, wal: fencing }, { a: lost }, { unchangedForMs: 30_000, statuses });
+    return plannedRecords({ data: fencing, wal: fencing }, { a: lostNode }, { unchangedForMs: 30_000, statuses });
   };
   const { data = {}, wal } = failOver(withCopies("copy-1-05", "copy-1-06"), withCopies("copy-1-05"));
   for (const record of [data, wal]) expect(record).toMatchObject({ holder: "b", promotion: { snapshot: "copy-1-05" } });
-  expect(plannedRecords({ data, wal: { state: "Fencing" } }, {})).toMatchObject({ wal: wal ?? base });
+  expect(plannedRecords({ data, wal: { state: "Fencing" } }, {})).toMatchObject({ wal: wal ?? baseRecord });
   // An older Wherry release snapshots each volume separately, so equal times do not prove the same instant.
   expect(failOver(withCopies("copy-1-5"), withCopies("copy-1-5")).data).toMatchObject({ state: "Behind", epoch: 1 });
 });
 
 test("a group does not fail over unless all its volumes are copied together from one node", () => {
-  const blocked = (wal: Partial<ReplicaRecord>) =>
-    plannedRecords({ data: { copiedAt }, wal: { copiedAt, ...wal } }, { a: lost }).data;
-  expect(blocked({})?.state).toBe("Fencing");
-  expect(blocked({ holder: "b", standby: "a" })).toMatchObject({
+  const dataRecordWhenHolderLost = (wal: Partial<ReplicaRecord>) =>
+    plannedRecords({ data: { copiedAt }, wal: { copiedAt, ...wal } }, { a: lostNode }).data;
+  expect(dataRecordWhenHolderLost({})?.state).toBe("Fencing");
+  expect(dataRecordWhenHolderLost({ holder: "b", standby: "a" })).toMatchObject({
     state: "Protected",
     failoverBlocked: expect.stringContaining("wal"),
   });
-  expect(blocked({ copiedTogether: undefined })?.failoverBlocked).toContain("upgrade");
-  expect(blocked({ state: "Behind" })).toBeUndefined();
+  expect(dataRecordWhenHolderLost({ copiedTogether: undefined })?.failoverBlocked).toContain("upgrade");
+  expect(dataRecordWhenHolderLost({ state: "Behind" })).toBeUndefined();
 });
 
 test("moves a group's volumes to one holder and one standby, unless data may have been lost", () => {
   expect(plannedRecords({ data: {}, wal: { standby: "c" } }, { c: {} })).toMatchObject({
     wal: { standby: "b", state: "Copying" },
   });
-  const split = (kind: "switchover" | "manual") =>
+  const planSplitGroup = (kind: "switchover" | "manual") =>
     plannedRecords(
       { data: {}, wal: { holder: "b", standby: "a", promotion: { from: "a", at: copiedAt, kind } } },
       {},
       { isInUse: false },
     );
-  expect([split("switchover").data?.state, split("manual").data?.state]).toEqual(["Switching", "Protected"]);
+  expect([planSplitGroup("switchover").data?.state, planSplitGroup("manual").data?.state]).toEqual([
+    "Switching",
+    "Protected",
+  ]);
 });

@@ -15,8 +15,8 @@ import {
   nodeOf,
   type Observation,
   type Plan,
+  planRecordUpdate,
   statusesOn,
-  update,
 } from "./observation.ts";
 import { planLostHolder, planRequestedPromotion, recordFailoverObstacle } from "./plan_failover.ts";
 import { remainingPromotionRecords } from "./promotion.ts";
@@ -33,14 +33,14 @@ const forgetFullAfterMs = 3_600_000;
 
 const wait: Plan = { action: "wait" };
 const isFit = (node: NodeState | undefined) => isAvailable(node) && node?.unfit === undefined;
-const notSwitching = (state: ReplicaRecord["state"]) => (state === "Switching" ? "Protected" : state);
+const withoutSwitching = (state: ReplicaRecord["state"]) => (state === "Switching" ? "Protected" : state);
 
 export function planGroup(observed: Observation): Plan {
   const { members } = observed;
   const changes = members.flatMap(({ record }) => remainingPromotionRecords(record, members));
   if (changes.length > 0) return { action: "write", changes };
   const plans = [...Map.groupBy(members, ({ record }) => record.holder)].map(([holder, held]) =>
-    planHolding({ ...observed, holder, held }),
+    planForHolder({ ...observed, holder, held }),
   );
   const delays = plans.flatMap((plan) => (plan.action === "wait" ? (plan.forMs ?? []) : []));
   return (
@@ -49,11 +49,11 @@ export function planGroup(observed: Observation): Plan {
   );
 }
 
-function planHolding(holding: HolderObservation): Plan {
-  const { held } = holding;
+function planForHolder(observation: HolderObservation): Plan {
+  const { held } = observation;
   const records = held.map(({ record }) => record);
-  const promote = records.find(({ requested }) => requested?.action === "promote")?.requested;
-  if (promote !== undefined) return planRequestedPromotion(holding, promote);
+  const promotionRequest = records.find(({ requested }) => requested?.action === "promote")?.requested;
+  if (promotionRequest !== undefined) return planRequestedPromotion(observation, promotionRequest);
   if (records.some(({ state }) => state === "Promoting")) return wait;
   const conflict = records.find(({ state }) => state === "Conflict");
   if (conflict !== undefined) {
@@ -62,15 +62,15 @@ function planHolding(holding: HolderObservation): Plan {
     const isAffected = ({ state, group }: ReplicaRecord) =>
       state !== "Conflict" && group !== undefined && isSameGroup(group, conflict.group);
     const fields = { state: "Conflict", reason: conflict.reason, requested: undefined, copiedAt: undefined } as const;
-    return update(held, (record) => isAffected(record) && fields) ?? wait;
+    return planRecordUpdate(held, (record) => isAffected(record) && fields) ?? wait;
   }
-  const holder = nodeOf(holding, holding.holder);
-  if (holder === undefined || holder.lostForMs !== undefined) return planLostHolder(holding);
-  const cancelFencingPlan = update(
+  const holder = nodeOf(observation, observation.holder);
+  if (holder === undefined || holder.lostForMs !== undefined) return planLostHolder(observation);
+  const cancelFencingPlan = planRecordUpdate(
     held,
     ({ state }) => state === "Fencing" && { state: "Protected", reason: undefined },
   );
-  return cancelFencingPlan ?? planLiveHolder(holding, holder);
+  return cancelFencingPlan ?? planLiveHolder(observation, holder);
 }
 
 /**
@@ -81,8 +81,8 @@ function planGroupUpdate({ members, held }: HolderObservation, isStable: boolean
   const allNames = groupField(members.map(({ name }) => name));
   const groupOf = ({ wantedGroup }: MemberState) => (isStable ? wantedGroup : allNames);
   if (held.every((member) => isSameGroup(member.record.group, groupOf(member)))) return undefined;
-  return update(held, (record, member) => ({
-    state: notSwitching(record.state),
+  return planRecordUpdate(held, (record, member) => ({
+    state: withoutSwitching(record.state),
     ...(!isSameGroup(record.group, groupOf(member)) && { group: groupOf(member), copiedTogether: undefined }),
   }));
 }
@@ -101,51 +101,52 @@ function consolidationNodeOf(observed: Observation): string | undefined {
     .holder;
 }
 
-function planLiveHolder(holding: HolderObservation, holder: NodeState): Plan {
-  const { members, held } = holding;
+function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan {
+  const { members, held } = observation;
   const records = held.map(({ record }) => record);
   const requested = records.find((record) => record.requested !== undefined)?.requested;
   const isSwitching = records.some(({ state }) => state === "Switching");
   const isInUse = held.some((member) => member.isInUse);
   const isDrained = holder.isCordoned && !isInUse;
-  const groupUpdate = planGroupUpdate(holding, isAvailable(holder) && requested === undefined && !isSwitching);
+  const groupUpdate = planGroupUpdate(observation, isAvailable(holder) && requested === undefined && !isSwitching);
   if (groupUpdate !== undefined) return groupUpdate;
 
   const reject = (reason: string) =>
-    update(held, ({ state }) => ({ state: notSwitching(state), requested: undefined, reason }));
+    planRecordUpdate(held, ({ state }) => ({ state: withoutSwitching(state), requested: undefined, reason }));
   if (requested !== undefined) {
-    const target = nodeOf(holding, requested.node);
+    const target = nodeOf(observation, requested.node);
     const isUsable = isAvailable(target) && target?.isServer && target !== holder;
     const reason = isUsable ? target.unfit : `node ${requested.node} is not a ready, uncordoned server`;
     if (reason !== undefined) return reject(reason) ?? wait;
   }
-  const consolidationNode = held.length < members.length && !isInUse ? consolidationNodeOf(holding) : undefined;
+  const consolidationNode = held.length < members.length && !isInUse ? consolidationNodeOf(observation) : undefined;
   const target = requested?.node ?? (consolidationNode === holder.name ? undefined : consolidationNode);
   // Before replacing the standby, check that the target can store the copy.
   if (target !== undefined && records.some(({ standby }) => standby !== target)) {
-    const statuses = statusesOn(holding, target);
+    const statuses = statusesOn(observation, target);
     if (statuses === undefined) return { action: "query", node: target };
     const problem = whyCannotBeStandby(target, statuses);
     if (problem !== undefined) return reject(problem) ?? wait;
   }
   const standbys = records.flatMap(({ standby }) => standby ?? []);
-  const standbyName = target ?? standbys.find((name) => isFit(nodeOf(holding, name))) ?? standbys[0];
-  const standby = nodeOf(holding, standbyName);
+  const standbyName = target ?? standbys.find((name) => isFit(nodeOf(observation, name))) ?? standbys[0];
+  const standby = nodeOf(observation, standbyName);
 
   const shouldSwitch =
     (target !== undefined || isDrained) &&
     isFit(standby) &&
     !held.some(({ isHeld }) => isHeld) &&
-    records.every((record) => record.standby === standbyName && notSwitching(record.state) === "Protected");
+    records.every((record) => record.standby === standbyName && withoutSwitching(record.state) === "Protected");
   // When starting or cancelling a switchover, write the first volume's record before the others, because the holder
   // commits the switchover in that record.
-  if (shouldSwitch) return update(held, () => ({ state: "Switching", requested })) ?? wait;
-  if (isSwitching) return update(held, ({ state }) => ({ state: notSwitching(state) })) ?? wait;
+  if (shouldSwitch) return planRecordUpdate(held, () => ({ state: "Switching", requested })) ?? wait;
+  if (isSwitching) return planRecordUpdate(held, ({ state }) => ({ state: withoutSwitching(state) })) ?? wait;
 
-  const standbyUpdate = standbyName !== undefined && update(held, (record) => withStandby(record, standbyName));
-  const next = standbyUpdate || recordFailoverObstacle(holding);
+  const standbyUpdate =
+    standbyName !== undefined && planRecordUpdate(held, (record) => withStandby(record, standbyName));
+  const next = standbyUpdate || recordFailoverObstacle(observation);
   if (next !== undefined) return next;
-  return target !== undefined || !holder.isReady ? wait : planStandby(holding, standby, isDrained);
+  return target !== undefined || !holder.isReady ? wait : planStandby(observation, standby, isDrained);
 }
 
 export function withStandby(record: ReplicaRecord, standby: string): ReplicaRecord {
@@ -155,7 +156,7 @@ export function withStandby(record: ReplicaRecord, standby: string): ReplicaReco
 }
 
 /** The time until the standby is replaced, or undefined if there is no reason to replace it. */
-function untilReplacedMs(
+function msUntilReplacement(
   { held, nowMs }: HolderObservation,
   standby: NodeState,
   isDrained: boolean,
@@ -172,18 +173,23 @@ function untilReplacedMs(
   );
 }
 
-function planStandby(holding: HolderObservation, standby: NodeState | undefined, isDrained: boolean): Plan {
-  const { held, holder, nodes, nowMs } = holding;
+function planStandby(observation: HolderObservation, standby: NodeState | undefined, isDrained: boolean): Plan {
+  const { held, holder, nodes, nowMs } = observation;
   const hasStandby = standby?.isServer === true;
-  const behind = held.find(({ record }) => record.state === "Behind");
+  const laggingMember = held.find(({ record }) => record.state === "Behind");
   let isUsable = hasStandby;
-  if (hasStandby && standby.isReady && behind && nowMs - Date.parse(behind.record.since) >= replaceUnfitAfterMs) {
-    const statuses = statusesOn(holding, standby.name);
+  if (
+    hasStandby &&
+    standby.isReady &&
+    laggingMember &&
+    nowMs - Date.parse(laggingMember.record.since) >= replaceUnfitAfterMs
+  ) {
+    const statuses = statusesOn(observation, standby.name);
     if (statuses === undefined) return { action: "query", node: standby.name };
     // Do not replace a standby that is only slow to respond, because it may be receiving a copy.
     isUsable = statuses === "unreachable" || whyCannotBeStandby(standby.name, statuses) === undefined;
   }
-  const forMs = hasStandby && isUsable ? untilReplacedMs(holding, standby, isDrained) : 0;
+  const forMs = hasStandby && isUsable ? msUntilReplacement(observation, standby, isDrained) : 0;
   if (forMs === undefined) return wait;
   if (forMs > 0) return { action: "wait", forMs };
 
@@ -191,23 +197,23 @@ function planStandby(holding: HolderObservation, standby: NodeState | undefined,
     nowMs - Date.parse(record.since) < forgetFullAfterMs ? (record.noSpaceOn ?? []) : [],
   );
   const otherServers = nodes.filter((node) => node.isServer && node.name !== holder && node !== standby);
-  const withSpace = otherServers.filter(({ name }) => !hasStandby || !fullNodes.includes(name));
+  const serversWithSpace = otherServers.filter(({ name }) => !hasStandby || !fullNodes.includes(name));
   // A copy on a node that cannot run the pods is better than no copy.
   const needsCopy = !hasStandby || !isUsable || fullNodes.includes(standby.name);
   const candidates = [
-    ...withSpace.filter(isFit),
-    ...withSpace.filter((node) => needsCopy && node.isReady && !isFit(node)),
+    ...serversWithSpace.filter(isFit),
+    ...serversWithSpace.filter((node) => needsCopy && node.isReady && !isFit(node)),
   ];
   let reason = "no other server is ready";
   for (const { name } of candidates) {
-    const statuses = statusesOn(holding, name);
+    const statuses = statusesOn(observation, name);
     if (statuses === undefined) return { action: "query", node: name };
     const problem = whyCannotBeStandby(name, statuses);
-    if (problem === undefined) return update(held, (record) => withStandby(record, name)) ?? wait;
+    if (problem === undefined) return planRecordUpdate(held, (record) => withStandby(record, name)) ?? wait;
     reason = problem;
   }
   const noStandbyPlan =
-    !hasStandby && update(held, () => ({ state: "Alone", standby: undefined, copiedAt: undefined, reason }));
+    !hasStandby && planRecordUpdate(held, () => ({ state: "Alone", standby: undefined, copiedAt: undefined, reason }));
   return noStandbyPlan || (candidates.length === 0 ? wait : { action: "wait", forMs: 30_000 });
 }
 

@@ -8,7 +8,15 @@
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import { fencingMs, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../../lib/duration.ts";
-import { type HolderObservation, nodeOf, type Plan, retryMs, statusesOn, titlesOf, update } from "./observation.ts";
+import {
+  type HolderObservation,
+  nodeOf,
+  type Plan,
+  planRecordUpdate,
+  retryMs,
+  statusesOn,
+  titlesOf,
+} from "./observation.ts";
 import { promotionRecords, sourcesOn } from "./promotion.ts";
 import { newestRound } from "./rounds.ts";
 
@@ -18,8 +26,8 @@ const wait: Plan = { action: "wait" };
  * Returns why the group could not fail over now. It does not check the volumes' replication states, or whether they are
  * armed (have automatic failover enabled).
  */
-function failoverObstacle(holding: HolderObservation): string | undefined {
-  const { members, held, holder, hasThirdVote } = holding;
+function failoverObstacle(observation: HolderObservation): string | undefined {
+  const { members, held, holder, hasThirdVote } = observation;
   if (!hasThirdVote) return "the cluster has fewer than three votes; add a server or a witness";
   const withoutAutoFailover = members.filter(({ parameters }) => parameters.failoverAfterMs === undefined);
   if (withoutAutoFailover.length > 0)
@@ -29,24 +37,24 @@ function failoverObstacle(holding: HolderObservation): string | undefined {
     return `the same workload also uses ${titlesOf(onOtherHolders)}, which another node holds; bring them together with "wherry volume move"`;
   if (held.length > 1 && held.some(({ record }) => record.state === "Protected" && record.copiedTogether !== true))
     return `${titlesOf(held)} have not been copied at one instant yet; if this persists, upgrade the holder and the standby`;
-  const standby = nodeOf(holding, held[0]?.record.standby);
+  const standby = nodeOf(observation, held[0]?.record.standby);
   if (standby?.isCordoned) return `the standby is cordoned; run "wherry uncordon ${standby.name}"`;
   return standby?.unfit;
 }
 
-export function recordFailoverObstacle(holding: HolderObservation): Plan | undefined {
-  const obstacle = failoverObstacle(holding);
-  return update(holding.held, (_, { parameters }) => ({
+export function recordFailoverObstacle(observation: HolderObservation): Plan | undefined {
+  const obstacle = failoverObstacle(observation);
+  return planRecordUpdate(observation.held, (_, { parameters }) => ({
     failoverBlocked: parameters.failoverAfterMs === undefined ? undefined : obstacle,
   }));
 }
 
-export function planLostHolder(holding: HolderObservation): Plan {
-  const { held, holder } = holding;
-  const node = nodeOf(holding, holder);
+export function planLostHolder(observation: HolderObservation): Plan {
+  const { held, holder } = observation;
+  const node = nodeOf(observation, holder);
   // A deleted Node may still be running, so it is fenced like any other.
   const { lostForMs = 0, silentForMs } = node ?? { lostForMs: Infinity, silentForMs: Infinity };
-  const interrupted = update(
+  const cancelMovePlan = planRecordUpdate(
     held,
     ({ state, requested }) =>
       (state === "Switching" || requested !== undefined) && {
@@ -55,39 +63,39 @@ export function planLostHolder(holding: HolderObservation): Plan {
         reason: `node ${holder} was lost during the move`,
       },
   );
-  const preliminaryPlan = interrupted ?? recordCopyTime(holding, node?.silentForMs ?? 0);
+  const preliminaryPlan = cancelMovePlan ?? recordCopyTime(observation, node?.silentForMs ?? 0);
   if (preliminaryPlan !== undefined) return preliminaryPlan;
 
   const isFencing = held.every(({ record }) => record.state === "Fencing");
   const fencingLeftMs = fencingMs - Math.min(...held.map(({ unchangedForMs }) => unchangedForMs));
   if (isFencing && fencingLeftMs > 0) return { action: "wait", forMs: fencingLeftMs };
-  if (failoverObstacle(holding) !== undefined) return recordFailoverObstacle(holding) ?? wait;
+  if (failoverObstacle(observation) !== undefined) return recordFailoverObstacle(observation) ?? wait;
   const standby = held[0]?.record.standby;
   const isEligible = ({ state, armed, standby: recordStandby }: ReplicaRecord) =>
     (state === "Protected" || state === "Fencing") && armed && recordStandby === standby;
   if (standby === undefined || !held.every(({ record }) => isEligible(record)))
-    return recordFailoverObstacle(holding) ?? wait;
+    return recordFailoverObstacle(observation) ?? wait;
   if (!isFencing) {
     const leftMs = Math.max(...held.map(({ parameters }) => parameters.failoverAfterMs ?? 0)) - fencingMs - lostForMs;
-    const unblocked = recordFailoverObstacle(holding);
-    if (unblocked !== undefined || leftMs > 0) return unblocked ?? { action: "wait", forMs: leftMs };
+    const clearObstaclePlan = recordFailoverObstacle(observation);
+    if (clearObstaclePlan !== undefined || leftMs > 0) return clearObstaclePlan ?? { action: "wait", forMs: leftMs };
   }
-  return nodeOf(holding, standby)?.isReady ? planFailover(holding, standby, silentForMs, isFencing) : wait;
+  return nodeOf(observation, standby)?.isReady ? planFailover(observation, standby, silentForMs, isFencing) : wait;
 }
 
 /**
  * Records the time of the standby's copy. Regular copying does not write to the cluster store, so the time is recorded
  * only once the holder is lost.
  */
-function recordCopyTime(holding: HolderObservation, silentForMs: number): Plan | undefined {
-  const { held, nowMs } = holding;
+function recordCopyTime(observation: HolderObservation, silentForMs: number): Plan | undefined {
+  const { held, nowMs } = observation;
   const lacksCopyTime = ({ state, copiedAt }: ReplicaRecord) => state === "Protected" && copiedAt === undefined;
   const standby = held.find(({ record }) => lacksCopyTime(record) && record.standby !== undefined)?.record.standby;
   if (standby === undefined) return undefined;
-  const found = statusesOn(holding, standby);
+  const found = statusesOn(observation, standby);
   if (found === undefined) return { action: "query", node: standby };
   const statuses = found === "unreachable" ? [] : found;
-  return update(held, (record, member) => {
+  return planRecordUpdate(held, (record, member) => {
     const ageMs = newestRound(statuses)?.ageMs ?? statuses[held.indexOf(member)]?.ageMs;
     const copiedAt = formatTime(nowMs - (ageMs ?? member.parameters.maxLossMs + silentForMs));
     return lacksCopyTime(record) && record.standby === standby && { copiedAt };
@@ -95,9 +103,9 @@ function recordCopyTime(holding: HolderObservation, silentForMs: number): Plan |
 }
 
 /** Checks the standby's copy. Then starts fencing or, if fencing is complete, promotes the standby. */
-function planFailover(holding: HolderObservation, standby: string, silentForMs: number, isFenced: boolean): Plan {
-  const { held, holder, nowMs } = holding;
-  const statuses = statusesOn(holding, standby);
+function planFailover(observation: HolderObservation, standby: string, silentForMs: number, isFenced: boolean): Plan {
+  const { held, holder, nowMs } = observation;
+  const statuses = statusesOn(observation, standby);
   if (statuses === undefined) return { action: "query", node: standby };
   if (statuses === "unreachable") return { action: "wait", forMs: retryMs };
   const epochAt = (index: number) => held[index]?.record.epoch ?? 0;
@@ -105,7 +113,7 @@ function planFailover(holding: HolderObservation, standby: string, silentForMs: 
   if (statuses.some(({ hasData, epoch = 0 }, index) => hasData || epoch > epochAt(index)))
     return { action: "wait", forMs: retryMs };
   const markBehind = (reason: string, copiedAt?: string) =>
-    update(held, () => ({ state: "Behind", reason, copiedAt })) ?? wait;
+    planRecordUpdate(held, () => ({ state: "Behind", reason, copiedAt })) ?? wait;
   if (statuses.some(({ epoch, copies }, index) => epoch !== epochAt(index) || copies.length === 0))
     return markBehind(`node ${standby} has lost its copy`);
   const round = newestRound(statuses);
@@ -121,7 +129,8 @@ function planFailover(holding: HolderObservation, standby: string, silentForMs: 
       `the copy on node ${standby} may lack ${humanDuration(lossMs)} of writes, but maxLoss is ${humanDuration(maxLossMs)}. Start node ${holder}, or accept the loss with "wherry volume promote"`,
       formatTime(nowMs - round.ageMs),
     );
-  if (!isFenced) return update(held, () => ({ state: "Fencing", reason: `node ${holder} is unreachable` })) ?? wait;
+  if (!isFenced)
+    return planRecordUpdate(held, () => ({ state: "Fencing", reason: `node ${holder} is unreachable` })) ?? wait;
   // For a single volume, do not choose a snapshot, so that the standby uses its newest copy, even one that arrives
   // later.
   const snapshots = held.length > 1 ? round.snapshots : [];
@@ -129,12 +138,12 @@ function planFailover(holding: HolderObservation, standby: string, silentForMs: 
 }
 
 export function planRequestedPromotion(
-  holding: HolderObservation,
-  requested: NonNullable<ReplicaRecord["requested"]>,
+  observation: HolderObservation,
+  request: NonNullable<ReplicaRecord["requested"]>,
 ): Plan {
-  const { members, held, nowMs } = holding;
-  const { node, snapshot, afterEpoch = 0, allowMixed = false } = requested;
-  const statuses = statusesOn(holding, node);
+  const { members, held, nowMs } = observation;
+  const { node, snapshot, afterEpoch = 0, allowMixed = false } = request;
+  const statuses = statusesOn(observation, node);
   if (statuses === undefined) return { action: "query", node };
   if (statuses === "unreachable") return { action: "wait", forMs: retryMs };
   const { sources, isOneInstant } = sourcesOn(statuses, snapshot);
@@ -142,14 +151,16 @@ export function planRequestedPromotion(
   if (moving.length === 0 || !(allowMixed || (isOneInstant && held.length === members.length))) {
     const reason = `node ${node} has no copy of ${titlesOf(members)}${members.length > 1 ? " from one instant" : ""}`;
     const cancel = ({ state }: ReplicaRecord) => (state === "Fencing" ? "Behind" : state);
-    return update(held, (record) => ({ state: cancel(record), requested: undefined, reason })) ?? wait;
+    return planRecordUpdate(held, (record) => ({ state: cancel(record), requested: undefined, reason })) ?? wait;
   }
 
   const armed = moving.filter(({ record }) => record.armed);
   // Fence a group of several volumes even if it is not armed, so that no pod can start while only some of its records
   // are updated.
-  const fence = (armed.length > 0 || moving.length > 1) && update(moving, () => ({ state: "Fencing", requested }));
-  if (fence) return fence;
+  const fencingPlan =
+    (armed.length > 0 || moving.length > 1) &&
+    planRecordUpdate(moving, () => ({ state: "Fencing", requested: request }));
+  if (fencingPlan) return fencingPlan;
   const leftMs = fencingMs - Math.min(...armed.map(({ unchangedForMs }) => unchangedForMs));
   if (leftMs > 0) return { action: "wait", forMs: leftMs };
   const isPlainStandbyPromotion =

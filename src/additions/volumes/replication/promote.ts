@@ -52,26 +52,28 @@ export async function preparePromotion(
   if (requestedMember === undefined)
     throw new Error(`volume ${name} is not a replicated volume, so it has no copy to promote`);
   const { record } = requestedMember;
-  const seeCopies = `see "wherry volume copies ${name}"`;
+  const copiesHint = `see "wherry volume copies ${name}"`;
   if (choice.to === undefined && record.state === "Conflict")
     throw new Error(`the copies of volume ${name} disagree: ${record.reason}`);
   const node = choice.to ?? record.standby;
-  if (node === undefined) throw new Error(`volume ${name} has no standby; ${seeCopies}, and name a node with --to`);
+  if (node === undefined) throw new Error(`volume ${name} has no standby; ${copiesHint}, and name a node with --to`);
   const nodes = (await reader.client.list(nodeKind)).items.map(({ metadata }) => metadata.name);
-  if (!nodes.includes(node)) throw new Error(`there is no node ${JSON.stringify(node)}; ${seeCopies}`);
+  if (!nodes.includes(node)) throw new Error(`there is no node ${JSON.stringify(node)}; ${copiesHint}`);
 
-  const held = [
+  const membersOnHolder = [
     requestedMember,
     ...group.members.filter((member) => member !== requestedMember && member.record.holder === record.holder),
   ];
-  const statusesByVolume = await Promise.all(held.map((member) => readCopyStatuses(reader, nodes, member.name)));
+  const statusesByVolume = await Promise.all(
+    membersOnHolder.map((member) => readCopyStatuses(reader, nodes, member.name)),
+  );
   const statuses = statusesByVolume.flatMap((byNode) => byNode.get(node) ?? []);
-  if (statuses.length < held.length)
+  if (statuses.length < membersOnHolder.length)
     throw new Error(`node ${node} does not respond, so it cannot take over; start it first`);
   const { sources, isOneInstant } = sourcesOn(statuses, choice.snapshot);
   if (choice.snapshot !== undefined && sources[0]?.kind !== "kept")
-    throw new Error(`node ${node} has no kept data named ${JSON.stringify(choice.snapshot)}; ${seeCopies}`);
-  const isIntact = held.every(
+    throw new Error(`node ${node} has no kept data named ${JSON.stringify(choice.snapshot)}; ${copiesHint}`);
+  const isIntact = membersOnHolder.every(
     ({ record }, index) => record.state !== "Conflict" && statusesByVolume[index]?.get(record.holder)?.hasData,
   );
   if (choice.snapshot === undefined && isIntact)
@@ -85,16 +87,16 @@ export async function preparePromotion(
     throw new Error(
       `the copy of volume ${name} on node ${node} is damaged: ${JSON.stringify(damage.file)} cannot be read. Start node ${record.holder} or restore a backup. You can copy the readable files from ${damage.path} on node ${node}`,
     );
-  if (sources[0] === undefined) throw new Error(`node ${node} has no complete copy of volume ${name}; ${seeCopies}`);
+  if (sources[0] === undefined) throw new Error(`node ${node} has no complete copy of volume ${name}; ${copiesHint}`);
 
   const otherTitles = group.members.filter((member) => member !== requestedMember).map(titleOf);
-  const mixing =
-    isOneInstant && held.length === group.members.length
+  const mixingRisk =
+    isOneInstant && membersOnHolder.length === group.members.length
       ? whyPinned(group, node)
       : `the same workload also uses ${otherTitles.join(", ")}, and node ${node} does not have all of these volumes from one instant`;
-  if (mixing !== undefined && choice.allowMixed !== true)
+  if (mixingRisk !== undefined && choice.allowMixed !== true)
     throw new Error(
-      `cannot promote ${titleOf(requestedMember)}: ${mixing}. A database whose files are from different instants can be corrupt. Start node ${record.holder} or restore a backup if you can. To go on anyway, add --allow-mixed`,
+      `cannot promote ${titleOf(requestedMember)}: ${mixingRisk}. A database whose files are from different instants can be corrupt. Start node ${record.holder} or restore a backup if you can. To go on anyway, add --allow-mixed`,
     );
   // Skip the scheduling check if unreplicated data pins the workload to the lost node. The user has accepted that with
   // `allowMixed`.
@@ -109,12 +111,12 @@ export async function preparePromotion(
     volume: name,
     record,
     node,
-    members: held.flatMap((member, index) =>
+    members: membersOnHolder.flatMap((member, index) =>
       sources[index] === undefined ? [] : { ...member, source: sources[index] },
     ),
-    mixing,
+    mixing: mixingRisk,
     holderResponds: statusesByVolume.some((byNode) => byNode.has(record.holder)),
-    highestEpoch: Math.max(...held.map((member) => member.record.epoch), ...epochs),
+    highestEpoch: Math.max(...membersOnHolder.map((member) => member.record.epoch), ...epochs),
   };
 }
 
@@ -149,14 +151,14 @@ export async function promote(reader: RecordReader, promotion: Promotion, option
   for (const [index, { name, source, record: before }] of members.entries()) {
     const snapshot = source.kind === "kept" ? source.snapshot : undefined;
     const request = { node, action: "promote", afterEpoch, snapshot, allowMixed: mixing ? true : undefined } as const;
-    const stored = await changeRecord(reader.client, name, reader.clock.now(), (record) => {
+    const updatedRecord = await changeRecord(reader.client, name, reader.clock.now(), (record) => {
       if (record.epoch === before.epoch && record.holder === before.holder) return { ...record, requested: request };
       return index > 0 && record.epoch > before.epoch ? record : undefined;
     });
-    if (stored === undefined)
+    if (updatedRecord === undefined)
       throw new Error(`the holder of volume ${name} has changed meanwhile; check "wherry volume list"`);
-    const failure = (record: ReplicaRecord) =>
+    const failureReason = (record: ReplicaRecord) =>
       record.requested?.node === node ? undefined : (record.reason ?? "the promotion was cancelled");
-    await waitForNextEpoch(reader, name, before.epoch, failure, options);
+    await waitForNextEpoch(reader, name, before.epoch, failureReason, options);
   }
 }

@@ -64,8 +64,8 @@ export function remainingPromotionRecords(committed: ReplicaRecord, members: rea
   return members.flatMap(({ name, record }) => {
     const follower = promotion.followers?.find(({ volume }) => volume === name);
     if (follower === undefined || record.epoch >= epoch) return [];
-    const own = { ...promotion, snapshot: follower.snapshot, followers: undefined };
-    return { name, record: { ...committed, reason: undefined, group: record.group, promotion: own } };
+    const memberPromotion = { ...promotion, snapshot: follower.snapshot, followers: undefined };
+    return { name, record: { ...committed, reason: undefined, group: record.group, promotion: memberPromotion } };
   });
 }
 
@@ -90,17 +90,19 @@ export interface Sources {
  */
 export function sourcesOn(statuses: readonly CopyStatus[], chosen: string | undefined): Sources {
   // A round is a set of copies that were taken at the same instant.
-  const round = newestRound(statuses);
+  const commonRound = newestRound(statuses);
   const sources = statuses.map((status, index): Source | undefined => {
     const kept = status.kept.find(({ name }) => name === chosen);
     if (kept !== undefined) return { kind: "kept", snapshot: kept.name, createdAtMs: kept.createdAtMs };
     if (status.hasData) return { kind: "data", epoch: status.epoch };
-    const own = round ?? newestRound([status]);
-    const snapshot = own?.snapshots[round === undefined ? 0 : index];
-    return own === undefined || snapshot === undefined ? undefined : { kind: "copy", snapshot, ageMs: own.ageMs };
+    const volumeRound = commonRound ?? newestRound([status]);
+    const snapshot = volumeRound?.snapshots[commonRound === undefined ? 0 : index];
+    return volumeRound === undefined || snapshot === undefined
+      ? undefined
+      : { kind: "copy", snapshot, ageMs: volumeRound.ageMs };
   });
   const areAll = (kind: Source["kind"]) => sources.every((source) => source?.kind === kind);
   const isOneInstant =
-    chosen === undefined ? areAll("data") || (areAll("copy") && round !== undefined) : areAll("kept");
+    chosen === undefined ? areAll("data") || (areAll("copy") && commonRound !== undefined) : areAll("kept");
   return { sources, isOneInstant };
 }

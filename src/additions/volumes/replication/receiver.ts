@@ -32,7 +32,7 @@ export class Receiver {
    * The last monotonic time at which each copy was known to match the live volume, by volume name and copy ID. It is
    * kept in memory, so that an idle volume causes no disk writes.
    */
-  readonly #confirmed = new Map<string, ReadonlyMap<string, number>>();
+  readonly #confirmedAtMs = new Map<string, ReadonlyMap<string, number>>();
 
   constructor(context: NodeContext) {
     this.#context = context;
@@ -47,20 +47,22 @@ export class Receiver {
     const { pool, clock, nodeName } = this.#context;
     const { volume, epoch, snapshot } = request;
     const atMs = clock.monotonicMs() - request.ageMs;
-    const reject = (why: string) => new StatusError(409, "Conflict", `node ${nodeName} ${why}`);
+    const conflictError = (why: string) => new StatusError(409, "Conflict", `node ${nodeName} ${why}`);
     const localEpoch = (await pool.isInitialized()) ? await pool.readEpoch(volume) : undefined;
     if (localEpoch !== undefined && localEpoch > epoch)
-      throw reject(`has seen epoch ${localEpoch}, which is later than ${epoch}`);
-    if (await pool.hasData(volume)) throw reject("has not yet set aside its own data from an earlier epoch");
+      throw conflictError(`has seen epoch ${localEpoch}, which is later than ${epoch}`);
+    if (await pool.hasData(volume)) throw conflictError("has not yet set aside its own data from an earlier epoch");
     const copies = await copiesOf(pool, volume);
     if (localEpoch !== undefined && localEpoch < epoch && copies.length > 0)
-      throw reject(`has not yet entered epoch ${epoch}`);
+      throw conflictError(`has not yet entered epoch ${epoch}`);
     const wasPresent = copies.some(({ id, isDamaged }) => id === snapshot.id && !isDamaged);
     if (!wasPresent) await this.#download(request, signal);
     if (!wasPresent && request.lineage !== undefined) await writeLineage(pool, volume, request.lineage);
     if (localEpoch !== epoch) await pool.writeEpoch(volume, epoch);
-    const earlier = [...(this.#confirmed.get(volume) ?? [])].filter(([id]) => copies.some((copy) => copy.id === id));
-    this.#confirmed.set(volume, new Map([...earlier, [snapshot.id, atMs]]));
+    const earlierConfirmations = [...(this.#confirmedAtMs.get(volume) ?? [])].filter(([id]) =>
+      copies.some((copy) => copy.id === id),
+    );
+    this.#confirmedAtMs.set(volume, new Map([...earlierConfirmations, [snapshot.id, atMs]]));
     if (isFencing || copies.every(({ name }) => name === snapshot.name)) return;
     await pruneCopies(this.#context, volume, {
       except: [snapshot.name, request.retain],
@@ -92,7 +94,7 @@ export class Receiver {
     const copies = allCopies
       .filter(({ isDamaged }) => !isDamaged)
       .map(({ name, id, takenAtMs }) => {
-        const atMs = this.#confirmed.get(volume)?.get(id);
+        const atMs = this.#confirmedAtMs.get(volume)?.get(id);
         return {
           name,
           id,

@@ -10,7 +10,7 @@ import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { releaseHold } from "../hold/hold.ts";
-import { limitOf } from "../pool/claim_checks.ts";
+import { capacityBytesOf } from "../pool/claim_checks.ts";
 import { snapshotPrefixes } from "../pool/pool.ts";
 import { changeRecord } from "./change_record.ts";
 import { readCopyStatus } from "./copy_status.ts";
@@ -25,7 +25,7 @@ import { copiesOf, copyName, keptName, parseCopyName } from "./snapshot_names.ts
  * Returns the snapshot name for preserving the data that a promotion replaces. All volumes of a group (the volumes that
  * the same pods use) get the same name.
  */
-async function keepAsOf({ pool, clock }: NodeContext, { name, record }: Member): Promise<string> {
+async function keptSnapshotName({ pool, clock }: NodeContext, { name, record }: Member): Promise<string> {
   const epoch = record.group === undefined ? ((await pool.readEpoch(name)) ?? 0) : record.epoch - 1;
   const sharedName = record.promotion && keptName(epoch, Date.parse(record.promotion.at));
   const isFree =
@@ -39,8 +39,8 @@ async function keepAsOf({ pool, clock }: NodeContext, { name, record }: Member):
 async function pruneAncestorCopies(context: NodeContext, name: string, except: string | undefined): Promise<void> {
   const { pool, clock } = context;
   const lineage = await readLineage(pool, name, await copiesOf(pool, name));
-  const pruning = { except: [except], replacedAtMs: clock.now() };
-  await pruneCopies(context, name, { ...pruning, descendsFrom: (copy) => descendsFrom(lineage, copy) });
+  const pruneOptions = { except: [except], replacedAtMs: clock.now() };
+  await pruneCopies(context, name, { ...pruneOptions, descendsFrom: (copy) => descendsFrom(lineage, copy) });
 }
 
 /**
@@ -90,7 +90,10 @@ async function installData(context: NodeContext, member: Member): Promise<boolea
   if (hasData) await pruneAncestorCopies(context, name, undefined);
   const point = parseCopyName(source);
   await writeLineage(pool, name, point ? lineageAt(await readLineage(pool, name, copies), point) : { spans: [] });
-  await pool.clone(name, source, { keepAs: await keepAsOf(context, member), limitBytes: limitOf(volume) });
+  await pool.clone(name, source, {
+    keepAs: await keptSnapshotName(context, member),
+    limitBytes: capacityBytesOf(volume),
+  });
   return true;
 }
 
@@ -140,7 +143,7 @@ export async function stepDown(context: NodeContext, member: Member): Promise<bo
       await pool.retire(name, copyName(0, clock.now()));
       await pruneAncestorCopies(context, name, commonSnapshot);
     } else {
-      const keepAs = await keepAsOf(context, member);
+      const keepAs = await keptSnapshotName(context, member);
       await pool.retire(name, keepAs);
       const fields = { volume: name, holder: record.holder, path: pool.snapshotPath(name, keepAs) };
       log.warn("another node has taken over a volume; this node's data is kept", fields);

@@ -68,11 +68,12 @@ export class RoundCopier {
 
     const atMs = clock.monotonicMs();
     let copies = await this.#unchangedCopies();
-    const isConfirmed = copies?.every(({ id }, index) => id === states[index]?.parent?.id) === true;
+    const isAlreadyOnStandby = copies?.every(({ id }, index) => id === states[index]?.parent?.id) === true;
     // Do not copy the group while a rollback or restore is in progress (`isHeld`). Those operations replace the volumes
     // one by one, so the volumes may be inconsistent with each other.
     const checkNotHeld = () => {
-      if (states.length > 1 && !isConfirmed && isHeld()) throw new Error("a restore or a rollback is in progress");
+      if (states.length > 1 && !isAlreadyOnStandby && isHeld())
+        throw new Error("a restore or a rollback is in progress");
     };
     checkNotHeld();
     copies ??= await this.#snapshot();
@@ -107,8 +108,8 @@ export class RoundCopier {
     const completeRoundSnapshots = newestRound(statuses.filter(({ copies }) => copies.length > 0))?.snapshots ?? [];
     for (const [index, state] of states.entries()) {
       const standbyCopies: CopyStatus["copies"] = statuses[index]?.copies ?? [];
-      const why = describeNewerCopy(state, this.#standby, standbyCopies);
-      if (why !== undefined) throw new OlderDataError(why);
+      const conflict = describeNewerCopy(state, this.#standby, standbyCopies);
+      if (conflict !== undefined) throw new OlderDataError(conflict);
       state.parent = state.local.findLast(({ id }) => standbyCopies.some((copy) => copy.id === id));
       state.retain = (
         standbyCopies.findLast(({ name }) => completeRoundSnapshots.includes(name)) ?? standbyCopies[0]
@@ -179,7 +180,7 @@ export class RoundCopier {
   }
 
   #prune({ volume, lineage }: VolumeState, except: readonly (string | undefined)[]): Promise<void> {
-    const pruning = { except, replacedAtMs: this.#context.clock.now() };
-    return pruneCopies(this.#context, volume, { ...pruning, descendsFrom: (copy) => descendsFrom(lineage, copy) });
+    const pruneOptions = { except, replacedAtMs: this.#context.clock.now() };
+    return pruneCopies(this.#context, volume, { ...pruneOptions, descendsFrom: (copy) => descendsFrom(lineage, copy) });
   }
 }

@@ -94,7 +94,7 @@ export class Sender {
     const { clock } = this.#context;
     const isSwitching = members.every(({ record }) => record.state === "Switching");
     const isFinalRound = isSwitching && (await this.#isUnused());
-    if (isFinalRound || clock.monotonicMs() >= this.#dueAtMs) await this.#attempt(members, isFinalRound, signal);
+    if (isFinalRound || clock.monotonicMs() >= this.#dueAtMs) await this.#attemptRound(members, isFinalRound, signal);
     const isRecordedAsProtected = anyProtected(members) && !signal.aborted;
     const hasCopyTime = members.every(({ record }) => record.copiedAt !== undefined);
     if (isRecordedAsProtected && this.#untilBehindMs() <= 0) await this.#recordBehind(this.#lastError);
@@ -131,7 +131,7 @@ export class Sender {
     return true;
   }
 
-  async #attempt(members: readonly Member[], isFinalRound: boolean, signal: AbortSignal): Promise<void> {
+  async #attemptRound(members: readonly Member[], isFinalRound: boolean, signal: AbortSignal): Promise<void> {
     const { clock } = this.#context;
     this.#dueAtMs = clock.monotonicMs() + copyIntervalMs;
     const scheduleStatusWrite = (delayMs: number, write: () => Promise<void>) =>
@@ -147,9 +147,9 @@ export class Sender {
     let nestedSubvolumeProblem: string | undefined;
     try {
       round = await this.#copier.run(this.#isHeld, signal);
-      nestedSubvolumeProblem = await this.#nestedSubvolume();
+      nestedSubvolumeProblem = await this.#nestedSubvolumeProblem();
     } catch (error) {
-      if (!signal.aborted) await this.#fail(error, members, isFinalRound);
+      if (!signal.aborted) await this.#handleFailure(error, members, isFinalRound);
       return;
     } finally {
       for (const timer of statusTimers) timer.cancel();
@@ -160,23 +160,23 @@ export class Sender {
     await (isFinalRound ? this.#handOver(round) : this.#recordProtected(members, round));
   }
 
-  async #nestedSubvolume(): Promise<string | undefined> {
+  async #nestedSubvolumeProblem(): Promise<string | undefined> {
     for (const { name } of this.#members) {
       const [path] = await this.#context.pool.nestedSubvolumes(name);
-      const where = this.#members.length === 1 ? "the volume" : `volume ${name}`;
+      const volumeText = this.#members.length === 1 ? "the volume" : `volume ${name}`;
       if (path !== undefined)
-        return `${JSON.stringify(path)} in ${where} is a btrfs subvolume, whose files are not copied; replace it with a directory`;
+        return `${JSON.stringify(path)} in ${volumeText} is a btrfs subvolume, whose files are not copied; replace it with a directory`;
     }
     return undefined;
   }
 
-  async #fail(error: unknown, members: readonly Member[], isFinalRound: boolean): Promise<void> {
+  async #handleFailure(error: unknown, members: readonly Member[], isFinalRound: boolean): Promise<void> {
     const { clock, log } = this.#context;
     const volume = members.map(({ name }) => name).join(", ");
     this.#lastError = `cannot copy to node ${this.#standby}: ${describeError(error)}`;
     if (this.#failures++ === 0) log.warn("cannot copy a volume", { volume, error: this.#lastError });
     if (error instanceof OlderDataError) {
-      await this.#change((record, { name }) => withConflict(record, name, error.message));
+      await this.#updateRecords((record, { name }) => withConflict(record, name, error.message));
       return;
     }
     const code = error instanceof StatusError ? error.code : undefined;
@@ -184,11 +184,11 @@ export class Sender {
     this.#isStandbyFull = code === 507;
     // Retry the first failures quickly, because the standby often has not seen the record yet. Back off after failed
     // transfers, which are expensive.
-    const isEarly = this.#failures < 4 && !this.#isStandbyFull;
+    const retriesQuickly = this.#failures < 4 && !this.#isStandbyFull;
     const doublings = Math.max(0, this.#failedTransfers - (this.#isStandbyFull ? 1 : 4));
-    const retryMs = isEarly ? quickRetryMs : copyIntervalMs * 2 ** doublings;
+    const retryMs = retriesQuickly ? quickRetryMs : copyIntervalMs * 2 ** doublings;
     this.#dueAtMs = clock.monotonicMs() + Math.min(retryMs, longestRetryMs);
-    if (isFinalRound || (!anyProtected(members) && !isEarly)) await this.#recordBehind(this.#lastError, members);
+    if (isFinalRound || (!anyProtected(members) && !retriesQuickly)) await this.#recordBehind(this.#lastError, members);
   }
 
   async #recordProtected(members: readonly Member[], { copies }: ConfirmedRound): Promise<void> {
@@ -211,7 +211,7 @@ export class Sender {
     });
     if ((isCurrent && !this.#isBehindCommitted) || members.some(({ record }) => record.state === "Fencing")) return;
     this.#isBehindCommitted = false;
-    await this.#change((record, member, index) => ({
+    await this.#updateRecords((record, member, index) => ({
       ...record,
       ...fieldsOf(record, member, index),
       state: record.state === "Switching" ? record.state : "Protected",
@@ -226,30 +226,31 @@ export class Sender {
     // The checks below are valid only while the records stay in Switching, because no pod can start in that state. The
     // first record always leaves Switching before the others, so the commit only needs to check that the first record
     // is unchanged.
-    const before = await this.#change((record) => record);
-    if (!before?.every(({ record }) => record.state === "Switching") || !(await this.#isUnused())) return;
+    const records = await this.#updateRecords((record) => record);
+    if (!records?.every(({ record }) => record.state === "Switching") || !(await this.#isUnused())) return;
     const snapshots = copies.map(({ name }) => name);
-    for (const [index, { name }] of before.entries())
+    for (const [index, { name }] of records.entries())
       if (await pool.hasChangedSince(name, snapshots[index] ?? "")) return;
-    const [commit, ...remainingChanges] = promotionRecords(before, this.#standby, {
+    const [committingRecord, ...remainingChanges] = promotionRecords(records, this.#standby, {
       kind: "switchover",
       nowMs: clock.now(),
       snapshots,
     });
-    if (commit === undefined) return;
-    const write = ({ name, record }: VolumeRecord, isDue: (now: ReplicaRecord) => boolean) =>
-      changeRecord(client, name, clock.now(), (now) => (isDue(now) ? record : undefined));
-    if ((await write(commit, ({ sequence }) => sequence === before[0]?.record.sequence)) === undefined) return;
-    log.info("handed a volume over", { volume: before.map(({ name }) => name).join(", "), holder: this.#standby });
+    if (committingRecord === undefined) return;
+    const write = ({ name, record }: VolumeRecord, shouldWrite: (current: ReplicaRecord) => boolean) =>
+      changeRecord(client, name, clock.now(), (current) => (shouldWrite(current) ? record : undefined));
+    if ((await write(committingRecord, ({ sequence }) => sequence === records[0]?.record.sequence)) === undefined)
+      return;
+    log.info("handed a volume over", { volume: records.map(({ name }) => name).join(", "), holder: this.#standby });
     // Write the other volumes' records. If this node fails first, the leader writes them.
-    for (const change of remainingChanges) await write(change, ({ epoch }) => epoch < commit.record.epoch);
+    for (const change of remainingChanges) await write(change, ({ epoch }) => epoch < committingRecord.record.epoch);
   }
 
   /** Records the time of the last successful copy, for status reports. The volumes stay Protected. */
   async #recordStall(): Promise<void> {
     const copiedAt = this.#confirmedAt();
     if (copiedAt === undefined) return;
-    await this.#change((record) =>
+    await this.#updateRecords((record) =>
       isProtected(record) && record.copiedAt === undefined ? { ...record, copiedAt, reason: this.#lastError } : record,
     );
   }
@@ -265,7 +266,7 @@ export class Sender {
     // Use the oldest local snapshot's time for the standby's copy, because that snapshot is deleted only after the
     // standby has confirmed a newer one.
     const [oldest] = await copiesOf(pool, this.#members[0]?.name ?? "").catch(() => []);
-    const stored = await this.#change((record) => ({
+    const stored = await this.#updateRecords((record) => ({
       ...record,
       state: "Behind",
       reason,
@@ -284,15 +285,16 @@ export class Sender {
    * Applies `change` to each volume's record in order. Stops and returns undefined at the first record that this sender
    * is no longer responsible for, or that is part of a promotion.
    */
-  async #change(change: (record: ReplicaRecord, member: Member, index: number) => ReplicaRecord) {
+  async #updateRecords(change: (record: ReplicaRecord, member: Member, index: number) => ReplicaRecord) {
     const { client, clock, nodeName } = this.#context;
     const stored: VolumeRecord[] = [];
     for (const [index, member] of this.#members.entries()) {
-      const record = await changeRecord(client, member.name, clock.now(), (now) => {
+      const record = await changeRecord(client, member.name, clock.now(), (current) => {
         const hasSameRoles =
-          now.holder === nodeName && now.epoch === member.record.epoch && now.standby === this.#standby;
-        const isChangeable = now.state !== "Fencing" && now.state !== "Conflict" && now.requested?.action !== "promote";
-        return hasSameRoles && isChangeable ? change(now, member, index) : undefined;
+          current.holder === nodeName && current.epoch === member.record.epoch && current.standby === this.#standby;
+        const isChangeable =
+          current.state !== "Fencing" && current.state !== "Conflict" && current.requested?.action !== "promote";
+        return hasSameRoles && isChangeable ? change(current, member, index) : undefined;
       });
       if (record === undefined) return undefined;
       stored.push({ name: member.name, record });

@@ -17,8 +17,8 @@ export interface Copy extends Snapshot {
  * Returns the name of a replication snapshot. In a round, the time gets a leading zero. This distinguishes a round from
  * separate snapshots that were taken in the same millisecond. Older Wherry releases ignore the zero.
  */
-export const copyName = (epoch: number, takenAtMs: number, isShared = false) =>
-  `${snapshotPrefixes.replication}${epoch}-${isShared ? "0" : ""}${Math.floor(takenAtMs)}`;
+export const copyName = (epoch: number, takenAtMs: number, isPartOfRound = false) =>
+  `${snapshotPrefixes.replication}${epoch}-${isPartOfRound ? "0" : ""}${Math.floor(takenAtMs)}`;
 
 /** Returns a value that is the same for all snapshots of one round, or undefined if the snapshot was taken alone. */
 export const roundOf = (name: string): string | undefined => /^copy-\d+-0(\d+)$/.exec(name)?.[1];
@@ -28,22 +28,22 @@ export function parseCopyName(name: string): Pick<Copy, "epoch" | "takenAtMs"> |
   return match === null ? undefined : { epoch: Number(match[1]), takenAtMs: Number(match[2]) };
 }
 
-const timeName = (ms: number) => formatTime(ms).replace(/[-:Z]/g, "").replace("T", "-");
+const compactTime = (ms: number) => formatTime(ms).replace(/[-:Z]/g, "").replace("T", "-");
 
 /** Returns the name under which replaced data is preserved, such as "kept-epoch3-20260102-030405". */
-export const keptName = (epoch: number, atMs: number) => `${snapshotPrefixes.kept}epoch${epoch}-${timeName(atMs)}`;
+export const keptName = (epoch: number, atMs: number) => `${snapshotPrefixes.kept}epoch${epoch}-${compactTime(atMs)}`;
 
 /**
  * Returns the name under which an old copy is preserved, such as "kept-copy-20260102-030405.678". It is the same for
  * all volumes of a round.
  */
 export const keptCopyName = ({ takenAtMs }: Copy) =>
-  `${snapshotPrefixes.kept}copy-${timeName(takenAtMs)}.${String(takenAtMs % 1000).padStart(3, "0")}`;
+  `${snapshotPrefixes.kept}copy-${compactTime(takenAtMs)}.${String(takenAtMs % 1000).padStart(3, "0")}`;
 
 /**
  * Returns a function that generates round timestamps: the current time, but strictly increasing and after `afterMs`.
  */
-export function roundTimes(clock: Pick<Clock, "now">): (afterMs: number) => number {
+export function createRoundTimeSource(clock: Pick<Clock, "now">): (afterMs: number) => number {
   let lastMs = 0;
   return (afterMs) => {
     lastMs = Math.max(Math.floor(clock.now()), afterMs + 1, lastMs + 1);

@@ -51,7 +51,7 @@ export async function waitForNextEpoch(
   { client, clock }: RecordReader,
   name: string,
   epoch: number,
-  failure: (record: ReplicaRecord) => string | undefined,
+  failureReason: (record: ReplicaRecord) => string | undefined,
   { signal, onProgress, timeoutMs }: WaitOptions,
 ): Promise<ReplicaRecord> {
   let lastMessage: string | undefined;
@@ -61,8 +61,9 @@ export async function waitForNextEpoch(
     const record = replicaRecordOf(await client.get(persistentVolumeKind, { name }));
     if (record === undefined) throw new Error(`volume ${name} no longer has a readable record`);
     if (record.epoch > epoch && record.state !== "Promoting") return record;
-    const why = record.epoch > epoch ? record.reason : failure(record);
-    if (why !== undefined) throw new Error(`volume ${name} is ${record.state} on node ${record.holder}: ${why}`);
+    const problem = record.epoch > epoch ? record.reason : failureReason(record);
+    if (problem !== undefined)
+      throw new Error(`volume ${name} is ${record.state} on node ${record.holder}: ${problem}`);
     const message = describeProgress(record);
     if (message !== lastMessage) {
       if (message !== undefined) onProgress?.(message);
@@ -112,22 +113,22 @@ export async function switchOver(
   const { client } = reader;
   const group = await readReplicaGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
   if (group.members.length === 0) throw new Error(`volume ${volumeName} is not a replicated volume`);
-  const moving = group.members.filter(({ record }) => record.holder !== toNode || record.state === "Conflict");
-  if (moving.length === 0) return false;
+  const membersToMove = group.members.filter(({ record }) => record.holder !== toNode || record.state === "Conflict");
+  if (membersToMove.length === 0) return false;
   await checkServer(client, volumeName, toNode);
-  for (const { name, volume, record } of moving) {
+  for (const { name, volume, record } of membersToMove) {
     checkMovable(name, record);
     const obstacle = await moveObstacle(client, volume, options);
     if (obstacle !== undefined) throw new Error(`cannot move volume ${name}: ${obstacle}`);
   }
   const placementProblem = await whyCannotRunOn(reader, group, toNode);
   if (placementProblem !== undefined) throw new Error(`cannot move volume ${volumeName}: ${placementProblem}`);
-  const otherTitles = moving.filter(({ name }) => name !== volumeName).map(titleOf);
+  const otherTitles = membersToMove.filter(({ name }) => name !== volumeName).map(titleOf);
   if (otherTitles.length > 0)
     options.onProgress?.(`Also moving ${otherTitles.join(", ")}, which the same workload uses`);
   // The first request moves all of the group's volumes that are on the same holder. Later iterations only wait for that
   // move, unless the group is split across nodes.
-  for (const member of moving) await moveMember(reader, member, toNode, options);
+  for (const member of membersToMove) await moveMember(reader, member, toNode, options);
   return true;
 }
 
@@ -146,17 +147,17 @@ function checkMovable(name: string, { state, reason, requested }: ReplicaRecord)
 
 async function moveMember(reader: RecordReader, member: Member, toNode: string, options: WaitOptions): Promise<void> {
   const { name } = member;
-  const requested = await changeRecord(reader.client, name, reader.clock.now(), (record) => {
+  const updatedRecord = await changeRecord(reader.client, name, reader.clock.now(), (record) => {
     if (record.holder === toNode && record.state !== "Conflict") return record;
     checkMovable(name, record);
     return { ...record, requested: { node: toNode, action: "switchover" } };
   });
-  if (requested === undefined) throw new Error(`volume ${name} no longer has a readable record`);
-  const failure = (record: ReplicaRecord) =>
+  if (updatedRecord === undefined) throw new Error(`volume ${name} no longer has a readable record`);
+  const failureReason = (record: ReplicaRecord) =>
     record.requested?.node === toNode ? undefined : (record.reason ?? "the move was cancelled");
   // If an earlier request already moved this volume, its epoch has already increased.
-  const epoch = requested.holder === toNode ? requested.epoch - 1 : requested.epoch;
-  const { holder } = await waitForNextEpoch(reader, name, epoch, failure, options);
+  const epoch = updatedRecord.holder === toNode ? updatedRecord.epoch - 1 : updatedRecord.epoch;
+  const { holder } = await waitForNextEpoch(reader, name, epoch, failureReason, options);
   if (holder !== toNode) throw new Error(`volume ${name} was taken over by node ${holder} during the move`);
 }
 

@@ -64,19 +64,19 @@ export async function waitForReplacement(
   operation: string,
   { volumeName, holder }: ReplacedVolume,
 ): Promise<string | undefined> {
-  const read = (name: string) =>
+  const readRecord = (name: string) =>
     cluster.client.get(persistentVolumeKind, { name }).then(replicaRecordOf, (error: unknown) => {
       if (!isNotFound(error)) throw error;
       return undefined;
     });
-  const record = await read(volumeName);
+  const record = await readRecord(volumeName);
   if (record === undefined) return undefined;
   const names = [volumeName];
   for (const name of record.group ?? [])
-    if (name !== volumeName && (await read(name))?.holder === record.holder) names.push(name);
-  const notCopied = await waitForRound(cluster, names);
-  const latestRecord = (await read(volumeName)) ?? record;
-  if (latestRecord.holder === holder || latestRecord.promotion?.kind === "switchover") return notCopied;
+    if (name !== volumeName && (await readRecord(name))?.holder === record.holder) names.push(name);
+  const copyProblem = await waitForRound(cluster, names);
+  const latestRecord = (await readRecord(volumeName)) ?? record;
+  if (latestRecord.holder === holder || latestRecord.promotion?.kind === "switchover") return copyProblem;
   const message = `node ${latestRecord.holder} took over during the ${operation}, and may have the data from before it: check the data`;
   throw new StatusError(409, "Conflict", message);
 }
@@ -88,9 +88,9 @@ export async function waitForReplacements(
   volumes: readonly ReplacedVolume[],
 ): Promise<string[]> {
   const results = await Promise.all(volumes.map((volume) => waitForReplacement(cluster, operation, volume)));
-  return [...new Set(results)].flatMap((notCopied) =>
-    notCopied === undefined
+  return [...new Set(results)].flatMap((copyProblem) =>
+    copyProblem === undefined
       ? []
-      : `Warning: a failover would undo the ${operation} until the standby has the result: ${notCopied}`,
+      : `Warning: a failover would undo the ${operation} until the standby has the result: ${copyProblem}`,
   );
 }

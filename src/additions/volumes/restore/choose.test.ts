@@ -4,7 +4,7 @@ import { chooseBackup } from "./choose.ts";
 import { parseNodeMap } from "./node_map.ts";
 import { describeProgress } from "./progress.ts";
 
-const backupOnDay = (number: number, owner = "") => `wherry-2026110${number}T030000Z${owner}.tar.gz.age`;
+const backupOnDay = (day: number, owner = "") => `wherry-2026110${day}T030000Z${owner}.tar.gz.age`;
 
 /** Runs `chooseBackup`. `clusters` maps each decryptable manual backup to the UID of the cluster that wrote it. */
 const choose = (files: string[], clusters: Record<string, string>, clusterUid?: string, at?: string) =>
@@ -12,26 +12,26 @@ const choose = (files: string[], clusters: Record<string, string>, clusterUid?: 
     { source: "/b", files, atMs: at === undefined ? undefined : Date.parse(at), clusterUid },
     { clusterOf: async (name) => clusters[name] },
   );
-const scheduled = (number: number, cluster: string) =>
-  backupOnDay(number, `-${ownerOf(cluster, "", "").cluster}-bbbbbbbb`);
+const scheduledBackup = (day: number, cluster: string) =>
+  backupOnDay(day, `-${ownerOf(cluster, "", "").cluster}-bbbbbbbb`);
 
 test("chooses the latest backup up to the given time when creating a new cluster", async () => {
-  const files = [backupOnDay(3), "notes.txt", backupOnDay(1), scheduled(2, "a")];
+  const files = [backupOnDay(3), "notes.txt", backupOnDay(1), scheduledBackup(2, "a")];
   const clusters = { [backupOnDay(1)]: "a", [backupOnDay(3)]: "a" };
   expect((await choose(files, clusters)).name).toBe(backupOnDay(3));
-  expect((await choose(files, clusters, undefined, "2026-11-03T02:59:59Z")).name).toBe(scheduled(2, "a"));
+  expect((await choose(files, clusters, undefined, "2026-11-03T02:59:59Z")).name).toBe(scheduledBackup(2, "a"));
   await expect(choose(files, clusters, undefined, "2026-10-01")).rejects.toThrow("oldest is from 2026-11-01T03:00:00Z");
   await expect(choose(["notes.txt"], {})).rejects.toThrow("there are no backups in /b");
-  await expect(choose([...files, scheduled(4, "b")], clusters)).rejects.toThrow("several clusters");
+  await expect(choose([...files, scheduledBackup(4, "b")], clusters)).rejects.toThrow("several clusters");
   await expect(choose(files, { ...clusters, [backupOnDay(3)]: "b" })).rejects.toThrow("several clusters");
 });
 
 test("chooses a running cluster's own backup over newer backups of other clusters", async () => {
-  const files = [backupOnDay(1), backupOnDay(2), scheduled(3, "b"), backupOnDay(4), backupOnDay(5)];
+  const files = [backupOnDay(1), backupOnDay(2), scheduledBackup(3, "b"), backupOnDay(4), backupOnDay(5)];
   const clusters = { [backupOnDay(1)]: "b", [backupOnDay(2)]: "a", [backupOnDay(4)]: "b" };
   expect(await choose(files, clusters, "a")).toEqual({
     name: backupOnDay(2),
-    foreign: [backupOnDay(4), scheduled(3, "b")],
+    foreign: [backupOnDay(4), scheduledBackup(3, "b")],
     locked: [backupOnDay(5)],
   });
   await expect(choose(files, clusters, "a", "2026-11-01T12:00:00Z")).rejects.toThrow("oldest is from 2026-11-02");

@@ -29,7 +29,7 @@ export interface BackupQuery {
 }
 
 /** How many archives to read to check that they are all from one cluster. Limited because each can take a second. */
-const maxCompared = 5;
+const maxArchivesToCompare = 5;
 
 /**
  * Returns the cluster's newest backup that is not newer than `atMs`. If `source` has no backup of this cluster, returns
@@ -55,11 +55,11 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
   if (newest === undefined) throw noEarlyBackupError(backups.at(-1));
   // A tag identifies the cluster that wrote an archive. If the file name has no tag, `tagOf` reads the archive.
   const tags = new Map(backups.flatMap(({ name, owner }) => (owner ? [[name, owner.cluster] as const] : [])));
-  const locked = new Set<string>();
+  const undecryptableNames = new Set<string>();
   const tagOf = async (name: string) => {
-    if (tags.has(name) || locked.has(name)) return tags.get(name);
+    if (tags.has(name) || undecryptableNames.has(name)) return tags.get(name);
     const uid = await reader.clusterOf(name);
-    if (uid === undefined) locked.add(name);
+    if (uid === undefined) undecryptableNames.add(name);
     else tags.set(name, clusterTagOf(uid));
     return tags.get(name);
   };
@@ -68,12 +68,16 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
     const ownTag = clusterTagOf(clusterUid);
     for (const [index, { name }] of candidates.entries()) {
       if ((await tagOf(name)) !== ownTag) continue;
-      const newer = candidates.slice(0, index).map((each) => each.name);
-      return { name, foreign: newer.filter((each) => tags.has(each)), locked: newer.filter((each) => !tags.has(each)) };
+      const newerNames = candidates.slice(0, index).map((each) => each.name);
+      return {
+        name,
+        foreign: newerNames.filter((each) => tags.has(each)),
+        locked: newerNames.filter((each) => !tags.has(each)),
+      };
     }
-    for (const later of backups.filter((each) => !isEarlyEnough(each)).reverse())
-      if ((await tagOf(later.name)) === ownTag) throw noEarlyBackupError(later);
-  } else if (backups.length > 1) for (const { name } of candidates.slice(0, maxCompared)) await tagOf(name);
+    for (const laterBackup of backups.filter((each) => !isEarlyEnough(each)).reverse())
+      if ((await tagOf(laterBackup.name)) === ownTag) throw noEarlyBackupError(laterBackup);
+  } else if (backups.length > 1) for (const { name } of candidates.slice(0, maxArchivesToCompare)) await tagOf(name);
   if (new Set(tags.values()).size > 1)
     throw new BackupError(
       `${source} has backups of several clusters${clusterUid === undefined ? "" : ", and none of this cluster"}. Name the file to restore: wherry backup list ${source} shows them`,

@@ -55,14 +55,18 @@ export function chooseClusterData(input: InventoryInput, contents: BackupContent
   return { volumes, paths, unsaved: unsavedPaths(input, items, paths) };
 }
 
-function unsavedPaths(input: InventoryInput, items: readonly Item[], planned: readonly PendingPath[]): UnsavedPath[] {
+function unsavedPaths(
+  input: InventoryInput,
+  items: readonly Item[],
+  plannedPaths: readonly PendingPath[],
+): UnsavedPath[] {
   const found = new Map<string, UnsavedPath>();
   for (const { namespace, node, spec } of workloadsOf(input))
     for (const { hostPath } of spec.volumes ?? []) {
       const path = hostPath?.path.replace(/(?<=.)\/+$/, "");
       if (path === undefined || isSystemPath(path)) continue;
       const item = items.find((each) => isPath(each) && each.path === path && each.namespace === namespace);
-      const isCovered = planned.some((each) =>
+      const isCovered = plannedPaths.some((each) =>
         item === undefined ? each.snapshot !== undefined && isWithin(path, each.path) : each.id === item.id,
       );
       if (isCovered || item?.coverage.action === "system") continue;

@@ -22,7 +22,7 @@ import { titleOf } from "./cluster_choice.ts";
 import { findMisplacement } from "./cluster_node.ts";
 import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
 import { noNodeFitsMessage } from "./group_node.ts";
-import { findLaterData, findMovedData, findTrashedData } from "./moved_data.ts";
+import { findMovedData, findNewerData, findTrashedData } from "./moved_data.ts";
 import { mappedNode } from "./node_map.ts";
 import { inspectTarget, type RestoreProgress } from "./operations.ts";
 import { hostPathUse, inspectHostPath } from "./paths/operations.ts";
@@ -34,7 +34,7 @@ import { applyRepin, planRepins } from "./repin.ts";
 import { restoreGroup, type StagedMember } from "./restore_group.ts";
 import {
   changeVolume,
-  find,
+  getIfExists,
   nextEpoch,
   placeVolume,
   publishVolume,
@@ -134,19 +134,19 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
   const volumes = await pendingVolumes(context, group, successor);
   const paths = await pendingPaths(context, group, successor);
   if (volumes.length === 0 && paths.length === 0) return [];
-  const home = await context.readyNode(successor);
-  if (!(await takeOverPaths(context, group, paths, { successor, nodeName: home })))
+  const defaultNode = await context.readyNode(successor);
+  if (!(await takeOverPaths(context, group, paths, { successor, nodeName: defaultNode })))
     return [...group.volumes, ...group.paths].map(titleOf);
   for (const { pending } of volumes)
     await context.caller
-      .call(home, locateTrash, { volume: pending.volume }, { signal: context.signal })
+      .call(defaultNode, locateTrash, { volume: pending.volume }, { signal: context.signal })
       .catch(ignoreOlderRelease);
   const mayHaveMoved = group.paths.length === 0 && !group.volumes.some((each) => context.hasBegun(keyOf(each)));
   const movedTo = mayHaveMoved
     ? await findMovedData(
         context,
         volumes.map(({ pending }) => pending),
-        home,
+        defaultNode,
       )
     : undefined;
   const membersOn = async (node: string) => {
@@ -157,32 +157,33 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
   };
   const isKept = ({ hasData, pending }: Member) => hasData && !context.hasBegun(keyOf(pending));
   const decidedNode = movedTo ?? (await nodeOfInterruptedRestore(context, group));
-  const found = await membersOn(decidedNode ?? home);
+  const initialMembers = await membersOn(decidedNode ?? defaultNode);
   const mayChooseNode =
-    decidedNode === undefined && !found.some(isKept) && found.some(({ pending }) => pending.snapshot);
-  const nodeName = decidedNode ?? (mayChooseNode ? await chooseNode(context, group, found, home) : home);
-  const members = nodeName === (decidedNode ?? home) ? found : await membersOn(nodeName);
+    decidedNode === undefined && !initialMembers.some(isKept) && initialMembers.some(({ pending }) => pending.snapshot);
+  const nodeName =
+    decidedNode ?? (mayChooseNode ? await chooseNode(context, group, initialMembers, defaultNode) : defaultNode);
+  const members = nodeName === (decidedNode ?? defaultNode) ? initialMembers : await membersOn(nodeName);
 
   const kept = members.filter(isKept);
-  const restored = members.filter((member) => !isKept(member) && member.pending.snapshot !== undefined);
+  const toRestore = members.filter((member) => !isKept(member) && member.pending.snapshot !== undefined);
   // Run this check even if the host appears to be new: an uninstalled host looks new, but still has its volume data.
-  await checkLaterDirectories(context, members, nodeName);
+  await checkNewerData(context, members, nodeName);
   for (const member of kept) await member.adopt();
-  rejectIfMixed(kept, restored, nodeName);
-  if (nodeName !== home) {
+  rejectIfMixed(kept, toRestore, nodeName);
+  if (nodeName !== defaultNode) {
     // Delete the pods from the backup, because they are assigned to a node that no longer has the data.
     const held = volumes.map(({ current }) => ({ volumeName: current.metadata.name, nodeName: undefined }));
     await stopGroupPods(context, held, { force: true, signal: context.signal });
   }
   if (kept.length > 0) await checkNoOrphans(context, nodeName);
   for (const member of members) if (!kept.includes(member)) await keepTrashedData(context, member.pending);
-  if (restored.length > 0) await restoreMembers(context, restored, nodeName);
+  if (toRestore.length > 0) await restoreMembers(context, toRestore, nodeName);
   for (const member of members) {
     const item = titleOf(member.pending);
     if (kept.includes(member)) {
       await member.release();
       log.warn("the node already has this data, which is kept instead of the backup's", { item, node: nodeName });
-    } else if (!restored.includes(member)) {
+    } else if (!toRestore.includes(member)) {
       await member.leaveWithoutData();
       log.error("the backup has NO DATA for this item; its pods wait rather than start empty", {
         item,
@@ -191,7 +192,7 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
     }
   }
   return members
-    .filter((each) => !kept.includes(each) && !restored.includes(each))
+    .filter((each) => !kept.includes(each) && !toRestore.includes(each))
     .map(({ pending }) => titleOf(pending));
 }
 
@@ -201,51 +202,52 @@ async function nodeOfInterruptedRestore(
   { volumes, paths }: PendingGroup,
 ): Promise<string | undefined> {
   const name = paths.length > 0 ? undefined : volumes.map((each) => context.begunOn(keyOf(each))).find(Boolean);
-  return name && (await find(context.client, nodeKind, { name })) ? context.readyNode(name) : undefined;
+  return name && (await getIfExists(context.client, nodeKind, { name })) ? context.readyNode(name) : undefined;
 }
 
 /**
  * Chooses the node to restore to: `defaultNode`, or another node if the workloads cannot run there. If the user
  * selected `defaultNode` with --map-node, throws instead of choosing another node.
  */
-async function chooseNode(context: GroupContext, group: PendingGroup, members: readonly Member[], home: string) {
+async function chooseNode(context: GroupContext, group: PendingGroup, members: readonly Member[], defaultNode: string) {
   const { plan, log } = context;
   const pending = members.map((member) => member.pending);
-  const misplacement = await findMisplacement(context, pending, home);
-  if (misplacement === undefined) return home;
-  const { reason, awaited, fitting } = misplacement;
-  if (awaited !== undefined) throw new NotReadyError(`${reason}, and node ${awaited} may be about to become ready`);
+  const misplacement = await findMisplacement(context, pending, defaultNode);
+  if (misplacement === undefined) return defaultNode;
+  const { reason, awaitedNode, alternativeNode } = misplacement;
+  if (awaitedNode !== undefined)
+    throw new NotReadyError(`${reason}, and node ${awaitedNode} may be about to become ready`);
   const items = pending.map(titleOf).join(", ");
   // Host paths cannot move to another node. Neither can a volume without a backup, because its data may still be found
   // on its original node.
-  const isPinnedToHome = group.paths.length > 0 || pending.some(({ snapshot }) => snapshot === undefined);
-  if (fitting === undefined || isPinnedToHome) {
-    const problem = `${reason}. ${fitting === undefined ? noNodeFitsMessage : "The data belongs to that node, so fix that"}`;
+  const isPinnedToDefaultNode = group.paths.length > 0 || pending.some(({ snapshot }) => snapshot === undefined);
+  if (alternativeNode === undefined || isPinnedToDefaultNode) {
+    const problem = `${reason}. ${alternativeNode === undefined ? noNodeFitsMessage : "The data belongs to that node, so fix that"}`;
     log.warn("restoring data onto a node where its pods cannot run at present", { items, problem });
-    return home;
+    return defaultNode;
   }
   const oldNode = oldNodeOf(group);
-  if (oldNode !== home && mappedNode(plan.nodeMap, oldNode) === home) {
+  if (oldNode !== defaultNode && mappedNode(plan.nodeMap, oldNode) === defaultNode) {
     const command = volumeCommand(plan.source, members[0]?.volume);
     throw new NeedsDecisionError(
-      `${reason}. Fix that, or use a node that fits: ${command} --map-node ${oldNode}=${fitting}`,
+      `${reason}. Fix that, or use a node that fits: ${command} --map-node ${oldNode}=${alternativeNode}`,
     );
   }
-  log.info("restoring data onto another node, where its pods can run", { items, node: fitting, reason });
-  return fitting;
+  log.info("restoring data onto another node, where its pods can run", { items, node: alternativeNode, reason });
+  return alternativeNode;
 }
 
 /**
  * Throws if a PVC was re-created after the backup and a node has its newer data, so that no pod starts on older data.
  */
-async function checkLaterDirectories(context: GroupContext, members: readonly Member[], nodeName: string) {
+async function checkNewerData(context: GroupContext, members: readonly Member[], nodeName: string) {
   const problems: string[] = [];
-  const placed = members.flatMap(({ volume }) => volume ?? []);
+  const restoredVolumes = members.flatMap(({ volume }) => volume ?? []);
   for (const { pending, hasData, volume } of members) {
     if (volume === undefined || context.hasBegun(keyOf(pending))) continue;
     // For replicated and image volumes, the user cannot choose the data by renaming a directory.
     const isManaged = isReplicated(volume) || imageVolumeOf(volume) !== undefined;
-    const found = await findLaterData(context, volume, placed);
+    const found = await findNewerData(context, volume, restoredVolumes);
     if (found.length === 0) continue;
     const [item, directories] = [titleOf(pending), found.join(", ")];
     if (hasData || (isManaged && pending.snapshot === undefined))
@@ -308,19 +310,19 @@ async function checkNoOrphans({ caller, signal }: GroupContext, nodeName: string
  * Takes over the host paths of a deleted node by putting holds on them on this server. Returns the paths of the groups
  * that cannot move to this server.
  */
-export async function takeOverPathsOf(context: GroupContext, groups: readonly PendingGroup[], deleted: string) {
+export async function takeOverPathsOf(context: GroupContext, groups: readonly PendingGroup[], deletedNode: string) {
   const { takeover } = context;
   const blockedPaths: PendingPath[] = [];
-  for (const group of groups.filter((each) => successorOf(takeover, oldNodeOf(each)) === deleted)) {
-    const paths = await pendingPaths(context, group, deleted);
-    if (!(await takeOverPaths(context, group, paths, { successor: deleted, nodeName: takeover.nodeName })))
-      blockedPaths.push(...group.paths.map((each) => ({ ...each, oldNode: deleted })));
+  for (const group of groups.filter((each) => successorOf(takeover, oldNodeOf(each)) === deletedNode)) {
+    const paths = await pendingPaths(context, group, deletedNode);
+    if (!(await takeOverPaths(context, group, paths, { successor: deletedNode, nodeName: takeover.nodeName })))
+      blockedPaths.push(...group.paths.map((each) => ({ ...each, oldNode: deletedNode })));
   }
   return blockedPaths;
 }
 
 /** Writes the problem into the group's holds, so that `wherry why` and the pods' events show it. */
-export async function explainGroup(context: GroupContext, group: PendingGroup, problem: string): Promise<void> {
+export async function recordProblemInHolds(context: GroupContext, group: PendingGroup, problem: string): Promise<void> {
   const { client, takeover } = context;
   const reason = `the cluster was restored, and its data is not back yet: ${problem}`;
   const withReason = <Hold extends VolumeHold>(held: Hold | undefined) =>
@@ -340,7 +342,7 @@ export async function explainGroup(context: GroupContext, group: PendingGroup, p
 async function pendingVolumes({ client, takeover }: GroupContext, group: PendingGroup, successor: string) {
   const found: { readonly pending: PendingVolume; readonly current: Volume }[] = [];
   for (const pending of group.volumes) {
-    const current = await find(client, persistentVolumeKind, { name: pending.volume.metadata.name });
+    const current = await getIfExists(client, persistentVolumeKind, { name: pending.volume.metadata.name });
     if (current === undefined) continue;
     const hold = holdOf(current);
     // A volume without a backup needs no hold, but its directory may exist on a node that was renamed.
@@ -389,7 +391,7 @@ async function takeOverPaths(
     const command = `${pathCommand(plan.source, pending)} --map-node ${oldNode}=NODE`;
     const problem = `${path} on node ${nodeName} is in use for other data than that of node ${oldNode}. Add a node, and run: ${command}`;
     log.error("a workload is NOT RESTORED, because two nodes had the same path", { item: pending.title, problem });
-    await explainGroup(context, { ...group, paths: [] }, problem);
+    await recordProblemInHolds(context, { ...group, paths: [] }, problem);
     return false;
   }
   if (!isMoved) return true;
@@ -406,9 +408,9 @@ async function takeOverPaths(
  * Throws if some members would keep their data while others are restored. Empty snapshots are ignored, because an empty
  * directory looks the same whether it survived or not.
  */
-function rejectIfMixed(kept: readonly Member[], restored: readonly Member[], nodeName: string): void {
+function rejectIfMixed(kept: readonly Member[], toRestore: readonly Member[], nodeName: string): void {
   const present = kept.filter(({ pending }) => pending.snapshot !== undefined);
-  const absent = restored.filter(({ pending }) => pending.bytes !== 0);
+  const absent = toRestore.filter(({ pending }) => pending.bytes !== 0);
   if (present.length === 0 || absent.length === 0) return;
   const names = (members: readonly Member[]) => members.map(({ pending }) => titleOf(pending)).join(", ");
   const commands = present.map((member) => member.releaseCommand).join("; ");
@@ -491,8 +493,8 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   const { name } = current.metadata;
   const isImageVolume = imageVolumeOf(pending.volume) !== undefined;
   const isSurvivor = isUnsavedSurvivor(pending, takeover, nodeName);
-  const staysPut = isSurvivor || (nodeName === pending.oldNode && !isImageVolume);
-  const volume = staysPut ? pending.volume : await placeVolume(context, pending.volume, nodeName);
+  const keepsLocation = isSurvivor || (nodeName === pending.oldNode && !isImageVolume);
+  const volume = keepsLocation ? pending.volume : await placeVolume(context, pending.volume, nodeName);
   const { contains, epoch: poolEpoch } = await caller.call(
     nodeName,
     inspectTarget,

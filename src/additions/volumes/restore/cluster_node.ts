@@ -20,9 +20,9 @@ export interface Misplacement {
   /** Why the workloads cannot run on the node. */
   readonly reason: string;
   /** A node that may be about to rejoin the cluster. Its return could change the result. */
-  readonly awaited: string | undefined;
+  readonly awaitedNode: string | undefined;
   /** Another ready node on which the workloads can run. */
-  readonly fitting: string | undefined;
+  readonly alternativeNode: string | undefined;
 }
 
 const startupTaint = /^node\.kubernetes\.io\/(not-ready|unreachable)$/;
@@ -36,7 +36,7 @@ const rejoinMs = 120_000;
 export async function findMisplacement(
   cluster: VolumeCluster,
   members: readonly (PendingVolume | PendingPath)[],
-  home: string,
+  intendedNode: string,
 ): Promise<Misplacement | undefined> {
   const { client } = cluster;
   const volumes = members.flatMap((each) => ("volume" in each ? each.volume : []));
@@ -54,15 +54,16 @@ export async function findMisplacement(
   const nodeNamed = (name: string) => nodes.find(({ metadata }) => metadata.name === name);
   const canStore = (name: string) =>
     !volumes.some(isReplicated) || nodeNamed(name)?.metadata.labels?.[controlPlaneLabel] !== undefined;
-  const otherNodes = (await readyNodes(cluster)).filter((name) => name !== home && canStore(name));
-  const reasons = await whyNotPlaceable(cluster, { items, workloads }, [home, ...otherNodes]);
-  const reason = reasons.get(home);
+  const otherNodes = (await readyNodes(cluster)).filter((name) => name !== intendedNode && canStore(name));
+  const reasons = await whyNotPlaceable(cluster, { items, workloads }, [intendedNode, ...otherNodes]);
+  const reason = reasons.get(intendedNode);
   if (reason === undefined) return undefined;
-  const fitting = otherNodes.find((name) => !reasons.has(name));
-  const isRecent = ({ key, timeAdded }: DeepReadonly<Taint>) =>
+  const alternativeNode = otherNodes.find((name) => !reasons.has(name));
+  const isRecentStartupTaint = ({ key, timeAdded }: DeepReadonly<Taint>) =>
     startupTaint.test(key) && cluster.clock.now() - (timeMs(timeAdded) ?? 0) < rejoinMs;
-  const awaited = nodes.find(
-    ({ metadata, spec }) => (fitting === undefined || metadata.name === home) && spec.taints?.some(isRecent),
+  const awaitedNode = nodes.find(
+    ({ metadata, spec }) =>
+      (alternativeNode === undefined || metadata.name === intendedNode) && spec.taints?.some(isRecentStartupTaint),
   );
-  return { reason, awaited: awaited?.metadata.name, fitting };
+  return { reason, awaitedNode: awaitedNode?.metadata.name, alternativeNode };
 }

@@ -9,17 +9,17 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { titleOf } from "./cluster_choice.ts";
 import {
-  explainGroup,
   type GroupContext,
   groupsIn,
   NeedsDecisionError,
   NotReadyError,
+  recordProblemInHolds,
   restorePendingGroup,
   takeOverPathsOf,
 } from "./cluster_group.ts";
 import { type ClusterPlan, successorOf, type Takeover } from "./cluster_plan.ts";
 import { loadImage } from "./operations.ts";
-import { find } from "./restore_volume.ts";
+import { getIfExists } from "./restore_volume.ts";
 import { addLabels, replaceDeletedNode } from "./takeover.ts";
 
 export interface ClusterRestoreOptions extends VolumeCluster {
@@ -67,11 +67,11 @@ export async function completeClusterRestore(
   const unreadyNodes = new Set<string>();
   let plan: ClusterPlan = { ...initial, takeover };
   const context: Context = {
-    ...{ ...options, plan: initial, takeover, absent: unreadyNodes, signal },
+    ...{ ...options, plan: initial, takeover, unreadyNodes, signal },
     async readyNode(wanted) {
-      const name = await readyNode(context, wanted);
-      const { [wanted]: deleted, ...expected } = plan.takeover?.expected ?? {};
-      if (name === wanted || deleted === undefined) return name;
+      const name = await resolveReadyNode(context, wanted);
+      const { [wanted]: deletedNode, ...expected } = plan.takeover?.expected ?? {};
+      if (name === wanted || deletedNode === undefined) return name;
       // Put holds on the host paths first. Once the deleted node is replaced, its workloads can start on this node.
       await replaceDeletedNode(context, takeover, wanted, await takeOverPathsOf(context, groupsIn(plan), wanted));
       plan = { ...plan, takeover: { ...takeover, ...plan.takeover, expected } };
@@ -126,7 +126,7 @@ interface Context extends GroupContext {
    * The nodes that were not ready earlier in this pass over the steps. They are skipped until the next pass, so that
    * each node's steps run in order.
    */
-  readonly absent: Set<string>;
+  readonly unreadyNodes: Set<string>;
 }
 
 /**
@@ -135,11 +135,11 @@ interface Context extends GroupContext {
  */
 function stepsOf(context: Context): Step[] {
   const { plan, takeover, client, caller, log, signal } = context;
-  const labels = Object.entries(takeover.labels).map(
-    ([node, wanted]): Step => ({
+  const labelSteps = Object.entries(takeover.labels).map(
+    ([node, nodeLabels]): Step => ({
       subject: { node },
       async run(): Promise<undefined> {
-        await addLabels(client, await context.readyNode(node), wanted);
+        await addLabels(client, await context.readyNode(node), nodeLabels);
       },
       without(currentPlan) {
         const { [node]: _, ...otherLabels } = currentPlan.takeover?.labels ?? {};
@@ -147,7 +147,7 @@ function stepsOf(context: Context): Step[] {
       },
     }),
   );
-  const images = plan.images.map(
+  const imageSteps = plan.images.map(
     (pending): Step => ({
       subject: { image: pending.image },
       node: successorOf(takeover, pending.node),
@@ -162,7 +162,7 @@ function stepsOf(context: Context): Step[] {
       without: (currentPlan) => ({ ...currentPlan, images: currentPlan.images.filter((each) => each !== pending) }),
     }),
   );
-  const groups = groupsIn(plan).map(
+  const groupSteps = groupsIn(plan).map(
     (group): Step => ({
       subject: { items: [...group.volumes, ...group.paths].map(titleOf).join(", ") },
       run: () => restorePendingGroup(context, group),
@@ -171,11 +171,11 @@ function stepsOf(context: Context): Step[] {
         volumes: currentPlan.volumes.filter((each) => !group.volumes.includes(each)),
         paths: currentPlan.paths.filter((each) => !group.paths.includes(each)),
       }),
-      explain: (problem) => explainGroup(context, group, problem),
+      explain: (problem) => recordProblemInHolds(context, group, problem),
     }),
   );
   // Add a step that waits for each expected node, so that the plan still exists if the node is deleted later.
-  const nodes = Object.entries(takeover.expected)
+  const nodeSteps = Object.entries(takeover.expected)
     .filter(([, { labels, pods, isNamed }]) => isNamed || pods.length > 0 || Object.keys(labels).length > 0)
     .map(
       ([node]): Step => ({
@@ -184,17 +184,18 @@ function stepsOf(context: Context): Step[] {
         without: (currentPlan) => currentPlan,
       }),
     );
-  return [...labels, ...images, ...groups, ...nodes];
+  return [...labelSteps, ...imageSteps, ...groupSteps, ...nodeSteps];
 }
 
 /**
- * Returns the node to use for `wanted`. If the user has deleted a node that was expected to rejoin, this server takes
+ * Returns the node to use for `nodeLabels`. If the user has deleted a node that was expected to rejoin, this server takes
  * its place.
  */
-async function readyNode({ client, takeover, absent: unreadyNodes }: Context, wanted: string): Promise<string> {
-  const wasDeleted = Object.hasOwn(takeover.nodeMap, wanted) && !(await find(client, nodeKind, { name: wanted }));
+async function resolveReadyNode({ client, takeover, unreadyNodes }: Context, wanted: string): Promise<string> {
+  const wasDeleted =
+    Object.hasOwn(takeover.nodeMap, wanted) && !(await getIfExists(client, nodeKind, { name: wanted }));
   const name = wasDeleted ? takeover.nodeName : wanted;
-  const node = await find(client, nodeKind, { name });
+  const node = await getIfExists(client, nodeKind, { name });
   const isReady = node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
   if (isReady && !unreadyNodes.has(name)) return name;
   unreadyNodes.add(name);

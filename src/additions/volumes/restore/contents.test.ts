@@ -8,13 +8,13 @@ import { type Consistency, type SnapshotLabel, tagsOf } from "../backup/tags.ts"
 import { BackupContents, imageFilter, type Manifests } from "./contents.ts";
 import { joinGroups, matchMembers, slotFor } from "./members.ts";
 
-const backupOnDay = (number: number) => `wherry-2026110${number}T030000Z.tar.gz.age`;
+const backupOnDay = (day: number) => `wherry-2026110${day}T030000Z.tar.gz.age`;
 const snapshot = (id: string, label: SnapshotLabel) => ({ id, time: "", root: "data", tags: tagsOf(label) });
-const volumeSnapshot = (name: string, number: number, consistency: Consistency = "frozen", overrides = {}) =>
-  snapshot(`${name}${number}${consistency[0]}`, {
+const volumeSnapshot = (name: string, day: number, consistency: Consistency = "frozen", overrides = {}) =>
+  snapshot(`${name}${day}${consistency[0]}`, {
     ...{
       kind: "volume",
-      backup: backupOnDay(number),
+      backup: backupOnDay(day),
       node: "n1",
       volume: `pv-${name}`,
       claim: `shop/${name}`,
@@ -23,9 +23,14 @@ const volumeSnapshot = (name: string, number: number, consistency: Consistency =
     ...overrides,
   });
 
-function contentsOf(number: number, snapshots: readonly Snapshot[], manifests?: Manifests, since = "2026-10-01") {
-  const namespaces = [{ metadata: { name: "shop", creationTimestamp: since } }] as never;
-  const source = { path: `/b/${backupOnDay(number)}`, backup: { manifest: { created: "" } }, manifests };
+function contentsOf(
+  day: number,
+  snapshots: readonly Snapshot[],
+  manifests?: Manifests,
+  namespaceCreatedAt = "2026-10-01",
+) {
+  const namespaces = [{ metadata: { name: "shop", creationTimestamp: namespaceCreatedAt } }] as never;
+  const source = { path: `/b/${backupOnDay(day)}`, backup: { manifest: { created: "" } }, manifests };
   return new BackupContents(source, snapshots, namespaces);
 }
 
@@ -46,8 +51,8 @@ test("warns if the chosen snapshot is older than the backup or is inconsistent",
     volumeSnapshot("data", 5),
     volumeSnapshot("data", 5, "inconsistent"),
   ];
-  const chosen = (number: number) => {
-    const found = contentsOf(number, snapshots).group(oneVolume).chosen.get("claim/shop/data");
+  const chosen = (day: number) => {
+    const found = contentsOf(day, snapshots).group(oneVolume).chosen.get("claim/shop/data");
     return found && [found.snapshot.id, ...found.warnings];
   };
   expect([chosen(1), chosen(2), chosen(5)]).toEqual([undefined, ["data2f"], ["data5f"]]);
@@ -66,19 +71,19 @@ test("restores volumes that are used together from a backup that saved them at t
     volumeSnapshot("wal", 2, "inconsistent"),
     volumeSnapshot("wal", 3),
   ];
-  for (const number of [1, 2, 3, 4]) expect(idsOf(contentsOf(number, snapshots))).toEqual(["data1f", "wal1f"]);
-  const apart = contentsOf(2, [volumeSnapshot("data", 1), volumeSnapshot("wal", 2)]);
-  expect(idsOf(apart)).toEqual(["wal2f"]);
-  expect(apart.group(twoVolumes).missing.get("claim/shop/data")?.reason).toContain(backupOnDay(1));
+  for (const day of [1, 2, 3, 4]) expect(idsOf(contentsOf(day, snapshots))).toEqual(["data1f", "wal1f"]);
+  const savedSeparately = contentsOf(2, [volumeSnapshot("data", 1), volumeSnapshot("wal", 2)]);
+  expect(idsOf(savedSeparately)).toEqual(["wal2f"]);
+  expect(savedSeparately.group(twoVolumes).missing.get("claim/shop/data")?.reason).toContain(backupOnDay(1));
 });
 
 test("a backup's manifest takes precedence over snapshot tags, and is checked only if needed", () => {
   const snapshots = [volumeSnapshot("data", 1), volumeSnapshot("data", 2)];
-  const failed = { items: [{ id: "claim/shop/data", gap: { cause: "failed", reason: "full" } }] } as never;
-  expect(idsOf(contentsOf(2, snapshots, new Map([[backupOnDay(2), failed]])), oneVolume)).toEqual(["data1f"]);
-  const damaged = new Map([[backupOnDay(1), new BackupError("damaged")]]);
-  expect(idsOf(contentsOf(2, snapshots, damaged), oneVolume)).toEqual(["data2f"]);
-  expect(() => idsOf(contentsOf(2, snapshots.slice(0, 1), damaged), oneVolume)).toThrow("damaged");
+  const failedManifest = { items: [{ id: "claim/shop/data", gap: { cause: "failed", reason: "full" } }] } as never;
+  expect(idsOf(contentsOf(2, snapshots, new Map([[backupOnDay(2), failedManifest]])), oneVolume)).toEqual(["data1f"]);
+  const damagedManifests = new Map([[backupOnDay(1), new BackupError("damaged")]]);
+  expect(idsOf(contentsOf(2, snapshots, damagedManifests), oneVolume)).toEqual(["data2f"]);
+  expect(() => idsOf(contentsOf(2, snapshots.slice(0, 1), damagedManifests), oneVolume)).toThrow("damaged");
 });
 
 test("ignores snapshots of another PVC, of an earlier namespace of the same name, or of a PVC that is now excluded", () => {
@@ -91,8 +96,8 @@ test("ignores snapshots of another PVC, of an earlier namespace of the same name
 });
 
 test("falls back to earlier backups for images that are in use and for dumps of the same workload", () => {
-  const image = (id: string, number: number, name: string) =>
-    snapshot(id, { kind: "image", backup: backupOnDay(number), node: "n1", image: name, imageId: id });
+  const image = (id: string, day: number, name: string) =>
+    snapshot(id, { kind: "image", backup: backupOnDay(day), node: "n1", image: name, imageId: id });
   const dump = snapshot("d", {
     kind: "dump",
     backup: backupOnDay(1),

@@ -90,7 +90,7 @@ export class BackupContents {
   readonly #backup: string;
   readonly #manifests: Manifests;
   /** The snapshots of this backup and of earlier backups, newest first. */
-  readonly #saved: readonly SavedSnapshot[];
+  readonly #snapshots: readonly SavedSnapshot[];
   readonly #namespaces: InventoryInput["namespaces"];
 
   /**
@@ -102,7 +102,7 @@ export class BackupContents {
     const timeOf = (backup: string) => parseBackupName(backup)?.created ?? source.backup.manifest.created;
     const byBackup = Map.groupBy(labelSnapshots(snapshots), ({ label }) => label.backup);
     if (source.lacksKeyFile && byBackup.has(requestedBackup)) throw lostKeyFileError(source.path);
-    const earlier = [...byBackup.keys()].filter(
+    const earlierBackups = [...byBackup.keys()].filter(
       (name) =>
         name !== requestedBackup &&
         Date.parse(parseBackupName(name)?.created ?? "") <= Date.parse(timeOf(requestedBackup)),
@@ -110,7 +110,7 @@ export class BackupContents {
     this.#backup = requestedBackup;
     this.#manifests = source.manifests ?? new Map();
     this.#namespaces = namespaces;
-    this.#saved = [requestedBackup, ...earlier.sort().reverse()].flatMap((backup) => {
+    this.#snapshots = [requestedBackup, ...earlierBackups.sort().reverse()].flatMap((backup) => {
       const origin = { backup, time: timeOf(backup) };
       const all = byBackup.get(backup) ?? [];
       const entries = this.#entriesOf(backup);
@@ -130,20 +130,21 @@ export class BackupContents {
    * Throws if that backup's manifest is damaged.
    */
   group(items: readonly Item[]): GroupChoice {
-    const copies = new Map(items.map((item) => [item, this.#saved.filter((saved) => this.#isUsable(item, saved))]));
-    const inBackup = (backup: string) => [...copies.values()].flatMap((all) => all.find(isFromBackup(backup)) ?? []);
+    const copies = new Map(items.map((item) => [item, this.#snapshots.filter((saved) => this.#isUsable(item, saved))]));
+    const copiesInBackup = (backup: string) =>
+      [...copies.values()].flatMap((all) => all.find(isFromBackup(backup)) ?? []);
     // Prefer the backup that has the most items. Consistency breaks ties, but only for several volumes. For a single
     // volume, a recent inconsistent copy is more useful than an old consistent one.
     const score = (members: readonly SavedSnapshot[]) =>
       members.length * 2 + Number(members.length > 1 && members.every(isGood));
-    const backups = [...new Set(this.#saved.map(({ backup }) => backup))];
-    const scores = backups.map((backup) => score(inBackup(backup)));
-    const best = backups[scores.indexOf(Math.max(...scores))] ?? this.#backup;
+    const backups = [...new Set(this.#snapshots.map(({ backup }) => backup))];
+    const scores = backups.map((backup) => score(copiesInBackup(backup)));
+    const bestBackup = backups[scores.indexOf(Math.max(...scores))] ?? this.#backup;
     const [chosen, missing] = [new Map<string, ChosenSnapshot>(), new Map<string, MissingData>()];
     for (const [item, all] of copies) {
-      const saved = all.find(isFromBackup(best));
+      const saved = all.find(isFromBackup(bestBackup));
       if (saved === undefined) missing.set(item.id, this.#whyMissing(item, all));
-      else chosen.set(item.id, this.#describe(item, saved, all));
+      else chosen.set(item.id, this.#toChosenSnapshot(item, saved, all));
     }
     return { chosen, missing };
   }
@@ -153,7 +154,7 @@ export class BackupContents {
    * copy from an earlier backup.
    */
   images(isUsed: (image: string) => boolean): (SavedImage & Origin)[] {
-    const images = this.#saved.flatMap(({ snapshot: { label, ...snapshot }, backup, time }) =>
+    const images = this.#snapshots.flatMap(({ snapshot: { label, ...snapshot }, backup, time }) =>
       label.kind === "image" ? [{ snapshot, image: label.image, node: label.node, backup, time }] : [],
     );
     return [...Map.groupBy(images, ({ image }) => image)].flatMap(([image, copies]) => {
@@ -167,7 +168,7 @@ export class BackupContents {
    * backup's dump of another pod of the same workload.
    */
   dump(pod: string, itemId?: string): ChosenSnapshot | undefined {
-    const saved = this.#saved.find(
+    const saved = this.#snapshots.find(
       ({ snapshot: { label }, backup }) =>
         label.kind === "dump" &&
         (label.pod === pod || (itemId !== undefined && label.item === itemId && backup !== this.#backup)),
@@ -186,12 +187,14 @@ export class BackupContents {
 
   /** The pods that have a dump, as "NAMESPACE/NAME". */
   dumpedPods(): string[] {
-    return [...new Set(this.#saved.flatMap(({ snapshot: { label } }) => (label.kind === "dump" ? [label.pod] : [])))];
+    return [
+      ...new Set(this.#snapshots.flatMap(({ snapshot: { label } }) => (label.kind === "dump" ? [label.pod] : []))),
+    ];
   }
 
   /** The newest earlier backup with data of the namespace, or of one claim in it. */
   earlierBackupWith(namespace: string, claim?: string): string | undefined {
-    return this.#saved.find(({ snapshot: { label }, backup }) => {
+    return this.#snapshots.find(({ snapshot: { label }, backup }) => {
       if (backup === this.#backup) return false;
       if (claim?.startsWith("/")) return label.kind === "path" && label.namespace === namespace && label.path === claim;
       if (claim !== undefined) return label.kind === "volume" && label.claim === `${namespace}/${claim}`;
@@ -202,7 +205,7 @@ export class BackupContents {
 
   /** The bind mounts and host paths of the namespace, each with the newest backup that has it. */
   savedPaths(namespace: string): { readonly path: string; readonly backup: string }[] {
-    const all = this.#saved.flatMap(({ snapshot: { label }, backup, time }) =>
+    const all = this.#snapshots.flatMap(({ snapshot: { label }, backup, time }) =>
       label.kind === "path" && label.namespace === namespace && this.#existedAt(namespace, time)
         ? [{ path: label.path, backup }]
         : [],
@@ -215,7 +218,7 @@ export class BackupContents {
    */
   formerGroupOf(item: Item): FormerGroup | undefined {
     if (item.claim === undefined || item.workloads.length > 0) return undefined;
-    for (const { backup, time, entry } of this.#saved) {
+    for (const { backup, time, entry } of this.#snapshots) {
       if (entry?.id !== item.id || !this.#existedAt(item.namespace, time)) continue;
       const members = this.#entriesOf(backup)?.filter(({ group }) => group === entry.group) ?? [];
       if (members.length > 1) return { backup, members };
@@ -269,14 +272,14 @@ export class BackupContents {
         isIntended: false,
         isElsewhere: true,
       };
-    const last = this.#saved.find((saved) => isSameVolume(item, saved) || hasSameId(item, saved));
+    const last = this.#snapshots.find((saved) => isSameVolume(item, saved) || hasSameId(item, saved));
     const missingBecause = (cause: string, isIntended: boolean): MissingData => ({
       reason: last === undefined ? cause : `${cause}. Older data of this name is in ${last.backup}`,
       isIntended,
       isElsewhere: last !== undefined,
     });
-    const leftOut = this.#whyLeftOut(item);
-    if (leftOut !== undefined) return missingBecause(`it was left out: ${leftOut}`, true);
+    const leftOutReason = this.#whyLeftOut(item);
+    if (leftOutReason !== undefined) return missingBecause(`it was left out: ${leftOutReason}`, true);
     const { snapshot, gap } = this.#entriesOf(this.#backup)?.find(({ id }) => id === item.id) ?? {};
     if (snapshot !== undefined)
       return missingBecause(`its snapshot ${snapshot.id} is no longer in the repository`, false);
@@ -285,7 +288,7 @@ export class BackupContents {
     return missingBecause("this backup did not save it", item.volume === undefined);
   }
 
-  #describe(item: Item, saved: SavedSnapshot, usable: readonly SavedSnapshot[]): ChosenSnapshot {
+  #toChosenSnapshot(item: Item, saved: SavedSnapshot, usable: readonly SavedSnapshot[]): ChosenSnapshot {
     const { snapshot, backup, time, entry } = saved;
     this.#checkManifest(backup);
     const warnings: string[] = [];

@@ -16,14 +16,14 @@ export function inNamespace({ plural, object }: RestorableObject, from: string, 
     const labels = { ...(isRecord(metadata.labels) ? metadata.labels : {}), "kubernetes.io/metadata.name": to };
     return { plural, object: { ...object, metadata: { ...metadata, name: to, labels } } };
   }
-  const moved = { ...object, metadata: { ...metadata, namespace: to } };
+  const movedObject = { ...object, metadata: { ...metadata, namespace: to } };
   if (plural === "services" && isRecord(object.spec) && object.spec.clusterIP !== "None")
-    return { plural, object: { ...moved, spec: withoutAllocatedAddresses(object.spec) } };
-  if (plural !== "rolebindings" || !Array.isArray(object.subjects)) return { plural, object: moved };
+    return { plural, object: { ...movedObject, spec: withoutAllocatedAddresses(object.spec) } };
+  if (plural !== "rolebindings" || !Array.isArray(object.subjects)) return { plural, object: movedObject };
   const subjects = object.subjects.map((subject: unknown) =>
     isRecord(subject) && subject.namespace === from ? { ...subject, namespace: to } : subject,
   );
-  return { plural, object: { ...moved, subjects } };
+  return { plural, object: { ...movedObject, subjects } };
 }
 
 /**
@@ -80,12 +80,12 @@ export interface CopiedObject {
 }
 
 /** Stops a workload whose pods would write to the original's storage. Other objects are returned unchanged. */
-export function withoutSharedWrites(each: RestorableObject): CopiedObject {
-  const shared = [...new Set(podSpecsOf(each.object).flatMap(sharedStorage))];
-  if (shared.length === 0 || each.plural === "podtemplates") return { copy: each };
-  const { object, how: description = "is not restored" } = asStoppedWorkload(each) ?? {};
+export function withoutSharedWrites(original: RestorableObject): CopiedObject {
+  const sharedLocations = [...new Set(podSpecsOf(original.object).flatMap(sharedStorage))];
+  if (sharedLocations.length === 0 || original.plural === "podtemplates") return { copy: original };
+  const { object, how: description = "is not restored" } = asStoppedWorkload(original) ?? {};
   return {
-    copy: object && { plural: each.plural, object },
-    warning: `${description}, because it would write to the original's ${shared.join(", ")}. Give it other storage before you start it`,
+    copy: object && { plural: original.plural, object },
+    warning: `${description}, because it would write to the original's ${sharedLocations.join(", ")}. Give it other storage before you start it`,
   };
 }

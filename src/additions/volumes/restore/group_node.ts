@@ -39,15 +39,15 @@ export class NodeChooser {
   readonly moves: Record<string, string>;
   readonly #cluster: VolumeCluster;
   readonly #nodeMap: NodeMap;
-  readonly #names: readonly string[];
-  readonly #ready: readonly [string, ...string[]];
+  readonly #nodeNames: readonly string[];
+  readonly #readyNodes: readonly [string, ...string[]];
 
   private constructor(cluster: VolumeCluster, nodeMap: NodeMap, names: string[], ready: [string, ...string[]]) {
     this.moves = { ...nodeMap };
     this.#cluster = cluster;
     this.#nodeMap = nodeMap;
-    this.#names = names;
-    this.#ready = ready;
+    this.#nodeNames = names;
+    this.#readyNodes = ready;
   }
 
   static async open(cluster: VolumeCluster, nodeMap: NodeMap): Promise<NodeChooser> {
@@ -62,12 +62,12 @@ export class NodeChooser {
 
   /** Returns the node that `--map-node` maps this node to, or else the node itself if it is still in the cluster. */
   successorOf(node: string | undefined): string | undefined {
-    return mappedNode(this.#nodeMap, node ?? "") ?? this.#names.find((name) => name === node);
+    return mappedNode(this.#nodeMap, node ?? "") ?? this.#nodeNames.find((name) => name === node);
   }
 
   /** Returns the node on which to restore a container image that was saved on `node`. */
   forImage(node: string): string {
-    return mappedNode(this.moves, node) ?? this.successorOf(node) ?? this.#ready[0];
+    return mappedNode(this.moves, node) ?? this.successorOf(node) ?? this.#readyNodes[0];
   }
 
   /** Returns the node that the member is on or must be restored to, or undefined if any node will do. */
@@ -83,43 +83,50 @@ export class NodeChooser {
     const oldNode = members.flatMap(({ live, data }) => live?.node ?? data?.snapshot.label.node ?? [])[0] ?? "";
     const workloads = workloadsOf(members, namespace);
     const isPinned = workloads.some(({ spec }) => pinnedNodeOf(spec) === oldNode);
-    const mapped = mappedNode(isPinned ? this.moves : this.#nodeMap, oldNode);
+    const mappedOldNode = mappedNode(isPinned ? this.moves : this.#nodeMap, oldNode);
     const membersWithNode = members.filter((member) => this.fixedNodeOf(member) !== undefined);
-    const [pinnedMember] = membersWithNode;
-    const fixedNode = pinnedMember && this.fixedNodeOf(pinnedMember);
+    const [fixedMember] = membersWithNode;
+    const fixedNode = fixedMember && this.fixedNodeOf(fixedMember);
     const memberWithoutNode = members.find(
       (member) => member.data !== undefined && this.fixedNodeOf(member) === undefined,
     );
-    const staysPut = membersWithNode.some(
+    const keepsNode = membersWithNode.some(
       (member) => this.fixedNodeOf(member) === (member.live?.node ?? member.saved?.node),
     );
-    if (memberWithoutNode === undefined && (staysPut || fixedNode === undefined))
-      return { node: fixedNode ?? this.#ready[0] };
-    const wanted = mappedNode(this.#nodeMap, memberWithoutNode?.data?.snapshot.label.node ?? "");
-    if (memberWithoutNode !== undefined && pinnedMember !== undefined && wanted !== undefined && wanted !== fixedNode)
+    if (memberWithoutNode === undefined && (keepsNode || fixedNode === undefined))
+      return { node: fixedNode ?? this.#readyNodes[0] };
+    const requestedNode = mappedNode(this.#nodeMap, memberWithoutNode?.data?.snapshot.label.node ?? "");
+    if (
+      memberWithoutNode !== undefined &&
+      fixedMember !== undefined &&
+      requestedNode !== undefined &&
+      requestedNode !== fixedNode
+    )
       throw new BackupError(
-        `${labelOf(memberWithoutNode)} cannot go to node ${wanted}, because its workload also uses ${labelOf(pinnedMember)} on node ${fixedNode}. Restore without --map-node, and then use "wherry volume move"`,
+        `${labelOf(memberWithoutNode)} cannot go to node ${requestedNode}, because its workload also uses ${labelOf(fixedMember)} on node ${fixedNode}. Restore without --map-node, and then use "wherry volume move"`,
       );
-    const requiredNode = fixedNode ?? mapped;
-    const first = requiredNode ?? oldNode;
-    const candidates = [...new Set([requiredNode ?? [], this.#ready].flat())].sort(
-      (a, b) => Number(b === first) - Number(a === first),
+    const requiredNode = fixedNode ?? mappedOldNode;
+    const preferredNode = requiredNode ?? oldNode;
+    const candidates = [...new Set([requiredNode ?? [], this.#readyNodes].flat())].sort(
+      (a, b) => Number(b === preferredNode) - Number(a === preferredNode),
     );
     const isMoved = this.successorOf(oldNode) !== oldNode;
     const group = {
       items: members.flatMap(({ saved, live }) => [saved ?? [], live ?? []].flat()),
-      workloads: isMoved ? workloads.map((workload) => afterDataMove(workload, oldNode, requiredNode)) : workloads,
+      workloads: isMoved ? workloads.map((workload) => workloadAfterMove(workload, oldNode, requiredNode)) : workloads,
     };
-    const isChecked = (this.#names.length > 1 || isMoved) && workloads.length > 0;
-    const reasons = isChecked ? await whyNotPlaceable(this.#cluster, group, candidates) : new Map<string, string>();
+    const needsPlacementCheck = (this.#nodeNames.length > 1 || isMoved) && workloads.length > 0;
+    const reasons = needsPlacementCheck
+      ? await whyNotPlaceable(this.#cluster, group, candidates)
+      : new Map<string, string>();
     const suitableNode = candidates.find((name) => !reasons.has(name));
     // Restore the data even if the pods cannot run on any node yet.
-    const node = requiredNode ?? suitableNode ?? candidates[0] ?? this.#ready[0];
+    const node = requiredNode ?? suitableNode ?? candidates[0] ?? this.#readyNodes[0];
     if (isMoved && isPinned) this.moves[oldNode] = node;
     const reason = reasons.get(node);
     if (reason === undefined) return { node };
     if (suitableNode === undefined) return { node, warning: `${reason}. ${noNodeFitsMessage}` };
-    if (staysPut || mappedNode(this.#nodeMap, oldNode) !== node)
+    if (keepsNode || mappedNode(this.#nodeMap, oldNode) !== node)
       return { node, warning: `${reason}. Fix that, or move the data afterwards with "wherry volume move"` };
     return {
       node,
@@ -148,7 +155,7 @@ function workloadsOf(members: readonly ChosenMember[], namespace: string): Workl
  * Returns the workload as it will be after its data has moved from `oldNode` to `newNode` (undefined if not chosen
  * yet).
  */
-function afterDataMove(workload: Workload, oldNode: string, newNode: string | undefined): Workload {
+function workloadAfterMove(workload: Workload, oldNode: string, newNode: string | undefined): Workload {
   const { [hostNameLabel]: pinned, ...nodeSelector } = workload.spec.nodeSelector ?? {};
   const spec = pinned === oldNode ? { ...workload.spec, nodeSelector } : workload.spec;
   if (newNode === undefined) return { ...workload, spec };

@@ -29,8 +29,9 @@ export async function planExcluded(files: RestoreFiles, { live, staged, excludes
     // was added, and the empty directory would replace them.
     const isEmpty =
       (await files.kindOf(`${live}/${entry}`)) === "directory" && (await files.list(`${live}/${entry}`)).length === 0;
-    const isHiding = isEmpty && (await files.kindOf(`${staged}/${entry}`).catch(() => undefined)) !== undefined;
-    if (!isHiding && (path === undefined || entry.startsWith(`${path}/`))) kept.push(entry);
+    const wouldReplaceBackup =
+      isEmpty && (await files.kindOf(`${staged}/${entry}`).catch(() => undefined)) !== undefined;
+    if (!wouldReplaceBackup && (path === undefined || entry.startsWith(`${path}/`))) kept.push(entry);
   }
   return { kept, parents: kept.length === 0 ? [] : await planSwap(files, live, staged, kept) };
 }

@@ -51,12 +51,14 @@ export function matchMembers(saved: readonly Item[], state: LiveState): Member[]
     const id = idIn(item, state.namespace);
     if (item.claim === undefined) {
       const paths = state.items.filter(({ path, claim }) => claim === undefined && path === item.path);
-      const onSameNode = paths.find(({ node }) => node === item.node || node === undefined);
-      return { saved: item, live: paths.find((each) => each.id === id) ?? onSameNode };
+      const sameNodePath = paths.find(({ node }) => node === item.node || node === undefined);
+      return { saved: item, live: paths.find((each) => each.id === id) ?? sameNodePath };
     }
-    const named = memberNamed(item, item.claim.metadata.name, state);
+    const memberByName = memberNamed(item, item.claim.metadata.name, state);
     const live = state.items.find((each) => each.id === id && !names.has(each.claim?.metadata.name));
-    return named.live === undefined && live?.claim ? memberNamed(item, live.claim.metadata.name, state) : named;
+    return memberByName.live === undefined && live?.claim
+      ? memberNamed(item, live.claim.metadata.name, state)
+      : memberByName;
   });
 }
 
@@ -75,8 +77,8 @@ export function joinGroups(members: readonly Member[], state: LiveState): Member
     (a.live !== undefined && a.live.group === b.live?.group);
   let groups: Member[][] = [];
   for (const member of [...members, ...liveOnlyMembers]) {
-    const joined = groups.filter((group) => group.some((other) => areJoined(member, other)));
-    groups = [...groups.filter((group) => !joined.includes(group)), [...joined.flat(), member]];
+    const groupsToMerge = groups.filter((group) => group.some((other) => areJoined(member, other)));
+    groups = [...groups.filter((group) => !groupsToMerge.includes(group)), [...groupsToMerge.flat(), member]];
   }
   return groups;
 }

@@ -31,7 +31,11 @@ type Context = VolumeCluster & { readonly signal: AbortSignal };
  * on NODE". Directories are matched by name. Every unowned replicated volume counts as a match, because a node does not
  * record which PVC it belonged to. `restoredVolumes` are restored together with this volume, and have their new paths.
  */
-export async function findLaterData(context: Context, volume: Volume, placed: readonly Volume[]): Promise<string[]> {
+export async function findNewerData(
+  context: Context,
+  volume: Volume,
+  restoredVolumes: readonly Volume[],
+): Promise<string[]> {
   const { client } = context;
   const found: { readonly path: string; readonly node: string }[] = [];
   for (const { metadata } of (await client.list(nodeKind)).items.filter(isReady)) {
@@ -43,7 +47,7 @@ export async function findLaterData(context: Context, volume: Volume, placed: re
   }
   if (found.length === 0) return [];
   const { items } = await client.listAll(persistentVolumeKind);
-  const owned = [...placed, ...items].map(({ metadata, spec }) => spec.local?.path ?? poolPath(metadata.name));
+  const owned = [...restoredVolumes, ...items].map(({ metadata, spec }) => spec.local?.path ?? poolPath(metadata.name));
   return found.filter((each) => !owned.includes(each.path)).map((each) => `${each.path} on ${each.node}`);
 }
 
@@ -104,7 +108,7 @@ function identityOf(volume: Volume): string {
 export async function findMovedData(
   context: Context & { readonly takeover: Takeover; readyNode(wanted: string): Promise<string> },
   group: readonly PendingVolume[],
-  home: string,
+  targetNode: string,
 ): Promise<string | undefined> {
   const { client, caller, signal } = context;
   const movable = group.filter(({ volume }) => locationOf(volume) !== undefined);
@@ -116,19 +120,19 @@ export async function findMovedData(
         return (await caller.call(node, inspectDirectory, request, { signal })).state;
       }),
     );
-  if (movable.length === 0 || (await statesOn(home)).some((state) => state !== "missing")) return undefined;
+  if (movable.length === 0 || (await statesOn(targetNode)).some((state) => state !== "missing")) return undefined;
   const unreadyNodes: string[] = [];
   for (const node of (await client.list(nodeKind)).items) {
     const { name } = node.metadata;
-    if (name === home) continue;
+    if (name === targetNode) continue;
     if (!isReady(node)) unreadyNodes.push(name);
     else if ((await statesOn(name)).includes("data")) return name;
   }
   if (unreadyNodes.length === 0) return undefined;
-  const originallyOnHome = movable.filter(({ oldNode }) => oldNode === home);
+  const originallyOnTarget = movable.filter(({ oldNode }) => oldNode === targetNode);
   const wasMoved = async (pending: PendingVolume) =>
     context.takeover.isSameHost || (await findTrashedData(context, pending)).some(({ reason }) => reason === "moved");
-  if (!(await Promise.all(originallyOnHome.map(wasMoved))).includes(true)) return undefined;
+  if (!(await Promise.all(originallyOnTarget.map(wasMoved))).includes(true)) return undefined;
   for (const node of unreadyNodes) if ((await statesOn(await context.readyNode(node))).includes("data")) return node;
   return undefined;
 }

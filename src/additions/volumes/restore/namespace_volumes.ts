@@ -16,7 +16,7 @@ import { isRecord } from "../../../lib/record.ts";
 import type { AnyRecord } from "../../backup/restored_objects.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { RestoreContext } from "./context.ts";
-import { find } from "./restore_volume.ts";
+import { getIfExists } from "./restore_volume.ts";
 import { type Claim, type ClaimPlan, locationOf, planRestoredClaim, type Volume } from "./restored_claims.ts";
 
 const bindTimeoutMs = 30_000;
@@ -33,7 +33,7 @@ export interface BackedUpStorage {
 }
 
 export async function readVolumeState(client: Client, namespace: string, { clusterUid, volumes }: BackedUpStorage) {
-  const [present, existing, nodes, system] = await Promise.all([
+  const [existingVolumes, existingClaims, nodes, kubeSystem] = await Promise.all([
     client.listAll(persistentVolumeKind).catch(ignoreForbidden),
     client.listAll(persistentVolumeClaimKind, { namespace }),
     client.listAll(nodeKind).catch(ignoreForbidden),
@@ -41,11 +41,11 @@ export async function readVolumeState(client: Client, namespace: string, { clust
   ]);
   const state = {
     backedUp: volumes,
-    present: present?.items,
+    present: existingVolumes?.items,
     nodes: nodes?.items.map(({ metadata }) => metadata.name) ?? [],
-    isSameCluster: clusterUid !== undefined && system?.metadata.uid === clusterUid,
+    isSameCluster: clusterUid !== undefined && kubeSystem?.metadata.uid === clusterUid,
   };
-  return { state, existing: existing.items };
+  return { state, existing: existingClaims.items };
 }
 
 /**
@@ -66,7 +66,7 @@ export class VolumeRestore {
   readonly #namespace: string;
   /** The plan for each PVC, by name. PVCs that are left unchanged have no entry. */
   readonly #plans = new Map<string, ClaimPlan>();
-  #present: readonly Volume[] = [];
+  #existingVolumes: readonly Volume[] = [];
 
   constructor(context: RestoreContext, namespace: string) {
     this.#context = context;
@@ -82,18 +82,18 @@ export class VolumeRestore {
     if (claims.length === 0) return;
     const { client, formatError } = this.#context;
     const { state, existing } = await readVolumeState(client, this.#namespace, storage);
-    this.#present = state.present ?? [];
+    this.#existingVolumes = state.present ?? [];
     for (const claim of claims) {
       const { name } = claim.metadata;
-      const planned = planRestoredClaim(claim, state);
-      const plan = allowEmpty ? planned : withoutEmptyVolume(claim, planned);
-      const current = existing.find(({ metadata }) => metadata.name === name);
-      if (current !== undefined && !isWaitingFor(current, plan)) continue;
+      const defaultPlan = planRestoredClaim(claim, state);
+      const plan = allowEmpty ? defaultPlan : withoutEmptyVolume(claim, defaultPlan);
+      const existingClaim = existing.find(({ metadata }) => metadata.name === name);
+      if (existingClaim !== undefined && !isWaitingFor(existingClaim, plan)) continue;
       this.#plans.set(name, plan);
       if (plan.action !== "rebind" && plan.action !== "recreate") continue;
       const volumeName = plan.volume.metadata.name;
       try {
-        await (plan.action === "rebind" ? this.#reserve(plan.volume, name) : this.#recreate(plan.volume, name));
+        await (plan.action === "rebind" ? this.#reserveVolume(plan.volume, name) : this.#recreate(plan.volume, name));
       } catch (error) {
         const why = `its volume ${volumeName} could not be reserved (${formatError(error)})`;
         this.#plans.set(name, { action: "hold", volumeName, why });
@@ -109,7 +109,7 @@ export class VolumeRestore {
    * Reserves the volume for the claim. It also sets the policy Retain, because the provisioner would otherwise delete
    * the volume while it is still Released.
    */
-  async #reserve({ metadata: { name, uid }, spec }: Volume, claim: string): Promise<void> {
+  async #reserveVolume({ metadata: { name, uid }, spec }: Volume, claim: string): Promise<void> {
     const { claimRef } = spec;
     await this.#context.client.patch(persistentVolumeKind, { name }, "application/json-patch+json", [
       { op: "test", path: "/metadata/uid", value: uid },
@@ -172,18 +172,18 @@ export class VolumeRestore {
       if (plan.action === "hold") {
         isComplete = false;
         const target = `pvc ${name} -n ${this.#namespace}`;
-        const next =
+        const advice =
           plan.volumeName === undefined
             ? `Choose one with: wherry patch ${target} -p '{"spec":{"volumeName":"NAME"}}'`
             : `It waits for ${plan.volumeName}: provide or free that volume and restore again`;
         await warn(
-          `error: ${claim} has no volume: ${plan.why}. ${next}. To start empty instead, delete the claim, and apply its manifest or restore again with --allow-empty`,
+          `error: ${claim} has no volume: ${plan.why}. ${advice}. To start empty instead, delete the claim, and apply its manifest or restore again with --allow-empty`,
         );
       }
       if (plan.action !== "rebind" && plan.action !== "recreate") continue;
       const { volume } = plan;
       reserved.add(volume.metadata.name);
-      if (!(await this.#awaitBinding(volume, claim))) isComplete = false;
+      if (!(await this.#completeBinding(volume, claim))) isComplete = false;
       else if (plan.action === "rebind")
         await warn(`${claim} is bound to its volume ${volume.metadata.name} again, with the data that it has now`);
       else
@@ -191,7 +191,7 @@ export class VolumeRestore {
           `${claim} is bound to its volume ${volume.metadata.name}, which was re-created from the backup: check that the data is still in ${locationOf(volume)}`,
         );
     }
-    for (const volume of this.#present) {
+    for (const volume of this.#existingVolumes) {
       const { metadata, spec, status } = volume;
       const isUnclaimed = status.phase === "Released" || status.phase === "Failed";
       if (
@@ -208,9 +208,9 @@ export class VolumeRestore {
   }
 
   /** Waits until the volume is bound, and then restores its original reclaim policy. Returns false on a timeout. */
-  async #awaitBinding({ metadata: { name }, spec }: Volume, claim: string): Promise<boolean> {
+  async #completeBinding({ metadata: { name }, spec }: Volume, claim: string): Promise<boolean> {
     const { client, warn } = this.#context;
-    const isBound = await this.#becomesBound(name);
+    const isBound = await this.#waitUntilBound(name);
     const { persistentVolumeReclaimPolicy } = spec;
     if (!isBound)
       await warn(
@@ -224,11 +224,11 @@ export class VolumeRestore {
   }
 
   /** Waits until the volume is bound. Server errors are retried, because the server may restart meanwhile. */
-  async #becomesBound(name: string): Promise<boolean> {
+  async #waitUntilBound(name: string): Promise<boolean> {
     const { client, clock } = this.#context;
     for (const endMs = clock.monotonicMs() + bindTimeoutMs; clock.monotonicMs() < endMs; await sleep(clock, pollMs))
       try {
-        const volume = await find(client, persistentVolumeKind, { name });
+        const volume = await getIfExists(client, persistentVolumeKind, { name });
         if (volume === undefined) return false;
         if (volume.status.phase === "Bound" && !volume.metadata.deletionTimestamp) return true;
       } catch (error) {

@@ -22,8 +22,8 @@ const testRoot = fs.mkdtempSync(join(tmpdir(), "wherry-restore-"));
 afterAll(() => fs.rmSync(testRoot, { recursive: true, force: true }));
 
 type Tree = Readonly<Record<string, string>>;
-const saved: Tree = { "orders/1": "saved 1", "orders/[2]*": "saved 2", "logo/big/a.png": "saved logo" };
-const live: Tree = { "orders/1": "live 1", "orders/3": "live 3", note: "live note" };
+const backupFiles: Tree = { "orders/1": "saved 1", "orders/[2]*": "saved 2", "logo/big/a.png": "saved logo" };
+const liveFiles: Tree = { "orders/1": "live 1", "orders/3": "live 3", note: "live note" };
 const volume = { metadata: { name: "pv" }, spec: { claimRef: { name: "data" } } } as Volume;
 
 function write(root: string, tree: Tree): string {
@@ -44,20 +44,20 @@ function read(root: string, prefix = ""): Tree {
   return Object.fromEntries(entries);
 }
 
-const source = write(join(testRoot, "source/data"), saved);
+const source = write(join(testRoot, "source/data"), backupFiles);
 fs.chmodSync(source, 0o2750);
 fs.chmodSync(join(source, "logo"), 0o710);
 
 const copyingRepository: Partial<ResticRepository> = {
   sizeBytes: async () => 100,
   ls: async (_snapshot, path) => [{ path, type: "file", bytes: 100 }],
-  restore: async (_snapshot, target) => void write(join(target, "data"), saved),
+  restore: async (_snapshot, target) => void write(join(target, "data"), backupFiles),
 };
 const copyingRestic: Restic = { version: async () => "0.14.0", open: () => copyingRepository as ResticRepository };
 
 function createHost(changes: Partial<NodeRestoreOptions> = {}) {
   const root = fs.mkdtempSync(join(testRoot, "host-"));
-  const directory = write(join(root, "storage/pv"), live);
+  const directory = write(join(root, "storage/pv"), liveFiles);
   const trashed: Tree[] = [];
   const claims: (string | undefined)[] = [];
   const options: NodeRestoreOptions = {
@@ -87,12 +87,13 @@ function createHost(changes: Partial<NodeRestoreOptions> = {}) {
     const { stageId } = await stage(node, request);
     return node.commit({ target, stageId, path: request.path, volume });
   };
-  const expectUntouched = () => expect([read(directory), fs.readdirSync(dirname(directory))]).toEqual([live, ["pv"]]);
+  const expectUntouched = () =>
+    expect([read(directory), fs.readdirSync(dirname(directory))]).toEqual([liveFiles, ["pv"]]);
   return { root, directory, trashed, claims, options, target, stage, restore, isUntouched: expectUntouched };
 }
 
 test.each([
-  ["a volume", undefined, saved, live],
+  ["a volume", undefined, backupFiles, liveFiles],
   [
     "a path",
     "orders",
@@ -104,7 +105,7 @@ test.each([
     const { directory, trashed, options, restore } = createHost();
     let stepsLeft = steps;
     hasCrashed = false;
-    const crashing = <T extends object>(effects: T) =>
+    const withCrashes = <T extends object>(effects: T) =>
       new Proxy(effects, {
         get:
           (real, name) =>
@@ -114,9 +115,9 @@ test.each([
             return Reflect.apply(Reflect.get(real, name) as () => unknown, real, args);
           },
       });
-    const node = new NodeRestore({ ...options, files: crashing(options.files), trash: crashing(options.trash) });
+    const node = new NodeRestore({ ...options, files: withCrashes(options.files), trash: withCrashes(options.trash) });
     await restore({ path }, node).catch((error: Error) => expect(error.message).toBe("power cut"));
-    if (path === undefined) expect<Tree[]>([live, {}, saved]).toContainEqual(read(directory));
+    if (path === undefined) expect<Tree[]>([liveFiles, {}, backupFiles]).toContainEqual(read(directory));
     if (hasCrashed) await restore({ path });
     expect([read(directory), trashed[0], fs.readdirSync(dirname(directory))]).toEqual([after, replaced, ["pv"]]);
   }
@@ -124,10 +125,10 @@ test.each([
 
 test("preserves files that backups exclude, even if the restore crashes at any step", async () => {
   const excludes = ["/videos", "*.log"];
-  const kept = { "videos/a": "film", "orders/x.log": "log", "new/deep/y.log": "log" };
+  const excludedFiles = { "videos/a": "film", "orders/x.log": "log", "new/deep/y.log": "log" };
   for (let steps = 0, hasCrashed = true; hasCrashed; steps++) {
     const { directory, trashed, options, restore } = createHost();
-    write(directory, kept);
+    write(directory, excludedFiles);
     let stepsLeft = steps;
     const crash = async () => {
       if (stepsLeft-- <= 0) throw new Error("power cut");
@@ -144,15 +145,20 @@ test("preserves files that backups exclude, even if the restore crashes at any s
     );
     if (hasCrashed) await restore({ excludes });
     expect([read(directory), trashed[0]]).toEqual([
-      { ...saved, ...kept },
-      { ...live, ...kept },
+      { ...backupFiles, ...excludedFiles },
+      { ...liveFiles, ...excludedFiles },
     ]);
     expect(fs.readdirSync(dirname(directory))).toEqual(["pv"]);
   }
   const { directory, restore } = createHost();
-  write(directory, kept);
+  write(directory, excludedFiles);
   await restore({ excludes, path: "orders" });
-  expect(read(directory)).toEqual({ "orders/1": "saved 1", "orders/[2]*": "saved 2", note: "live note", ...kept });
+  expect(read(directory)).toEqual({
+    "orders/1": "saved 1",
+    "orders/[2]*": "saved 2",
+    note: "live note",
+    ...excludedFiles,
+  });
   // The backup has a file where the volume has a directory with excluded files.
   fs.rmSync(join(directory, "orders/1"));
   write(directory, { "orders/1/z.log": "log" });
@@ -165,7 +171,7 @@ test("restoring a path does not follow a symbolic link that a pod created", asyn
   for (const name of ["logo", ".wherry-restore"]) fs.symlinkSync(outside, join(directory, name));
   await expect(restore({ path: "logo/big/a.png" })).rejects.toThrow("logo is a symbolic link");
   await restore({ path: "logo" });
-  expect(read(directory)).toEqual({ ...live, "logo/big/a.png": "saved logo" });
+  expect(read(directory)).toEqual({ ...liveFiles, "logo/big/a.png": "saved logo" });
   expect(read(outside)).toEqual({ "big/a.png": "secret", "1": "secret" });
   expect(claims).toEqual([undefined]);
 });
@@ -203,15 +209,15 @@ test("without restic, the error says how to install it", async () => {
 describe.skipIf(Bun.which("restic") === null)("from a repository (needs restic)", () => {
   const restic = realRestic();
   const repository = { to: join(testRoot, "backups"), password: "a password" };
-  let prepared: Promise<Snapshot> | undefined;
+  let cachedSnapshot: Promise<Snapshot> | undefined;
   const snapshotOfSource = () => {
-    prepared ??= (async () => {
+    cachedSnapshot ??= (async () => {
       const opened = restic.open(repository, new AbortController().signal);
       await opened.init();
       await opened.backUpDirectory(source, { tags: [] });
       return (await opened.snapshots())[0] as Snapshot;
     })();
-    return prepared;
+    return cachedSnapshot;
   };
 
   test("restores a volume or a single file with the original directory modes", async () => {
@@ -219,9 +225,9 @@ describe.skipIf(Bun.which("restic") === null)("from a repository (needs restic)"
     const { directory, trashed, restore } = createHost({ restic });
     const modeOf = (path: string) => fs.statSync(join(directory, path)).mode & 0o7777;
     await restore({ repository, snapshot, path: "logo/big/a.png" });
-    expect([read(directory), modeOf("logo")]).toEqual([{ ...live, "logo/big/a.png": "saved logo" }, 0o710]);
+    expect([read(directory), modeOf("logo")]).toEqual([{ ...liveFiles, "logo/big/a.png": "saved logo" }, 0o710]);
     expect(await restore({ repository, snapshot })).toEqual({ trashPath: "in the trash" });
-    expect([read(directory), modeOf(""), trashed.length]).toEqual([saved, 0o2750, 1]);
+    expect([read(directory), modeOf(""), trashed.length]).toEqual([backupFiles, 0o2750, 1]);
   });
 
   test("leaves the volume unchanged if the password is wrong or the snapshot is missing or damaged", async () => {

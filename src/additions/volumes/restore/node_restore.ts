@@ -17,8 +17,8 @@ import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
 import type { Trash } from "../trash/trash.ts";
 import type { RestoreFiles } from "./files.ts";
 import { keepExcluded, planExcluded } from "./keep_excluded.ts";
-import type { CommitRequest, Committed, RestoreProgress, StageRequest, Target } from "./operations.ts";
-import { findInnerPath, replacePath } from "./replace_path.ts";
+import type { CommitRequest, CommitResult, RestoreProgress, StageRequest, Target } from "./operations.ts";
+import { longestExistingPrefix, replacePath } from "./replace_path.ts";
 import { checkFreeSpace, withProgress } from "./staging.ts";
 
 export interface NodeRestoreOptions {
@@ -50,12 +50,12 @@ interface Stage {
   readonly excludes: readonly string[];
 }
 
-const rejection = (message: string) => new StatusError(409, "RestoreFailed", message);
+const restoreError = (message: string) => new StatusError(409, "RestoreFailed", message);
 
 export class NodeRestore {
   readonly #options: NodeRestoreOptions;
   readonly #stages = new Map<string, Stage>();
-  readonly #busy = new Set<string>();
+  readonly #busyVolumes = new Set<string>();
 
   constructor(options: NodeRestoreOptions) {
     this.#options = options;
@@ -96,13 +96,14 @@ export class NodeRestore {
         await withProgress(this.#options, directory, bytes, context, (onProgress) =>
           repository.restore(snapshot, output, { path, onProgress: ({ doneBytes }) => onProgress(doneBytes) }),
         );
-        if ((await files.kindOf(root)) !== "directory") throw rejection(`snapshot ${snapshot.id} is not a directory`);
-        if (path !== undefined && (await findInnerPath(files, root, path)) !== path)
-          throw rejection(`the backup does not contain ${path}`);
+        if ((await files.kindOf(root)) !== "directory")
+          throw restoreError(`snapshot ${snapshot.id} is not a directory`);
+        if (path !== undefined && (await longestExistingPrefix(files, root, path)) !== path)
+          throw restoreError(`the backup does not contain ${path}`);
         // Check the excluded files now, so that a conflict is found before any volume of the same workload is
         // committed.
         if (excludes.length > 0)
-          await planExcluded(files, { live: this.#dataOf(target), staged: root, excludes, path });
+          await planExcluded(files, { live: this.#dataPathOf(target), staged: root, excludes, path });
         await files.sync(directory);
         this.#stages.set(target.volume, { id, target, directory, root, excludes });
         return { stageId: id, bytes, keepsExcluded: true };
@@ -113,30 +114,30 @@ export class NodeRestore {
     });
   }
 
-  commit(request: CommitRequest): Promise<Committed> {
+  commit(request: CommitRequest): Promise<CommitResult> {
     const { volume } = request.target;
     const { isInUse, nodeName, files, trash } = this.#options;
     return this.#exclusively(volume, async () => {
       const stage = this.#stages.get(volume);
       if (stage?.id !== request.stageId)
-        throw rejection(
+        throw restoreError(
           `node ${nodeName} no longer has the restored data of volume ${volume}, because it was restarted or another restore began. Run the restore again`,
         );
       if (await isInUse(stage.target))
-        throw rejection(`a pod on node ${nodeName} is using volume ${volume}: stop it first`);
+        throw restoreError(`a pod on node ${nodeName} is using volume ${volume}: stop it first`);
       this.#stages.delete(volume);
       const { directory } = stage.target;
       try {
         // A cluster restore can re-create a PVC that was deleted after the backup, so mark its trash entry as restored.
         const claimUid = request.volume.spec.claimRef?.uid;
         if (claimUid) await trash.markRestored(claimUid);
-        const wasSwapped = directory !== undefined && (await this.#finishSwap(volume, directory));
+        const hadInterruptedSwap = directory !== undefined && (await this.#finishSwap(volume, directory));
         const { root: staged, excludes } = stage;
         if (excludes.length > 0)
-          await keepExcluded(files, { live: this.#dataOf(stage.target), staged, excludes, path: request.path });
+          await keepExcluded(files, { live: this.#dataPathOf(stage.target), staged, excludes, path: request.path });
         return await (directory === undefined
           ? this.#commitToPool(stage, request)
-          : this.#commitToDirectory(stage, directory, request, wasSwapped));
+          : this.#commitToDirectory(stage, directory, request, hadInterruptedSwap));
       } finally {
         await this.#tryRemoveStage(stage.target);
       }
@@ -156,8 +157,8 @@ export class NodeRestore {
     stage: Stage,
     directory: string,
     request: CommitRequest,
-    wasSwapped: boolean,
-  ): Promise<Committed> {
+    hadInterruptedSwap: boolean,
+  ): Promise<CommitResult> {
     const { files, trash } = this.#options;
     const { path, volume, backupTimeMs: timeMs, runId: group } = request;
     const trashFields = { reason: "restored", replacement: timeMs === undefined ? undefined : { timeMs } } as const;
@@ -178,7 +179,7 @@ export class NodeRestore {
       if (source !== stage.root) await files.rename(stage.root, source);
       // After an interrupted swap, the workload's original data is already in the trash, so do not record this
       // directory as the volume's data.
-      const trashIdentity = wasSwapped ? { volume: pathTrashVolume } : { volume, group };
+      const trashIdentity = hadInterruptedSwap ? { volume: pathTrashVolume } : { volume, group };
       const trashPath = isEmpty
         ? undefined
         : (await trash.put({ path: directory, ...trashFields, ...trashIdentity }))?.path;
@@ -207,14 +208,14 @@ export class NodeRestore {
     return isMissing;
   }
 
-  #dataOf({ volume, directory }: Target): string {
+  #dataPathOf({ volume, directory }: Target): string {
     return directory ?? this.#options.pool.dataPath(volume);
   }
 
-  async #commitToPool(stage: Stage, { path, epoch, target, runId }: CommitRequest): Promise<Committed> {
+  async #commitToPool(stage: Stage, { path, epoch, target, runId }: CommitRequest): Promise<CommitResult> {
     const { files, clock, pool } = this.#options;
     const { volume, limitBytes } = target;
-    if (limitBytes === undefined) throw rejection(`volume ${volume} has no capacity`);
+    if (limitBytes === undefined) throw restoreError(`volume ${volume} has no capacity`);
     const time = new Date(clock.now()).toISOString().replace(/\D/g, "").slice(0, 14);
     // Volumes that are restored together share the snapshot name, so that a rollback finds all of them. If a repeated
     // commit finds the name in use, it generates another.
@@ -228,7 +229,7 @@ export class NodeRestore {
     } else {
       const [nested] = await pool.nestedSubvolumes(volume);
       if (nested !== undefined)
-        throw rejection(
+        throw restoreError(
           `volume ${volume} contains the btrfs subvolume ${nested}, whose files a snapshot would not keep`,
         );
       await pool.snapshot(volume, keepAs);
@@ -250,13 +251,13 @@ export class NodeRestore {
     const { volume, directory, limitBytes = Number.POSITIVE_INFINITY } = target;
     if (directory === undefined) {
       if (bytes > limitBytes)
-        throw rejection(
+        throw restoreError(
           `the backup has ${formatBytes(bytes)}, but volume ${volume} is limited to ${formatBytes(limitBytes)}. Enlarge its claim first`,
         );
       return this.#options.pool.stage(volume, bytes);
     }
     if (await files.isMountPoint(directory))
-      throw rejection(
+      throw restoreError(
         `${directory} on node ${nodeName} is a mount point, so it cannot be replaced in one step. Restore with --new-name, and copy the files`,
       );
     const stage = stageDirectory(volume, directory);
@@ -277,13 +278,13 @@ export class NodeRestore {
   }
 
   async #exclusively<T>(volume: string, work: () => Promise<T>): Promise<T> {
-    if (this.#busy.has(volume))
-      throw rejection(`another restore of volume ${volume} is running: wait until it finishes`);
-    this.#busy.add(volume);
+    if (this.#busyVolumes.has(volume))
+      throw restoreError(`another restore of volume ${volume} is running: wait until it finishes`);
+    this.#busyVolumes.add(volume);
     try {
       return await work();
     } finally {
-      this.#busy.delete(volume);
+      this.#busyVolumes.delete(volume);
     }
   }
 }

@@ -120,14 +120,14 @@ const StageRequest = z.object({
 export type StageRequest = z.infer<typeof StageRequest>;
 
 /** The result of staging. A node with an older Wherry release ignores `excludes`, and omits `keepsExcluded`. */
-const Staged = z.object({ stageId: z.string(), bytes: z.number(), keepsExcluded: z.boolean().optional() });
+const StageResult = z.object({ stageId: z.string(), bytes: z.number(), keepsExcluded: z.boolean().optional() });
 
 /** Restores a snapshot into a directory next to the target, and syncs it. The target's pods may keep running. */
-export const stageData: Operation<StageRequest, z.infer<typeof Staged>, RestoreProgress> = {
+export const stageData: Operation<StageRequest, z.infer<typeof StageResult>, RestoreProgress> = {
   name: "restore-stage",
   allowed: "admins",
   request: StageRequest,
-  result: Staged,
+  result: StageResult,
   progress: RestoreProgress,
 };
 
@@ -148,15 +148,15 @@ const CommitRequest = z.object({
 });
 export type CommitRequest = z.infer<typeof CommitRequest>;
 
-const Committed = z.object({
+const CommitResult = z.object({
   /** Where the replaced data is: a directory in the trash, or a snapshot in the pool. */
   trashPath: z.string().optional(),
   keptSnapshot: z.string().optional(),
 });
-export type Committed = z.infer<typeof Committed>;
+export type CommitResult = z.infer<typeof CommitResult>;
 
 /** Renames staged data into place. No pod may be using the target. */
-export const commitData = operation("restore-commit", CommitRequest, Committed);
+export const commitData = operation("restore-commit", CommitRequest, CommitResult);
 
 export const discardStage = operation(
   "restore-discard",

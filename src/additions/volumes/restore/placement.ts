@@ -13,7 +13,7 @@ import type { Target } from "./operations.ts";
 
 export type Volume = Observed<PersistentVolume>;
 
-const hostName = "kubernetes.io/hostname";
+const hostnameLabel = "kubernetes.io/hostname";
 
 /** The node with the data of a `local` or replicated volume. Undefined for other volumes, which backups do not save. */
 export function nodeOfVolume(volume: Volume): string | undefined {
@@ -22,15 +22,15 @@ export function nodeOfVolume(volume: Volume): string | undefined {
   if (local === undefined || volumeMode === "Block") return undefined;
   const nodes = (nodeAffinity?.required?.nodeSelectorTerms ?? [])
     .flatMap((term) => [...(term.matchExpressions ?? []), ...(term.matchFields ?? [])])
-    .filter(({ key, operator }) => (key === hostName || key === "metadata.name") && operator === "In")
+    .filter(({ key, operator }) => (key === hostnameLabel || key === "metadata.name") && operator === "In")
     .flatMap(({ values }) => values ?? []);
   return nodes.length === 1 ? nodes[0] : undefined;
 }
 
 export function targetOf(volume: Volume): Target {
   const { local, capacity, storageClassName } = volume.spec;
-  const isLimited = isReplicated(volume) || (localPathLocation(volume) !== undefined && Boolean(storageClassName));
-  const limitBytes = isLimited ? integerValue(parseQuantity(capacity?.storage ?? "0")) : 0;
+  const hasSizeLimit = isReplicated(volume) || (localPathLocation(volume) !== undefined && Boolean(storageClassName));
+  const limitBytes = hasSizeLimit ? integerValue(parseQuantity(capacity?.storage ?? "0")) : 0;
   return {
     volume: volume.metadata.name,
     directory: local?.path.replace(/\/+/g, "/").replace(/\/$/, ""),
@@ -46,7 +46,7 @@ export const directoryName = ({ metadata, spec: { claimRef } }: Volume): string 
 /** Returns a copy of a `local` volume that points at the given node and path. */
 export function withLocation(volume: Volume, nodeName: string, path: string): Volume {
   const { metadata, spec } = volume;
-  const nodeSelectorTerms = [{ matchExpressions: [{ key: hostName, operator: "In", values: [nodeName] }] }];
+  const nodeSelectorTerms = [{ matchExpressions: [{ key: hostnameLabel, operator: "In", values: [nodeName] }] }];
   const record = imageVolumeOf(volume);
   const annotations = {
     ...metadata.annotations,
@@ -77,10 +77,12 @@ export interface NewIdentity {
 export function withIdentity(old: Volume, identity: NewIdentity): Volume {
   const { volumeName, namespace, claimName, claimUid, isDetached, slot } = identity;
   const record = imageVolumeOf(old);
-  const isPlain = record !== undefined && isDetached;
-  const provisioner = isPlain ? localPathProvisioner : old.metadata.annotations?.[volumeAnnotations.provisionedBy];
+  const becomesOrdinary = record !== undefined && isDetached;
+  const provisioner = becomesOrdinary
+    ? localPathProvisioner
+    : old.metadata.annotations?.[volumeAnnotations.provisionedBy];
   const annotations: Record<string, string> = provisioner ? { [volumeAnnotations.provisionedBy]: provisioner } : {};
-  if (record !== undefined && !isPlain) {
+  if (record !== undefined && !becomesOrdinary) {
     const dockerVolume = `wherry_${namespace}_${record.project}_${record.service}_${volumeName.slice(-12)}`;
     annotations[imageVolumeKey] = JSON.stringify({ ...record, namespace, dockerVolume, slot: slot ?? record.slot });
   }
@@ -89,7 +91,7 @@ export function withIdentity(old: Volume, identity: NewIdentity): Volume {
     ...old,
     metadata: {
       ...old.metadata,
-      ...(isPlain && { labels: {}, finalizers: [localPathFinalizer] }),
+      ...(becomesOrdinary && { labels: {}, finalizers: [localPathFinalizer] }),
       name: volumeName,
       annotations,
     },

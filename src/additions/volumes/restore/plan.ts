@@ -75,7 +75,7 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
     return inPlace ? "replace" : "keep";
   };
   const planned = members.map((member) => ({ ...member, action: actionOf(member), warnings: [] as string[] }));
-  const toWrite = planned.filter(isWritten);
+  const membersToWrite = planned.filter(isWritten);
   // Reject the restore if a host path has no data, because its pod would start on an empty directory. A PVC without
   // data is safe, because its pod waits.
   const pathWithoutData = planned.find(
@@ -83,13 +83,13 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
       claimName === undefined &&
       missing?.isIntended === false &&
       presence === "absent" &&
-      (!live || toWrite.length > 0),
+      (!live || membersToWrite.length > 0),
   );
   if (pathWithoutData !== undefined && !options.allowEmpty && !allowMixed)
     throw new BackupError(
       `the ${labelOf(pathWithoutData)} is missing or empty, and has NO DATA in the backup, because ${pathWithoutData.missing?.reason}. Nothing was restored. Put its files back, or use another backup. To start its workload without them, restore the namespace with --allow-empty`,
     );
-  if (toWrite.length === 0) return planned;
+  if (membersToWrite.length === 0) return planned;
   const replaced = planned.filter(({ action }) => action === "replace");
   if (otherCluster !== undefined && replaced.length > 0 && !fromOtherCluster)
     throw new BackupError(
@@ -97,11 +97,12 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
     );
 
   const keptMembers = planned.filter((member) => member.presence === "present" && !isWritten(member));
-  const blocking = allowMixed || path !== undefined ? [] : keptMembers.filter((member) => !isLeftOutOnPurpose(member));
-  if (blocking.length > 0) throw mixError(toWrite, blocking);
-  for (const member of toWrite) member.warnings.push(...(member.data?.warnings ?? []));
+  const blockingMembers =
+    allowMixed || path !== undefined ? [] : keptMembers.filter((member) => !isLeftOutOnPurpose(member));
+  if (blockingMembers.length > 0) throw mixedDataError(membersToWrite, blockingMembers);
+  for (const member of membersToWrite) member.warnings.push(...(member.data?.warnings ?? []));
   if (keptMembers.length > 0)
-    toWrite[0]?.warnings.push(
+    membersToWrite[0]?.warnings.push(
       `its workload also uses ${listOf(keptMembers)}, whose present data is kept and may not match`,
     );
   return planned;
@@ -115,8 +116,11 @@ function isLeftOutOnPurpose({ saved, live, missing }: ChosenMember): boolean {
 
 const listOf = (members: readonly Member[]): string => members.map(labelOf).join(", ");
 
-function mixError(toWrite: readonly PlannedMember[], blocking: readonly PlannedMember[]): BackupError {
-  const withoutBackup = blocking.filter(({ action }) => action === "none");
+function mixedDataError(
+  membersToWrite: readonly PlannedMember[],
+  blockingMembers: readonly PlannedMember[],
+): BackupError {
+  const withoutBackup = blockingMembers.filter(({ action }) => action === "none");
   const causes = withoutBackup.map(
     (member) =>
       `${labelOf(member)} has no data in the backup, because ${member.missing?.reason ?? "it was not in use then"}. `,
@@ -126,6 +130,6 @@ function mixError(toWrite: readonly PlannedMember[], blocking: readonly PlannedM
       ? "To restore all of them, add --in-place"
       : "Use another backup, or restore with --new-name";
   return new BackupError(
-    `a workload uses ${listOf(toWrite)} together with ${listOf(blocking)}, and would start on data of different times, so nothing was restored. ${causes.join("")}${nextStep}. If they need not match, add --allow-mixed`,
+    `a workload uses ${listOf(membersToWrite)} together with ${listOf(blockingMembers)}, and would start on data of different times, so nothing was restored. ${causes.join("")}${nextStep}. If they need not match, add --allow-mixed`,
   );
 }

@@ -45,7 +45,7 @@ import {
 import { prepareClaim } from "./restore_claim.ts";
 import { type DataRestore, dataOf, type SavedNamespace } from "./restore_data.ts";
 import type { StagedMember } from "./restore_group.ts";
-import { find, type RestoreListener, restoreHoldOf } from "./restore_volume.ts";
+import { getIfExists, type RestoreListener, restoreHoldOf } from "./restore_volume.ts";
 import { formerConsumerOf } from "./unused_data.ts";
 
 export interface DataRequest extends DataOptions {
@@ -134,8 +134,10 @@ export async function planData(
     groups.push(
       await prepareGroup({ context, data, request, live, paths, saved, nodes, claims }, members, otherCluster),
     );
-  const kept = request.claim === undefined ? undefined : groups.flat().find(({ action }) => action === "keep");
-  if (kept !== undefined) throw new BackupError(`${labelOf(kept)} has data. Add --in-place to replace it`);
+  const memberWithData =
+    request.claim === undefined ? undefined : groups.flat().find(({ action }) => action === "keep");
+  if (memberWithData !== undefined)
+    throw new BackupError(`${labelOf(memberWithData)} has data. Add --in-place to replace it`);
   return { request, namespace, groups, nodes };
 }
 
@@ -151,23 +153,25 @@ async function chooseForClaim(
   live: LiveState,
 ): Promise<ChosenMember[]> {
   const { namespace, claim: name, newName, path, inPlace, allowMixed } = request;
-  const matched = matchMembers(saved.items, live);
-  const requested = matched.find(({ saved: item, claimName }) =>
+  const matchedMembers = matchMembers(saved.items, live);
+  const requestedMember = matchedMembers.find(({ saved: item, claimName }) =>
     [item?.claim?.metadata.name, item?.volume?.metadata.name, claimName ?? item?.path].includes(name),
   );
   const subject = name?.startsWith("/") ? `${name} of ${namespace}` : `the claim ${namespace}/${name}`;
-  const noData = (reason = "it was not bound to a volume") =>
+  const noDataError = (reason = "it was not bound to a volume") =>
     new BackupError(`${data.source.path} has no data for ${subject}, because ${reason}. Nothing was changed`);
-  if (requested?.saved === undefined) {
+  if (requestedMember?.saved === undefined) {
     const names = (saved.input.claims ?? []).map(({ metadata }) => metadata.name);
-    throw names.includes(name ?? "") ? noData() : new UnknownClaimError(namespace, name ?? "", names);
+    throw names.includes(name ?? "") ? noDataError() : new UnknownClaimError(namespace, name ?? "", names);
   }
-  if ((await find(client, namespaceKind, { name: namespace })) === undefined)
+  if ((await getIfExists(client, namespaceKind, { name: namespace })) === undefined)
     throw new BackupError(`the namespace ${namespace} does not exist. Restore the namespace instead`);
-  if (requested.claimName === undefined && (newName !== undefined || path !== undefined))
-    throw new BackupError(`the ${labelOf(requested)} can only be restored entirely, without --new-name and --path`);
-  const isRenamed = newName !== undefined && newName !== requested.claimName;
-  const target = isRenamed ? memberNamed(requested.saved, newName, live) : requested;
+  if (requestedMember.claimName === undefined && (newName !== undefined || path !== undefined))
+    throw new BackupError(
+      `the ${labelOf(requestedMember)} can only be restored entirely, without --new-name and --path`,
+    );
+  const isRenamed = newName !== undefined && newName !== requestedMember.claimName;
+  const target = isRenamed ? memberNamed(requestedMember.saved, newName, live) : requestedMember;
   const label = `${namespace}/${target.claimName}`;
   const isUnfinished = target.live?.volume !== undefined && restoreHoldOf(target.live.volume)?.isNew === true;
   if (target.claim !== undefined && !inPlace && !isUnfinished)
@@ -179,17 +183,18 @@ async function chooseForClaim(
       `the claim ${label} ${target.claim === undefined ? "does not exist" : "has no volume"}, so there is nothing to restore ${path} into. Restore the entire volume, or use --new-name without --in-place`,
     );
 
-  const group = joinGroups(isRenamed ? [target] : matched, live).find((members) => members.includes(target)) ?? [];
-  const isAlone = isRenamed || path !== undefined || allowMixed;
-  const [standalone = target] = isAlone ? chooseData([target], saved.contents) : [];
-  const members: ChosenMember[] = !isAlone
+  const group =
+    joinGroups(isRenamed ? [target] : matchedMembers, live).find((members) => members.includes(target)) ?? [];
+  const isRestoredAlone = isRenamed || path !== undefined || allowMixed;
+  const [standalone = target] = isRestoredAlone ? chooseData([target], saved.contents) : [];
+  const members: ChosenMember[] = !isRestoredAlone
     ? chooseData(group, saved.contents)
     : [
-        allowMixed ? standalone : { ...standalone, data: dataOf(saved, requested.saved) },
+        allowMixed ? standalone : { ...standalone, data: dataOf(saved, requestedMember.saved) },
         ...group.filter((member) => member !== target && member.live).map(({ saved: _, ...member }) => member),
       ];
-  const result = members.find(({ saved: item }) => item === requested.saved);
-  if (result?.data === undefined) throw noData(result?.missing?.reason);
+  const result = members.find(({ saved: item }) => item === requestedMember.saved);
+  if (result?.data === undefined) throw noDataError(result?.missing?.reason);
   if (path !== undefined) await data.list(result.data.snapshot, path);
   return members;
 }
@@ -212,30 +217,34 @@ async function prepareGroup(
   const { node, warning, rejection }: GroupNode = hasData
     ? await nodes.forGroup(members, live.namespace)
     : { node: "" };
-  const found: (ChosenMember & { readonly nodeName: string; readonly presence: Presence })[] = [];
+  const inspectedMembers: (ChosenMember & { readonly nodeName: string; readonly presence: Presence })[] = [];
   for (const chosen of members) {
     const nodeName = nodes.fixedNodeOf(chosen) ?? node;
     const member = await withEmptinessChecked(planning, chosen, nodeName);
-    found.push({ ...member, nodeName, presence: await presenceOf(planning, member, nodeName, hasData) });
+    inspectedMembers.push({ ...member, nodeName, presence: await presenceOf(planning, member, nodeName, hasData) });
   }
-  const ready: ReadyMember[] = [];
+  const readyMembers: ReadyMember[] = [];
   let placementWarning = warning;
-  for (const member of planGroup(found, request, otherCluster)) {
+  for (const member of planGroup(inspectedMembers, request, otherCluster)) {
     const { data, nodeName } = member;
     if (!isWritten(member) || data === undefined) {
-      ready.push(member);
+      readyMembers.push(member);
       continue;
     }
-    const warnings = [...member.warnings, ...checkUsed(planning, member), ...checkFormerPaths(planning, member)];
+    const warnings = [
+      ...member.warnings,
+      ...checkStillMounted(planning, member),
+      ...checkFormerPaths(planning, member),
+    ];
     const prepare = member.claimName === undefined ? preparePath : prepareVolume;
     const write = await prepare(planning, member, data, nodeName);
     if (rejection !== undefined) throw new BackupError(rejection);
-    ready.push({ ...member, write, warnings: placementWarning ? [...warnings, placementWarning] : warnings });
+    readyMembers.push({ ...member, write, warnings: placementWarning ? [...warnings, placementWarning] : warnings });
     placementWarning = undefined;
   }
   // Commit a nested path before its parent, because replacing the parent would remove the nested path's staged data.
   const depthOf = ({ claimName, saved }: ReadyMember) => (claimName === undefined ? (saved?.path?.length ?? 0) : 0);
-  return ready.sort((a, b) => depthOf(b) - depthOf(a));
+  return readyMembers.sort((a, b) => depthOf(b) - depthOf(a));
 }
 
 /**
@@ -263,7 +272,7 @@ async function withEmptinessChecked(
  * Returns a warning if the member's workload no longer mounts it. Throws instead during an in-place restore of the
  * namespace, if the workload now mounts other storage and so would not get the restored data.
  */
-function checkUsed({ request, live }: PlanningContext, member: PlannedMember): string[] {
+function checkStillMounted({ request, live }: PlanningContext, member: PlannedMember): string[] {
   const usedBy = formerConsumerOf(member, workloadsOf(live.input));
   if (usedBy === undefined) return [];
   const advice = `To run it on that data, delete ${usedBy.name} and restore the namespace again`;
@@ -281,17 +290,17 @@ function checkUsed({ request, live }: PlanningContext, member: PlannedMember): s
 function checkFormerPaths({ request, saved, live }: PlanningContext, member: PlannedMember): string[] {
   const isCopy = live.namespace !== request.namespace || member.claimName === request.newName;
   if (isCopy || request.path !== undefined || (member.live?.workloads.length ?? 0) > 0) return [];
-  const former = member.saved && saved.contents.formerGroupOf(member.saved);
-  const paths = (former?.members ?? []).flatMap(({ id, volume, path, snapshot }) =>
+  const formerGroup = member.saved && saved.contents.formerGroupOf(member.saved);
+  const paths = (formerGroup?.members ?? []).flatMap(({ id, volume, path, snapshot }) =>
     volume === undefined && snapshot !== undefined && !saved.items.some((item) => item.id === id) ? (path ?? []) : [],
   );
   if (paths.length === 0) return [];
   const problem = `was last used together with ${paths.join(", ")}, which this backup does not have`;
   if (member.action === "replace" && !request.allowMixed)
     throw new BackupError(
-      `${labelOf(member)} ${problem}, so nothing was restored. To restore all of them, use ${former?.backup}. If they need not match, add --allow-mixed`,
+      `${labelOf(member)} ${problem}, so nothing was restored. To restore all of them, use ${formerGroup?.backup}. If they need not match, add --allow-mixed`,
     );
-  return [`it ${problem}. ${former?.backup} has all of them`];
+  return [`it ${problem}. ${formerGroup?.backup} has all of them`];
 }
 
 /**
@@ -325,14 +334,14 @@ async function presenceOf(
   if (!hasData) return "absent";
   const volume = member.live?.volume;
   const hold = volume && holdOf(volume);
-  const restoring = volume && restoreHoldOf(volume);
-  if (restoring?.isNew) return "unfinished";
-  if (volume && hold && restoring && !request.inPlace) throw heldError(volume.metadata.name, hold);
+  const restoreHold = volume && restoreHoldOf(volume);
+  if (restoreHold?.isNew) return "unfinished";
+  if (volume && hold && restoreHold && !request.inPlace) throw heldError(volume.metadata.name, hold);
   if (volume !== undefined) return "present";
   const survives = claims?.surviving.has(saved?.claim?.metadata.name ?? "") ?? false;
   if (survives && (data === undefined || !request.inPlace)) return "present";
   const name = claim?.spec.volumeName;
-  return name && (await find(context.client, persistentVolumeKind, { name })) ? "present" : "absent";
+  return name && (await getIfExists(context.client, persistentVolumeKind, { name })) ? "present" : "absent";
 }
 
 type Prepare = (
@@ -354,8 +363,8 @@ const prepareVolume: Prepare = async ({ context, data: { repository }, request, 
   if (member.live === undefined && !isDetached) checkServiceStopped(saved, live);
   const { claim, volume } = saved;
   const into = { namespace: live.namespace, name: claimName };
-  const where = { into, nodeName, path: request.path, isDetached, slot: slotFor(saved, live) };
-  const prepared = await prepareClaim(context, { snapshot: data.snapshot, claim, volume, ...where });
+  const destination = { into, nodeName, path: request.path, isDetached, slot: slotFor(saved, live) };
+  const prepared = await prepareClaim(context, { snapshot: data.snapshot, claim, volume, ...destination });
   const common = { repository, excludes: excludesOf(member), backupTimeMs: Date.parse(data.time) };
   return { ...prepared, stage: (settings, listener) => prepared.stage({ ...common, ...settings }, listener) };
 };

@@ -25,7 +25,7 @@ type Listing<T> = Promise<{ readonly items: readonly T[] }>;
  * Returns the listed items, or undefined on 403. A namespace's users may be allowed to restore its objects without
  * being allowed to list these kinds.
  */
-async function visibleOrUndefined<T>(listing: Listing<T>): Promise<readonly T[] | undefined> {
+async function itemsUnlessForbidden<T>(listing: Listing<T>): Promise<readonly T[] | undefined> {
   try {
     return (await listing).items;
   } catch (error) {
@@ -34,7 +34,8 @@ async function visibleOrUndefined<T>(listing: Listing<T>): Promise<readonly T[] 
   }
 }
 
-const visibleItems = async <T>(listing: Listing<T>): Promise<readonly T[]> => (await visibleOrUndefined(listing)) ?? [];
+const visibleItems = async <T>(listing: Listing<T>): Promise<readonly T[]> =>
+  (await itemsUnlessForbidden(listing)) ?? [];
 
 const subjectsOf = ({ metadata, subjects }: Observed<RoleBinding>): string[] =>
   (subjects ?? []).map(({ kind, namespace, name }) =>
@@ -55,7 +56,7 @@ function subjectsOnlyIn(bindings: readonly Observed<RoleBinding>[], others: read
  * data. A different UID alone is not enough to decide that, because a reinstall, a restore and an interrupted undelete
  * all re-create the namespace.
  */
-export async function whyOtherUsers(
+export async function describeUserConflict(
   client: Client,
   namespace: string,
   saved: readonly RestorableObject[],
@@ -66,20 +67,22 @@ export async function whyOtherUsers(
   // Safe cast: the objects came from the API.
   const savedBindings = ofKind(roleBindingKind).map(({ object }) => object as unknown as Observed<RoleBinding>);
   // A caller that cannot list RoleBindings cannot restore them either.
-  const present = await visibleOrUndefined(client.listAll(roleBindingKind, { namespace }));
-  if (present === undefined) return undefined;
-  const added = subjectsOnlyIn(present, savedBindings);
-  const ownAccount = `ServiceAccount ${namespace}/`;
-  const formerSubjects = subjectsOnlyIn(savedBindings, present).filter((subject) => !subject.startsWith(ownAccount));
-  const exposed =
-    added.length === 0 && formerSubjects.length > 0 ? await findNewObject(client, namespace, saved) : undefined;
-  if (added.length === 0 && exposed === undefined) return undefined;
+  const currentBindings = await itemsUnlessForbidden(client.listAll(roleBindingKind, { namespace }));
+  if (currentBindings === undefined) return undefined;
+  const newSubjects = subjectsOnlyIn(currentBindings, savedBindings);
+  const localAccountPrefix = `ServiceAccount ${namespace}/`;
+  const formerSubjects = subjectsOnlyIn(savedBindings, currentBindings).filter(
+    (subject) => !subject.startsWith(localAccountPrefix),
+  );
+  const exposedObject =
+    newSubjects.length === 0 && formerSubjects.length > 0 ? await findNewObject(client, namespace, saved) : undefined;
+  if (newSubjects.length === 0 && exposedObject === undefined) return undefined;
   const { uid } = (await client.get(namespaceKind, { name: namespace })).metadata;
   if (ofKind(namespaceKind).some(({ object }) => metadataOf(object).uid === uid)) return undefined;
   const problem =
-    exposed === undefined
-      ? `has users that the old one did not have: ${added.join(", ")}. They would get the old Secrets and data, and the old users would get theirs`
-      : `has objects that the old one did not have, such as ${exposed}. These old users would get access to them: ${formerSubjects.join(", ")}`;
+    exposedObject === undefined
+      ? `has users that the old one did not have: ${newSubjects.join(", ")}. They would get the old Secrets and data, and the old users would get theirs`
+      : `has objects that the old one did not have, such as ${exposedObject}. These old users would get access to them: ${formerSubjects.join(", ")}`;
   return `the namespace ${namespace} ${isCopy ? "already exists" : "was created again"}, and ${problem}. If that is intended, add --allow-new-users`;
 }
 
@@ -89,13 +92,13 @@ export async function whyOtherUsers(
 async function findNewObject(client: Client, namespace: string, saved: readonly RestorableObject[]) {
   const known = new Set(saved.map(({ plural, object }) => `${plural}/${metadataOf(object).name}`));
   const claims = await visibleItems(client.listAll(persistentVolumeClaimKind, { namespace }));
-  const present = {
+  const currentObjects = {
     secrets: await visibleItems(client.listAll(secretKind, { namespace })),
     // Ignore the PVCs for the VOLUME paths of container images, because they get a new name at every install.
     persistentvolumeclaims: claims.filter((claim) => imageVolumeOf(claim) === undefined),
     deployments: await visibleItems(client.listAll(deploymentKind, { namespace })),
   };
-  return Object.entries(present)
+  return Object.entries(currentObjects)
     .flatMap(([plural, items]) => items.map(({ metadata }) => `${plural}/${metadata.name}`))
     .find((label) => !known.has(label));
 }
@@ -104,10 +107,10 @@ async function findNewObject(client: Client, namespace: string, saved: readonly 
  * Returns a warning for each of the namespace's Ingress hosts and load balancer ports that another namespace now owns.
  */
 export async function describeHostAndPortConflicts(client: Client, namespace: string): Promise<string[]> {
-  return [...(await takenHosts(client, namespace)), ...(await takenPorts(client, namespace))];
+  return [...(await describeHostConflicts(client, namespace)), ...(await describePortConflicts(client, namespace))];
 }
 
-async function takenHosts(client: Client, namespace: string): Promise<string[]> {
+async function describeHostConflicts(client: Client, namespace: string): Promise<string[]> {
   const ingresses = Map.groupBy(await visibleItems(client.listAll(ingressKind)), ({ metadata }) => metadata.namespace);
   const namespaceIngresses = ingresses.get(namespace);
   if (namespaceIngresses === undefined) return [];
@@ -130,7 +133,7 @@ async function takenHosts(client: Client, namespace: string): Promise<string[]> 
   );
 }
 
-async function takenPorts(client: Client, namespace: string): Promise<string[]> {
+async function describePortConflicts(client: Client, namespace: string): Promise<string[]> {
   const services = await visibleItems(client.listAll(serviceKind));
   const others = services.filter(({ metadata }) => metadata.namespace !== namespace);
   return services

@@ -17,28 +17,28 @@ import { mappedNode, type NodeMap } from "./node_map.ts";
 
 type Spec = DeepReadonly<PodSpec>;
 
-const hostName = "kubernetes.io/hostname";
+const hostnameLabel = "kubernetes.io/hostname";
 
 /** Returns the pod spec fields that must change to apply the node map. Empty if the spec selects no remapped node. */
 export function repinnedFields({ nodeName, nodeSelector, affinity }: Spec, map: NodeMap): Partial<Spec> {
-  const mapped = (node: string) => mappedNode(map, node) ?? node;
-  const isRemapped = (node: string | undefined): node is string => node !== undefined && mapped(node) !== node;
-  const selected = nodeSelector?.[hostName];
+  const remap = (node: string) => mappedNode(map, node) ?? node;
+  const isRemapped = (node: string | undefined): node is string => node !== undefined && remap(node) !== node;
+  const selectedNode = nodeSelector?.[hostnameLabel];
   const terms = affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [];
   const nodeSelectorTerms = terms.map((term) => ({
     ...term,
     matchExpressions: term.matchExpressions?.map((each) =>
-      each.key === hostName && each.operator === "In" ? { ...each, values: each.values?.map(mapped) } : each,
+      each.key === hostnameLabel && each.operator === "In" ? { ...each, values: each.values?.map(remap) } : each,
     ),
   }));
-  const isAffected = terms
+  const isAffinityRemapped = terms
     .flatMap(({ matchExpressions = [] }) => matchExpressions)
-    .some(({ key, operator, values = [] }) => key === hostName && operator === "In" && values.some(isRemapped));
+    .some(({ key, operator, values = [] }) => key === hostnameLabel && operator === "In" && values.some(isRemapped));
   const required = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } };
   return {
-    ...(isRemapped(nodeName) && { nodeName: mapped(nodeName) }),
-    ...(isRemapped(selected) && { nodeSelector: { ...nodeSelector, [hostName]: mapped(selected) } }),
-    ...(isAffected && { affinity: { ...affinity, nodeAffinity: { ...affinity?.nodeAffinity, ...required } } }),
+    ...(isRemapped(nodeName) && { nodeName: remap(nodeName) }),
+    ...(isRemapped(selectedNode) && { nodeSelector: { ...nodeSelector, [hostnameLabel]: remap(selectedNode) } }),
+    ...(isAffinityRemapped && { affinity: { ...affinity, nodeAffinity: { ...affinity?.nodeAffinity, ...required } } }),
   };
 }
 

@@ -14,7 +14,7 @@ export const unsafePathReason = "UnsafePath";
 /**
  * Returns the longest leading part of `path` that exists below `root`. Throws if `path` leads through a link or a file.
  */
-export async function findInnerPath(files: RestoreFiles, root: string, path: string): Promise<string> {
+export async function longestExistingPrefix(files: RestoreFiles, root: string, path: string): Promise<string> {
   let found = "";
   for (const part of path.split("/")) {
     const next = found === "" ? part : `${found}/${part}`;
@@ -43,25 +43,25 @@ export interface PathReplacement {
 export async function replacePath(files: RestoreFiles, { from, to, path, aside }: PathReplacement): Promise<void> {
   if ((await files.kindOf(to)) !== "directory")
     throw new StatusError(409, unsafePathReason, `the volume's directory ${to} is missing: restore the entire volume`);
-  const existing = await findInnerPath(files, to, path);
+  const existingPrefix = await longestExistingPrefix(files, to, path);
   // If a parent directory is missing, restore it from the backup too, so that it gets its original owner and mode.
-  const depth = existing === "" ? 0 : existing.split("/").length;
+  const depth = existingPrefix === "" ? 0 : existingPrefix.split("/").length;
   const parts = path.split("/").slice(0, depth + 1);
-  const [replaced, parent] = [parts.join("/"), parts.slice(0, -1).join("/")];
+  const [replacedPath, parent] = [parts.join("/"), parts.slice(0, -1).join("/")];
   // `move` may fall back to a slow copy, so finish it under a temporary name before touching the old entry.
-  const incoming = `${to}/.wherry-restore`;
-  await files.remove(incoming);
+  const temporaryPath = `${to}/.wherry-restore`;
+  await files.remove(temporaryPath);
   try {
-    await files.move(`${from}/${replaced}`, incoming);
+    await files.move(`${from}/${replacedPath}`, temporaryPath);
     await files.sync(to);
-    if (aside === undefined) await files.remove(`${to}/${replaced}`);
-    else if (existing === path) {
+    if (aside === undefined) await files.remove(`${to}/${replacedPath}`);
+    else if (existingPrefix === path) {
       await files.makeDirectory(`${aside}/${parent}`);
       await files.rename(`${to}/${path}`, `${aside}/${path}`);
     }
-    await files.rename(incoming, `${to}/${replaced}`);
+    await files.rename(temporaryPath, `${to}/${replacedPath}`);
   } finally {
-    await files.remove(incoming);
+    await files.remove(temporaryPath);
   }
   await files.sync(to);
 }

@@ -21,7 +21,7 @@ import { nodeOfVolume, targetOf, type Volume, withIdentity } from "./placement.t
 import type { StagedMember } from "./restore_group.ts";
 import {
   checkRestorable,
-  find,
+  getIfExists,
   nextEpoch,
   placeVolume,
   type RestoreListener,
@@ -67,30 +67,35 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
   const { client } = cluster;
   const { into, snapshot, path } = request;
   const label = `${into.namespace}/${into.name}`;
-  const claim = await find(client, persistentVolumeClaimKind, into);
+  const claim = await getIfExists(client, persistentVolumeClaimKind, into);
   if (claim?.metadata.deletionTimestamp !== undefined)
     throw new BackupError(`the claim ${label} is being deleted. Wait until it is gone, and restore again`);
   const volumeName = claim?.spec.volumeName;
-  const current = volumeName ? await find(client, persistentVolumeKind, { name: volumeName }) : undefined;
-  if (claim !== undefined && current !== undefined && !isBoundTo(claim, current) && !isReservedFor(current, into))
+  const claimedVolume = volumeName ? await getIfExists(client, persistentVolumeKind, { name: volumeName }) : undefined;
+  if (
+    claim !== undefined &&
+    claimedVolume !== undefined &&
+    !isBoundTo(claim, claimedVolume) &&
+    !isReservedFor(claimedVolume, into)
+  )
     throw new BackupError(
       `the claim ${label} names the volume ${volumeName}, but is not bound to it. Delete the claim first`,
     );
   // An interrupted run may have created the volume, but not the claim.
-  const existing = current ?? (volumeName ? undefined : await findUnclaimed(client, into));
-  const existingPlacement = existing && (await placeExisting(cluster, request, existing));
+  const existingVolume = claimedVolume ?? (volumeName ? undefined : await findLeftoverVolume(client, into));
+  const existingPlacement = existingVolume && (await existingVolumePlacement(cluster, request, existingVolume));
   return {
     nodeName: existingPlacement?.nodeName ?? request.nodeName,
     async stage(settings, listener) {
       const { needsDirectory, ...placement } =
-        existingPlacement ?? placeNew(request, claim, volumeName || (await findVolumeName(cluster, request)));
+        existingPlacement ?? newVolumePlacement(request, claim, volumeName || (await findVolumeName(cluster, request)));
       const volume = needsDirectory
         ? await placeVolume(cluster, placement.volume, placement.nodeName)
         : placement.volume;
       const staged = await stageVolume(cluster, { ...settings, ...placement, volume, snapshot, path }, listener);
       const commit = async () => {
         const committed = await staged.commit();
-        if (current === undefined) await bindClaim(cluster, request, claim, volume);
+        if (claimedVolume === undefined) await bindClaim(cluster, request, claim, volume);
         return committed;
       };
       return { ...staged, commit };
@@ -102,12 +107,16 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
  * Finds the volume that an interrupted restore created for the claim. Ignores a volume that an administrator reserved
  * for the claim, because it contains other data.
  */
-async function findUnclaimed(client: Client, into: ClaimRestore["into"]): Promise<Volume | undefined> {
+async function findLeftoverVolume(client: Client, into: ClaimRestore["into"]): Promise<Volume | undefined> {
   const { items } = await client.listAll(persistentVolumeKind);
   return items.find((volume) => isReservedFor(volume, into) && restoreHoldOf(volume)?.isNew);
 }
 
-async function placeExisting(cluster: VolumeCluster, request: ClaimRestore, volume: Volume): Promise<Placement> {
+async function existingVolumePlacement(
+  cluster: VolumeCluster,
+  request: ClaimRestore,
+  volume: Volume,
+): Promise<Placement> {
   const { name } = volume.metadata;
   const oldNode = nodeOfVolume(volume);
   if (oldNode === undefined)
@@ -115,7 +124,7 @@ async function placeExisting(cluster: VolumeCluster, request: ClaimRestore, volu
       `volume ${name} is not a local or replicated volume, so it cannot be restored in place. Restore with --new-name, and copy the files`,
     );
   await checkRestorable(cluster.client, volume, request.path);
-  const hasNode = (await find(cluster.client, nodeKind, { name: oldNode })) !== undefined;
+  const hasNode = (await getIfExists(cluster.client, nodeKind, { name: oldNode })) !== undefined;
   const nodeName = hasNode && restoreHoldOf(volume)?.isNew ? oldNode : request.nodeName;
   const isMoved = nodeName !== oldNode;
   if (isMoved && hasNode)
@@ -135,7 +144,7 @@ async function placeExisting(cluster: VolumeCluster, request: ClaimRestore, volu
   return { volume, nodeName, needsDirectory: isMoved || imageVolumeOf(volume) !== undefined };
 }
 
-function placeNew(request: ClaimRestore, claim: Claim | undefined, volumeName: string): Placement {
+function newVolumePlacement(request: ClaimRestore, claim: Claim | undefined, volumeName: string): Placement {
   const { into, volume: old, nodeName, isDetached, slot } = request;
   const identity = { volumeName, namespace: into.namespace, claimName: into.name, claimUid: claim?.metadata.uid };
   const volume = withIdentity(old, { ...identity, isDetached, slot });
@@ -155,7 +164,8 @@ async function findVolumeName(cluster: VolumeCluster, { snapshot, into }: ClaimR
   for (let attempt = 0; ; attempt++) {
     const hash = createHash("sha256").update(`${snapshot.id}/${uid}/${into.name}/${attempt}`).digest("hex");
     const name = hash.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, "pvc-$1-$2-$3-$4-$5");
-    if (!trashedNames.has(name) && (await find(client, persistentVolumeKind, { name })) === undefined) return name;
+    if (!trashedNames.has(name) && (await getIfExists(client, persistentVolumeKind, { name })) === undefined)
+      return name;
   }
 }
 
@@ -176,13 +186,13 @@ async function bindClaim({ client }: VolumeCluster, request: ClaimRestore, claim
   const keptAnnotations = Object.entries(metadata.annotations ?? {}).filter(
     ([key]) => key !== imageVolumeKey && !bindingAnnotation.test(key),
   );
-  const record = volume.metadata.annotations?.[imageVolumeKey];
+  const imageVolumeRecord = volume.metadata.annotations?.[imageVolumeKey];
   const annotations = {
     ...Object.fromEntries(keptAnnotations),
     ...boundAnnotation,
-    ...(record && { [imageVolumeKey]: record }),
+    ...(imageVolumeRecord && { [imageVolumeKey]: imageVolumeRecord }),
   };
-  const isDetached = imageVolumeOf(request.claim) !== undefined && record === undefined;
+  const isDetached = imageVolumeOf(request.claim) !== undefined && imageVolumeRecord === undefined;
   try {
     await client.create(persistentVolumeClaimKind, {
       metadata: { ...into, labels: isDetached ? {} : metadata.labels, annotations },

@@ -36,7 +36,7 @@ export class DataRestore {
   /** The backup's contents, without namespace information. To choose volumes, use the contents that `saved` returns. */
   readonly contents: BackupContents;
   readonly #context: RestoreContext;
-  readonly #opened: OpenRepository;
+  readonly #openRepository: OpenRepository;
 
   private constructor(context: RestoreContext, source: RestoreSource, nodeMap: NodeMap, opened: OpenRepository) {
     this.source = source;
@@ -44,7 +44,7 @@ export class DataRestore {
     this.nodeMap = nodeMap;
     this.contents = new BackupContents(source, opened.snapshots, []);
     this.#context = context;
-    this.#opened = opened;
+    this.#openRepository = opened;
   }
 
   /**
@@ -72,11 +72,11 @@ export class DataRestore {
 
   saved(namespace: string, revision?: number): SavedNamespace {
     const input = savedInventoryInput(this.source.backup, [namespace], revision, this.#context.random);
-    const contents = new BackupContents(this.source, this.#opened.snapshots, input.namespaces);
+    const contents = new BackupContents(this.source, this.#openRepository.snapshots, input.namespaces);
     const items = takeInventory(input).filter((item) => item.namespace === namespace);
     // Volumes that were used together stay in one group even if their Compose project was down during this backup.
-    const unused = new Set(items.flatMap(({ id, workloads }) => (workloads.length === 0 ? [id] : [])));
-    const groupOf = (item: Item) => contents.formerGroupOf(item)?.members.find(({ id }) => unused.has(id))?.id;
+    const unusedItemIds = new Set(items.flatMap(({ id, workloads }) => (workloads.length === 0 ? [id] : [])));
+    const groupOf = (item: Item) => contents.formerGroupOf(item)?.members.find(({ id }) => unusedItemIds.has(id))?.id;
     return { input, items: items.map((item) => ({ ...item, group: groupOf(item) ?? item.group })), contents };
   }
 
@@ -110,7 +110,7 @@ export class DataRestore {
   }
 
   list(snapshot: Snapshot, path: string) {
-    const { repository, reader } = this.#opened;
+    const { repository, reader } = this.#openRepository;
     return this.#context.caller.call(reader, listFiles, { repository, snapshot, path: path || undefined });
   }
 
@@ -126,7 +126,7 @@ export class DataRestore {
   }
 
   readDump({ snapshot }: ChosenSnapshot): Promise<AsyncIterable<Uint8Array>> {
-    const { repository, reader } = this.#opened;
+    const { repository, reader } = this.#openRepository;
     return this.#context.caller.stream(reader, downloadDump, { repository, snapshot }, new AbortController().signal);
   }
 }

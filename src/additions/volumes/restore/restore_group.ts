@@ -4,7 +4,7 @@
  * stops the pods, moves the data into place ("commit"), and releases the holds.
  */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import type { Committed } from "./operations.ts";
+import type { CommitResult } from "./operations.ts";
 import { unsafePathReason } from "./replace_path.ts";
 
 /** A volume or host path whose restored data is ready in its staging location, but has not been committed yet. */
@@ -14,12 +14,12 @@ export interface StagedMember {
   hold(): Promise<boolean>;
   /** Stops the pods that use the member. */
   stop(): Promise<void>;
-  commit(): Promise<Committed>;
+  commit(): Promise<CommitResult>;
   discard(): Promise<void>;
   release(): Promise<void>;
 }
 
-export interface RestoredMember extends Committed {
+export interface RestoredMember extends CommitResult {
   readonly bytes: number;
 }
 
@@ -29,14 +29,14 @@ export interface RestoredMember extends Committed {
  * until another restore completes them.
  */
 export async function restoreGroup(
-  members: readonly (() => Promise<StagedMember>)[],
+  stageFunctions: readonly (() => Promise<StagedMember>)[],
   onHeld?: () => Promise<void>,
 ): Promise<RestoredMember[]> {
   const [staged, newlyHeld]: [StagedMember[], StagedMember[]] = [[], []];
   const restored: RestoredMember[] = [];
   let isCommitting = false;
   try {
-    for (const stage of members) staged.push(await stage());
+    for (const stage of stageFunctions) staged.push(await stage());
     for (const member of staged) if (await member.hold()) newlyHeld.push(member);
     for (const member of staged) await member.stop();
     isCommitting = true;

@@ -20,9 +20,9 @@ import { loadImage } from "./operations.ts";
 import { type DataOptions, isWritten } from "./plan.ts";
 import { type DataPlan, planData } from "./plan_data.ts";
 import { withNodesRemapped } from "./pod_specs.ts";
-import { describeHostAndPortConflicts, whyOtherUsers } from "./present_owners.ts";
+import { describeHostAndPortConflicts, describeUserConflict } from "./present_owners.ts";
 import type { DataRestore } from "./restore_data.ts";
-import { find } from "./restore_volume.ts";
+import { getIfExists } from "./restore_volume.ts";
 import { planRestoredClaim } from "./restored_claims.ts";
 import { type BackupOrigin, describePlan, readOrigin, runPlan } from "./run_plan.ts";
 import { inventoryInputOf, objectsOfKind, savedInventoryInput } from "./saved_inventory.ts";
@@ -50,31 +50,33 @@ export interface NamespacePlan {
 export async function planNamespaceRestore(
   context: RestoreContext,
   backup: Backup,
-  original: string,
+  sourceNamespace: string,
   revision: number | undefined,
   options: NamespaceRestoreOptions,
 ): Promise<NamespacePlan> {
   const { client, random } = context;
-  const { data, newName: namespace = original } = options;
-  const isCopy = namespace !== original;
-  const { objects: originals, volumes } = objectsOf(backup, original, revision, random);
-  const moved = restorableObjects(originals).map((each) => inNamespace(each, original, namespace));
-  const claimNames = new Set(moved.filter(isClaim).map(nameOf));
+  const { data, newName: namespace = sourceNamespace } = options;
+  const isCopy = namespace !== sourceNamespace;
+  const { objects: originals, volumes } = objectsOf(backup, sourceNamespace, revision, random);
+  const restorableInTarget = restorableObjects(originals).map((each) => inNamespace(each, sourceNamespace, namespace));
+  const claimNames = new Set(restorableInTarget.filter(isClaim).map(nameOf));
   const storage = {
     clusterUid: isCopy ? undefined : backup.manifest.clusterUid,
     claims: objectsOfKind(originals, persistentVolumeClaimKind).filter(({ metadata }) => claimNames.has(metadata.name)),
     volumes: objectsOfKind(volumes, persistentVolumeKind),
   };
   await checkNotTerminating(client, namespace, claimNames);
-  const saved = originals.map((each) => inNamespace(each, original, namespace));
-  const otherUsers = options.allowNewUsers ? undefined : await whyOtherUsers(client, namespace, saved, isCopy);
-  if (otherUsers !== undefined)
+  const originalsInTarget = originals.map((each) => inNamespace(each, sourceNamespace, namespace));
+  const otherUsersProblem = options.allowNewUsers
+    ? undefined
+    : await describeUserConflict(client, namespace, originalsInTarget, isCopy);
+  if (otherUsersProblem !== undefined)
     throw new BackupError(
-      `nothing was restored: ${otherUsers}. To restore beside it, use --new-name with an unused name`,
+      `nothing was restored: ${otherUsersProblem}. To restore beside it, use --new-name with an unused name`,
     );
   if (!isCopy && !options.allowSecondWriter) await checkOnlyWriter(context, backup, revision, namespace, originals);
   const origin = await readOrigin(client, backup);
-  const request = { ...options, namespace: original, revision, newName: isCopy ? namespace : undefined };
+  const request = { ...options, namespace: sourceNamespace, revision, newName: isCopy ? namespace : undefined };
   const dataPlan =
     data &&
     (await planData(context, data, request, origin.otherCluster, {
@@ -83,22 +85,25 @@ export async function planNamespaceRestore(
     }));
   // Skip a PVC that backs an image's VOLUME path if its Compose service already has a PVC for that path under another
   // name.
-  const superseded = (dataPlan?.groups.flat() ?? []).flatMap(({ saved, claimName }) =>
+  const supersededClaimNames = (dataPlan?.groups.flat() ?? []).flatMap(({ saved, claimName }) =>
     saved?.claim === undefined || saved.claim.metadata.name === claimName ? [] : [saved.claim.metadata.name],
   );
-  const copies = moved
-    .filter((each) => !(isClaim(each) && superseded.includes(nameOf(each))))
+  const copies = restorableInTarget
+    .filter((each) => !(isClaim(each) && supersededClaimNames.includes(nameOf(each))))
     .map((each) => withNodesRemapped(each, dataPlan?.nodes.moves ?? {}))
     .map((each) => ({ label: labelOf(each), ...(isCopy ? withoutSharedWrites(each) : { copy: each }) }));
   const isUsed = imageFilter(() => originals);
   return {
     ...{ namespace, origin, originals, dataPlan },
     restorable: copies.flatMap(({ copy }) => copy ?? []),
-    storage: { ...storage, claims: storage.claims.filter(({ metadata }) => !superseded.includes(metadata.name)) },
+    storage: {
+      ...storage,
+      claims: storage.claims.filter(({ metadata }) => !supersededClaimNames.includes(metadata.name)),
+    },
     images: data?.contents.images(isUsed).filter(({ image }) => isUsed(image)) ?? [],
     warnings: [
       ...copies.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
-      ...(isCopy ? [] : (data?.earlierPaths(original, revision) ?? [])).map(
+      ...(isCopy ? [] : (data?.earlierPaths(sourceNamespace, revision) ?? [])).map(
         ({ path, backup }) =>
           `no workload in this backup uses ${path}, so it is not restored. Its last data is in ${backup}. To restore it, add --volume ${path}`,
       ),
@@ -151,7 +156,7 @@ export function describeNamespacePlan({ origin, dataPlan, images, warnings }: Na
 export async function previewObjects(client: Client, { namespace, restorable }: NamespacePlan) {
   const [created, unchanged]: [string[], string[]] = [[], []];
   for (const each of restorable) {
-    const present = await find(client, kindOf(each), { namespace, name: nameOf(each) });
+    const present = await getIfExists(client, kindOf(each), { namespace, name: nameOf(each) });
     (present === undefined ? created : unchanged).push(labelOf(each));
   }
   return { created, unchanged };
@@ -161,42 +166,42 @@ export async function previewObjects(client: Client, { namespace, restorable }: 
 export async function restoreNamespace(
   context: RestoreContext,
   backup: Backup,
-  original: string,
+  sourceNamespace: string,
   revision: number | undefined,
   options: NamespaceRestoreOptions = {},
 ): Promise<boolean> {
   const { data, allowEmpty = false } = options;
-  const plan = await planNamespaceRestore(context, backup, original, revision, options);
+  const plan = await planNamespaceRestore(context, backup, sourceNamespace, revision, options);
   const { namespace, restorable, dataPlan } = plan;
   for (const line of describeNamespacePlan(plan)) await context.warn(line);
   const restoredMembers = dataPlan?.groups.flat().filter(isWritten) ?? [];
   const isRestored = (name: string) => restoredMembers.some(({ claimName }) => claimName === name);
-  const objects = new ObjectCreator(context, restoredMembers.length > 0);
+  const creator = new ObjectCreator(context, restoredMembers.length > 0);
 
   // Restore the data before any workload, because a StatefulSet would create its missing PVC with an empty volume.
   const [first, ...remainingObjects] = restorable;
-  if (first !== undefined && !(await objects.create(first)) && data !== undefined) return false;
-  let failed = false;
+  if (first !== undefined && !(await creator.create(first)) && data !== undefined) return false;
+  let hasImageFailed = false;
   if (data !== undefined && dataPlan !== undefined) {
     await runPlan(context, data, dataPlan);
-    failed = !(await restoreImages(context, data, plan.images, dataPlan));
+    hasImageFailed = !(await restoreImages(context, data, plan.images, dataPlan));
   }
 
   const claims = plan.storage.claims
     .filter(({ metadata }) => !isRestored(metadata.name))
     .map((claim) => ({ ...claim, metadata: { ...claim.metadata, namespace } }));
-  const storage = new VolumeRestore(context, namespace);
-  await storage.reserve({ ...plan.storage, claims }, allowEmpty);
+  const volumeRestore = new VolumeRestore(context, namespace);
+  await volumeRestore.reserve({ ...plan.storage, claims }, allowEmpty);
   for (const each of remainingObjects) {
     if (isClaim(each) && isRestored(nameOf(each))) continue;
     const claim = isClaim(each) ? claims.find(({ metadata }) => metadata.name === nameOf(each)) : undefined;
-    const object = claim === undefined ? each.object : storage.claimToCreate(each.object, claim);
-    if (object !== undefined) await objects.create({ ...each, object });
+    const object = claim === undefined ? each.object : volumeRestore.claimToCreate(each.object, claim);
+    if (object !== undefined) await creator.create({ ...each, object });
   }
-  await objects.restoreOwners(plan);
+  await creator.restoreOwners(plan);
   for (const line of await describeHostAndPortConflicts(context.client, namespace))
     await context.warn(`WARNING: ${line}`);
-  return (await storage.finish()) && objects.isComplete && !failed;
+  return (await volumeRestore.finish()) && creator.isComplete && !hasImageFailed;
 }
 
 /** Resolves to false if an image could not be loaded. */
@@ -239,8 +244,8 @@ class ObjectCreator {
       await print(isCreated ? `${label} restored` : `${label} already exists, unchanged`);
       if (isCreated) this.#created.push(each);
       else if (each.plural === "secrets" && each.object.data !== undefined && this.#hasRestoredData) {
-        const present: RestorableObject["object"] = { ...(await client.get(kindOf(each), metadataOf(each.object))) };
-        if (!isDeepStrictEqual(present.data, each.object.data))
+        const existing: RestorableObject["object"] = { ...(await client.get(kindOf(each), metadataOf(each.object))) };
+        if (!isDeepStrictEqual(existing.data, each.object.data))
           await warn(
             `WARNING: ${label} has changed since the backup. If the restored data needs its old values, delete it and restore again`,
           );
@@ -265,8 +270,9 @@ class ObjectCreator {
       try {
         const ownerReferences = [];
         for (const reference of byKey.get(keyOf(each))?.ownerReferences ?? []) {
-          const old = byUid.get(reference.uid);
-          const owner = old && (await find(client, kindOf(old), { namespace, name: reference.name }));
+          const originalOwner = byUid.get(reference.uid);
+          const owner =
+            originalOwner && (await getIfExists(client, kindOf(originalOwner), { namespace, name: reference.name }));
           if (owner !== undefined) ownerReferences.push({ ...reference, uid: owner.metadata.uid });
         }
         if (ownerReferences.length === 0) continue;
@@ -288,7 +294,7 @@ export const labelOf = (each: RestorableObject): string => `${each.plural}/${nam
  * exists, and its app would end up without a volume.
  */
 async function checkNotTerminating(client: Client, namespace: string, claims: ReadonlySet<string>): Promise<void> {
-  const present = await find(client, namespaceKind, { name: namespace });
+  const present = await getIfExists(client, namespaceKind, { name: namespace });
   if (present?.metadata?.deletionTimestamp !== undefined)
     throw new BackupError(
       `the namespace ${namespace} is still being deleted, so nothing was restored. Wait until it is gone: wherry wait --for=delete namespace/${namespace}`,

@@ -81,7 +81,7 @@ export interface VolumeRestore {
   readonly runId?: string | undefined;
 }
 
-export function find<T extends KubeObject>(
+export function getIfExists<T extends KubeObject>(
   client: Client,
   kind: Kind<T>,
   name: ObjectName,
@@ -109,7 +109,7 @@ export async function stageVolume(
   const { name } = volume.metadata;
   const { signal, onProgress, report } = listener;
   const target = targetOf(volume);
-  const existing = await find(client, persistentVolumeKind, { name });
+  const existing = await getIfExists(client, persistentVolumeKind, { name });
   if (existing !== undefined) await checkRestorable(client, existing, path);
   const earlierHoldData = existing && holdOf(existing)?.data;
   const isCommitted = earlierHoldData?.committed === `${snapshot.id}@${nodeName}` && earlierHoldData.path === path;
@@ -134,7 +134,7 @@ export async function stageVolume(
   return {
     bytes,
     discard,
-    hold: async () => existing !== undefined && hold(cluster, request, isCommitted ? committedData : undefined),
+    hold: async () => existing !== undefined && putHold(cluster, request, isCommitted ? committedData : undefined),
     async stop() {
       if (existing === undefined) return;
       await checkUnmoved(client, existing);
@@ -142,17 +142,32 @@ export async function stageVolume(
     },
     async commit() {
       if (stage === undefined) return {};
-      const commit = { target, stageId: stage.stageId, path: existing && path, volume, epoch, backupTimeMs, runId };
-      const committed = await caller.call(nodeName, commitData, commit);
+      const commitRequest = {
+        target,
+        stageId: stage.stageId,
+        path: existing && path,
+        volume,
+        epoch,
+        backupTimeMs,
+        runId,
+      };
+      const committed = await caller.call(nodeName, commitData, commitRequest);
       const replica = epoch === undefined ? undefined : { holder: nodeName, epoch };
       if (existing === undefined) {
         // Put a hold on a new volume too, so that its pods wait until their other volumes are restored.
-        const held = holdAnnotations(holdRequest(request, { ...committedData, isNew: "true" }), clock.now());
-        const metadata = { ...volume.metadata, annotations: { ...volume.metadata.annotations, ...held } };
+        const annotationsOfHold = holdAnnotations(
+          holdRequest(request, { ...committedData, isNew: "true" }),
+          clock.now(),
+        );
+        const metadata = { ...volume.metadata, annotations: { ...volume.metadata.annotations, ...annotationsOfHold } };
         await publishVolume(cluster, { ...volume, metadata }, replica);
       } else {
         await publishVolume(cluster, volume, replica);
-        await updateHold(client, name, (held) => held && { ...held, data: { ...held.data, ...committedData } });
+        await updateHold(
+          client,
+          name,
+          (existingHold) => existingHold && { ...existingHold, data: { ...existingHold.data, ...committedData } },
+        );
       }
       return committed;
     },
@@ -170,10 +185,10 @@ export function restoreHoldOf(volume: Volume): { readonly isNew: boolean; readon
  * Throws unless this restore may take over the hold. A restore of the entire volume may take over from any interrupted
  * restore. A restore of one path may take over only from a restore of the same path.
  */
-function checkHold(name: string, held: VolumeHold | undefined, path: string | undefined): void {
-  if (held === undefined) return;
-  if (held.operation !== restoreOperation || (path !== undefined && held.data?.path !== path))
-    throw heldError(name, held);
+function checkHold(name: string, existingHold: VolumeHold | undefined, path: string | undefined): void {
+  if (existingHold === undefined) return;
+  if (existingHold.operation !== restoreOperation || (path !== undefined && existingHold.data?.path !== path))
+    throw heldError(name, existingHold);
 }
 
 function holdRequest({ path, finish, runId }: VolumeRestore, data: Readonly<Record<string, string>>): HoldRequest {
@@ -190,23 +205,23 @@ function holdRequest({ path, finish, runId }: VolumeRestore, data: Readonly<Reco
  * Puts a hold on the volume. Returns false if an interrupted restore had already left one. `committedData` is set if
  * this restore reuses the data that the interrupted restore committed.
  */
-async function hold(
+async function putHold(
   { client, clock }: VolumeCluster,
   request: VolumeRestore,
   committedData: { readonly committed: string } | undefined,
 ): Promise<boolean> {
   const { name } = request.volume.metadata;
-  let isNew = false;
-  await updateHold(client, name, (held) => {
-    isNew = held === undefined;
-    checkHold(name, held, request.path);
-    const { committed, path: _path, ...data } = held?.data ?? {};
+  let isNewHold = false;
+  await updateHold(client, name, (existingHold) => {
+    isNewHold = existingHold === undefined;
+    checkHold(name, existingHold, request.path);
+    const { committed, path: _path, ...data } = existingHold?.data ?? {};
     if (committedData !== undefined && committed !== committedData.committed)
       throw new StatusError(409, "RestoreFailed", `another restore has changed volume ${name}. Run the restore again`);
     const newHold = holdRequest(request, { ...data, ...committedData });
-    return { version: 1, ...newHold, since: held?.since ?? rfc3339(clock.now()), pods: held?.pods };
+    return { version: 1, ...newHold, since: existingHold?.since ?? rfc3339(clock.now()), pods: existingHold?.pods };
   });
-  return isNew;
+  return isNewHold;
 }
 
 /** Throws if the volume was moved during staging, which can take hours and runs without a hold. */
@@ -233,7 +248,7 @@ export async function placeVolume(
     return withLocation(volume, nodeName, directory);
   }
   const name = volume.spec.storageClassName;
-  const storageClass = name ? await find(client, storageClassKind, { name }) : undefined;
+  const storageClass = name ? await getIfExists(client, storageClassKind, { name }) : undefined;
   const base = storageClass?.parameters?.nodePath ?? (await caller.call(nodeName, describeStorage, {})).baseDirectory;
   return withLocation(volume, nodeName, `${base.replace(/\/+$/, "")}/${directoryName(volume)}`);
 }
@@ -249,7 +264,7 @@ export async function publishVolume(
 ): Promise<void> {
   const { name } = volume.metadata;
   const record = replica && { ...firstReplicaRecord(replica.holder, clock.now()), epoch: replica.epoch };
-  if ((await find(client, persistentVolumeKind, { name })) === undefined) {
+  if ((await getIfExists(client, persistentVolumeKind, { name })) === undefined) {
     const manifest = manifestOfVolume(volume);
     const annotations = {
       ...manifest.metadata?.annotations,

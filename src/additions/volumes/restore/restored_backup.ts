@@ -17,7 +17,7 @@ import { updateItemStatuses } from "../backup/record_status.ts";
 import { findBackupState } from "../backup/schedule_objects.ts";
 import { lastSegment } from "../move/relocate.ts";
 import type { ClusterPlan, PendingPath, PendingVolume } from "./cluster_plan.ts";
-import { find } from "./restore_volume.ts";
+import { getIfExists } from "./restore_volume.ts";
 
 const mergePatch = "application/merge-patch+json";
 
@@ -25,7 +25,7 @@ const mergePatch = "application/merge-patch+json";
 export async function recordRestoredBackup(client: Client, plan: ClusterPlan): Promise<void> {
   for (const pending of plan.volumes) {
     const { name } = pending.volume.metadata;
-    const volume = await find(client, persistentVolumeKind, { name });
+    const volume = await getIfExists(client, persistentVolumeKind, { name });
     const status = volume && statusOf(plan, pending, backupStatusOf(volume));
     if (status === undefined) continue;
     const annotations = { [backupStatusAnnotation]: JSON.stringify(status) };
@@ -49,10 +49,10 @@ export async function recordRestoredBackup(client: Client, plan: ClusterPlan): P
 function statusOf(
   { repository }: ClusterPlan,
   { backup, time, bytes = 0, warnings }: PendingVolume | PendingPath,
-  before: VolumeBackupStatus | undefined,
+  currentStatus: VolumeBackupStatus | undefined,
 ): VolumeBackupStatus | undefined {
   if (repository === undefined || backup === undefined || time === undefined || warnings.length > 0) return undefined;
-  if (before !== undefined && Date.parse(before.lastAttempt.time) > Date.parse(time)) return undefined;
+  if (currentStatus !== undefined && Date.parse(currentStatus.lastAttempt.time) > Date.parse(time)) return undefined;
   return { version: 1, lastGood: { time, to: repository.to, backup, bytes }, lastAttempt: { time, result: "good" } };
 }
 

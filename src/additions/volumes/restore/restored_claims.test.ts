@@ -6,19 +6,19 @@ import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts"
 import { volumeOfClaim } from "../../inventory/volume_items.ts";
 import { planRestoredClaim } from "./restored_claims.ts";
 
-const stored = { resourceVersion: "1", creationTimestamp: "2026-01-01T00:00:00Z" };
+const storedMetadata = { resourceVersion: "1", creationTimestamp: "2026-01-01T00:00:00Z" };
 const boundClaimRef = { namespace: "shop", name: "data", uid: "1" };
 const volume: Observed<PersistentVolume> = {
   apiVersion: "v1",
   kind: "PersistentVolume",
-  metadata: { ...stored, name: "pv", uid: "pv" },
+  metadata: { ...storedMetadata, name: "pv", uid: "pv" },
   spec: { claimRef: boundClaimRef, persistentVolumeReclaimPolicy: "Retain", local: { path: "/data" } },
   status: { phase: "Released" },
 };
 const claimOf = (identity: typeof boundClaimRef): Observed<PersistentVolumeClaim> => ({
   apiVersion: "v1",
   kind: "PersistentVolumeClaim",
-  metadata: { ...stored, ...identity, annotations: { [volumeAnnotations.bindCompleted]: "yes" } },
+  metadata: { ...storedMetadata, ...identity, annotations: { [volumeAnnotations.bindCompleted]: "yes" } },
   spec: { volumeName: "pv" },
   status: {},
 });

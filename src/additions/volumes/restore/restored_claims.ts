@@ -44,19 +44,22 @@ const classOf = ({ metadata, spec }: Claim | Volume) =>
 export function planRestoredClaim(claim: Claim, state: VolumeState): ClaimPlan {
   const { backedUp, present } = state;
   // The claim may have been bound after the backup was taken.
-  const boundLater = present?.find(({ spec }) => spec.claimRef?.uid === claim.metadata.uid);
-  const volumeName = claim.spec.volumeName || boundLater?.metadata.name;
+  const laterBoundVolume = present?.find(({ spec }) => spec.claimRef?.uid === claim.metadata.uid);
+  const volumeName = claim.spec.volumeName || laterBoundVolume?.metadata.name;
   if (volumeName === undefined) return { action: "keep" };
   if (present === undefined)
     return { action: "hold", volumeName, why: `you may not list volumes, so ${volumeName} could not be checked` };
-  const wasBound = hasAnnotation(claim, volumeAnnotations.bindCompleted) || boundLater !== undefined;
-  const old = backedUp.find(({ metadata }) => metadata.name === volumeName);
+  const wasBound = hasAnnotation(claim, volumeAnnotations.bindCompleted) || laterBoundVolume !== undefined;
+  const backedUpVolume = backedUp.find(({ metadata }) => metadata.name === volumeName);
   const volume = present.find(({ metadata }) => metadata.name === volumeName);
   // Trust only the volume's claimRef, because any user can write a claim's volumeName and annotations.
-  const isForeign = old?.spec.claimRef !== undefined && !isBoundTo(claim, old) && !isReservedFor(old, claim.metadata);
-  if (isForeign && boundLater === undefined) return { action: "keep" };
-  if (!wasBound && (volume === undefined || !namesClaim(volume, claim))) return { action: "keep" };
-  if (volume === undefined) return planWithoutVolume(claim, volumeName, old, { ...state, present });
+  const isForeign =
+    backedUpVolume?.spec.claimRef !== undefined &&
+    !isBoundTo(claim, backedUpVolume) &&
+    !isReservedFor(backedUpVolume, claim.metadata);
+  if (isForeign && laterBoundVolume === undefined) return { action: "keep" };
+  if (!wasBound && (volume === undefined || !refersToClaim(volume, claim))) return { action: "keep" };
+  if (volume === undefined) return planWithoutVolume(claim, volumeName, backedUpVolume, { ...state, present });
   if (volume.metadata.deletionTimestamp !== undefined)
     return (
       planNewVolume(claim, volume, `its volume ${volumeName} is being deleted`, present) ?? {
@@ -65,10 +68,17 @@ export function planRestoredClaim(claim: Claim, state: VolumeState): ClaimPlan {
         why: `its volume ${volumeName} is being deleted`,
       }
     );
-  if (old !== undefined && old.metadata.uid !== volume.metadata.uid && !isSameStorage(old, volume))
-    return { action: "hold", why: `${volumeName} is now a different volume; the original was ${locationOf(old)}` };
+  if (
+    backedUpVolume !== undefined &&
+    backedUpVolume.metadata.uid !== volume.metadata.uid &&
+    !isSameStorage(backedUpVolume, volume)
+  )
+    return {
+      action: "hold",
+      why: `${volumeName} is now a different volume; the original was ${locationOf(backedUpVolume)}`,
+    };
   const { claimRef } = volume.spec;
-  if (claimRef !== undefined && !namesClaim(volume, claim))
+  if (claimRef !== undefined && !refersToClaim(volume, claim))
     return {
       action: "hold",
       volumeName,
@@ -80,27 +90,27 @@ export function planRestoredClaim(claim: Claim, state: VolumeState): ClaimPlan {
 function planWithoutVolume(
   claim: Claim,
   volumeName: string,
-  old: Volume | undefined,
+  backedUpVolume: Volume | undefined,
   { present, nodes, isSameCluster }: VolumeState & { readonly present: readonly Volume[] },
 ): ClaimPlan {
   const goneMessage = `its volume ${volumeName} no longer exists`;
-  if (old === undefined) return { action: "hold", volumeName, why: goneMessage };
-  const sameStorageVolume = present.find((volume) => isSameStorage(old, volume));
+  if (backedUpVolume === undefined) return { action: "hold", volumeName, why: goneMessage };
+  const sameStorageVolume = present.find((volume) => isSameStorage(backedUpVolume, volume));
   if (sameStorageVolume !== undefined)
     return {
       action: "hold",
       why: `${goneMessage}, and its storage now belongs to the volume ${sameStorageVolume.metadata.name}`,
     };
-  const node = localPathLocation(old)?.nodeName ?? imageVolumeOf(old)?.node;
+  const node = localPathLocation(backedUpVolume)?.nodeName ?? imageVolumeOf(backedUpVolume)?.node;
   const isReachable = node === undefined || nodes.includes(node);
-  const isRetained = old.spec.persistentVolumeReclaimPolicy === "Retain";
+  const isRetained = backedUpVolume.spec.persistentVolumeReclaimPolicy === "Retain";
   // Re-create the volume only in the same cluster. Elsewhere, the original cluster may still use the storage.
-  if (isRetained && isSameCluster && isReachable) return { action: "recreate", volume: old };
-  const why = `${isSameCluster ? goneMessage : `its volume ${volumeName} is not in this cluster`} (it was ${locationOf(old)})`;
-  return planNewVolume(claim, old, why, present) ?? { action: "hold", volumeName, why };
+  if (isRetained && isSameCluster && isReachable) return { action: "recreate", volume: backedUpVolume };
+  const why = `${isSameCluster ? goneMessage : `its volume ${volumeName} is not in this cluster`} (it was ${locationOf(backedUpVolume)})`;
+  return planNewVolume(claim, backedUpVolume, why, present) ?? { action: "hold", volumeName, why };
 }
 
-/** Plans a new, empty volume for the claim. Returns undefined unless `old` was dynamically provisioned for it. */
+/** Plans a new, empty volume for the claim. Returns undefined unless `backedUpVolume` was dynamically provisioned for it. */
 function planNewVolume(claim: Claim, old: Volume, why: string, present: readonly Volume[]): ClaimPlan | undefined {
   if (imageVolumeOf(claim) !== undefined) return { action: "provision", why };
   if (
@@ -119,7 +129,7 @@ function planNewVolume(claim: Claim, old: Volume, why: string, present: readonly
   };
 }
 
-function namesClaim({ spec: { claimRef } }: Volume, { metadata }: Claim): boolean {
+function refersToClaim({ spec: { claimRef } }: Volume, { metadata }: Claim): boolean {
   return claimRef?.namespace === metadata.namespace && claimRef?.name === metadata.name;
 }
 
@@ -129,8 +139,8 @@ function storageOf({ spec }: Volume): unknown {
   if (csi !== undefined) return { driver: csi.driver, handle: csi.volumeHandle };
   if (nfs !== undefined) return { server: nfs.server, path: nfs.path };
   if (hostPath !== undefined || local !== undefined) return { path: (hostPath ?? local)?.path, nodeAffinity };
-  const settings = /^(claimRef|capacity|accessModes|mountOptions|persistentVolumeReclaimPolicy|\w+ClassName)$/;
-  return Object.fromEntries(Object.entries(spec).filter(([field]) => !settings.test(field)));
+  const nonStorageFields = /^(claimRef|capacity|accessModes|mountOptions|persistentVolumeReclaimPolicy|\w+ClassName)$/;
+  return Object.fromEntries(Object.entries(spec).filter(([field]) => !nonStorageFields.test(field)));
 }
 
 const isSameStorage = (a: Volume, b: Volume) => isDeepStrictEqual(storageOf(a), storageOf(b));

@@ -38,10 +38,15 @@ export interface BackupOrigin {
 }
 
 export async function readOrigin(client: Client, { manifest: { clusterUid, created } }: Backup): Promise<BackupOrigin> {
-  const running = await readClusterUid(client);
-  const cluster = running === undefined ? "cluster" : running === clusterUid ? "this cluster," : "ANOTHER CLUSTER,";
+  const runningClusterUid = await readClusterUid(client);
+  const cluster =
+    runningClusterUid === undefined
+      ? "cluster"
+      : runningClusterUid === clusterUid
+        ? "this cluster,"
+        : "ANOTHER CLUSTER,";
   const text = `The backup of ${created} is of ${cluster} ${clusterUid}`;
-  return { otherCluster: running === clusterUid ? undefined : clusterUid, text };
+  return { otherCluster: runningClusterUid === clusterUid ? undefined : clusterUid, text };
 }
 
 /**
@@ -90,10 +95,10 @@ function finishCommand(
   restoredMembers: readonly ReadyMember[],
 ): string {
   const { namespace, newName, path, revision, inPlace, allowMixed, fromOtherCluster } = plan.request;
-  const isNarrowed = inPlace && !allowMixed && plan.namespace === namespace;
+  const canNarrowToVolume = inPlace && !allowMixed && plan.namespace === namespace;
   const claim =
     plan.request.claim ??
-    (isNarrowed ? (restoredMembers.at(-1)?.claimName ?? restoredMembers.at(-1)?.saved?.path) : undefined);
+    (canNarrowToVolume ? (restoredMembers.at(-1)?.claimName ?? restoredMembers.at(-1)?.saved?.path) : undefined);
   const values = {
     namespace,
     volume: claim,
@@ -162,7 +167,7 @@ type GroupRun = Awaited<ReturnType<typeof prepareRun>>;
  * Whether two groups have overlapping host paths. Such groups cannot be staged at the same time, because a path can
  * have only one staging directory, which may be located inside the other group's path.
  */
-const sharePath = (first: GroupRun, second: GroupRun) =>
+const haveOverlappingPaths = (first: GroupRun, second: GroupRun) =>
   first.paths.some((a) => second.paths.some((b) => isWithin(a, b) || isWithin(b, a)));
 
 /** Stages all groups before it commits the first, so that damaged data or a full disk changes nothing. */
@@ -173,7 +178,7 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
   let [finishedCount, startedCount] = [0, 0];
   try {
     for (const [index, run] of runs.entries())
-      if (!runs.slice(0, index).some((earlier) => sharePath(earlier, run)))
+      if (!runs.slice(0, index).some((earlier) => haveOverlappingPaths(earlier, run)))
         for (const stage of run.stages) await stage();
     for (const { group, writes, finish, stages, labels } of runs) {
       const restored = await restoreGroup(stages, () => {
@@ -185,38 +190,39 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
       [finishedCount, startedCount] = [finishedCount + 1, startedCount + 1];
       for (const [index, member] of writes.entries())
         for (const line of describeResult(plan, member, restored[index] ?? { bytes: 0 })) await context.print(line);
-      if (plan.request.path === undefined && !isUndoneTogether(group, restored))
+      if (plan.request.path === undefined && !canUndoWithOneCommand(group, restored))
         await context.print(
           "No single command brings back all the data that the workload had. To undo this restore, stop the workload first, and add --allow-mixed to each command above",
         );
     }
   } catch (error) {
-    const untouched = runs.slice(startedCount);
+    const unstartedRuns = runs.slice(startedCount);
     // Ignore errors, because the next restore removes leftover staged data.
-    for (const member of untouched.flatMap(({ staged }) => staged)) await member.discard().catch(() => undefined);
+    for (const member of unstartedRuns.flatMap(({ staged }) => staged)) await member.discard().catch(() => undefined);
     if (finishedCount > 0) {
       const labels = runs.slice(0, finishedCount).map((run) => run.labels);
       await context.warn(
         `Restored before the failure: ${labels.join(", ")}. Replaced data is kept, as described above`,
       );
     }
-    for (const { labels, finish } of startedCount > 0 ? untouched : [])
+    for (const { labels, finish } of startedCount > 0 ? unstartedRuns : [])
       await context.warn(`Not restored: ${labels}. To continue, run: ${finish}`);
     throw error;
   }
-  const replaced = plan.groups
+  const replacedVolumes = plan.groups
     .flat()
     .flatMap(({ live, write }) =>
       live?.volume && write ? { volumeName: live.volume.metadata.name, holder: write.nodeName } : [],
     );
-  for (const warning of await waitForReplacements(context, restoreOperation, replaced)) await context.warn(warning);
+  for (const warning of await waitForReplacements(context, restoreOperation, replacedVolumes))
+    await context.warn(warning);
 }
 
 /**
  * Whether a single command can undo the group's restore. `wherry undelete` restores only trash entries, and `wherry
  * volume rollback` only snapshots, so all replaced data must be of one kind. True if nothing was replaced.
  */
-function isUndoneTogether(group: readonly ReadyMember[], restored: readonly RestoredMember[]): boolean {
+function canUndoWithOneCommand(group: readonly ReadyMember[], restored: readonly RestoredMember[]): boolean {
   const inTrash = restored.filter(({ trashPath }) => trashPath !== undefined).length;
   const inPool = restored.filter(({ keptSnapshot }) => keptSnapshot !== undefined).length;
   const members = group.filter((member) => isWritten(member) || member.live?.coverage.action === "save");

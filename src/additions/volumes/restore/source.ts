@@ -44,29 +44,29 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
   const files = await options.destination.list();
   const destination = { ...options.destination, list: async () => files };
   const path = `${to.replace(/\/+$/, "")}/${name}`;
-  const ownPassword = await readKeyFile(destination, name, decryption);
+  const keyFilePassword = await readKeyFile(destination, name, decryption);
   // A backup without volume data has no key file. Use the password in its archive, to read earlier backups' data.
-  const password = ownPassword ?? passwordIn(backup, random);
+  const password = keyFilePassword ?? passwordIn(backup, random);
   if (password === undefined) return { path, backup, repository: undefined };
   const manifest = await readManifest(destination, name, password);
   if (manifest !== undefined && manifest.clusterUid !== backup.manifest.clusterUid)
     throw new BackupError(
       `the manifest ${to}/${manifestFileName(name)} is of cluster ${manifest.clusterUid}, but its archive is of cluster ${backup.manifest.clusterUid}. Use another backup, or another copy of these files`,
     );
-  const lacksKeyFile = ownPassword === undefined && !recoverKey;
+  const lacksKeyFile = keyFilePassword === undefined && !recoverKey;
   const hasData = manifest?.items.some(({ snapshot }) => snapshot !== undefined) ?? false;
   if (lacksKeyFile && hasData) throw lostKeyFileError(path);
-  if (ownPassword === undefined && !hasData && !(await destination.contains(`${repositoryName(password)}/config`)))
+  if (keyFilePassword === undefined && !hasData && !(await destination.contains(`${repositoryName(password)}/config`)))
     return { path, backup, repository: undefined };
 
   const names = new Set(files.map((file) => file.name));
-  const earlier = [...names].filter(
+  const earlierBackups = [...names].filter(
     (each) => each < name && parseBackupName(each) !== undefined && names.has(manifestFileName(each)),
   );
   const manifests = new Map<string, DataManifest | BackupError>(manifest && [[name, manifest]]);
-  for (let at = 0; at < earlier.length; at += parallelReads)
+  for (let at = 0; at < earlierBackups.length; at += parallelReads)
     await Promise.all(
-      earlier.slice(at, at + parallelReads).map(async (each) => {
+      earlierBackups.slice(at, at + parallelReads).map(async (each) => {
         const found = await tryReadManifest(destination, each, password);
         if (found !== undefined) manifests.set(each, found);
       }),

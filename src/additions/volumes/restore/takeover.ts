@@ -26,7 +26,7 @@ import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, ty
 import { mappedNode, type NodeMap } from "./node_map.ts";
 import { pathHoldOf, releaseCommand, updatePathHold } from "./paths/path_hold.ts";
 import { applyRepin, planRepins, type Repin, repinnedFields } from "./repin.ts";
-import { changeVolume, find, restoreOperation } from "./restore_volume.ts";
+import { changeVolume, getIfExists, restoreOperation } from "./restore_volume.ts";
 import { recordRestoredBackup } from "./restored_backup.ts";
 
 export interface TakeoverOptions {
@@ -46,7 +46,8 @@ export interface RestoredHost {
 /**
  * Matches the node labels that describe a specific host or that Wherry sets. They are not copied to a replacement node.
  */
-const hostLabel = /^(beta\.kubernetes\.io|kubernetes\.io|node\.kubernetes\.io|node-role\.kubernetes\.io|wherry\.io)\//;
+const hostLabelPattern =
+  /^(beta\.kubernetes\.io|kubernetes\.io|node\.kubernetes\.io|node-role\.kubernetes\.io|wherry\.io)\//;
 
 /**
  * Decides which nodes this server replaces, without any I/O. If this host was one of the nodes, only the cluster store
@@ -65,27 +66,27 @@ export function planTakeover(
   const nodeMap = Object.fromEntries(
     names.map((name) => [name, mappedNode(userNodeMap, name) ?? (isExpected(name) ? name : nodeName)]),
   );
-  const replaced = replacedNodes({ nodeName, nodeMap });
-  const colliding = collidingPaths(paths, (node) => successorOf({ nodeName, nodeMap }, node));
-  const mapFor = exceptPaths(nodeMap, colliding);
+  const replacedNames = replacedNodes({ nodeName, nodeMap });
+  const conflictingPaths = collidingPaths(paths, (node) => successorOf({ nodeName, nodeMap }, node));
+  const mapFor = nodeMapExceptPaths(nodeMap, conflictingPaths);
   const labels: Takeover["labels"] = {};
   const expected: Takeover["expected"] = {};
   const pods: Takeover["pods"] = [];
   for (const { metadata } of nodes.filter((node) => node.metadata.name !== nodeName)) {
     const { name } = metadata;
     const userLabels = Object.fromEntries(
-      Object.entries(metadata.labels ?? {}).filter(([key]) => !hostLabel.test(key)),
+      Object.entries(metadata.labels ?? {}).filter(([key]) => !hostLabelPattern.test(key)),
     );
     const barePods = barePodsOf(objects, name, paths);
     const isNamed = planRepins(objects, () => ({ [name]: nodeName })).length > 0;
-    if (!replaced.includes(name)) expected[name] = { labels: userLabels, pods: barePods, isNamed };
+    if (!replacedNames.includes(name)) expected[name] = { labels: userLabels, pods: barePods, isNamed };
     else {
       const successor = nodeMap[name] ?? nodeName;
       if (Object.keys(userLabels).length > 0) labels[successor] = { ...userLabels, ...labels[successor] };
       pods.push(...barePods.map((manifest) => repinnedPod(manifest, mapFor)));
     }
   }
-  const [repins, collisions] = [planRepins(objects, mapFor), colliding.map(({ id }) => id)];
+  const [repins, collisions] = [planRepins(objects, mapFor), conflictingPaths.map(({ id }) => id)];
   return { nodeName, isSameHost, nodeMap, labels, pods, expected, repins, collisions, isApplied: false };
 }
 
@@ -96,7 +97,7 @@ type Manifest = Takeover["pods"][number];
  * Returns a function that gives the node map for a pod spec. Workloads that mount one of `conflictingPaths` are not
  * remapped, because they would run on another workload's data.
  */
-const exceptPaths =
+const nodeMapExceptPaths =
   (nodeMap: NodeMap, conflictingPaths: readonly PendingPath[]): MapFor =>
   (spec) =>
     conflictingPaths.some((each) => each.oldNode === pinnedNodeOf(spec) && mountsPath(spec, each)) ? {} : nodeMap;
@@ -110,9 +111,9 @@ function barePodsOf({ pods = [] }: WorkloadObjects, node: string, paths: readonl
     .filter((pod) => pod.spec.nodeName === node && needsRecreating(pod))
     .filter((pod) => pod.spec.restartPolicy !== "Never" && !hasFinished(pod))
     .map((pod) => {
-      const isTied = paths.some((each) => each.oldNode === node && mountsPath(pod.spec, each));
+      const mountsBackedUpPath = paths.some((each) => each.oldNode === node && mountsPath(pod.spec, each));
       const nodeSelector = { ...pod.spec.nodeSelector, "kubernetes.io/hostname": node };
-      return manifestOf(isTied ? { ...pod, spec: { ...pod.spec, nodeSelector } } : pod);
+      return manifestOf(mountsBackedUpPath ? { ...pod, spec: { ...pod.spec, nodeSelector } } : pod);
     });
 }
 
@@ -165,7 +166,7 @@ export function holdPath(
   nodeName: string,
 ): Promise<void> {
   const target = { nodeName, path: pending.path };
-  return updatePathHold(client, target, (held) => ({
+  return updatePathHold(client, target, (existingHold) => ({
     version: 1,
     operation: restoreOperation,
     path: pending.path,
@@ -174,7 +175,7 @@ export function holdPath(
     cancel: releaseCommand(target),
     since: rfc3339(clock.now()),
     data: { ...clusterHoldData, from: pending.oldNode },
-    pods: held?.pods,
+    pods: existingHold?.pods,
   }));
 }
 
@@ -193,13 +194,13 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
   }
   await recordRestoredBackup(client, plan);
   await applyRepins(options, takeover.repins);
-  const replaced = replacedNodes(takeover);
+  const replacedNames = replacedNodes(takeover);
   const { items: pods } = await client.listAll(podKind);
   for (const node of (await client.list(nodeKind)).items) {
     const { name } = node.metadata;
     if (name === takeover.nodeName) continue;
     const podsOnNode = pods.filter(({ spec }) => spec.nodeName === name);
-    if (replaced.includes(name)) {
+    if (replacedNames.includes(name)) {
       for (const pod of podsOnNode.filter((each) => !hasFinished(each))) await deletePod(client, pod, 0);
       await client.delete(nodeKind, { name });
       log.info("removed a node of the backup; another node takes its place", {
@@ -223,17 +224,17 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
 export async function replaceDeletedNode(
   options: Pick<TakeoverOptions, "client" | "log">,
   { nodeName, expected }: Takeover,
-  deleted: string,
+  deletedNode: string,
   conflictingPaths: readonly PendingPath[],
 ): Promise<void> {
   const { client } = options;
-  const { labels = {}, pods = [] } = expected[deleted] ?? {};
-  const mapFor = exceptPaths({ [deleted]: nodeName }, conflictingPaths);
+  const { labels = {}, pods = [] } = expected[deletedNode] ?? {};
+  const mapFor = nodeMapExceptPaths({ [deletedNode]: nodeName }, conflictingPaths);
   await addLabels(client, nodeName, labels);
   const objects = await readInventoryInput(client);
   await applyRepins(options, planRepins(objects, mapFor));
   for (const pod of objects.pods ?? [])
-    if (pod.spec.nodeName === deleted && !hasFinished(pod)) await deletePod(client, pod, 0);
+    if (pod.spec.nodeName === deletedNode && !hasFinished(pod)) await deletePod(client, pod, 0);
   await createPods(
     options,
     pods.map((manifest) => repinnedPod(manifest, mapFor)),
@@ -241,9 +242,13 @@ export async function replaceDeletedNode(
 }
 
 /** Adds labels to the node, without overwriting existing values. */
-export async function addLabels(client: Client, name: string, wanted: Readonly<Record<string, string>>): Promise<void> {
-  const { labels: present } = (await client.get(nodeKind, { name })).metadata;
-  const body = { metadata: { labels: { ...wanted, ...present } } };
+export async function addLabels(
+  client: Client,
+  name: string,
+  newLabels: Readonly<Record<string, string>>,
+): Promise<void> {
+  const { labels: existingLabels } = (await client.get(nodeKind, { name })).metadata;
+  const body = { metadata: { labels: { ...newLabels, ...existingLabels } } };
   await client.patch(nodeKind, { name }, "application/merge-patch+json", body);
 }
 
@@ -288,7 +293,7 @@ async function holdUntilRestored(
 ): Promise<void> {
   const { volume } = pending;
   const { name } = volume.metadata;
-  const current = await find(client, persistentVolumeKind, { name });
+  const current = await getIfExists(client, persistentVolumeKind, { name });
   if (current === undefined) return;
   // Turn off automatic failover, because the restored replication state may be older than the data on the nodes.
   if (replicaRecordOf(current)?.armed)
@@ -298,13 +303,13 @@ async function holdUntilRestored(
     });
   // On the original host, keep an existing hold. It belongs to an operation that was interrupted before the backup.
   if (!needsHold(pending, takeover) || (takeover.isSameHost && holdOf(current) !== undefined)) return;
-  await updateHold(client, name, (held) => ({
+  await updateHold(client, name, (existingHold) => ({
     version: 1,
     operation: restoreOperation,
     reason: "the cluster was restored, and its data is not back yet",
     finish: volumeCommand(source, volume),
     since: rfc3339(clock.now()),
     data: clusterHoldData,
-    pods: held?.pods,
+    pods: existingHold?.pods,
   }));
 }

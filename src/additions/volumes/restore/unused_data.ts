@@ -18,7 +18,10 @@ export interface FormerConsumer {
  * Finds a workload that has stopped mounting the data that is being restored. `liveWorkloads` are the workloads in the
  * target namespace.
  */
-export function formerConsumerOf({ saved, claimName }: Member, live: readonly Workload[]): FormerConsumer | undefined {
+export function formerConsumerOf(
+  { saved, claimName }: Member,
+  liveWorkloads: readonly Workload[],
+): FormerConsumer | undefined {
   // Skip image volumes (for an image's VOLUME path), because pod specs do not list them. Also skip a PVC that is
   // restored under a new name.
   if (saved === undefined || saved.kind === "image-volume" || claimName !== saved.claim?.metadata.name)
@@ -26,12 +29,12 @@ export function formerConsumerOf({ saved, claimName }: Member, live: readonly Wo
   const mountsOf = (workload: Workload) => writableMounts(workload).filter(({ path }) => path === saved.path);
   const usesData = (workload: Workload) =>
     claimName === undefined ? mountsOf(workload).length > 0 : workload.claims.includes(claimName);
-  for (const before of saved.workloads) {
-    const current = live.filter(({ name }) => name === before.name);
+  for (const savedWorkload of saved.workloads) {
+    const current = liveWorkloads.filter(({ name }) => name === savedWorkload.name);
     if (current.length === 0 || current.some(usesData)) continue;
-    const targets = mountsOf(before).flatMap(({ names }) => names);
+    const targets = mountsOf(savedWorkload).flatMap(({ names }) => names);
     const mounts = current.flatMap(({ spec }) => spec.containers.flatMap(({ volumeMounts = [] }) => volumeMounts));
-    return { name: before.name, hasReplacedPath: mounts.some(({ mountPath }) => targets.includes(mountPath)) };
+    return { name: savedWorkload.name, hasReplacedPath: mounts.some(({ mountPath }) => targets.includes(mountPath)) };
   }
   return undefined;
 }

@@ -8,7 +8,7 @@ import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { originAnnotation, originOf } from "./marks.ts";
 import { type UndeleteContext, type UndeleteRequest, undefinedIfNotFound } from "./undelete_context.ts";
 import type { PlannedClaim } from "./undelete_plan.ts";
-import { annotate, volumeNameOf } from "./undelete_steps.ts";
+import { annotateVolume, volumeNameOf } from "./undelete_steps.ts";
 
 /** Annotates the volumes that were undeleted together with the requested PVC. Call this after the undelete succeeds. */
 export async function markUndeletedTogether(
@@ -20,8 +20,8 @@ export async function markUndeletedTogether(
   for (const each of claims.filter(({ claim }) => claim.metadata.name !== name)) {
     const origin = originOf(await context.client.get(persistentVolumeKind, { name: volumeNameOf(each) }));
     if (origin === undefined) continue;
-    const marked = { ...origin, along: { name, id: each.deletion.id } };
-    await annotate(context, volumeNameOf(each), { [originAnnotation]: JSON.stringify(marked) });
+    const markedOrigin = { ...origin, along: { name, id: each.deletion.id } };
+    await annotateVolume(context, volumeNameOf(each), { [originAnnotation]: JSON.stringify(markedOrigin) });
   }
 }
 
@@ -33,8 +33,8 @@ export async function reportIfUndeletedTogether(context: UndeleteContext, reques
   const claim = await undefinedIfNotFound(client.get(persistentVolumeClaimKind, { namespace, name }));
   if (claim?.status.phase !== "Bound") return false;
   const volume = await undefinedIfNotFound(client.get(persistentVolumeKind, { name: claim.spec.volumeName ?? "" }));
-  const along = volume !== undefined && holdOf(volume) === undefined ? originOf(volume)?.along : undefined;
-  if (along === undefined || (id ?? along.id) !== along.id) return false;
-  await context.print(`persistentvolumeclaims/${name} was already undeleted together with ${along.name}`);
+  const undeletedWith = volume !== undefined && holdOf(volume) === undefined ? originOf(volume)?.along : undefined;
+  if (undeletedWith === undefined || (id ?? undeletedWith.id) !== undeletedWith.id) return false;
+  await context.print(`persistentvolumeclaims/${name} was already undeleted together with ${undeletedWith.name}`);
   return true;
 }

@@ -104,8 +104,8 @@ export const createdAtMsOf = (volume: Volume | undefined): number =>
 const maxOriginKeys = 8;
 
 export function originFor({ key, oldVolume, deletion }: DeletedClaim): Origin {
-  const earlier = (oldVolume && originOf(oldVolume)?.keys) ?? [];
-  const keys = [...new Set([key, ...earlier])].slice(0, maxOriginKeys);
+  const earlierKeys = (oldVolume && originOf(oldVolume)?.keys) ?? [];
+  const keys = [...new Set([key, ...earlierKeys])].slice(0, maxOriginKeys);
   return { keys, createdAtMs: createdAtMsOf(oldVolume), deletedAtMs: deletion.deletedAtMs };
 }
 
@@ -122,7 +122,7 @@ export function hasDataOf(volume: Volume, { key, claim, oldVolume }: DeletedClai
 }
 
 const missingBecause = (why: string): DataPlan => ({ action: "missing", why });
-const unreachable = (nodeName: string) => missingBecause(`its data is on node ${nodeName}, which is unreachable`);
+const unreachablePlan = (nodeName: string) => missingBecause(`its data is on node ${nodeName}, which is unreachable`);
 
 export function planData(state: ClaimState, context: PlanContext): DataPlan {
   const { trash, volumes } = context;
@@ -130,15 +130,16 @@ export function planData(state: ClaimState, context: PlanContext): DataPlan {
   const entries = trash.deletions.flatMap((each) => each.entries).filter((each) => dataKeyOf(each) === key);
   const entry = entries.find((each) => !isSecondaryCopy(each));
   const parts = entries.filter(isSecondaryCopy);
-  const present = volumes.find((volume) => hasDataOf(volume, state));
-  if (present !== undefined && !isAbandoned(present, trash)) return planPresent(state, present, entry, trash);
-  if (entry === undefined) return planSpare(state, parts, context) ?? planMissing(state, trash);
+  const existingVolume = volumes.find((volume) => hasDataOf(volume, state));
+  if (existingVolume !== undefined && !isAbandoned(existingVolume, trash))
+    return planForExistingVolume(state, existingVolume, entry, trash);
+  if (entry === undefined) return planFromFallback(state, parts, context) ?? planMissing(state, trash);
   const isOwnDirectory = entry.storage === undefined && localPathLocation(entry.volume) !== undefined;
-  if (isOwnDirectory || replicaRecordOf(entry.volume) !== undefined) return recover(state, entry, parts, context);
+  if (isOwnDirectory || replicaRecordOf(entry.volume) !== undefined) return planRecovery(state, entry, parts, context);
   const isImageVolume = imageVolumeOf(entry.volume) !== undefined && Boolean(entry.volume.spec.claimRef?.name);
   if (currentVolume !== undefined && (isImageVolume || currentVolume.spec.local?.path === entry.originalPath))
-    return swap(currentVolume, entry, trash);
-  if (isImageVolume) return recover(state, entry, parts, context);
+    return planSwap(currentVolume, entry, trash);
+  if (isImageVolume) return planRecovery(state, entry, parts, context);
   return missingBecause(`this data cannot be bound again; copy it from ${entry.path} on node ${entry.nodeName}`);
 }
 
@@ -148,25 +149,32 @@ const isAbandoned = (volume: Volume, { retentionMs }: TrashContents) =>
   replicaRecordOf(volume) !== undefined &&
   !retentionMs.has(nodeOf(volume) ?? "");
 
-function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | undefined, trash: TrashContents): DataPlan {
+function planForExistingVolume(
+  state: ClaimState,
+  existingVolume: Volume,
+  entry: NodeEntry | undefined,
+  trash: TrashContents,
+): DataPlan {
   const { claim, current, currentVolume, deletion } = state;
-  const { name, uid, deletionTimestamp } = present.metadata;
-  const { claimRef, persistentVolumeReclaimPolicy: policy } = present.spec;
-  const recovery = recoveryOf(present);
-  const nodeName = recovery?.nodeName ?? nodeOf(present) ?? nodeOfVolume(present) ?? "";
+  const { name, uid, deletionTimestamp } = existingVolume.metadata;
+  const { claimRef, persistentVolumeReclaimPolicy: policy } = existingVolume.spec;
+  const recovery = recoveryOf(existingVolume);
+  const nodeName = recovery?.nodeName ?? nodeOf(existingVolume) ?? nodeOfVolume(existingVolume) ?? "";
   // Check whether a later restore moved the wanted data to the trash. That entry records the volume as it was before
   // the restore.
-  const restored = trash.deletions
+  const replacedEntry = trash.deletions
     .flatMap((each) => each.entries)
     .filter(({ reason, trashedAtMs }) => reason === "restored" && trashedAtMs > deletion.deletedAtMs)
     .find(({ volume }) => volume.metadata.uid === uid && volume.spec.claimRef?.name && hasDataOf(volume, state));
-  if (restored !== undefined)
+  if (replacedEntry !== undefined)
     return missingBecause(
-      `a restore has replaced the data in its volume ${name}; undelete that with --id ${restored.id}`,
+      `a restore has replaced the data in its volume ${name}; undelete that with --id ${replacedEntry.id}`,
     );
-  const isSwapping = holdOf(present)?.data?.swap !== undefined;
+  const isSwapping = holdOf(existingVolume)?.data?.swap !== undefined;
   if (uid === currentVolume?.metadata.uid && (isSwapping || current?.metadata.name !== claim.metadata.name))
-    return trash.unreachable.has(nodeName) ? unreachable(nodeName) : { action: "swap", volume: present, entry };
+    return trash.unreachable.has(nodeName)
+      ? unreachablePlan(nodeName)
+      : { action: "swap", volume: existingVolume, entry };
   if (
     claimRef !== undefined &&
     (claimRef.namespace !== claim.metadata.namespace || claimRef.name !== claim.metadata.name)
@@ -175,9 +183,9 @@ function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | unde
   const isReleased = claimRef?.uid !== undefined && claimRef.uid !== "" && claimRef.uid !== current?.metadata.uid;
   // A volume whose holder is lost does not count as being deleted, so its standby can be promoted. This is safe,
   // because a holder that returns checks again before it deletes anything.
-  const hasLostHolder = replicaRecordOf(present) !== undefined && !trash.retentionMs.has(nodeName);
-  const isDeleted = isReleased && policy === "Delete" && present.status.phase !== "Failed" && !hasLostHolder;
-  if ((isDeleted || recovery !== undefined) && trash.unreachable.has(nodeName)) return unreachable(nodeName);
+  const hasLostHolder = replicaRecordOf(existingVolume) !== undefined && !trash.retentionMs.has(nodeName);
+  const isDeleted = isReleased && policy === "Delete" && existingVolume.status.phase !== "Failed" && !hasLostHolder;
+  if ((isDeleted || recovery !== undefined) && trash.unreachable.has(nodeName)) return unreachablePlan(nodeName);
   if (isDeleted || deletionTimestamp !== undefined)
     return { action: "wait", why: `its volume ${name} is still being deleted` };
   if (current?.spec.volumeName === name && current.metadata.deletionTimestamp !== undefined)
@@ -190,7 +198,7 @@ function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | unde
     return missingBecause(
       `a cluster restore has given it other data. To use the deleted data, stop its pods, and copy the files from ${leftoverEntry.path} on node ${leftoverEntry.nodeName}`,
     );
-  return { action: "rebind", volume: present, recovery };
+  return { action: "rebind", volume: existingVolume, recovery };
 }
 
 function planMissing({ claim, oldVolume }: ClaimState, trash: TrashContents): DataPlan {
@@ -199,19 +207,19 @@ function planMissing({ claim, oldVolume }: ClaimState, trash: TrashContents): Da
   if (oldVolume?.spec.persistentVolumeReclaimPolicy === "Retain")
     return missingBecause(`${volume} was retained, but the PersistentVolume was deleted; create it again`);
   if (nodeName === undefined) {
-    const down = [...trash.unreachable.keys()].join(", ");
+    const unreachableNodes = [...trash.unreachable.keys()].join(", ");
     return missingBecause(
-      `${volume} is not in the trash${down === "" ? "" : ` of a reachable node (unreachable: ${down})`}`,
+      `${volume} is not in the trash${unreachableNodes === "" ? "" : ` of a reachable node (unreachable: ${unreachableNodes})`}`,
     );
   }
-  if (trash.unreachable.has(nodeName)) return unreachable(nodeName);
+  if (trash.unreachable.has(nodeName)) return unreachablePlan(nodeName);
   if (!trash.retentionMs.has(nodeName)) return missingBecause(`its data was on node ${nodeName}, which was removed`);
   return missingBecause(
     `${volume} is not in the trash of node ${nodeName}: it expired, was purged or was removed under disk pressure`,
   );
 }
 
-function swap(volume: Volume, entry: NodeEntry, { outdated }: TrashContents): DataPlan {
+function planSwap(volume: Volume, entry: NodeEntry, { outdated }: TrashContents): DataPlan {
   const { nodeName } = entry;
   const [node, claim] = [nodeOfVolume(volume), volume.spec.claimRef];
   if (node !== nodeName)
@@ -223,7 +231,12 @@ function swap(volume: Volume, entry: NodeEntry, { outdated }: TrashContents): Da
   return { action: "swap", volume, entry };
 }
 
-function recover(state: ClaimState, entry: NodeEntry, parts: readonly NodeEntry[], context: PlanContext): DataPlan {
+function planRecovery(
+  state: ClaimState,
+  entry: NodeEntry,
+  parts: readonly NodeEntry[],
+  context: PlanContext,
+): DataPlan {
   const { id, nodeName, originalPath } = entry;
   const { namespace = "", name } = state.claim.metadata;
   const volumeName = nameFor(entry, context.volumes);
@@ -249,7 +262,7 @@ function recover(state: ClaimState, entry: NodeEntry, parts: readonly NodeEntry[
 }
 
 /** Recovers a replicated volume from a copy on a node other than its holder. Undefined if there is no copy. */
-function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: PlanContext): DataPlan | undefined {
+function planFromFallback(state: ClaimState, parts: readonly NodeEntry[], context: PlanContext): DataPlan | undefined {
   const { trash, nowMs, partial } = context;
   const old = parts[0]?.volume ?? state.oldVolume;
   const record = old && replicaRecordOf(old);
@@ -271,12 +284,12 @@ function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: Plan
       ? `its data is on node ${holder}, which is unreachable. Start that node, or`
       : `node ${holder} no longer has its data;`;
     return missingBecause(
-      `${problem} add --partial to continue from ${describeSpare(spare)}, which may lack later writes`,
+      `${problem} add --partial to continue from ${describeFallback(spare)}, which may lack later writes`,
     );
   }
   const { snapshot, copy, nodeName, entry } = spare;
   // Increase the epoch (the counter of holder changes), so that the old holder preserves its data if it returns.
-  const promoted: ReplicaRecord = {
+  const promotedRecord: ReplicaRecord = {
     ...record,
     ...{ epoch: record.epoch + 1, holder: nodeName, standby: undefined, state: "Promoting", reason: undefined },
     promotion: {
@@ -288,7 +301,7 @@ function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: Plan
   };
   const name = entry === undefined ? old.metadata.name : nameFor(entry, context.volumes);
   const otherParts = parts.filter((part) => part !== entry);
-  return { ...withRecovery(volumeFor(state, old, name, promoted, nowMs), entry, otherParts), spare };
+  return { ...withRecovery(volumeFor(state, old, name, promotedRecord, nowMs), entry, otherParts), spare };
 }
 
 /**
@@ -306,7 +319,7 @@ function newestOfGroup({ nodeName, volume, pool }: NodeEntry, { deletions }: Tra
   return pool?.copies.findLast(isComplete) ?? pool?.copies.at(-1);
 }
 
-export const describeSpare = ({ nodeName, timeMs, snapshot }: FallbackCopy): string =>
+export const describeFallback = ({ nodeName, timeMs, snapshot }: FallbackCopy): string =>
   `${snapshot === undefined ? "the copy" : `the snapshot ${snapshot}`} of ${formatTime(timeMs)} on node ${nodeName}`;
 
 type RecoverPlan = Extract<DataPlan, { action: "recover" }>;
@@ -337,19 +350,24 @@ function nameFor(entry: NodeEntry, volumes: readonly Volume[]): string {
 
 /** The PersistentVolume to create, reserved for the claim's name. */
 function volumeFor(
-  wanted: DeletedClaim,
+  deletedClaim: DeletedClaim,
   old: Volume,
   volumeName: string,
   record: ReplicaRecord | undefined,
   nowMs: number,
 ): RecoverPlan["volume"] {
-  const { namespace = "", name } = wanted.claim.metadata;
+  const { namespace = "", name } = deletedClaim.claim.metadata;
   const { metadata, spec } = editable(old);
-  const stale = [holdAnnotation, recoveryAnnotation, replacedAnnotation, volumeAnnotations.boundByController];
+  const staleAnnotations = [
+    holdAnnotation,
+    recoveryAnnotation,
+    replacedAnnotation,
+    volumeAnnotations.boundByController,
+  ];
   const annotations = Object.fromEntries(
-    Object.entries(metadata.annotations ?? {}).filter(([key]) => !stale.includes(key)),
+    Object.entries(metadata.annotations ?? {}).filter(([key]) => !staleAnnotations.includes(key)),
   );
-  annotations[originAnnotation] = JSON.stringify(originFor({ ...wanted, oldVolume: old }));
+  annotations[originAnnotation] = JSON.stringify(originFor({ ...deletedClaim, oldVolume: old }));
   if (record !== undefined && spec.csi !== undefined) {
     // Drop the other fields, which describe a group and a standby that may be gone. The leader and the holder write
     // them again.
@@ -382,9 +400,9 @@ export function claimFor({ volume }: NodeEntry): Claim {
 
 /** Whether a claim like `current`, which a StatefulSet may create again, would bind to the volume. */
 export function wouldBind(current: Claim, { spec }: PersistentVolume | Volume): boolean {
-  const requested = parseQuantity(current.spec.resources?.requests?.storage ?? "0");
+  const requestedSize = parseQuantity(current.spec.resources?.requests?.storage ?? "0");
   return (
-    compareQuantities(requested, parseQuantity(spec?.capacity?.storage ?? "0")) <= 0 &&
+    compareQuantities(requestedSize, parseQuantity(spec?.capacity?.storage ?? "0")) <= 0 &&
     (current.spec.accessModes ?? []).every((mode) => spec?.accessModes?.includes(mode)) &&
     (current.spec.volumeMode ?? "Filesystem") === (spec?.volumeMode ?? "Filesystem")
   );

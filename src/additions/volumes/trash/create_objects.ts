@@ -24,24 +24,24 @@ export function kindOf({ plural, object: { apiVersion, kind } }: KeptObject): An
 /** Resolves to false if an object could not be created, or if a Secret or ConfigMap exists with other data. */
 export async function createObjects(
   context: Context,
-  toCreate: readonly KeptObject[],
+  objects: readonly KeptObject[],
   originals: readonly KeptObject[],
 ): Promise<boolean> {
   const { client } = context;
-  const byKey = new Map(originals.map((each) => [keyOf(each), metadataOf(each.object)]));
+  const originalMetadata = new Map(originals.map((each) => [keyOf(each), metadataOf(each.object)]));
   /** Maps each object's old UID to its current UID. */
   const uids = new Map<string, string>();
-  const unowned: KeptObject[] = [];
+  const objectsWithoutOwners: KeptObject[] = [];
   let isComplete = true;
-  for (const each of toCreate) {
+  for (const each of objects) {
     const name = `${each.plural}/${metadataOf(each.object).name}`;
     try {
       const created = await createIfMissing(client, each);
-      const present = created ?? { ...(await client.get(kindOf(each), metadataOf(each.object))) };
-      uids.set(byKey.get(keyOf(each))?.uid ?? "", metadataOf(present).uid);
-      if (!metadataOf(present).ownerReferences?.length) unowned.push(each);
+      const liveObject = created ?? { ...(await client.get(kindOf(each), metadataOf(each.object))) };
+      uids.set(originalMetadata.get(keyOf(each))?.uid ?? "", metadataOf(liveObject).uid);
+      if (!metadataOf(liveObject).ownerReferences?.length) objectsWithoutOwners.push(each);
       if (created !== undefined) await context.print(`${name} undeleted`);
-      else if (each.object.data === undefined || isDeepStrictEqual(each.object.data, present.data))
+      else if (each.object.data === undefined || isDeepStrictEqual(each.object.data, liveObject.data))
         await context.print(`${name} already exists, unchanged`);
       else {
         isComplete = false;
@@ -53,8 +53,8 @@ export async function createObjects(
       await context.warn(`error: ${name} could not be undeleted: ${describeError(error)}`);
     }
   }
-  for (const each of unowned) {
-    const ownerReferences = (byKey.get(keyOf(each))?.ownerReferences ?? []).flatMap((owner) => {
+  for (const each of objectsWithoutOwners) {
+    const ownerReferences = (originalMetadata.get(keyOf(each))?.ownerReferences ?? []).flatMap((owner) => {
       const uid = uids.get(owner.uid);
       return uid === undefined ? [] : [{ ...owner, uid }];
     });
@@ -66,8 +66,11 @@ export async function createObjects(
 }
 
 /** Creates the object and returns it, or returns undefined if it already exists. */
-export async function createIfMissing(client: Client, each: KeptObject): Promise<KeptObject["object"] | undefined> {
-  const kind = kindOf(each);
+export async function createIfMissing(
+  client: Client,
+  keptObject: KeptObject,
+): Promise<KeptObject["object"] | undefined> {
+  const kind = kindOf(keptObject);
   const send = async (object: KeptObject["object"]) => {
     try {
       // Serialize and parse the object to drop undefined fields, as an HTTP request would.
@@ -78,11 +81,11 @@ export async function createIfMissing(client: Client, each: KeptObject): Promise
     }
   };
   try {
-    return await send(each.object);
+    return await send(keptObject.object);
   } catch (error) {
     // Another Service may have taken the cluster IP or node port since. If so, retry with newly allocated ones.
     const isTaken = error instanceof StatusError && error.reason === "Invalid" && /allocated/.test(error.message);
-    if (each.plural !== "services" || !isTaken) throw error;
-    return send({ ...each.object, spec: withoutAllocatedAddresses(each.object.spec) });
+    if (keptObject.plural !== "services" || !isTaken) throw error;
+    return send({ ...keptObject.object, spec: withoutAllocatedAddresses(keptObject.object.spec) });
   }
 }

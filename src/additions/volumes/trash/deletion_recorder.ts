@@ -16,7 +16,14 @@ import { stringifyJson } from "../../../lib/json/text.ts";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
 import { volumeOfClaim } from "../../inventory/volume_items.ts";
 import { Expiry } from "./expiry.ts";
-import { type KeptContents, type KeptSummary, listKept, packContents, removeKept, saveKept } from "./kept_objects.ts";
+import {
+  type KeptContents,
+  type KeptSummary,
+  listKeptRecords,
+  packContents,
+  removeKeptRecord,
+  saveKeptRecord,
+} from "./kept_objects.ts";
 import { claimsIn, type KeptObject, metadataOf, objectsToSave } from "./undeleted_objects.ts";
 
 export interface DeletionRecorderOptions {
@@ -35,7 +42,13 @@ const maxDeletions = 200;
 /** If saving the objects keeps failing for this long, the deletion proceeds without them. */
 const retryForMs = 30_000;
 const expireEveryMs = 3_600_000;
-const neverKept = new Set(["events", "endpointslices", "leases", "controllerrevisions", "podcertificaterequests"]);
+const unsavedResources = new Set([
+  "events",
+  "endpointslices",
+  "leases",
+  "controllerrevisions",
+  "podcertificaterequests",
+]);
 
 const idOf = (uid: string) => createHash("sha256").update(uid).digest("hex").slice(0, 10);
 const hasCode = (error: unknown, ...codes: number[]) => error instanceof StatusError && codes.includes(error.code);
@@ -58,10 +71,10 @@ export class DeletionRecorder {
   /** Saves the namespace's objects. Throws if the namespace controller should try again before it deletes anything. */
   async keepNamespace(namespace: Observed<Namespace>, kinds: readonly AnyKind[]): Promise<void> {
     const { name, uid, resourceVersion } = namespace.metadata;
-    await this.#keep({ kind: "namespace", namespace: name, name, uid }, async (isLastTry) => {
+    await this.#save({ kind: "namespace", namespace: name, name, uid }, async (isLastTry) => {
       const omitted: string[] = [];
       const lists = kinds
-        .filter(({ plural }) => !neverKept.has(plural))
+        .filter(({ plural }) => !unsavedResources.has(plural))
         .map((kind) =>
           this.#listAt(kind, name, resourceVersion).catch((error: unknown) => {
             if (hasCode(error, 404, 405)) return [];
@@ -79,7 +92,7 @@ export class DeletionRecorder {
   async keepClaim(claim: Observed<PersistentVolumeClaim>): Promise<void> {
     const { namespace = "", name, uid } = claim.metadata;
     if (claim.status.phase !== "Bound") return;
-    await this.#keep({ kind: "pvc", namespace, name, uid }, async () => {
+    await this.#save({ kind: "pvc", namespace, name, uid }, async () => {
       const { metadata } = await this.#options.client.get(namespaceKind, { name: namespace });
       const isKeptWithNamespace = metadata.deletionTimestamp !== undefined;
       const object = { plural: persistentVolumeClaimKind.plural, object: { ...claim } };
@@ -93,12 +106,12 @@ export class DeletionRecorder {
     await sleep(clock, 60_000, signal);
     while (!signal.aborted) {
       try {
-        const { summaries, incomplete } = await listKept(client);
+        const { summaries, incomplete } = await listKeptRecords(client);
         this.#expiry.retain([...summaries, ...incomplete].map(({ id }) => id));
         for (const { id, deletedAtMs } of summaries)
-          if (this.#expiry.isExpired(id, deletedAtMs)) await removeKept(client, id);
+          if (this.#expiry.isExpired(id, deletedAtMs)) await removeKeptRecord(client, id);
         for (const { id, createdAtMs } of incomplete)
-          if (this.#expiry.isExpired(id, createdAtMs)) await removeKept(client, id);
+          if (this.#expiry.isExpired(id, createdAtMs)) await removeKeptRecord(client, id);
       } catch (error) {
         log.warn("cannot remove expired objects from the trash", { error: describeError(error) });
       }
@@ -106,15 +119,15 @@ export class DeletionRecorder {
     }
   }
 
-  async #keep({ uid, ...subject }: Subject, find: (isLastTry: boolean) => Promise<CollectedObjects>): Promise<void> {
+  async #save({ uid, ...subject }: Subject, collect: (isLastTry: boolean) => Promise<CollectedObjects>): Promise<void> {
     const { client, clock, log, retentionMs } = this.#options;
     if (retentionMs === 0) return;
     const id = idOf(uid);
-    const since = this.#failingSince.get(uid) ?? clock.monotonicMs();
-    const isLastTry = clock.monotonicMs() - since >= retryForMs;
+    const failingSinceMs = this.#failingSince.get(uid) ?? clock.monotonicMs();
+    const isLastTry = clock.monotonicMs() - failingSinceMs >= retryForMs;
     try {
-      const found = await find(isLastTry);
-      const { objects, omitted } = withinLimit({ ...found, objects: objectsToSave(found.objects) });
+      const collected = await collect(isLastTry);
+      const { objects, omitted } = trimToSizeLimit({ ...collected, objects: objectsToSave(collected.objects) });
       if (omitted.length > 0) log.warn("some deleted objects cannot be undeleted", { ...subject, first: omitted[0] });
       if (objects.some(({ plural }) => plural !== "namespaces")) {
         const claims = claimsIn(objects).flatMap(({ metadata: { name, uid }, spec: { volumeName } }) =>
@@ -124,20 +137,20 @@ export class DeletionRecorder {
         const deletedAtMs = clock.now();
         const summary = { id, ...subject, deletedAtMs, retentionMs, objectCount: objects.length, claims };
         await this.#mutex.run("save", async () => {
-          const { summaries } = await listKept(client);
+          const { summaries } = await listKeptRecords(client);
           // Keep an earlier leader's record, because it was made before any object was removed.
           if (summaries.some((each) => each.id === id)) return;
           for (const dropped of recordsToDrop(summaries, packed.length)) {
             log.warn("dropping deleted objects early because too many are kept", { namespace: dropped.namespace });
-            await removeKept(client, dropped.id);
+            await removeKeptRecord(client, dropped.id);
           }
-          await saveKept(client, { ...summary, omitted: [...omitted] }, packed);
+          await saveKeptRecord(client, { ...summary, omitted: [...omitted] }, packed);
           // Start the retention timer. The first call for an ID does that, so the result is not needed.
           this.#expiry.isExpired(id, deletedAtMs);
         });
       }
     } catch (error) {
-      this.#failingSince.set(uid, since);
+      this.#failingSince.set(uid, failingSinceMs);
       // Do not retry 400, 403 and 422. They mean that a quota or an admission policy has denied the Secret that holds
       // the record, and would deny it again.
       if (!isLastTry && !hasCode(error, 400, 403, 422)) throw error;
@@ -169,7 +182,7 @@ export class DeletionRecorder {
 }
 
 /** Drops the largest objects until the record fits the size limit, but never drops a claim. */
-function withinLimit({ objects, omitted }: CollectedObjects): CollectedObjects {
+function trimToSizeLimit({ objects, omitted }: CollectedObjects): CollectedObjects {
   const sized = objects.map((each) => ({ each, bytes: stringifyJson(each.object).length }));
   let total = sized.reduce((sum, { bytes }) => sum + bytes, 0);
   const dropped = new Set<KeptObject>();
@@ -180,10 +193,10 @@ function withinLimit({ objects, omitted }: CollectedObjects): CollectedObjects {
     total -= bytes;
   }
   const names = [...dropped].map(({ plural, object }) => `${plural}/${metadataOf(object).name}`);
-  const listed = [...names.slice(0, 20), ...(names.length > 20 ? [`${names.length - 20} more`] : [])].join(", ");
+  const namesText = [...names.slice(0, 20), ...(names.length > 20 ? [`${names.length - 20} more`] : [])].join(", ");
   return {
     objects: objects.filter((each) => !dropped.has(each)),
-    omitted: names.length === 0 ? omitted : [...omitted, `${listed} (the namespace had more than 8 MiB of objects)`],
+    omitted: names.length === 0 ? omitted : [...omitted, `${namesText} (the namespace had more than 8 MiB of objects)`],
   };
 }
 
@@ -199,8 +212,8 @@ function recordsToDrop(summaries: readonly KeptSummary[], newBytes: number): Kep
   while (remaining.length >= maxDeletions) dropped.push(...remaining.splice(0, 1));
   while (remaining.length > 0 && totalBytes() > maxTotalBytes) {
     // Small records free almost nothing, so they are not dropped to make space for a large one.
-    const large = remaining.findIndex(({ bytes }) => bytes > maxTotalBytes / maxDeletions);
-    dropped.push(...remaining.splice(Math.max(large, 0), 1));
+    const largeIndex = remaining.findIndex(({ bytes }) => bytes > maxTotalBytes / maxDeletions);
+    dropped.push(...remaining.splice(Math.max(largeIndex, 0), 1));
   }
   return dropped;
 }

@@ -10,7 +10,7 @@ import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import type { KeepReason } from "../../inventory/gate.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { dataKeyOf, displacementOf, holderStateOf, isSecondaryCopy, whyKeepEntry } from "./keep.ts";
-import { type KeptSummary, listKept, removeKept } from "./kept_objects.ts";
+import { type KeptSummary, listKeptRecords, removeKeptRecord } from "./kept_objects.ts";
 import { listTrash, purgeFromTrash, type TrashListing } from "./operations.ts";
 import { separateDeletions } from "./repeated_deletions.ts";
 
@@ -61,16 +61,16 @@ export interface TrashContents {
 /** Lists the deletions. A node that has not responded when `signal` is aborted counts as unreachable. */
 export async function listDeletions(
   { client, caller }: VolumeCluster,
-  sizes = false,
+  withSizes = false,
   signal?: AbortSignal,
 ): Promise<TrashContents> {
-  const [{ summaries }, nodes] = await Promise.all([listKept(client), client.listAll(nodeKind)]);
+  const [{ summaries }, nodes] = await Promise.all([listKeptRecords(client), client.listAll(nodeKind)]);
   const retentionMs = new Map<string, number>();
   const unreachable = new Map<string, string>();
   const outdated = new Set<string>();
   const listings = nodes.items.map(async ({ metadata: { name: nodeName } }) => {
     try {
-      const listing = await caller.call(nodeName, listTrash, { sizes }, signal && { signal });
+      const listing = await caller.call(nodeName, listTrash, { sizes: withSizes }, signal && { signal });
       retentionMs.set(nodeName, listing.retentionMs);
       if (!listing.keepsData) outdated.add(nodeName);
       return listing.entries.map((entry) => ({ ...entry, nodeName }));
@@ -84,11 +84,13 @@ export async function listDeletions(
       return [];
     }
   });
-  const listed = separateDeletions((await Promise.all(listings)).flat(), summaries);
-  const entries = listed.map((entry): NodeEntry => {
+  const listedEntries = separateDeletions((await Promise.all(listings)).flat(), summaries);
+  const entries = listedEntries.map((entry): NodeEntry => {
     const holder = replicaRecordOf(entry.volume)?.holder ?? "";
-    const onHolder = retentionMs.has(holder) ? listed.filter(({ nodeName }) => nodeName === holder) : undefined;
-    const evidence = { isEmpty: entry.isEmpty, holder: holderStateOf(entry, onHolder) };
+    const holderEntries = retentionMs.has(holder)
+      ? listedEntries.filter(({ nodeName }) => nodeName === holder)
+      : undefined;
+    const evidence = { isEmpty: entry.isEmpty, holder: holderStateOf(entry, holderEntries) };
     return { ...entry, keptBecause: outdated.has(entry.nodeName) ? undefined : whyKeepEntry(entry, evidence) };
   });
   const byKey = Map.groupBy(
@@ -101,7 +103,7 @@ export async function listDeletions(
     keptBecause: ownEntries.find(({ keptBecause }) => keptBecause)?.keptBecause,
     group: ownEntries.map((entry) => displacementOf(entry).group).find((group) => group !== undefined),
   });
-  const withObjects = summaries.map((kept): Deletion => {
+  const deletionsWithObjects = summaries.map((kept): Deletion => {
     const { id, kind, namespace, name, deletedAtMs, claims } = kept;
     const ownEntries = [
       ...new Set([...claims.flatMap(({ uid }) => byKey.get(uid) ?? []), ...entries.filter((each) => each.id === id)]),
@@ -113,8 +115,8 @@ export async function listDeletions(
     const { group = kept.group, ...data } = entryFields(ownEntries);
     return { id, kind, namespace, name, reason: "deleted", deletedAtMs, expiresAtMs, kept, group, ...data };
   });
-  const entriesWithObjects = new Set(withObjects.flatMap((deletion) => deletion.entries));
-  const dataOnly = [...byKey.values()].flatMap((all): Deletion[] => {
+  const entriesWithObjects = new Set(deletionsWithObjects.flatMap((deletion) => deletion.entries));
+  const dataOnlyDeletions = [...byKey.values()].flatMap((all): Deletion[] => {
     const dataOnlyEntries = all.filter((entry) => !entriesWithObjects.has(entry));
     const [entry] = dataOnlyEntries;
     if (entry === undefined) return [];
@@ -122,8 +124,8 @@ export async function listDeletions(
     const reason = isSecondaryCopy(entry) ? "deleted" : entry.reason;
     return [{ id: entry.id, ...subjectOf(entry), reason, ...times, kept: undefined, ...entryFields(dataOnlyEntries) }];
   });
-  const deletions = [...withObjects, ...dataOnly].sort((a, b) => b.deletedAtMs - a.deletedAtMs);
-  return { deletions: deletions.map(ungroupedIfRepeated), retentionMs, outdated, unreachable };
+  const deletions = [...deletionsWithObjects, ...dataOnlyDeletions].sort((a, b) => b.deletedAtMs - a.deletedAtMs);
+  return { deletions: deletions.map(ungroupIfRepeated), retentionMs, outdated, unreachable };
 }
 
 /**
@@ -131,7 +133,7 @@ export async function listDeletions(
  * interrupted and repeated: only the older entry has the workload's data, and the newer one has what the interrupted
  * attempt wrote. `all` must be sorted newest first.
  */
-function ungroupedIfRepeated(deletion: Deletion, index: number, all: readonly Deletion[]): Deletion {
+function ungroupIfRepeated(deletion: Deletion, index: number, all: readonly Deletion[]): Deletion {
   const { group, namespace, name } = deletion;
   const isSameMember = (other: Deletion) =>
     other.group === group && other.namespace === namespace && other.name === name;
@@ -161,5 +163,5 @@ export const undeleteCommand = ({ kind, namespace, name, id }: Deletion): string
 /** Permanently removes a deletion's data, and then its objects, so that an interrupted purge can be repeated. */
 export async function purgeDeletion({ client, caller }: VolumeCluster, { entries, kept }: Deletion): Promise<void> {
   for (const { nodeName, id } of entries) await caller.call(nodeName, purgeFromTrash, { id });
-  if (kept !== undefined) await removeKept(client, kept.id);
+  if (kept !== undefined) await removeKeptRecord(client, kept.id);
 }

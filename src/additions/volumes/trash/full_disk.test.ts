@@ -80,10 +80,10 @@ describe.skipIf(!canRun)("the trash on a full ext4 disk (needs root)", () => {
   });
 
   test("deletes a volume permanently, with a warning, if there is nothing to purge", async () => {
-    const only = volume("only");
+    const onlyVolume = volume("only");
     fillDisk();
-    expect(await trash.put(only)).toBeUndefined();
-    expect(existsSync(only.path)).toBe(false);
+    expect(await trash.put(onlyVolume)).toBeUndefined();
+    expect(existsSync(onlyVolume.path)).toBe(false);
     expect(warnings).toEqual([expect.stringContaining("too full")]);
   });
 

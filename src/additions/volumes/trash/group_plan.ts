@@ -25,69 +25,69 @@ export const namespaceStateOf = (input: InventoryInput): NamespaceState => ({
 });
 
 /** The maximum time between the trash entries of claims that were deleted together. */
-const sameMomentMs = 60_000;
+const sameDeletionWindowMs = 60_000;
 
 /**
  * Reads an image volume's record from the PersistentVolume, because any user can write the claim's annotation. An image
  * volume backs a VOLUME path of a Compose service's image. Its `slot` identifies the service replica.
  */
-const imageOf = (volume: Volume | undefined) => volume && imageVolumeOf(volume);
+const imageRecordOf = (volume: Volume | undefined) => volume && imageVolumeOf(volume);
 const isSamePath = (a: ImageVolume | undefined, b: ImageVolume) => isSameService(a, b) && a?.path === b.path;
 
 /**
  * Pairs each deleted claim with the existing claim that replaced it: by name, or for an image volume by service and
  * path.
  */
-export function withCurrent(
-  wanted: readonly DeletedClaim[],
-  present: NamespaceState,
+export function pairWithCurrentClaims(
+  deletedClaims: readonly DeletedClaim[],
+  namespaceState: NamespaceState,
 ): Omit<ClaimState, "poolCopies">[] {
-  const { claims = [], volumes = [] } = present.input;
+  const { claims = [], volumes = [] } = namespaceState.input;
   const claimWithSameName = (deleted: DeletedClaim) =>
     claims.find(({ metadata }) => metadata.name === deleted.claim.metadata.name);
   const itemWithData = (deleted: DeletedClaim) =>
-    present.items.find(({ volume, claim }) => claim && volume && hasDataOf(volume, deleted));
-  const exact = wanted.map(
-    (deleted) => (imageOf(deleted.oldVolume) && itemWithData(deleted)?.claim) ?? claimWithSameName(deleted),
+    namespaceState.items.find(({ volume, claim }) => claim && volume && hasDataOf(volume, deleted));
+  const exactMatches = deletedClaims.map(
+    (deleted) => (imageRecordOf(deleted.oldVolume) && itemWithData(deleted)?.claim) ?? claimWithSameName(deleted),
   );
-  const taken = new Set(exact);
+  const pairedClaims = new Set(exactMatches);
   // Replicas are paired in the order of their slots, so that the volumes of one replica stay together.
-  const slotOf = ({ oldVolume }: DeletedClaim) => imageOf(oldVolume)?.slot ?? "";
+  const slotOf = ({ oldVolume }: DeletedClaim) => imageRecordOf(oldVolume)?.slot ?? "";
   const successors = new Map(
-    wanted
-      .filter((_, index) => exact[index] === undefined)
+    deletedClaims
+      .filter((_, index) => exactMatches[index] === undefined)
       .sort((a, b) => slotOf(a).localeCompare(slotOf(b)))
       .map((deleted) => {
-        const claim = successorsOf(deleted, present).find((item) => !taken.has(item.claim))?.claim;
-        taken.add(claim);
+        const claim = successorsOf(deleted, namespaceState).find((item) => !pairedClaims.has(item.claim))?.claim;
+        pairedClaims.add(claim);
         return [deleted, claim];
       }),
   );
-  return wanted.map((deleted, index) => {
-    const current = exact[index] ?? successors.get(deleted);
+  return deletedClaims.map((deleted, index) => {
+    const current = exactMatches[index] ?? successors.get(deleted);
     return { ...deleted, current, currentVolume: current && volumes.find((volume) => isBoundTo(current, volume)) };
   });
 }
 
 /** The image volumes that may have taken the place of a deleted one, the most likely first. */
 function successorsOf({ oldVolume, deletion }: DeletedClaim, { items, workloads }: NamespaceState): Item[] {
-  const image = imageOf(oldVolume);
+  const image = imageRecordOf(oldVolume);
   if (image === undefined) return [];
   const samePathVolumes = items.filter(
-    ({ kind, volume }) => kind === "image-volume" && isSamePath(imageOf(volume), image),
+    ({ kind, volume }) => kind === "image-volume" && isSamePath(imageRecordOf(volume), image),
   );
-  const pods = workloads.filter(({ service, pod }) => pod !== undefined && isSameService(service, image)).length;
+  const podCount = workloads.filter(({ service, pod }) => pod !== undefined && isSameService(service, image)).length;
   /** Whether the volume belongs to another replica, and was in use at the same time as the deleted volume. */
   const isPeer = ({ volume }: Item) =>
     volume !== undefined &&
-    imageOf(volume)?.slot !== image.slot &&
+    imageRecordOf(volume)?.slot !== image.slot &&
     (originOf(volume)?.createdAtMs ?? createdAtMsOf(volume)) < deletion.deletedAtMs - 1000 &&
     (originOf(volume)?.deletedAtMs ?? Number.POSITIVE_INFINITY) > createdAtMsOf(oldVolume);
-  const rank = (item: Item) => (imageOf(item.volume)?.slot === image.slot ? 0 : isPeer(item) ? 2 : 1);
+  const rank = (item: Item) => (imageRecordOf(item.volume)?.slot === image.slot ? 0 : isPeer(item) ? 2 : 1);
   // Consider another replica's volume only if running pods use all existing volumes. In that case, restoring to an
   // additional volume would leave it unused until a restart.
   return samePathVolumes
-    .filter((item) => (pods > 0 && samePathVolumes.length >= pods) || !isPeer(item))
+    .filter((item) => (podCount > 0 && samePathVolumes.length >= podCount) || !isPeer(item))
     .sort((a, b) => rank(a) - rank(b));
 }
 
@@ -110,7 +110,7 @@ export interface GroupPlan {
   readonly unrelated: readonly string[];
 }
 
-interface Trashed extends Companion {
+interface TrashedVolume extends Companion {
   readonly volume: Volume;
 }
 
@@ -118,84 +118,87 @@ interface Trashed extends Companion {
 export function planGroup(
   states: readonly Omit<ClaimState, "poolCopies">[],
   paths: readonly string[],
-  present: NamespaceState,
+  namespaceState: NamespaceState,
   deletions: readonly Deletion[],
 ): GroupPlan {
-  const { items, input } = present;
+  const { items, input } = namespaceState;
   // Include the deleted claims, because `workloadsOf` lists a StatefulSet replica only if its claim exists.
   const workloads = workloadsOf({ ...input, claims: [...(input.claims ?? []), ...states.map(({ claim }) => claim)] });
-  const isCovered = ({ path, claim, volume }: Item) =>
+  const isBeingRestored = ({ path, claim, volume }: Item) =>
     (volume === undefined && paths.includes(path ?? "")) ||
     states.some((state) => (claim && claim === state.current) || (volume && hasDataOf(volume, state)));
   const trashed = deletions
     .filter(({ kind }) => kind !== "path")
     .flatMap((deletion) =>
       [...volumesIn(deletion).map(({ volume }) => volume), ...retainedVolumes(deletion, input)].map(
-        (volume): Trashed => ({ deletion, name: volume.spec.claimRef?.name ?? "", volume }),
+        (volume): TrashedVolume => ({ deletion, name: volume.spec.claimRef?.name ?? "", volume }),
       ),
     )
     .filter(({ name }) => name !== "" && !states.some(({ claim }) => claim.metadata.name === name));
   const membersUsedBy = (consumers: readonly Workload[]) => {
     const names = new Set(consumers.map(({ name }) => name));
-    const used = items.filter((item) => isMember(item) && item.workloads.some(({ name }) => names.has(name)));
-    return items.filter((item) => isMember(item) && !isCovered(item) && used.some(({ group }) => group === item.group));
+    const used = items.filter((item) => isGroupMember(item) && item.workloads.some(({ name }) => names.has(name)));
+    return items.filter(
+      (item) => isGroupMember(item) && !isBeingRestored(item) && used.some(({ group }) => group === item.group),
+    );
   };
-  const along = new Set<Trashed>();
-  const awaited = new Set<Trashed>();
+  const along = new Set<TrashedVolume>();
+  const awaited = new Set<TrashedVolume>();
   const lost = new Set<string>();
   const unrelated = new Set<string>();
   const mixed = new Set(
-    membersUsedBy(items.filter((item) => !item.volume && isCovered(item)).flatMap((item) => item.workloads)),
+    membersUsedBy(items.filter((item) => !item.volume && isBeingRestored(item)).flatMap((item) => item.workloads)),
   );
 
   for (const state of states) {
     const { claim, oldVolume, currentVolume, deletion } = state;
-    const image = imageOf(oldVolume);
+    const image = imageRecordOf(oldVolume);
     const consumers = workloads.filter(
       ({ claims, service }) => claims.includes(claim.metadata.name) || (image && isSameService(service, image)),
     );
-    const distance = (other: Trashed) => Math.abs(other.deletion.deletedAtMs - deletion.deletedAtMs);
-    const nearest = trashed.toSorted((a, b) => distance(a) - distance(b));
+    const distance = (other: TrashedVolume) => Math.abs(other.deletion.deletedAtMs - deletion.deletedAtMs);
+    const trashedByDistance = trashed.toSorted((a, b) => distance(a) - distance(b));
     const successor = currentVolume && !hasDataOf(currentVolume, state) ? currentVolume : undefined;
-    const isOfSameInstant = (other: Trashed, otherSuccessor: Volume | undefined) => {
+    const isOfSameInstant = (other: TrashedVolume, otherSuccessor: Volume | undefined) => {
       if (other.deletion.reason !== deletion.reason || other.deletion.group !== deletion.group) return false;
-      if (distance(other) <= sameMomentMs) return true;
-      const [first, last] = [deletion.deletedAtMs, other.deletion.deletedAtMs].sort((a, b) => a - b) as [
-        number,
-        number,
-      ];
-      const next = deletion.deletedAtMs === first ? successor : otherSuccessor;
+      if (distance(other) <= sameDeletionWindowMs) return true;
+      const [firstDeletionMs, lastDeletionMs] = [deletion.deletedAtMs, other.deletion.deletedAtMs].sort(
+        (a, b) => a - b,
+      ) as [number, number];
+      const next = deletion.deletedAtMs === firstDeletionMs ? successor : otherSuccessor;
       // The two match if both volumes existed when the first was deleted, and no pod could start between the deletions.
-      const overlap = Math.max(createdAtMsOf(oldVolume), createdAtMsOf(other.volume)) <= first;
-      return overlap && (next === undefined || createdAtMsOf(next) >= last - sameMomentMs);
+      const didCoexist = Math.max(createdAtMsOf(oldVolume), createdAtMsOf(other.volume)) <= firstDeletionMs;
+      return didCoexist && (next === undefined || createdAtMsOf(next) >= lastDeletionMs - sameDeletionWindowMs);
     };
 
     for (const item of membersUsedBy(consumers)) {
       const { volume } = item;
-      const other = imageOf(volume);
-      const companion = nearest.find(
+      const itemImage = imageRecordOf(volume);
+      const companion = trashedByDistance.find(
         (each) =>
-          (other ? isSamePath(imageOf(each.volume), other) : each.name === item.claim?.metadata.name) &&
+          (itemImage ? isSamePath(imageRecordOf(each.volume), itemImage) : each.name === item.claim?.metadata.name) &&
           isOfSameInstant(each, volume),
       );
       if (companion !== undefined) along.add(companion);
       else if (successor !== undefined || (volume !== undefined && isFromAnotherTime(volume, state))) mixed.add(item);
     }
-    const recorded = consumers.length === 0 ? oldVolume && usedWithOf(oldVolume) : undefined;
-    for (const name of recorded ?? []) {
+    const recordedCompanionNames = consumers.length === 0 ? oldVolume && usedWithOf(oldVolume) : undefined;
+    for (const name of recordedCompanionNames ?? []) {
       if (states.some((each) => each.claim.metadata.name === name)) continue;
       const item = items.find((each) => each.claim?.metadata.name === name);
-      const companion = nearest.find((each) => each.name === name && isOfSameInstant(each, item?.volume));
+      const companion = trashedByDistance.find((each) => each.name === name && isOfSameInstant(each, item?.volume));
       if (companion !== undefined) along.add(companion);
       else if (item?.volume === undefined) lost.add(name);
-      else if (!isCovered(item) && (successor !== undefined || isFromAnotherTime(item.volume, state))) mixed.add(item);
+      else if (!isBeingRestored(item) && (successor !== undefined || isFromAnotherTime(item.volume, state)))
+        mixed.add(item);
     }
-    for (const each of nearest) {
-      const other = imageOf(each.volume);
+    for (const each of trashedByDistance) {
+      const trashedImage = imageRecordOf(each.volume);
       if (!isOfSameInstant(each, undefined) || input.claims?.some(({ metadata }) => metadata.name === each.name))
         continue;
-      if (consumers.length === 0 && recorded === undefined && distance(each) <= sameMomentMs) unrelated.add(each.name);
-      if (other === undefined) {
+      if (consumers.length === 0 && recordedCompanionNames === undefined && distance(each) <= sameDeletionWindowMs)
+        unrelated.add(each.name);
+      if (trashedImage === undefined) {
         const isUsed = consumers.some(({ claims }) => claims.includes(each.name));
         if (!isUsed || [...along, ...awaited].some(({ name }) => name === each.name)) continue;
         // Also restore a claim from a volumeClaimTemplate, because the StatefulSet would otherwise create an empty one.
@@ -204,9 +207,9 @@ export function planGroup(
       }
       // Also restore an image volume, because the node would otherwise create an empty one.
       const isTaken = [...items, ...along, ...states.map((deleted) => ({ volume: deleted.oldVolume }))].some(
-        ({ volume }) => isSamePath(imageOf(volume), other),
+        ({ volume }) => isSamePath(imageRecordOf(volume), trashedImage),
       );
-      if (!isTaken && consumers.some(({ service }) => isSameService(service, other))) along.add(each);
+      if (!isTaken && consumers.some(({ service }) => isSameService(service, trashedImage))) along.add(each);
     }
   }
   return {
@@ -236,7 +239,7 @@ function isFromTemplate(claimName: string, { statefulSets = [] }: InventoryInput
   );
 }
 
-const isMember = ({ kind, coverage: { action } }: Item) =>
+const isGroupMember = ({ kind, coverage: { action } }: Item) =>
   kind !== "dump" && kind !== "image" && action !== "system" && action !== "on-request" && action !== "unsupported";
 
 /** Whether the volume was created after the deletion, and has data from a different period than the deleted volume. */

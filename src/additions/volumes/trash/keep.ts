@@ -50,9 +50,9 @@ export function mayShareDeletion(a: TrashEntry, b: TrashEntry): boolean {
  */
 export function holderStateOf(part: TrashEntry, onHolder: readonly TrashEntry[] | undefined): HolderState {
   if (onHolder === undefined) return "lost";
-  const isData = (each: TrashEntry) =>
+  const isPrimaryData = (each: TrashEntry) =>
     !isSecondaryCopy(each) && dataKeyOf(each) === dataKeyOf(part) && mayShareDeletion(each, part);
-  return onHolder.some(isData) ? "has the data" : "responds";
+  return onHolder.some(isPrimaryData) ? "has the data" : "responds";
 }
 
 /**
@@ -92,8 +92,8 @@ export function whyKeepEntry(entry: TrashEntry, evidence: Evidence): KeepReason 
  * backup, and 2 if there is nothing else. Returns undefined if the entry must be kept.
  */
 export function purgeRank(entry: TrashEntry, evidence: Evidence): number | undefined {
-  const destruction = plannedDeletionOf(entry, evidence);
-  if (whyKeep(destruction) !== undefined) return undefined;
-  if (whyKeep({ ...destruction, isReleased: false }) === undefined) return 0;
+  const deletion = plannedDeletionOf(entry, evidence);
+  if (whyKeep(deletion) !== undefined) return undefined;
+  if (whyKeep({ ...deletion, isReleased: false }) === undefined) return 0;
   return backupStatusOf(entry.volume)?.lastGood === undefined ? 2 : 1;
 }

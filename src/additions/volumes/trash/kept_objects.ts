@@ -60,7 +60,7 @@ export function packContents(contents: KeptContents): Uint8Array {
  * Saves a record as one or more Secrets. The first Secret contains the summary and is written last, so a record with a
  * summary is complete.
  */
-export async function saveKept(
+export async function saveKeptRecord(
   client: Client,
   summaryFields: Omit<KeptSummary, "version" | "parts" | "bytes">,
   packed: Uint8Array,
@@ -96,7 +96,7 @@ export interface KeptListing {
   readonly incomplete: readonly { readonly id: string; readonly createdAtMs: number }[];
 }
 
-export async function listKept(client: Client): Promise<KeptListing> {
+export async function listKeptRecords(client: Client): Promise<KeptListing> {
   const { items } = await client.listAll(secretKind, { namespace, labelSelector: idLabel }, 20);
   const records = Map.groupBy(
     items.filter(({ type }) => type === secretType),
@@ -113,20 +113,20 @@ export async function listKept(client: Client): Promise<KeptListing> {
   };
 }
 
-export async function readKept(client: Client, { id, parts }: KeptSummary): Promise<KeptContents> {
+export async function readKeptRecord(client: Client, { id, parts }: KeptSummary): Promise<KeptContents> {
   const chunks: Uint8Array[] = [];
-  const corrupt = (cause: unknown) =>
+  const corruptionError = (cause: unknown) =>
     new Error(`the objects of deletion ${id} are incomplete or corrupt: restore them from a backup`, { cause });
   for (let part = 0; part < parts; part++) {
     const { data } = await client.get(secretKind, { namespace, name: secretName(id, part) }).catch((error: unknown) => {
-      throw isNotFound(error) ? corrupt(error) : error;
+      throw isNotFound(error) ? corruptionError(error) : error;
     });
     chunks.push(Buffer.from(data?.contents ?? "", "base64"));
   }
   try {
     return Contents.parse(parseJson(gunzipSync(Buffer.concat(chunks), { maxOutputLength: 2 ** 26 }).toString()));
   } catch (error) {
-    throw corrupt(error);
+    throw corruptionError(error);
   }
 }
 
@@ -134,6 +134,6 @@ export async function readKept(client: Client, { id, parts }: KeptSummary): Prom
  * Deletes a record. The Secret with the summary sorts first and is deleted first, so a partly deleted record counts as
  * incomplete.
  */
-export function removeKept(client: Client, id: string): Promise<void> {
+export function removeKeptRecord(client: Client, id: string): Promise<void> {
   return client.deleteCollection(secretKind, { namespace, labelSelector: `${idLabel}=${id}` });
 }

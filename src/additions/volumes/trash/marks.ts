@@ -39,7 +39,7 @@ export const replacedAnnotation = "wherry.io/replaced";
 const Replaced = z.object({ replacement: Replacement, group: z.string() });
 export type Replaced = z.infer<typeof Replaced>;
 
-const reader =
+const annotationReader =
   <T>(annotation: string, schema: z.ZodType<T>) =>
   ({ metadata }: Annotated): T | undefined => {
     const text = metadata.annotations?.[annotation];
@@ -50,7 +50,7 @@ const reader =
     }
   };
 
-export const recoveryOf = reader(recoveryAnnotation, Recovery);
-export const usedWithOf = reader(usedWithAnnotation, z.array(z.string()));
-export const originOf = reader(originAnnotation, Origin);
-export const replacedOf = reader(replacedAnnotation, Replaced);
+export const recoveryOf = annotationReader(recoveryAnnotation, Recovery);
+export const usedWithOf = annotationReader(usedWithAnnotation, z.array(z.string()));
+export const originOf = annotationReader(originAnnotation, Origin);
+export const replacedOf = annotationReader(replacedAnnotation, Replaced);

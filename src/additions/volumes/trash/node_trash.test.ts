@@ -95,29 +95,29 @@ test("purges only as many of the oldest entries as a nearly full disk needs", ()
 
 test("partly purged data cannot be recovered, and is removed after a restart", () =>
   simulate(1, async (sim) => {
-    const { clock, now, files, directories, disk, start, put } = await setUp(sim);
+    const { clock, now: complete, files, directories, disk, start, put } = await setUp(sim);
     const trash = start();
     const id = (await put(trash, "a"))?.id ?? "";
     const { remove } = directories;
     directories.remove = () => Promise.reject(new Error("I/O error"));
-    expect(await now(trash.purge(id).catch(String))).toContain("I/O error");
-    expect(await now(trash.recover(id, `${base}/a`).catch(String))).toContain("has expired or was purged");
+    expect(await complete(trash.purge(id).catch(String))).toContain("I/O error");
+    expect(await complete(trash.recover(id, `${base}/a`).catch(String))).toContain("has expired or was purged");
     directories.remove = remove;
     start();
     await clock.advance(2 * 60_000);
-    expect([await files.list(`${base}/.trash`), await now(disk.list(`${base}/.trash`))]).toEqual([[], []]);
+    expect([await files.list(`${base}/.trash`), await complete(disk.list(`${base}/.trash`))]).toEqual([[], []]);
   }));
 
 test("recovery is idempotent, and rejects a destination that exists or is in another directory", () =>
   simulate(1, async (sim) => {
-    const { now, files, directories, start, put } = await setUp(sim);
+    const { now: complete, files, directories, start, put } = await setUp(sim);
     const trash = start();
     const id = (await put(trash, "a"))?.id ?? "";
     await directories.create(`${base}/taken`);
-    expect(await now(trash.recover(id, `${base}/taken`).catch(String))).toContain("already exists");
-    expect(await now(trash.recover(id, "/other/a").catch(String))).toContain(`is not in ${base}`);
-    await now(trash.recover(id, `${base}/a`));
-    await now(trash.recover(id, `${base}/a`));
+    expect(await complete(trash.recover(id, `${base}/taken`).catch(String))).toContain("already exists");
+    expect(await complete(trash.recover(id, "/other/a").catch(String))).toContain(`is not in ${base}`);
+    await complete(trash.recover(id, `${base}/a`));
+    await complete(trash.recover(id, `${base}/a`));
     expect(files.text(`${base}/a/file`)).toBe("a");
   }));
 
@@ -130,25 +130,25 @@ test("a retention of 0 deletes data at once", () =>
 
 test("under disk pressure, purges redundant data first and never purges replaced data", () =>
   simulate(1, async (sim) => {
-    const { clock, now, files, directories, diskStats, start, names } = await setUp(sim, hourMs);
+    const { clock, now: complete, files, directories, diskStats, start, names } = await setUp(sim, hourMs);
     const trash = start();
     const put = async (name: string, item: Omit<TrashItem, "path">, isEmpty = false) => {
       await directories.create(`${base}/${name}`);
       if (!isEmpty) await files.writeFile(`${base}/${name}/file`, new TextEncoder().encode(name), 0o644);
       await clock.advance(1000);
       const volume = { metadata: { name }, spec: {} } as TrashItem["volume"];
-      await now(trash.put({ path: `${base}/${name}`, volume, ...item }));
+      await complete(trash.put({ path: `${base}/${name}`, volume, ...item }));
     };
     await put("restored", { reason: "restored", replacement: { timeMs: 0 } });
     await put("legacy", { reason: "restored" });
     await put("deleted", { reason: "deleted" });
     await put("moved", { reason: "moved" });
-    await now(trash.purgeOldest(base));
+    await complete(trash.purgeOldest(base));
     expect(await names(trash)).toEqual(["restored", "legacy", "deleted"]);
     await put("empty", { reason: "replaced", replacement: { timeMs: 0 } }, true);
     await clock.advance(2 * hourMs);
     diskStats.stats = { ...diskStats.stats, availableBytes: 0 };
     await clock.advance(3 * 60_000);
-    expect(await now(trash.purgeOldest(base))).toBe(false);
+    expect(await complete(trash.purgeOldest(base))).toBe(false);
     expect(await names(trash)).toEqual(["restored", "legacy"]);
   }));

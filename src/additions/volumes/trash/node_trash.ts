@@ -60,7 +60,7 @@ const checkEveryMs = 60_000;
 const fallbackThreshold: Threshold = { signal: "nodefs.available", minAvailable: { percent: 1 }, graceMs: 0 };
 
 const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
-const recordOf = ({ path }: TrashEntry) => `${path}.json`;
+const recordPathOf = ({ path }: TrashEntry) => `${path}.json`;
 const purgingPathOf = ({ path }: TrashEntry) => `${path}.purging`;
 const codeOf = (error: unknown) => (isRecord(error) ? error.code : undefined);
 const encode = (value: unknown) => new TextEncoder().encode(`${JSON.stringify(value)}\n`);
@@ -76,7 +76,7 @@ export class NodeTrash implements Trash {
   readonly #mutex = new KeyedMutex();
   readonly #expiry: Expiry;
   /** Aborted by `put` to wake the `run` loop, which sleeps much longer while the trash is empty. */
-  #added = new AbortController();
+  #wakeUp = new AbortController();
 
   constructor(options: NodeTrashOptions) {
     this.#options = options;
@@ -103,12 +103,12 @@ export class NodeTrash implements Trash {
     if (baseDirectory !== undefined || dockerVolume !== nameOf(directory))
       return this.#put(item, baseDirectory ?? directory);
     // The path is DOCKER-ROOT/volumes/NAME/_data. The trash goes in DOCKER-ROOT: Docker removes NAME with the volume,
-    // and treats every directory in `volumes` as a volume. If `volumes` is a separate mount, the move fails with EXDEV,
-    // and the trash goes in `volumes` instead.
-    const volumes = parentOf(directory);
-    const inDocker = nameOf(path) === "_data" ? { ...item, storage: dockerStorage } : item;
-    return this.#put(inDocker, parentOf(volumes)).catch((error: unknown) => {
-      if (codeOf(error) === "EXDEV") return this.#put(inDocker, volumes);
+    // and treats every directory in `volumesDirectory` as a volume. If `volumesDirectory` is a separate mount, the move fails with EXDEV,
+    // and the trash goes in `volumesDirectory` instead.
+    const volumesDirectory = parentOf(directory);
+    const dockerItem = nameOf(path) === "_data" ? { ...item, storage: dockerStorage } : item;
+    return this.#put(dockerItem, parentOf(volumesDirectory)).catch((error: unknown) => {
+      if (codeOf(error) === "EXDEV") return this.#put(dockerItem, volumesDirectory);
       throw error;
     });
   }
@@ -139,11 +139,11 @@ export class NodeTrash implements Trash {
         await this.#addToIndex(baseDirectory);
         await disk.makeDirectory(root);
         await disk.syncDirectory(baseDirectory);
-        await disk.writeFileAtomic(recordOf(entry), encode(entry));
+        await disk.writeFileAtomic(recordPathOf(entry), encode(entry));
         await directories.move(path, entry.path);
       });
     } catch (error) {
-      if (await this.#exists(path)) await disk.remove(recordOf(entry)).catch(() => undefined);
+      if (await this.#exists(path)) await disk.remove(recordPathOf(entry)).catch(() => undefined);
       if (codeOf(error) !== "ENOSPC" || entry.reason !== "deleted") throw error;
       // Users delete volumes to free a full disk, so the deletion must succeed even without space for a trash record.
       if (await this.purgeOldest(baseDirectory)) return this.#put(item, baseDirectory);
@@ -155,7 +155,7 @@ export class NodeTrash implements Trash {
     }
     // Start the retention timer. The first call for an ID does that, so the result is not needed.
     this.#expiry.isExpired(id, entry.trashedAtMs);
-    this.#added.abort();
+    this.#wakeUp.abort();
     log.info("moved a volume's data to the trash", { volume: metadata.name, reason: entry.reason, path: entry.path });
     return entry;
   }
@@ -185,19 +185,19 @@ export class NodeTrash implements Trash {
     return this.#mutex.run(id, async () => {
       const entry = (await this.#records()).find((each) => each.id === id);
       const isInTrash = entry !== undefined && (await this.#exists(entry.path));
-      const isInPlace = await this.#exists(path);
-      if (!isInTrash && !isInPlace)
+      const isAtDestination = await this.#exists(path);
+      if (!isInTrash && !isAtDestination)
         throw new StatusError(410, "Gone", `the trash entry ${id} has expired or was purged`, {});
       if (entry === undefined) return;
       if (parentOf(path) !== parentOf(entry.originalPath))
         throw new StatusError(400, "BadRequest", `${path} is not in ${parentOf(entry.originalPath)}`, {});
-      if (isInTrash && isInPlace)
+      if (isInTrash && isAtDestination)
         throw new StatusError(409, "Conflict", `${path} already exists: move it aside and try again`, {});
       const storage = this.#storageOf(entry.storage);
       if (isInTrash) await storage.prepareRecovery?.(entry);
       if (isInTrash) await this.#options.directories.move(entry.path, path);
       await storage.recovered?.(entry);
-      await this.#options.disk.remove(recordOf(entry));
+      await this.#options.disk.remove(recordPathOf(entry));
     });
   }
 
@@ -213,7 +213,7 @@ export class NodeTrash implements Trash {
         if (displaced !== undefined) await this.recover(displaced.id, current.path);
         throw error;
       });
-      await disk.remove(recordOf(entry));
+      await disk.remove(recordPathOf(entry));
     });
   }
 
@@ -243,7 +243,8 @@ export class NodeTrash implements Trash {
       const { replacement, group } = displacementOf(entry);
       const marked: TrashEntry = { ...entry, reason: "restored", replacement, group };
       await this.#mutex.run(entry.id, async () => {
-        if (await this.#exists(entry.path)) await this.#options.disk.writeFileAtomic(recordOf(entry), encode(marked));
+        if (await this.#exists(entry.path))
+          await this.#options.disk.writeFileAtomic(recordPathOf(entry), encode(marked));
       });
     }
   }
@@ -297,33 +298,33 @@ export class NodeTrash implements Trash {
       ...this.#options.thresholds.filter((each) => each.signal.startsWith("nodefs.")),
       fallbackThreshold,
     ];
-    const wake = () => this.#added.abort();
+    const wake = () => this.#wakeUp.abort();
     signal.addEventListener("abort", wake, { once: true });
-    let wasShort = false;
+    let wasLowOnSpace = false;
     // Delay the first check, so that all kinds of storage are registered by then.
     await sleep(clock, checkEveryMs, signal);
     while (!signal.aborted) {
-      this.#added = new AbortController();
+      this.#wakeUp = new AbortController();
       let isEmpty = false;
       await this.#logFailure(async () => {
         const records = await this.#records();
         isEmpty = records.length === 0;
         this.#expiry.retain(records.map(({ id }) => id));
-        let isShort = false;
+        let isLowOnSpace = false;
         for (const entry of records) {
           if (signal.aborted) return;
           const isExpired = this.#expiry.isExpired(entry.id, entry.trashedAtMs);
           if (!(await this.#exists(entry.path))) await this.#logFailure(() => this.#purge(entry, "leftover"));
           else if (isExpired && whyKeepEntry(entry, await this.#evidenceOf(entry)) === undefined)
             await this.#logFailure(() => this.#purge(entry, "expired"));
-          else isShort ||= await this.#isLowOnSpace(entry, thresholds);
+          else isLowOnSpace ||= await this.#isLowOnSpace(entry, thresholds);
         }
         // Wait for a second check before purging, so that the kubelet can first free space by removing unused images.
-        if (isShort && wasShort) for (const threshold of thresholds) await this.relieve(threshold);
-        wasShort = isShort;
+        if (isLowOnSpace && wasLowOnSpace) for (const threshold of thresholds) await this.relieve(threshold);
+        wasLowOnSpace = isLowOnSpace;
       });
       // Poll an empty trash rarely, but do poll, so that a trash on a disk that was mounted late is found.
-      if (isEmpty) await sleep(clock, 60 * checkEveryMs, this.#added.signal);
+      if (isEmpty) await sleep(clock, 60 * checkEveryMs, this.#wakeUp.signal);
       await sleep(clock, checkEveryMs, signal);
     }
   }
@@ -340,14 +341,14 @@ export class NodeTrash implements Trash {
         // remove the record first instead.
         await directories.move(entry.path, purgingPathOf(entry)).catch(async (error: unknown) => {
           if (codeOf(error) !== "ENOSPC") throw error;
-          await disk.remove(recordOf(entry));
+          await disk.remove(recordPathOf(entry));
           await disk.syncDirectory(parentOf(entry.path));
           await storage.remove(entry.path);
         });
         log.info("purging a volume's data from the trash", { volume: entry.volume.metadata.name, cause });
       }
       await storage.remove(purgingPathOf(entry));
-      await disk.remove(recordOf(entry));
+      await disk.remove(recordPathOf(entry));
       return hasData;
     });
   }
@@ -394,10 +395,10 @@ export class NodeTrash implements Trash {
   }
 
   async #baseDirectories(): Promise<string[]> {
-    return [...new Set([this.#options.baseDirectory, ...(await this.#indexed())])];
+    return [...new Set([this.#options.baseDirectory, ...(await this.#readIndex())])];
   }
 
-  async #indexed(): Promise<string[]> {
+  async #readIndex(): Promise<string[]> {
     const { disk, dataDir } = this.#options;
     const path = `${dataDir}/${trashIndexName}`;
     if (!(await disk.exists(path))) return [];
@@ -413,7 +414,7 @@ export class NodeTrash implements Trash {
   #addToIndex(base: string): Promise<void> {
     const { disk, dataDir } = this.#options;
     return this.#mutex.run("index", async () => {
-      const indexed = await this.#indexed();
+      const indexed = await this.#readIndex();
       if (indexed.includes(base)) return;
       const index = { version: 1, baseDirectories: [...indexed, base] };
       await disk.writeFileAtomic(`${dataDir}/${trashIndexName}`, encode(index));

@@ -106,13 +106,13 @@ export function serveTrash(
       sizes && entries.length > 0
         ? await diskStats.usedBytes(entries.map((entry) => trash.contentsOf(entry)))
         : undefined;
-    const described = entries.map(async (entry) => ({
+    const entriesWithStats = entries.map(async (entry) => ({
       ...entry,
       bytes: usedBytes?.get(trash.contentsOf(entry)),
       disk: sizes ? await diskStats.fileSystem(parentOf(entry.path)) : undefined,
       isEmpty: await trash.isEmpty(entry),
     }));
-    return { retentionMs: trash.retentionMs, keepsData: true, entries: await Promise.all(described) };
+    return { retentionMs: trash.retentionMs, keepsData: true, entries: await Promise.all(entriesWithStats) };
   });
   handlers.handle(recoverFromTrash, ({ id, path }) => trash.recover(id, path).then(() => ({})));
   handlers.handle(purgeFromTrash, ({ id }) => trash.purge(id).then(() => ({})));

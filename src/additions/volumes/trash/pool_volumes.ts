@@ -16,12 +16,12 @@ export async function trashPoolVolume(
   // This check comes first because `pool.volumes` throws if the pool is missing. `trash.put` would mistake a missing
   // pool for a volume that is already gone.
   if (!(await pool.volumes()).includes(name)) return;
-  const isHolder = replicaRecordOf(volume)?.holder === nodeName;
+  const servesVolume = replicaRecordOf(volume)?.holder === nodeName;
   const snapshots = await pool.snapshots(name);
   const newest = snapshots.findLast((each) => each.name.startsWith(user) || each.name.startsWith(kept));
   await trash.put({
     path: pool.directoryOf(name),
-    reason: isHolder ? "deleted" : "replaced",
+    reason: servesVolume ? "deleted" : "replaced",
     volume,
     storage: poolStorage,
     baseDirectory: pool.root,
@@ -30,7 +30,8 @@ export async function trashPoolVolume(
       snapshot: newest && { name: newest.name, createdAtMs: newest.createdAtMs },
       // A node that used to serve the volume may still have its old data, which has not been turned into a snapshot
       // yet.
-      hasKeptData: snapshots.some((each) => each.name.startsWith(kept)) || (!isHolder && (await pool.hasData(name))),
+      hasKeptData:
+        snapshots.some((each) => each.name.startsWith(kept)) || (!servesVolume && (await pool.hasData(name))),
     },
   });
 }

@@ -10,19 +10,19 @@ const minuteMs = 60_000;
  * Builds a trash entry. An ID that starts with "a" is the holder's data, and one with "b" is a standby's copy. Times
  * are in minutes.
  */
-const entry = (id: string, released: number, trashed = released) =>
+const entry = (id: string, releasedMinute: number, trashedMinute = releasedMinute) =>
   TrashEntry.parse({
-    ...{ version: 1, id, storage: poolStorage, originalPath: "/v", path: "/t", trashedAtMs: trashed * minuteMs },
+    ...{ version: 1, id, storage: poolStorage, originalPath: "/v", path: "/t", trashedAtMs: trashedMinute * minuteMs },
     reason: id.startsWith("b") ? "replaced" : "deleted",
     volume: {
       metadata: { name: "v" },
       spec: { claimRef: { uid: "uid" } },
-      status: { phase: "Released", lastPhaseTransitionTime: new Date(released * minuteMs).toISOString() },
+      status: { phase: "Released", lastPhaseTransitionTime: new Date(releasedMinute * minuteMs).toISOString() },
     },
   });
 
-const record = (deleted: number): KeptSummary => ({
-  ...{ version: 1, id: "1", kind: "pvc", namespace: "default", name: "data", deletedAtMs: deleted * minuteMs },
+const record = (deletedMinute: number): KeptSummary => ({
+  ...{ version: 1, id: "1", kind: "pvc", namespace: "default", name: "data", deletedAtMs: deletedMinute * minuteMs },
   ...{ retentionMs: 1, objectCount: 1, omitted: [], parts: 1, bytes: 1 },
   claims: [{ name: "data", uid: "uid", volumeName: "v" }],
 });

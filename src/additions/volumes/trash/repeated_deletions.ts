@@ -17,22 +17,27 @@ export function separateDeletions<Entry extends TrashEntry>(
   summaries: readonly KeptSummary[],
 ): (Entry & { readonly ownKey?: string })[] {
   // Skip the summaries that an undelete wrote, which have a node name, because their times come from that node's clock.
-  const recordedMs = new Map(
+  const summaryTimesMs = new Map(
     summaries
       .filter(({ nodeName }) => nodeName === undefined)
       .flatMap(({ claims, deletedAtMs }) => claims.map(({ uid }) => [uid, deletedAtMs] as const)),
   );
   const ownKeys = new Map<Entry, string>();
-  for (const [key, all] of Map.groupBy(entries, dataKeyOf)) {
-    const copies = all.filter((each) => !isSecondaryCopy(each)).sort((a, b) => timeOf(b) - timeOf(a));
+  for (const [key, keyEntries] of Map.groupBy(entries, dataKeyOf)) {
+    const primaryCopies = keyEntries.filter((each) => !isSecondaryCopy(each)).sort((a, b) => timeOf(b) - timeOf(a));
     // Include the summary's time, because the latest deletion's entry may be missing or on an unreachable node.
-    const latestMs = Math.max(recordedMs.get(key) ?? 0, ...copies.map((each) => releasedAtMsOf(each) ?? 0));
+    const latestMs = Math.max(summaryTimesMs.get(key) ?? 0, ...primaryCopies.map((each) => releasedAtMsOf(each) ?? 0));
     const isEarlier = (timeMs: number) => timeMs <= latestMs - sameDeletionMs;
     // A deletion has only one primary copy, so all primary copies but the newest belong to earlier deletions.
-    const earlier = copies.filter((each, index) => index > 0 || isEarlier(Math.max(timeOf(each), each.trashedAtMs)));
-    for (const copy of earlier) ownKeys.set(copy, copy.id);
-    for (const part of all.filter((each) => isSecondaryCopy(each) && isEarlier(timeOf(each))))
-      ownKeys.set(part, (earlier.find((each) => mayShareDeletion(each, part)) ?? part).id);
+    const earlierCopies = primaryCopies.filter(
+      (each, index) => index > 0 || isEarlier(Math.max(timeOf(each), each.trashedAtMs)),
+    );
+    for (const copy of earlierCopies) ownKeys.set(copy, copy.id);
+    for (const secondaryCopy of keyEntries.filter((each) => isSecondaryCopy(each) && isEarlier(timeOf(each))))
+      ownKeys.set(
+        secondaryCopy,
+        (earlierCopies.find((each) => mayShareDeletion(each, secondaryCopy)) ?? secondaryCopy).id,
+      );
   }
   return entries.map((entry) => {
     const ownKey = ownKeys.get(entry);

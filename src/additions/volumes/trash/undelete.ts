@@ -19,12 +19,12 @@ import { checkStoppable, type HoldRequest, stopGroupPods } from "../hold/hold.ts
 import { waitForReplacements } from "../replication/wait_for_round.ts";
 import { releasePathHold } from "../restore/paths/path_hold.ts";
 import { stagePath } from "../restore/paths/restore_path.ts";
-import { describeHostAndPortConflicts, whyOtherUsers } from "../restore/present_owners.ts";
+import { describeHostAndPortConflicts, describeUserConflict } from "../restore/present_owners.ts";
 import { inventoryInputOf } from "../restore/saved_inventory.ts";
 import { markUndeletedTogether, reportIfUndeletedTogether } from "./brought_along.ts";
 import { createObjects } from "./create_objects.ts";
 import { undeleteCommand } from "./deletions.ts";
-import { packContents, removeKept, saveKept } from "./kept_objects.ts";
+import { packContents, removeKeptRecord, saveKeptRecord } from "./kept_objects.ts";
 import { type Replaced, replacedOf, undeleteOperation } from "./marks.ts";
 import { purgeFromTrash } from "./operations.ts";
 import { checkPlan, isConflict, problemsOf } from "./undelete_checks.ts";
@@ -48,21 +48,21 @@ export type { UndeleteRequest };
  */
 export async function undelete(context: UndeleteContext, request: UndeleteRequest): Promise<boolean> {
   const { client } = context;
-  await awaitDeletion(context, request);
+  await waitForPendingDeletion(context, request);
   const plan = await planUndelete(context, request).catch(async (error: unknown) => {
     if (error instanceof NotInTrashError && (await reportIfUndeletedTogether(context, request))) return undefined;
     throw error;
   });
   if (plan === undefined) return true;
   if (request.kind === "namespace" && !request.allowNewUsers) {
-    const otherUsers = await whyOtherUsers(client, request.namespace, plan.sources[0].objects);
+    const otherUsers = await describeUserConflict(client, request.namespace, plan.sources[0].objects);
     if (otherUsers !== undefined) throw new Error(`nothing was undeleted: ${otherUsers}`);
   }
   const warnings = checkPlan(plan, request);
   const { sources, claims } = plan;
   if (request.kind === "namespace" && !request.allowSecondWriter) await checkOnlyWriter(context, sources[0]);
-  const available = claims.filter((each) => "volume" in each.plan);
-  for (const each of available) if (each.plan.action === "swap") await checkStoppable(client, volumeNameOf(each));
+  const claimsWithData = claims.filter((each) => "volume" in each.plan);
+  for (const each of claimsWithData) if (each.plan.action === "swap") await checkStoppable(client, volumeNameOf(each));
   for (const { deletion, wanted } of sources.slice(1)) {
     const name = wanted[0]?.claim.metadata.name ?? deletion.name;
     await context.warn(`${name} comes back too, because the same pods use it`);
@@ -70,12 +70,13 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   for (const warning of warnings) await context.warn(`warning: ${warning}`);
 
   for (const source of sources) if (source.deletion.kept === undefined) await saveResumeRecord(context, source);
-  const isCreated = await executePlan(context, plan, request);
-  for (const each of available) await awaitHolder(context, each, plan.trash.retentionMs);
-  const swapped = available.flatMap(({ plan }) =>
+  const areObjectsCreated = await executePlan(context, plan, request);
+  for (const each of claimsWithData) await awaitHolder(context, each, plan.trash.retentionMs);
+  const swappedVolumes = claimsWithData.flatMap(({ plan }) =>
     plan.action === "swap" ? { volumeName: plan.volume.metadata.name, holder: nodeOfVolume(plan.volume) } : [],
   );
-  for (const warning of await waitForReplacements(context, undeleteOperation, swapped)) await context.warn(warning);
+  for (const warning of await waitForReplacements(context, undeleteOperation, swappedVolumes))
+    await context.warn(warning);
   if (request.kind === "namespace")
     for (const line of await describeHostAndPortConflicts(client, request.namespace))
       await context.warn(`warning: ${line}`);
@@ -86,10 +87,10 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
     await context.warn(
       `A claim without its data stays Pending, and its pods wait. Run this command again if the data becomes available. To start with an empty volume instead, delete the claim (wherry delete pvc NAME -n ${request.namespace}) and create it again`,
     );
-  if (!isCreated || problems.length > 0) return false;
-  await markUndeletedTogether(context, available, request);
+  if (!areObjectsCreated || problems.length > 0) return false;
+  await markUndeletedTogether(context, claimsWithData, request);
   for (const { deletion, isEntireDeletion } of sources.toReversed())
-    if (isEntireDeletion) await removeKept(client, deletion.id);
+    if (isEntireDeletion) await removeKeptRecord(client, deletion.id);
   return true;
 }
 
@@ -128,11 +129,11 @@ async function checkOnlyWriter({ client }: UndeleteContext, { deletion, objects 
 async function executePlan(context: UndeleteContext, plan: UndeletePlan, request: UndeleteRequest): Promise<boolean> {
   const { sources, claims } = plan;
   const [{ deletion }] = sources;
-  const available = claims.filter((each) => "volume" in each.plan);
-  const swaps = available.filter(
+  const claimsWithData = claims.filter((each) => "volume" in each.plan);
+  const swaps = claimsWithData.filter(
     (each) => each.plan.action === "swap" && (each.plan.entry || holdOf(each.plan.volume)),
   );
-  const conflicts = available.filter(isConflict);
+  const conflicts = claimsWithData.filter(isConflict);
   const { replace, partial, allowMixed, allowSecondWriter, allowNewUsers } = request;
   const flags = [
     replace && " --replace",
@@ -162,19 +163,19 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   const report = (line: string) => void context.warn(line);
   const paths = await stagePaths(context, sources, finish, replacedFor);
   // If existing data is replaced, hold all volumes, so that no pod starts on a mix of replaced and unreplaced data.
-  const mustHold = available.length + paths.length > 1 && swaps.length + conflicts.length + paths.length > 0;
+  const mustHold = claimsWithData.length + paths.length > 1 && swaps.length + conflicts.length + paths.length > 0;
   if (mustHold) await useFormat(context.client, "volume-holds");
 
-  const swapped = swaps.map((each) => ({
+  const swapHolds = swaps.map((each) => ({
     volumeName: volumeNameOf(each),
     nodeName: each.currentVolume && nodeOfVolume(each.currentVolume),
     request: holdFor(each),
   }));
-  await takeGroupHold(context, swapped);
+  await takeGroupHold(context, swapHolds);
   for (const { staged } of paths) await staged?.hold();
   // Restore volumes first and workloads last, so that no claim is ever provisioned with an empty volume.
-  for (const each of available) await restoreVolume(context, each, mustHold ? holdFor(each) : undefined);
-  if (swapped.length > 0) await stopGroupPods(context, swapped, { report });
+  for (const each of claimsWithData) await restoreVolume(context, each, mustHold ? holdFor(each) : undefined);
+  if (swapHolds.length > 0) await stopGroupPods(context, swapHolds, { report });
   for (const { staged } of paths) await staged?.stop();
   await removeCurrentClaims(context, conflicts, replacedFor);
   for (const each of swaps) await swapData(context, each, replacedFor(each));
@@ -186,16 +187,16 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   }
 
   const objects = sources.flatMap((source) => source.objects);
-  const isCreated = await createObjects(context, objectsFor(objects, claims), objects);
-  for (const each of available) await awaitBinding(context, each);
+  const areObjectsCreated = await createObjects(context, objectsFor(objects, claims), objects);
+  for (const each of claimsWithData) await awaitBinding(context, each);
   const isHeld = (each: PlannedClaim) =>
     (mustHold && each.plan.action === "recover") ||
     swaps.includes(each) ||
     (each.plan.action === "rebind" &&
       (holdOf(each.plan.volume)?.operation ?? (mustHold && undeleteOperation)) === undeleteOperation);
-  await releaseGroup(context, available.filter(isHeld).map(volumeNameOf), undeleteOperation);
+  await releaseGroup(context, claimsWithData.filter(isHeld).map(volumeNameOf), undeleteOperation);
   for (const target of paths) await releasePathHold(context, target);
-  return isCreated;
+  return areObjectsCreated;
 }
 
 /**
@@ -221,14 +222,18 @@ async function stagePaths(
   return targets;
 }
 
-async function awaitDeletion(context: UndeleteContext, { kind, namespace, name }: UndeleteRequest): Promise<void> {
+async function waitForPendingDeletion(
+  context: UndeleteContext,
+  { kind, namespace, name }: UndeleteRequest,
+): Promise<void> {
   const { client } = context;
   if (kind === "path") return;
   await waitOrThrow(context, async () => {
-    const present = await undefinedIfNotFound(client.get(namespaceKind, { name: namespace }));
-    if (present?.metadata.deletionTimestamp !== undefined) return `the namespace ${namespace} is still being deleted`;
+    const namespaceObject = await undefinedIfNotFound(client.get(namespaceKind, { name: namespace }));
+    if (namespaceObject?.metadata.deletionTimestamp !== undefined)
+      return `the namespace ${namespace} is still being deleted`;
     if (kind === "namespace") return undefined;
-    if (present === undefined)
+    if (namespaceObject === undefined)
       throw new Error(
         `the namespace ${namespace} does not exist. Create it, or bring it back with: wherry undelete namespace ${namespace}`,
       );
@@ -254,33 +259,35 @@ function saveResumeRecord({ client }: UndeleteContext, { deletion, objects, want
   const times = { deletedAtMs, retentionMs: expiresAtMs - deletedAtMs };
   const summary = { id, kind, namespace, name, ...times, objectCount: objects.length, claims, omitted: [] };
   const volumes = wanted.map(({ oldVolume }) => ({ ...oldVolume }));
-  const packed = packContents({ objects: [...objects], volumes });
-  return saveKept(client, { ...summary, group, nodeName: entries[0]?.nodeName }, packed).catch((error: unknown) => {
-    // Continue the undelete even if a quota or an admission policy rejects the record.
-    if (!(error instanceof StatusError && error.code < 500)) throw error;
-  });
+  const packedContents = packContents({ objects: [...objects], volumes });
+  return saveKeptRecord(client, { ...summary, group, nodeName: entries[0]?.nodeName }, packedContents).catch(
+    (error: unknown) => {
+      // Continue the undelete even if a quota or an admission policy rejects the record.
+      if (!(error instanceof StatusError && error.code < 500)) throw error;
+    },
+  );
 }
 
 function objectsFor(objects: readonly KeptObject[], claims: readonly PlannedClaim[]): KeptObject[] {
   return objectsToCreate(objects).flatMap((each) => {
     const name = isClaim(each) ? metadataOf(each.object).name : undefined;
-    const planned = claims.find(({ claim }) => claim.metadata.name === name);
-    if (planned === undefined) return [each];
+    const plannedClaim = claims.find(({ claim }) => claim.metadata.name === name);
+    if (plannedClaim === undefined) return [each];
     // Do not create the claim for an image's VOLUME path if its data is missing. The node creates it when needed.
-    const isLeftToNode = "why" in planned.plan && imageVolumeOf(planned.claim) !== undefined;
-    return isLeftToNode || planned.plan.action === "swap" ? [] : [withVolume(each, planned)];
+    const isLeftToNode = "why" in plannedClaim.plan && imageVolumeOf(plannedClaim.claim) !== undefined;
+    return isLeftToNode || plannedClaim.plan.action === "swap" ? [] : [withVolume(each, plannedClaim)];
   });
 }
 
 /** Sets the claim's volumeName, so that it stays Pending instead of being provisioned if the volume is missing. */
-function withVolume({ plural, object }: KeptObject, planned: PlannedClaim): KeptObject {
+function withVolume({ plural, object }: KeptObject, plannedClaim: PlannedClaim): KeptObject {
   const { boundByController } = volumeAnnotations;
   const metadata = metadataOf(object);
-  const boundByControllerValue = planned.claim.metadata.annotations?.[boundByController];
+  const boundByControllerValue = plannedClaim.claim.metadata.annotations?.[boundByController];
   const annotations = {
     ...metadata.annotations,
     ...(boundByControllerValue === undefined ? {} : { [boundByController]: boundByControllerValue }),
   };
-  const spec = { ...(isRecord(object.spec) ? object.spec : {}), volumeName: volumeNameOf(planned) };
+  const spec = { ...(isRecord(object.spec) ? object.spec : {}), volumeName: volumeNameOf(plannedClaim) };
   return { plural, object: { ...object, metadata: { ...metadata, annotations }, spec } };
 }

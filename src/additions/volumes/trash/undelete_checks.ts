@@ -3,7 +3,7 @@
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
 import { heldError } from "../hold/hold.ts";
-import { describeSpare, nodeOf, wouldBind } from "./claim_plan.ts";
+import { describeFallback, nodeOf, wouldBind } from "./claim_plan.ts";
 import { undeleteCommand } from "./deletions.ts";
 import { undeleteOperation } from "./marks.ts";
 import type { UndeleteRequest } from "./undelete_context.ts";
@@ -41,23 +41,28 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
   // - A host path that backups exclude, such as a media library. It can never be restored with the other data.
   // - An excluded claim, when undoing a restore. That restore did not change the claim.
   const isUndo = plan.sources[0].deletion.reason === "restored";
-  const skipped = plan.mixed.filter(({ volume, coverage }) => (!volume || isUndo) && coverage.action === "excluded");
-  const members = plan.mixed.filter((item) => !skipped.includes(item));
+  const warningOnlyItems = plan.mixed.filter(
+    ({ volume, coverage }) => (!volume || isUndo) && coverage.action === "excluded",
+  );
+  const blockingItems = plan.mixed.filter((item) => !warningOnlyItems.includes(item));
   // Missing claims are safe when undeleting a namespace, because its re-created pods wait for them.
-  const lost = request.kind === "namespace" ? [] : plan.lost.map((name) => `volume ${request.namespace}/${name}`);
-  const mixed = [...new Set([...members.map(({ title }) => title), ...lost, ...mixedWithFallbackCopies(plan)])];
-  if (mixed.length > 0 && !request.allowMixed)
+  const lostVolumeTitles =
+    request.kind === "namespace" ? [] : plan.lost.map((name) => `volume ${request.namespace}/${name}`);
+  const mixedTitles = [
+    ...new Set([...blockingItems.map(({ title }) => title), ...lostVolumeTitles, ...mixedWithFallbackCopies(plan)]),
+  ];
+  if (mixedTitles.length > 0 && !request.allowMixed)
     throw new Error(
-      `nothing was undeleted: the same pods also use ${mixed.join(" and ")}, and the trash has no data of it from the same instant. A database may not start on such a mix. Restore all of them from one backup with "wherry restore", or add --allow-mixed`,
+      `nothing was undeleted: the same pods also use ${mixedTitles.join(" and ")}, and the trash has no data of it from the same instant. A database may not start on such a mix. Restore all of them from one backup with "wherry restore", or add --allow-mixed`,
     );
   return [
     ...warnings,
-    ...[...mixed, ...skipped.map(({ title }) => title)].map(
+    ...[...mixedTitles, ...warningOnlyItems.map(({ title }) => title)].map(
       (title) => `the same pods also use ${title}, whose data is from another instant`,
     ),
     ...plan.claims.flatMap(({ claim, plan }) =>
       plan.action === "recover" && plan.spare !== undefined
-        ? `the claim ${claim.metadata.name} continues from ${describeSpare(plan.spare)}. Any later writes are missing`
+        ? `the claim ${claim.metadata.name} continues from ${describeFallback(plan.spare)}. Any later writes are missing`
         : [],
     ),
     ...plan.awaited.map(
@@ -68,11 +73,11 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
   ];
 }
 
-const maxNamed = 10;
+const maxListedNames = 10;
 
 function describeUnrelated(names: readonly string[]): string[] {
   if (names.length === 0) return [];
-  const list = `${names.slice(0, maxNamed).join(", ")}${names.length > maxNamed ? ", ..." : ""}`;
+  const list = `${names.slice(0, maxListedNames).join(", ")}${names.length > maxListedNames ? ", ..." : ""}`;
   return [
     `other claims were deleted at the same time, and stay in the trash: ${list}. If the same pods use them, undelete them before you install the application again, or it starts on empty volumes`,
   ];
@@ -93,7 +98,7 @@ function mixedWithFallbackCopies({ claims, present, sources }: UndeletePlan): st
     return present.items.some(({ claim }) => claim?.metadata.name === name) ? "latest" : undefined;
   };
   if (!claims.some(({ claim }) => typeof timeOf(claim.metadata.name) === "number")) return [];
-  const deleted = workloadsOf({
+  const deletedWorkloads = workloadsOf({
     ...{
       pods: objectsOfPlural("pods"),
       deployments: objectsOfPlural("deployments"),
@@ -105,9 +110,10 @@ function mixedWithFallbackCopies({ claims, present, sources }: UndeletePlan): st
       claims: objectsOfPlural("persistentvolumeclaims"),
     },
   });
-  return [...present.workloads, ...deleted].flatMap(({ namespace, claims: names }) => {
-    const older = names.map(timeOf).find((time) => typeof time === "number");
-    const mismatched = older === undefined ? [] : names.filter((name) => (timeOf(name) ?? older) !== older);
+  return [...present.workloads, ...deletedWorkloads].flatMap(({ namespace, claims: names }) => {
+    const replicaTimeMs = names.map(timeOf).find((time) => typeof time === "number");
+    const mismatched =
+      replicaTimeMs === undefined ? [] : names.filter((name) => (timeOf(name) ?? replicaTimeMs) !== replicaTimeMs);
     return mismatched.map((name) => `volume ${namespace}/${name}`);
   });
 }
@@ -126,9 +132,9 @@ function checkReplaceable(
     name === claim.metadata.name
       ? `the claim ${name} exists again`
       : `the claim ${name} has taken the place of ${claim.metadata.name}`;
-  const reject = (why: string) => new Error(`nothing was undeleted: ${subject}, ${why}`);
+  const undeleteError = (why: string) => new Error(`nothing was undeleted: ${subject}, ${why}`);
   if (!replace && current.spec.volumeName)
-    throw reject(
+    throw undeleteError(
       "with another volume. To restart its pods on the old data and move its data to the trash, add --replace",
     );
   const hold = currentVolume && holdOf(currentVolume);
@@ -136,19 +142,23 @@ function checkReplaceable(
     throw heldError(currentVolume?.metadata.name ?? "", hold);
   if (isSwap) return [];
   if (!wouldBind(current, plan.volume))
-    throw reject("and requests a size or mode that the old volume does not have. Delete it and its workload first");
+    throw undeleteError(
+      "and requests a size or mode that the old volume does not have. Delete it and its workload first",
+    );
   if (!current.spec.volumeName) return [];
   const barePodWorkload = present.workloads.find(
     ({ pod, claims }) => pod && !pod.metadata.ownerReferences?.length && claims.includes(name),
   );
   if (barePodWorkload !== undefined)
-    throw reject(`and the pod ${barePodWorkload.pod?.metadata.name} would not be re-created. Delete that pod first`);
+    throw undeleteError(
+      `and the pod ${barePodWorkload.pod?.metadata.name} would not be re-created. Delete that pod first`,
+    );
   if (currentVolume?.spec.persistentVolumeReclaimPolicy !== "Delete") return [];
   const nodeName = nodeOf(currentVolume) ?? "";
   const retentionMs = trash.retentionMs.get(nodeName);
   const isOutdated = trash.outdated.has(nodeName);
   if (retentionMs === undefined || (isOutdated && retentionMs === 0))
-    throw reject(
+    throw undeleteError(
       `and its volume ${currentVolume.metadata.name} might not go to a trash. Set its reclaim policy to Retain, or delete the claim`,
     );
   return isOutdated

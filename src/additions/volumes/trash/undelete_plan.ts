@@ -20,9 +20,15 @@ import {
   type Volume,
 } from "./claim_plan.ts";
 import { type Deletion, listDeletions, type TrashContents, undeleteCommand, volumesIn } from "./deletions.ts";
-import { type GroupPlan, type NamespaceState, namespaceStateOf, planGroup, withCurrent } from "./group_plan.ts";
+import {
+  type GroupPlan,
+  type NamespaceState,
+  namespaceStateOf,
+  pairWithCurrentClaims,
+  planGroup,
+} from "./group_plan.ts";
 import { dataKeyOf, displacementOf } from "./keep.ts";
-import { readKept } from "./kept_objects.ts";
+import { readKeptRecord } from "./kept_objects.ts";
 import { undeleteOperation } from "./marks.ts";
 import { type UndeleteContext, type UndeleteRequest, waitWhile } from "./undelete_context.ts";
 import { claimsIn, isClaim, type KeptObject, metadataOf } from "./undeleted_objects.ts";
@@ -52,32 +58,36 @@ export class NotInTrashError extends Error {}
 
 export async function planUndelete(context: UndeleteContext, request: UndeleteRequest): Promise<UndeletePlan> {
   const { namespace } = request;
-  const first = await readState(context, namespace);
-  const deletions = first.trash.deletions.filter((each) => each.namespace === namespace);
-  const deletion = chooseDeletion(first.trash, first.volumes, request, context.clock.now());
+  const initialState = await readState(context, namespace);
+  const deletions = initialState.trash.deletions.filter((each) => each.namespace === namespace);
+  const deletion = chooseDeletion(initialState.trash, initialState.volumes, request, context.clock.now());
   const sources: [Source, ...Source[]] = [
     await readSource(context, deletion, request.kind === "pvc" ? request.name : undefined),
   ];
   for (const other of displacedWith(deletion, deletions)) sources.push(await readSource(context, other, undefined));
   // An interrupted undelete has already moved some data out of the trash. Find those claims through their volumes'
   // holds.
-  for (const { deletion: id, claim } of heldFor(deletion, first.volumes)) {
+  for (const { deletion: id, claim } of undeleteHoldsOf(deletion, initialState.volumes)) {
     const other = deletions.find((each) => each.id === id);
     const isKnown = sources.some(({ wanted }) =>
       wanted.some((each) => each.deletion.id === id && each.claim.metadata.name === claim),
     );
     if (other !== undefined && !isKnown) sources.push(await readSource(context, other, claim));
   }
-  const groupIn = (present: NamespaceState) => {
-    const states = withCurrent(
+  const planGroupFor = (present: NamespaceState) => {
+    const states = pairWithCurrentClaims(
       sources.flatMap(({ wanted }) => wanted),
       present,
     );
     const paths = sources.flatMap((source) => (source.deletion.kind === "path" ? source.deletion.name : []));
     return { states, ...planGroup(states, paths, present, deletions) };
   };
-  // Add the other deleted claims that the same pods used (`along`), until the group is complete.
-  for (let [next] = groupIn(first.present).along; next !== undefined; [next] = groupIn(first.present).along) {
+  // Add the other deleted claims that the same pods used (`undeletedWith`), until the group is complete.
+  for (
+    let [next] = planGroupFor(initialState.present).along;
+    next !== undefined;
+    [next] = planGroupFor(initialState.present).along
+  ) {
     const source = await readSource(context, next.deletion, next.name);
     if (source.wanted.length === 0) break;
     sources.push(source);
@@ -85,8 +95,8 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
 
   let plan: UndeletePlan | undefined;
   await waitWhile(context, async () => {
-    const { trash, volumes, present } = plan === undefined ? first : await readState(context, namespace);
-    const { states, awaited, mixed, lost, unrelated } = groupIn(present);
+    const { trash, volumes, present } = plan === undefined ? initialState : await readState(context, namespace);
+    const { states, awaited, mixed, lost, unrelated } = planGroupFor(present);
     const planContext = { trash, volumes, nowMs: context.clock.now(), partial: request.partial === true };
     const claims: PlannedClaim[] = [];
     for (const each of states) {
@@ -112,7 +122,7 @@ async function readState(context: UndeleteContext, namespace: string) {
 /**
  * Returns the `data` of the holds (annotations that block a volume) left by an interrupted undelete of this deletion.
  */
-const heldFor = ({ id }: Deletion, volumes: readonly Volume[]) =>
+const undeleteHoldsOf = ({ id }: Deletion, volumes: readonly Volume[]) =>
   volumes
     .map(holdOf)
     .flatMap((hold) => (hold?.operation === undeleteOperation && hold.data?.requested === id ? [hold.data] : []));
@@ -136,13 +146,14 @@ function chooseDeletion(
     kind === "namespace"
       ? `the namespace ${name}`
       : `the ${kind === "pvc" ? "claim" : "path"} ${name} of namespace ${namespace}`;
-  const interrupted = matches.find((each) => heldFor(each, volumes).length > 0);
+  const interrupted = matches.find((each) => undeleteHoldsOf(each, volumes).length > 0);
   if (interrupted !== undefined) return interrupted;
   const [first] = matches;
   if (first === undefined) {
-    const down = unreachable.size === 0 ? "" : ` These nodes are unreachable: ${[...unreachable.keys()].join(", ")}.`;
+    const unreachableNote =
+      unreachable.size === 0 ? "" : ` These nodes are unreachable: ${[...unreachable.keys()].join(", ")}.`;
     throw new NotInTrashError(
-      `${subject} is not in the trash${id === undefined ? "" : ` with the ID ${id}`}: it may have expired, or been purged or undeleted.${down} To see what is there: wherry undelete --list`,
+      `${subject} is not in the trash${id === undefined ? "" : ` with the ID ${id}`}: it may have expired, or been purged or undeleted.${unreachableNote} To see what is there: wherry undelete --list`,
     );
   }
   if (matches.length > 1) {
@@ -153,10 +164,10 @@ function chooseDeletion(
   }
   // Reject a claim that was already undeleted together with another claim, because a second undelete would undo the
   // first.
-  const along = first.entries.map((entry) => displacementOf(entry).replacement?.along).find(Boolean);
-  if (id === undefined && along !== undefined && along !== name && first.kind === kind)
+  const undeletedWith = first.entries.map((entry) => displacementOf(entry).replacement?.along).find(Boolean);
+  if (id === undefined && undeletedWith !== undefined && undeletedWith !== name && first.kind === kind)
     throw new NotInTrashError(
-      `${subject} was already undeleted together with ${along}, and the trash has only the data that was replaced then. To swap both back: ${undeleteCommand(first)} --replace`,
+      `${subject} was already undeleted together with ${undeletedWith}, and the trash has only the data that was replaced then. To swap both back: ${undeleteCommand(first)} --replace`,
     );
   return first;
 }
@@ -190,7 +201,7 @@ async function readSource(
     const objects = wanted.map(({ claim }) => ({ plural: "persistentvolumeclaims", object: { ...claim } }));
     return { deletion, isEntireDeletion, objects, wanted };
   }
-  const contents = await readKept(client, kept);
+  const contents = await readKeptRecord(client, kept);
   const objects = contents.objects.filter(
     (each) => isEntireDeletion || (isClaim(each) && metadataOf(each.object).name === claimName),
   );
@@ -201,9 +212,9 @@ async function readSource(
     .map((claim) => {
       // For a deletion without saved objects, an older Wherry release recorded the trash entry's ID.
       const entry = kind === "pvc" ? deletion.entries.find(({ id }) => id === deletion.id) : undefined;
-      const recorded = kept.claims.find(({ name }) => name === claim.metadata.name)?.uid ?? claim.metadata.uid;
+      const recordedUid = kept.claims.find(({ name }) => name === claim.metadata.name)?.uid ?? claim.metadata.uid;
       const oldVolume = volumeOfClaim(claim, volumes) ?? entry?.volume;
-      return { deletion, claim, key: entry === undefined ? recorded : dataKeyOf(entry), oldVolume };
+      return { deletion, claim, key: entry === undefined ? recordedUid : dataKeyOf(entry), oldVolume };
     });
   return { deletion, isEntireDeletion, objects, wanted };
 }

@@ -15,7 +15,7 @@ import type { PlannedClaim } from "./undelete_plan.ts";
 
 const mergePatch = "application/merge-patch+json";
 
-export const annotate = ({ client }: UndeleteContext, name: string, annotations: Record<string, string | null>) =>
+export const annotateVolume = ({ client }: UndeleteContext, name: string, annotations: Record<string, string | null>) =>
   client.patch(persistentVolumeKind, { name }, mergePatch, { metadata: { annotations } });
 
 /** Returns the name of the volume to bind the claim to. If the claim's data is missing, that volume does not exist. */
@@ -50,8 +50,8 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
     await client.create(persistentVolumeKind, volume).catch(async (error: unknown) => {
       // The volume may already exist: an earlier undelete was killed, and its create request was committed after this
       // undelete listed the volumes.
-      const present = isAlreadyExists(error) ? await client.get(persistentVolumeKind, { name }) : undefined;
-      if (present === undefined || originOf(present)?.keys[0] !== planned.key) throw error;
+      const existingVolume = isAlreadyExists(error) ? await client.get(persistentVolumeKind, { name }) : undefined;
+      if (existingVolume === undefined || originOf(existingVolume)?.keys[0] !== planned.key) throw error;
     });
   } else if (current === undefined || plan.volume.spec.claimRef?.uid !== current.metadata.uid) {
     const { namespace, name: claimName } = claim.metadata;
@@ -73,7 +73,7 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
     const failure = `cannot take the data of claim ${claim.metadata.name} out of the trash of node ${nodeName}`;
     throw new Error(`${failure}: ${describeError(error)}. Run this command again to continue`);
   }
-  await annotate(context, name, { [recoveryAnnotation]: null });
+  await annotateVolume(context, name, { [recoveryAnnotation]: null });
 }
 
 /**
@@ -86,7 +86,7 @@ export async function swapData(context: UndeleteContext, planned: PlannedClaim, 
   const { name: volumeName } = plan.volume.metadata;
   if (plan.entry !== undefined)
     await context.caller.call(plan.entry.nodeName, swapWithTrash, { id: plan.entry.id, volumeName, ...replaced });
-  await annotate(context, volumeName, { [originAnnotation]: JSON.stringify(originFor(planned)) });
+  await annotateVolume(context, volumeName, { [originAnnotation]: JSON.stringify(originFor(planned)) });
 }
 
 /**
@@ -106,19 +106,19 @@ export async function removeCurrentClaims(
       return status.phase === "Available" || status.phase === "Bound" ? undefined : `${metadata.name} is not available`;
     });
   // An unbound claim need not be deleted, because it binds to the reserved volume.
-  const bound = conflicts.flatMap(({ current, ...conflictFields }) =>
+  const boundConflicts = conflicts.flatMap(({ current, ...conflictFields }) =>
     current?.spec.volumeName ? [{ ...conflictFields, current }] : [],
   );
-  for (const conflict of bound) {
+  for (const conflict of boundConflicts) {
     const { current, currentVolume } = conflict;
     if (currentVolume !== undefined)
-      await annotate(context, currentVolume.metadata.name, {
+      await annotateVolume(context, currentVolume.metadata.name, {
         [replacedAnnotation]: JSON.stringify(replacedFor(conflict)),
       });
     const preconditions = { uid: current.metadata.uid };
     await undefinedIfNotFound(client.delete(persistentVolumeClaimKind, current.metadata, { preconditions }));
   }
-  for (const { current, currentVolume } of bound) {
+  for (const { current, currentVolume } of boundConflicts) {
     const { name, uid } = current.metadata;
     await waitOrThrow(context, async () => {
       const pods = currentVolume === undefined ? [] : await podsOfVolume(client, currentVolume);
@@ -153,14 +153,14 @@ export async function awaitBinding(context: UndeleteContext, planned: PlannedCla
 export async function awaitHolder(
   context: UndeleteContext,
   planned: PlannedClaim,
-  responding: ReadonlyMap<string, unknown>,
+  respondingNodes: ReadonlyMap<string, unknown>,
 ) {
   const name = volumeNameOf(planned);
   const { namespace, name: claimName } = planned.claim.metadata;
   await waitOrThrow(context, async () => {
     const record = replicaRecordOf(await context.client.get(persistentVolumeKind, { name }));
     if (record === undefined) return undefined;
-    if (!responding.has(record.holder)) {
+    if (!respondingNodes.has(record.holder)) {
       await context.warn(
         `warning: node ${record.holder} holds the claim ${claimName}, and does not respond. Start it, or run: wherry volume promote ${claimName} -n ${namespace}`,
       );

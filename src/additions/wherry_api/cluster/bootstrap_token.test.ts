@@ -6,7 +6,7 @@ import {
   formatJoinToken,
   joinTokenProblem,
   parseJoinToken,
-  tokenCharacters,
+  randomTokenCharacters,
 } from "./bootstrap_token.ts";
 
 const nowMs = Date.UTC(2026, 0, 1);
@@ -24,8 +24,8 @@ test("a join token round-trips through its text form, and malformed text is reje
   const text = formatJoinToken(token);
   expect(parseJoinToken(` ${text}\n`)).toEqual(token);
   expect(caHash("PEM")).toBe(token.caSha256);
-  for (const wrong of ["", text.slice(1), `${text}0`, text.replace("w1", "w2"), text.toUpperCase()])
-    expect(parseJoinToken(wrong)).toBeUndefined();
+  for (const malformedText of ["", text.slice(1), `${text}0`, text.replace("w1", "w2"), text.toUpperCase()])
+    expect(parseJoinToken(malformedText)).toBeUndefined();
 });
 
 test("accepts only an unexpired join token with the correct secret", () => {
@@ -46,7 +46,7 @@ test("accepts only an unexpired join token with the correct secret", () => {
 
 test("token characters are drawn evenly from the alphabet", () => {
   let next = 0;
-  const text = tokenCharacters(252, (count) => Uint8Array.from({ length: count }, () => next++ % 256));
+  const text = randomTokenCharacters(252, (count) => Uint8Array.from({ length: count }, () => next++ % 256));
   const counts = new Map<string, number>();
   for (const char of text) counts.set(char, (counts.get(char) ?? 0) + 1);
   expect([...counts.values()]).toEqual(Array.from({ length: 36 }, () => 7));

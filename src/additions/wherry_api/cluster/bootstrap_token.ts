@@ -20,7 +20,7 @@ export type JoinRole = (typeof joinRoles)[number];
  */
 const usageOf = (role: JoinRole | undefined) => (role === undefined ? joinUsage : `${joinUsage}-${role}`);
 /** The format is w1.CA_HASH.ID.SECRET. */
-const tokenText = /^w1\.([0-9a-f]{64})\.([a-z0-9]{6})\.([a-z0-9]{16})$/;
+const tokenPattern = /^w1\.([0-9a-f]{64})\.([a-z0-9]{6})\.([a-z0-9]{16})$/;
 
 export interface JoinToken {
   /** The hexadecimal SHA-256 of the cluster CA's PEM certificate. */
@@ -49,7 +49,7 @@ export function isJoinToken(text: string): boolean {
 
 /** Returns undefined if the text is not a valid join token. */
 export function parseJoinToken(text: string): JoinToken | undefined {
-  const [, caSha256, id, secret] = tokenText.exec(text.trim()) ?? [];
+  const [, caSha256, id, secret] = tokenPattern.exec(text.trim()) ?? [];
   if (caSha256 === undefined || id === undefined || secret === undefined) return undefined;
   return { caSha256, id, secret };
 }
@@ -57,7 +57,7 @@ export function parseJoinToken(text: string): JoinToken | undefined {
 const alphabet = "abcdefghijklmnopqrstuvwxyz0123456789";
 
 /** Generates `length` random characters, uniformly distributed over the alphabet. */
-export function tokenCharacters(length: number, random: (count: number) => Uint8Array): string {
+export function randomTokenCharacters(length: number, random: (count: number) => Uint8Array): string {
   let text = "";
   // Bytes from 252 (7 * 36) up are discarded, to avoid modulo bias.
   while (text.length < length) for (const byte of random(length)) if (byte < 252) text += alphabet[byte % 36] ?? "";
@@ -102,12 +102,12 @@ export function joinRolesOf(stored: DeepReadonly<Secret> | undefined): JoinRole[
 /** Returns the reason why the token is rejected, or undefined if it is valid. */
 export function joinTokenProblem(
   stored: DeepReadonly<Secret> | undefined,
-  presented: string,
+  presentedSecret: string,
   nowMs: number,
 ): string | undefined {
   const text = (key: string) => tokenField(stored, key);
   const hash = (secret: string) => createHash("sha256").update(secret).digest();
-  if (!timingSafeEqual(hash(text("token-secret")), hash(presented)) || stored?.type !== bootstrapTokenType)
+  if (!timingSafeEqual(hash(text("token-secret")), hash(presentedSecret)) || stored?.type !== bootstrapTokenType)
     return "the token is unknown: it was mistyped, has expired, was revoked, or belongs to another cluster";
   const expires = Date.parse(text("expiration"));
   if (text("expiration") !== "" && !(expires > nowMs)) return "the token has expired";

@@ -8,16 +8,16 @@ import { z } from "zod";
 export const composeSettingsAnnotation = "compose.wherry.io/settings";
 
 /** The tmpfs options that are passed to Docker. */
-export const tmpfsOption =
+export const tmpfsOptionPattern =
   /^(r[ow]|(no)?(exec|suid|atime)|nodev|relatime|size=\d+[kmgKMG%]?|nr_inodes=\d+[kmg]?|mode=[0-7]+|[ug]id=\d+)$/;
 
-const positive = z.number().int().positive();
+const positiveInteger = z.number().int().positive();
 
 export const HealthTiming = z.object({
-  periodSeconds: positive.optional(),
-  startIntervalSeconds: positive.optional(),
-  timeoutSeconds: positive.optional(),
-  retries: positive.optional(),
+  periodSeconds: positiveInteger.optional(),
+  startIntervalSeconds: positiveInteger.optional(),
+  timeoutSeconds: positiveInteger.optional(),
+  retries: positiveInteger.optional(),
 });
 export type HealthTiming = z.infer<typeof HealthTiming>;
 
@@ -51,8 +51,8 @@ const ContainerSettings = z.object({
   /** Mount paths of hostPath volumes that are passed as devices, with their cgroup permissions. */
   devices: z.record(z.string(), z.string().regex(/^[rwm]{1,3}$/)).optional(),
   /** The mount paths of in-memory volumes that are replaced by Docker tmpfs mounts, with their mount options. */
-  tmpfs: z.record(z.string(), z.array(z.string().regex(tmpfsOption))).optional(),
-  pidsLimit: positive.optional(),
+  tmpfs: z.record(z.string(), z.array(z.string().regex(tmpfsOptionPattern))).optional(),
+  pidsLimit: positiveInteger.optional(),
   /** The container starts only after a client has attached to it, or after a minute. */
   awaitsAttach: z.boolean().optional(),
   /** Docker's init process runs as PID 1. */

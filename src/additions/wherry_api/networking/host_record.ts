@@ -63,11 +63,11 @@ export function formatHostRecord(uid: string, roles: HostRoles): string {
   let bytes = 0;
   for (const role of hostRoles) {
     const hostsWithRole = [...roles].flatMap(([host, hostRole]) => (hostRole === role ? host : [])).sort();
-    const fitting = hostsWithRole.filter((host) => {
+    const hostsWithinLimit = hostsWithRole.filter((host) => {
       bytes += host.length + 3;
       return bytes <= maxRecordBytes;
     });
-    if (fitting.length > 0) record[role] = fitting;
+    if (hostsWithinLimit.length > 0) record[role] = hostsWithinLimit;
   }
   return JSON.stringify(record);
 }

@@ -36,11 +36,11 @@ export function isSystemTaint(keyOrText: string): boolean {
  * Pass undefined if the node itself is the writer.
  */
 export function remainingDeclarations(updated: DeepReadonly<Node>, before: DeepReadonly<Node> | undefined): string[] {
-  const has = ({ spec }: DeepReadonly<Node>, text: string) =>
+  const hasTaint = ({ spec }: DeepReadonly<Node>, text: string) =>
     (spec?.taints ?? []).some((one) => taintText(one) === text);
   const wasStale = (text: string) =>
-    before !== undefined && declaredTaintsOf(before).includes(text) && !has(before, text);
-  return declaredTaintsOf(updated).filter((text) => has(updated, text) && !wasStale(text));
+    before !== undefined && declaredTaintsOf(before).includes(text) && !hasTaint(before, text);
+  return declaredTaintsOf(updated).filter((text) => hasTaint(updated, text) && !wasStale(text));
 }
 
 /**

@@ -1,4 +1,4 @@
-import { type Check, containersOf, namesOf, plural, quoted, settersOf, unique } from "./checked_pod.ts";
+import { type Check, containersOf, describeContainers, plural, quoteNames, settersOf, unique } from "./checked_pod.ts";
 
 /** The checks of the baseline Pod Security Standard. The `reason` and `detail` texts match Kubernetes'. */
 
@@ -12,7 +12,10 @@ export const hostNamespaces: Check = ({ spec }) => {
 export const privileged: Check = ({ spec }) => {
   const violators = containersOf(spec).filter(({ securityContext }) => securityContext?.privileged);
   if (violators.length === 0) return undefined;
-  return { reason: "privileged", detail: `${namesOf(violators)} must not set securityContext.privileged=true` };
+  return {
+    reason: "privileged",
+    detail: `${describeContainers(violators)} must not set securityContext.privileged=true`,
+  };
 };
 
 const defaultCapabilities = [
@@ -36,10 +39,10 @@ export const capabilities: Check = ({ spec }) => {
     (container.securityContext?.capabilities?.add ?? []).filter((name) => !defaultCapabilities.includes(name));
   const violators = containersOf(spec).filter((container) => nonDefaultCapabilitiesOf(container).length > 0);
   if (violators.length === 0) return undefined;
-  const added = quoted(unique(violators.flatMap(nonDefaultCapabilitiesOf)));
+  const added = quoteNames(unique(violators.flatMap(nonDefaultCapabilitiesOf)));
   return {
     reason: "non-default capabilities",
-    detail: `${namesOf(violators)} must not include ${added} in securityContext.capabilities.add`,
+    detail: `${describeContainers(violators)} must not include ${added} in securityContext.capabilities.add`,
   };
 };
 
@@ -48,7 +51,7 @@ export const hostPathVolumes: Check = ({ spec }) => {
   if (violators.length === 0) return undefined;
   return {
     reason: "hostPath volumes",
-    detail: `${plural(violators.length, "volume", "volumes")} ${quoted(violators)}`,
+    detail: `${plural(violators.length, "volume", "volumes")} ${quoteNames(violators)}`,
   };
 };
 
@@ -59,7 +62,7 @@ export const hostPorts: Check = ({ spec }) => {
   if (violators.length === 0) return undefined;
   const ports = unique(violators.flatMap(portsOf));
   const [uses, noun] = [plural(violators.length, "uses", "use"), plural(ports.length, "hostPort", "hostPorts")];
-  return { reason: "hostPort", detail: `${namesOf(violators)} ${uses} ${noun} ${ports.join(", ")}` };
+  return { reason: "hostPort", detail: `${describeContainers(violators)} ${uses} ${noun} ${ports.join(", ")}` };
 };
 
 export const hostProbes: Check = ({ spec }) => {
@@ -81,24 +84,28 @@ export const hostProbes: Check = ({ spec }) => {
   const noun = plural(hosts.length, "hostProbeOrHostLifecycle", "hostProbesOrHostLifecycles");
   return {
     reason: "hostProbesOrHostLifecycle",
-    detail: `${namesOf(violators)} ${plural(violators.length, "uses", "use")} ${noun} ${quoted(hosts)}`,
+    detail: `${describeContainers(violators)} ${plural(violators.length, "uses", "use")} ${noun} ${quoteNames(hosts)}`,
   };
 };
 
-const appArmorAnnotation = "container.apparmor.security.beta.kubernetes.io/";
+const appArmorAnnotationPrefix = "container.apparmor.security.beta.kubernetes.io/";
 
 export const appArmorProfile: Check = ({ annotations, spec }) => {
-  const typeOf = (context: { readonly appArmorProfile?: { readonly type: string } | undefined } | undefined) => {
+  const forbiddenTypeOf = (
+    context: { readonly appArmorProfile?: { readonly type: string } | undefined } | undefined,
+  ) => {
     const type = context?.appArmorProfile?.type;
     return type === undefined || type === "RuntimeDefault" || type === "Localhost" ? undefined : type;
   };
-  const podProfileType = typeOf(spec.securityContext);
-  const violators = containersOf(spec).filter(({ securityContext }) => typeOf(securityContext) !== undefined);
-  const types = [podProfileType, ...violators.map(({ securityContext }) => typeOf(securityContext))].filter(
+  const podProfileType = forbiddenTypeOf(spec.securityContext);
+  const violators = containersOf(spec).filter(({ securityContext }) => forbiddenTypeOf(securityContext) !== undefined);
+  const types = [podProfileType, ...violators.map(({ securityContext }) => forbiddenTypeOf(securityContext))].filter(
     (type) => type !== undefined,
   );
   const forbiddenAnnotations = Object.entries(annotations)
-    .filter(([key, value]) => key.startsWith(appArmorAnnotation) && !/^$|^runtime\/default$|^localhost\//.test(value))
+    .filter(
+      ([key, value]) => key.startsWith(appArmorAnnotationPrefix) && !/^$|^runtime\/default$|^localhost\//.test(value),
+    )
     .map(([key, value]) => `${key}=${JSON.stringify(value)}`);
   const setters = [
     settersOf(podProfileType !== undefined, violators),
@@ -108,35 +115,35 @@ export const appArmorProfile: Check = ({ annotations, spec }) => {
   const values = [...unique(types), ...forbiddenAnnotations.sort()];
   return {
     reason: plural(values.length, "forbidden AppArmor profile", "forbidden AppArmor profiles"),
-    detail: `${setters.join(" and ")} must not set AppArmor profile type to ${quoted(values)}`,
+    detail: `${setters.join(" and ")} must not set AppArmor profile type to ${quoteNames(values)}`,
   };
 };
 
 export function seLinuxOptions(...allowedTypes: readonly string[]): Check {
   return ({ spec }) => {
-    const isBad = ({
+    const isForbidden = ({
       type = "",
       user = "",
       role = "",
     }: NonNullable<typeof spec.securityContext>["seLinuxOptions"] & object) =>
       !["", ...allowedTypes].includes(type) || user !== "" || role !== "";
-    const pod = spec.securityContext?.seLinuxOptions;
-    const isPodViolating = pod !== undefined && isBad(pod);
+    const podOptions = spec.securityContext?.seLinuxOptions;
+    const isPodViolating = podOptions !== undefined && isForbidden(podOptions);
     const violators = containersOf(spec).filter(({ securityContext }) => {
       const options = securityContext?.seLinuxOptions;
-      return options !== undefined && isBad(options);
+      return options !== undefined && isForbidden(options);
     });
     const setters = settersOf(isPodViolating, violators);
     if (setters === undefined) return undefined;
     const options = [
-      isPodViolating ? pod : undefined,
+      isPodViolating ? podOptions : undefined,
       ...violators.map(({ securityContext }) => securityContext?.seLinuxOptions),
     ];
     const types = unique(options.flatMap((each) => each?.type ?? [])).filter(
       (type) => !["", ...allowedTypes].includes(type),
     );
     const problems = [
-      ...(types.length > 0 ? [`${plural(types.length, "type", "types")} ${quoted(types)}`] : []),
+      ...(types.length > 0 ? [`${plural(types.length, "type", "types")} ${quoteNames(types)}`] : []),
       ...(options.some((each) => each?.user) ? ["user may not be set"] : []),
       ...(options.some((each) => each?.role) ? ["role may not be set"] : []),
     ];
@@ -152,8 +159,11 @@ export const procMount: Check = ({ spec }) => {
     ({ securityContext }) => (securityContext?.procMount ?? "Default") !== "Default",
   );
   if (violators.length === 0) return undefined;
-  const types = quoted(unique(violators.map(({ securityContext }) => securityContext?.procMount ?? "")));
-  return { reason: "procMount", detail: `${namesOf(violators)} must not set securityContext.procMount to ${types}` };
+  const types = quoteNames(unique(violators.map(({ securityContext }) => securityContext?.procMount ?? "")));
+  return {
+    reason: "procMount",
+    detail: `${describeContainers(violators)} must not set securityContext.procMount to ${types}`,
+  };
 };
 
 const seccompAnnotations = /^(seccomp|container\.seccomp)\.security\.alpha\.kubernetes\.io\//;
@@ -170,13 +180,16 @@ export const seccompAnnotation: Check = ({ annotations }) => {
 };
 
 export const seccompProfile: Check = ({ spec }) => {
-  const badType = (type: string | undefined) => type !== undefined && type !== "RuntimeDefault" && type !== "Localhost";
+  const isForbiddenType = (type: string | undefined) =>
+    type !== undefined && type !== "RuntimeDefault" && type !== "Localhost";
   const podType = spec.securityContext?.seccompProfile?.type;
-  const violators = containersOf(spec).filter(({ securityContext }) => badType(securityContext?.seccompProfile?.type));
-  const setters = settersOf(badType(podType), violators);
+  const violators = containersOf(spec).filter(({ securityContext }) =>
+    isForbiddenType(securityContext?.seccompProfile?.type),
+  );
+  const setters = settersOf(isForbiddenType(podType), violators);
   if (setters === undefined) return undefined;
   const types = [podType, ...violators.map(({ securityContext }) => securityContext?.seccompProfile?.type)];
-  const forbidden = quoted(unique(types.flatMap((type) => (badType(type) ? (type ?? []) : []))));
+  const forbidden = quoteNames(unique(types.flatMap((type) => (isForbiddenType(type) ? (type ?? []) : []))));
   return {
     reason: "seccompProfile",
     detail: `${setters} must not set securityContext.seccompProfile.type to ${forbidden}`,

@@ -25,7 +25,7 @@ export function plural(count: number, one: string, many: string): string {
 }
 
 /** Formats names as `"a", "b"`. */
-export function quoted(names: readonly string[]): string {
+export function quoteNames(names: readonly string[]): string {
   return names.map((name) => JSON.stringify(name)).join(", ");
 }
 
@@ -34,15 +34,15 @@ export function unique(values: Iterable<string>): string[] {
 }
 
 /** Formats containers as `container "a"` or `containers "a", "b"`. */
-export function namesOf(containers: readonly AnyContainer[]): string {
-  return `${plural(containers.length, "container", "containers")} ${quoted(containers.map(({ name }) => name))}`;
+export function describeContainers(containers: readonly AnyContainer[]): string {
+  return `${plural(containers.length, "container", "containers")} ${quoteNames(containers.map(({ name }) => name))}`;
 }
 
 /**
  * Describes where a forbidden value is set, such as `pod and container "a"`. Returns undefined if it is set nowhere.
  */
-export function settersOf(byPod: boolean, containers: readonly AnyContainer[]): string | undefined {
-  const setters = [...(byPod ? ["pod"] : []), ...(containers.length > 0 ? [namesOf(containers)] : [])];
+export function settersOf(isSetByPod: boolean, containers: readonly AnyContainer[]): string | undefined {
+  const setters = [...(isSetByPod ? ["pod"] : []), ...(containers.length > 0 ? [describeContainers(containers)] : [])];
   return setters.length === 0 ? undefined : setters.join(" and ");
 }
 

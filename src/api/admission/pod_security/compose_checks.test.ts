@@ -5,8 +5,8 @@ import {
 } from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { type Level, violationsOf } from "./standards.ts";
 
-function reasons(level: Level, settings: ContainerSettings, more = {}): string[] {
-  const securityContext = { allowPrivilegeEscalation: false, capabilities: { drop: ["ALL"] }, ...more };
+function violationReasons(level: Level, settings: ContainerSettings, securityOverrides = {}): string[] {
+  const securityContext = { allowPrivilegeEscalation: false, capabilities: { drop: ["ALL"] }, ...securityOverrides };
   const spec = {
     securityContext: { runAsNonRoot: true, seccompProfile: { type: "RuntimeDefault" } },
     containers: [],
@@ -18,16 +18,21 @@ function reasons(level: Level, settings: ContainerSettings, more = {}): string[]
 
 test("the restricted level rejects any Compose user that means root, unless runAsUser overrides it", () => {
   for (const user of ["0", "00", "000:1000", "root", "root:staff", "", ":5"]) {
-    expect([user, reasons("restricted", { user })]).toEqual([user, ["root user"]]);
-    expect([...reasons("baseline", { user }), ...reasons("restricted", { user }, { runAsUser: 5 })]).toEqual([]);
+    expect([user, violationReasons("restricted", { user })]).toEqual([user, ["root user"]]);
+    expect([
+      ...violationReasons("baseline", { user }),
+      ...violationReasons("restricted", { user }, { runAsUser: 5 }),
+    ]).toEqual([]);
   }
-  for (const user of ["1000", "010", "1000:0"]) expect(reasons("restricted", { user })).toEqual([]);
+  for (const user of ["1000", "010", "1000:0"]) expect(violationReasons("restricted", { user })).toEqual([]);
 });
 
 test("the baseline and restricted levels reject raised ulimits and device access", () => {
   for (const level of ["baseline", "restricted"] as const) {
-    expect(reasons(level, { deviceCgroupRules: ["b 8:* rwm"] })).toEqual(["raised ulimits or devices"]);
-    expect(reasons(level, { ulimits: [{ name: "rtprio", soft: 1, hard: 1 }] })).toEqual(["raised ulimits or devices"]);
-    expect(reasons(level, { ulimits: [{ name: "nofile", soft: 1024, hard: 1024 }] })).toEqual([]);
+    expect(violationReasons(level, { deviceCgroupRules: ["b 8:* rwm"] })).toEqual(["raised ulimits or devices"]);
+    expect(violationReasons(level, { ulimits: [{ name: "rtprio", soft: 1, hard: 1 }] })).toEqual([
+      "raised ulimits or devices",
+    ]);
+    expect(violationReasons(level, { ulimits: [{ name: "nofile", soft: 1024, hard: 1024 }] })).toEqual([]);
   }
 });

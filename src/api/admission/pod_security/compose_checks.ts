@@ -8,30 +8,30 @@ import {
   isRootUser,
   needsHostAccess,
 } from "../../../additions/wherry_api/deploy/compose_settings.ts";
-import { type Check, containersOf, namesOf } from "./checked_pod.ts";
+import { type Check, containersOf, describeContainers } from "./checked_pod.ts";
 
 export const hostAccess: Check = ({ annotations, spec }) => {
   // The hostPath check already rejects this pod.
   if (spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return undefined;
   const settings = composeSettingsOf({ metadata: { annotations } })?.containers ?? {};
-  const bad = containersOf(spec).filter(({ name }) => needsHostAccess(settings[name] ?? {}));
-  if (bad.length === 0) return undefined;
+  const violators = containersOf(spec).filter(({ name }) => needsHostAccess(settings[name] ?? {}));
+  if (violators.length === 0) return undefined;
   return {
     reason: "raised ulimits or devices",
-    detail: `${namesOf(bad)} must not raise ulimits or request devices in ${composeSettingsAnnotation}`,
+    detail: `${describeContainers(violators)} must not raise ulimits or request devices in ${composeSettingsAnnotation}`,
   };
 };
 
 export const rootUser: Check = ({ annotations, spec }) => {
   const settings = composeSettingsOf({ metadata: { annotations } })?.containers ?? {};
-  const bad = containersOf(spec).filter(({ name, securityContext }) => {
+  const violators = containersOf(spec).filter(({ name, securityContext }) => {
     const user = settings[name]?.user;
     const isOverridden = (securityContext?.runAsUser ?? spec.securityContext?.runAsUser) !== undefined;
     return user !== undefined && !isOverridden && isRootUser(user);
   });
-  if (bad.length === 0) return undefined;
+  if (violators.length === 0) return undefined;
   return {
     reason: "root user",
-    detail: `${namesOf(bad)} must not set the user to root in ${composeSettingsAnnotation}`,
+    detail: `${describeContainers(violators)} must not set the user to root in ${composeSettingsAnnotation}`,
   };
 };

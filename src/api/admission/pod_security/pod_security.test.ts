@@ -6,7 +6,7 @@ import { type Standard, violationsOf } from "./standards.ts";
 
 const label = (mode: string) => `pod-security.kubernetes.io/${mode}`;
 const container = (change: object = {}) => ({ name: "a", image: "a", ...change });
-const hardened = {
+const hardenedContext = {
   allowPrivilegeEscalation: false,
   capabilities: { drop: ["ALL"] },
   runAsNonRoot: true,
@@ -85,12 +85,12 @@ describe("the restricted level", () => {
       'runAsNonRoot != true (pod or container "a" must set securityContext.runAsNonRoot=true)',
       'seccompProfile (pod or container "a" must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost")',
     ]);
-    expect(violations({ level }, { containers: [container({ securityContext: hardened })] })).toEqual([]);
+    expect(violations({ level }, { containers: [container({ securityContext: hardenedContext })] })).toEqual([]);
   });
 
   test("reports a hostPath volume only once", () => {
     const spec = {
-      containers: [container({ securityContext: hardened })],
+      containers: [container({ securityContext: hardenedContext })],
       volumes: [{ name: "v", hostPath: { path: "/" } }],
     };
     expect(violations({ level }, spec)).toEqual([
@@ -99,9 +99,14 @@ describe("the restricted level", () => {
   });
 
   test("allows root in a user namespace since 1.35", () => {
-    const root = { hostUsers: false, containers: [container({ securityContext: { ...hardened, runAsUser: 0 } })] };
-    expect(violations({ level }, root)).toEqual([]);
-    expect(violations({ level, minor: 34 }, root)).toEqual(['runAsUser=0 (container "a" must not set runAsUser=0)']);
+    const rootPodSpec = {
+      hostUsers: false,
+      containers: [container({ securityContext: { ...hardenedContext, runAsUser: 0 } })],
+    };
+    expect(violations({ level }, rootPodSpec)).toEqual([]);
+    expect(violations({ level, minor: 34 }, rootPodSpec)).toEqual([
+      'runAsUser=0 (container "a" must not set runAsUser=0)',
+    ]);
   });
 });
 
@@ -137,11 +142,11 @@ describe("in a namespace that enforces a level", () => {
     const cluster = await TestCluster.started();
     await relabel(cluster, { [label("enforce")]: "baseline" });
     const detail = 'privileged (container "a" must not set securityContext.privileged=true)';
-    const bad = pod("bad", { privileged: true });
-    expect((await rejectionOf(cluster.create("pods", bad))).message).toBe(
+    const privilegedPod = pod("bad", { privileged: true });
+    expect((await rejectionOf(cluster.create("pods", privilegedPod))).message).toBe(
       `pods "bad" is forbidden: violates PodSecurity "baseline:latest": ${detail}`,
     );
-    const template = { metadata: { labels: { a: "b" } }, spec: bad.spec };
+    const template = { metadata: { labels: { a: "b" } }, spec: privilegedPod.spec };
     const deployment = { metadata: { name: "web" }, spec: { selector: { matchLabels: { a: "b" } }, template } };
     const { warnings } = await cluster.send("create", "deployments", {}, deployment);
     expect(warnings).toEqual([`would violate PodSecurity "baseline:latest": ${detail}`]);

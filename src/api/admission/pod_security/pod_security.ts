@@ -13,9 +13,9 @@ import type { CheckedPod, Violation } from "./checked_pod.ts";
 import { type Policy, policyOf } from "./policy.ts";
 import { levels, type Standard, standardText, violationsOf } from "./standards.ts";
 
-const domain = "pod-security.kubernetes.io/";
+const annotationPrefix = "pod-security.kubernetes.io/";
 /** The path of the pod template in each workload resource. */
-const templates: ReadonlyMap<string, readonly string[]> = new Map([
+const templatePaths: ReadonlyMap<string, readonly string[]> = new Map([
   ["podtemplates.", ["template"]],
   ["replicationcontrollers.", ["spec", "template"]],
   ["replicasets.apps", ["spec", "template"]],
@@ -50,14 +50,16 @@ export class PodSecurity implements AdmissionPlugin {
     const resource = `${kind.plural}.${kind.group}`;
     if (resource === "namespaces.") return subresource === undefined ? this.#checkNamespace(request) : undefined;
     const isPod = resource === "pods.";
-    const template = templates.get(resource);
-    if (isPod ? exemptSubresources.includes(subresource ?? "") : template === undefined || subresource !== undefined)
+    const templatePath = templatePaths.get(resource);
+    if (
+      isPod ? exemptSubresources.includes(subresource ?? "") : templatePath === undefined || subresource !== undefined
+    )
       return;
     const check = () => {
       const policy = policyOf(this.#namespaces.in().get(request.namespace ?? "")?.metadata.labels);
       if (levelsOf(policy).every((level) => level === "privileged")) return;
       if (isPod) checkPod(request, policy);
-      else checkTemplate(request, policy, template ?? []);
+      else checkTemplate(request, policy, templatePath ?? []);
     };
     const loading = this.#namespaces.ready();
     return loading ? loading.then(check) : check();
@@ -65,11 +67,11 @@ export class PodSecurity implements AdmissionPlugin {
 
   async #checkNamespace({ kind, name, object, old, warnings }: AdmissionRequest): Promise<void> {
     const { enforce, errors } = policyOf(object?.metadata.labels);
-    const before = policyOf(old?.metadata.labels);
-    if (errors.length > 0 && !equalJson(errors, before.errors)) throw invalid(kind, name, errors);
-    if (old === undefined || equalJson(enforce, before.enforce)) return;
-    const stricter = levels.indexOf(enforce.level) > levels.indexOf(before.enforce.level);
-    if (enforce.level === "privileged" || (enforce.minor === before.enforce.minor && !stricter)) return;
+    const oldPolicy = policyOf(old?.metadata.labels);
+    if (errors.length > 0 && !equalJson(errors, oldPolicy.errors)) throw invalid(kind, name, errors);
+    if (old === undefined || equalJson(enforce, oldPolicy.enforce)) return;
+    const isStricter = levels.indexOf(enforce.level) > levels.indexOf(oldPolicy.enforce.level);
+    if (enforce.level === "privileged" || (enforce.minor === oldPolicy.enforce.minor && !isStricter)) return;
     warnings.push(...(await this.#existingPodWarnings(name, enforce)));
   }
 
@@ -123,7 +125,7 @@ function checkPod(request: AdmissionRequest, policy: Policy): void {
   if (old !== undefined && equalJson(securityRelevantFieldsOf(pod), securityRelevantFieldsOf(podOf(old)))) return;
   const { enforce } = policy;
   const violations = violationsOf(enforce, pod);
-  auditAnnotations.set(`${domain}enforce-policy`, standardText(enforce));
+  auditAnnotations.set(`${annotationPrefix}enforce-policy`, standardText(enforce));
   if (violations.length > 0) {
     annotateAudit(request, policy, pod);
     throw admissionForbidden(
@@ -145,19 +147,20 @@ function checkTemplate(request: AdmissionRequest, policy: Policy, path: readonly
 function warnAndAudit(request: AdmissionRequest, policy: Policy, pod: CheckedPod): void {
   annotateAudit(request, policy, pod);
   const violations = violationsOf(policy.warn, pod);
-  if (violations.length > 0) request.warnings.push(wouldViolate(policy.warn, violations));
+  if (violations.length > 0) request.warnings.push(violationMessage(policy.warn, violations));
 }
 
 function annotateAudit({ auditAnnotations }: AdmissionRequest, { audit, errors }: Policy, pod: CheckedPod): void {
   if (errors.length > 0) {
     const texts = errors.map(({ field, message }) => `${field}: ${message}`);
-    auditAnnotations.set(`${domain}error`, `Failed to parse policy: ${texts.join(", ")}`);
+    auditAnnotations.set(`${annotationPrefix}error`, `Failed to parse policy: ${texts.join(", ")}`);
   }
   const violations = violationsOf(audit, pod);
-  if (violations.length > 0) auditAnnotations.set(`${domain}audit-violations`, wouldViolate(audit, violations));
+  if (violations.length > 0)
+    auditAnnotations.set(`${annotationPrefix}audit-violations`, violationMessage(audit, violations));
 }
 
-function wouldViolate(standard: Standard, violations: readonly Violation[]): string {
+function violationMessage(standard: Standard, violations: readonly Violation[]): string {
   return `would violate PodSecurity ${JSON.stringify(standardText(standard))}: ${detailsOf(violations)}`;
 }
 
@@ -166,13 +169,13 @@ function detailsOf(violations: readonly Violation[]): string {
 }
 
 function securityRelevantFieldsOf({ annotations, spec }: CheckedPod): unknown {
-  const image = (containers: readonly { readonly name: string; readonly image?: string | undefined }[] = []) =>
+  const imagesOf = (containers: readonly { readonly name: string; readonly image?: string | undefined }[] = []) =>
     containers.map((container) => [container.name, container.image]);
   return [
     Object.entries(annotations).filter(([key]) => key.includes("seccomp.security.alpha.kubernetes.io/")),
     annotations[composeSettingsAnnotation],
-    image(spec.containers),
-    image(spec.initContainers),
-    image(spec.ephemeralContainers),
+    imagesOf(spec.containers),
+    imagesOf(spec.initContainers),
+    imagesOf(spec.ephemeralContainers),
   ];
 }

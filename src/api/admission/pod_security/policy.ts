@@ -13,7 +13,7 @@ export interface Policy extends Readonly<Record<Mode, Standard>> {
   readonly errors: readonly FieldError[];
 }
 
-const domain = "pod-security.kubernetes.io/";
+const labelPrefix = "pod-security.kubernetes.io/";
 const privilegedStandard: Standard = { level: "privileged", minor: "latest" };
 const unrestrictedPolicy: Policy = {
   enforce: privilegedStandard,
@@ -23,17 +23,18 @@ const unrestrictedPolicy: Policy = {
 };
 
 export function policyOf(labels: Labels): Policy {
-  if (labels === undefined || !Object.keys(labels).some((key) => key.startsWith(domain))) return unrestrictedPolicy;
+  if (labels === undefined || !Object.keys(labels).some((key) => key.startsWith(labelPrefix)))
+    return unrestrictedPolicy;
   const errors: FieldError[] = [];
   const levelOf = (mode: Mode): Level | undefined => {
-    const text = labels[domain + mode];
+    const text = labels[labelPrefix + mode];
     if (text === undefined) return undefined;
     const level = levels.find((each) => each === text);
     if (level === undefined) errors.push(invalidLabel(mode, text, `must be one of ${levels.join(", ")}`));
     return level ?? (mode === "enforce" ? "restricted" : "privileged");
   };
   const minorOf = (mode: Mode): Standard["minor"] | undefined => {
-    const text = labels[`${domain}${mode}-version`];
+    const text = labels[`${labelPrefix}${mode}-version`];
     if (text === undefined) return undefined;
     const minor = /^v1\.(0|[1-9]\d{0,8})$/.exec(text)?.[1];
     if (minor === undefined && text !== "latest")
@@ -45,15 +46,15 @@ export function policyOf(labels: Labels): Policy {
   // audit and warn default to the enforced level, so that workloads whose pods would be rejected get a warning.
   const standardFor = (mode: Mode): Standard => {
     const [level, minor] = [levelOf(mode), minorOf(mode)];
-    const inherits = level === undefined && !isEnforceInvalid;
+    const inheritsFromEnforce = level === undefined && !isEnforceInvalid;
     return {
-      level: inherits ? enforce.level : (level ?? "privileged"),
-      minor: minor ?? (inherits ? enforce.minor : "latest"),
+      level: inheritsFromEnforce ? enforce.level : (level ?? "privileged"),
+      minor: minor ?? (inheritsFromEnforce ? enforce.minor : "latest"),
     };
   };
   return { enforce, audit: standardFor("audit"), warn: standardFor("warn"), errors };
 }
 
 function invalidLabel(key: string, value: string, detail: string): FieldError {
-  return invalidValue(`metadata.labels[${domain}${key}]`, value, detail);
+  return invalidValue(`metadata.labels[${labelPrefix}${key}]`, value, detail);
 }

@@ -4,9 +4,9 @@ import {
   type Check,
   type CheckedPod,
   containersOf,
-  namesOf,
+  describeContainers,
   plural,
-  quoted,
+  quoteNames,
   settersOf,
   unique,
 } from "./checked_pod.ts";
@@ -18,24 +18,26 @@ export const allowPrivilegeEscalation: Check = ({ spec }) => {
   if (bad.length === 0) return undefined;
   return {
     reason: "allowPrivilegeEscalation != false",
-    detail: `${namesOf(bad)} must set securityContext.allowPrivilegeEscalation=false`,
+    detail: `${describeContainers(bad)} must set securityContext.allowPrivilegeEscalation=false`,
   };
 };
 
 export const droppedCapabilities: Check = ({ spec }) => {
-  const added = ({ securityContext }: AnyContainer) =>
+  const forbiddenCapabilitiesOf = ({ securityContext }: AnyContainer) =>
     (securityContext?.capabilities?.add ?? []).filter((name) => name !== "NET_BIND_SERVICE");
   const containers = containersOf(spec);
-  const notDroppingAll = containers.filter(
+  const containersNotDroppingAll = containers.filter(
     ({ securityContext }) => !securityContext?.capabilities?.drop?.includes("ALL"),
   );
-  const addingCapabilities = containers.filter((container) => added(container).length > 0);
+  const containersAddingCapabilities = containers.filter((container) => forbiddenCapabilitiesOf(container).length > 0);
   const details: string[] = [];
-  if (notDroppingAll.length > 0)
-    details.push(`${namesOf(notDroppingAll)} must set securityContext.capabilities.drop=["ALL"]`);
-  if (addingCapabilities.length > 0) {
-    const names = quoted(unique(addingCapabilities.flatMap(added)));
-    details.push(`${namesOf(addingCapabilities)} must not include ${names} in securityContext.capabilities.add`);
+  if (containersNotDroppingAll.length > 0)
+    details.push(`${describeContainers(containersNotDroppingAll)} must set securityContext.capabilities.drop=["ALL"]`);
+  if (containersAddingCapabilities.length > 0) {
+    const names = quoteNames(unique(containersAddingCapabilities.flatMap(forbiddenCapabilitiesOf)));
+    details.push(
+      `${describeContainers(containersAddingCapabilities)} must not include ${names} in securityContext.capabilities.add`,
+    );
   }
   return details.length === 0 ? undefined : { reason: "unrestricted capabilities", detail: details.join("; ") };
 };
@@ -56,12 +58,12 @@ export const restrictedVolumes: Check = ({ spec }) => {
     Object.entries(source).find(([, value]) => value !== undefined)?.[0] ?? "unknown";
   const bad = (spec.volumes ?? []).filter((volume) => !allowedVolumes.includes(typeOf(volume)));
   if (bad.length === 0) return undefined;
-  const names = `${plural(bad.length, "volume", "volumes")} ${quoted(bad.map(({ name }) => name))}`;
+  const names = `${plural(bad.length, "volume", "volumes")} ${quoteNames(bad.map(({ name }) => name))}`;
   const types = unique(bad.map(typeOf));
   const noun = plural(types.length, "restricted volume type", "restricted volume types");
   return {
     reason: "restricted volume types",
-    detail: `${names} ${plural(bad.length, "uses", "use")} ${noun} ${quoted(types)}`,
+    detail: `${names} ${plural(bad.length, "uses", "use")} ${noun} ${quoteNames(types)}`,
   };
 };
 
@@ -75,9 +77,12 @@ export const runAsNonRoot: Check = ({ spec }) => {
     containers.filter((each) => settingOf(each) === false),
   );
   if (setters !== undefined) return { reason, detail: `${setters} must not set securityContext.runAsNonRoot=false` };
-  const unset = podSetting ? [] : containers.filter((each) => settingOf(each) === undefined);
-  if (unset.length === 0) return undefined;
-  return { reason, detail: `pod or ${namesOf(unset)} must set securityContext.runAsNonRoot=true` };
+  const containersWithoutSetting = podSetting ? [] : containers.filter((each) => settingOf(each) === undefined);
+  if (containersWithoutSetting.length === 0) return undefined;
+  return {
+    reason,
+    detail: `pod or ${describeContainers(containersWithoutSetting)} must set securityContext.runAsNonRoot=true`,
+  };
 };
 
 export const runAsUser: Check = ({ spec }) => {
@@ -90,10 +95,12 @@ export const runAsUser: Check = ({ spec }) => {
 export const requiredSeccompProfile: Check = (pod) => {
   const violation = seccompProfile(pod);
   if (violation !== undefined || pod.spec.securityContext?.seccompProfile !== undefined) return violation;
-  const unset = containersOf(pod.spec).filter(({ securityContext }) => securityContext?.seccompProfile === undefined);
-  if (unset.length === 0) return undefined;
+  const containersWithoutProfile = containersOf(pod.spec).filter(
+    ({ securityContext }) => securityContext?.seccompProfile === undefined,
+  );
+  if (containersWithoutProfile.length === 0) return undefined;
   return {
     reason: "seccompProfile",
-    detail: `pod or ${namesOf(unset)} must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"`,
+    detail: `pod or ${describeContainers(containersWithoutProfile)} must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"`,
   };
 };

@@ -21,7 +21,7 @@ export type ValidatingHook = BoundPolicy<ValidatingAdmissionPolicySpec, Validati
 type Call = Invocation<ValidatingAdmissionPolicySpec, ValidatingAdmissionPolicyBindingSpec>;
 
 /** Caches compiled policies by spec object. Each revision of a policy has a different spec object. */
-const compiled = new WeakMap<ValidatingAdmissionPolicySpec, CompiledValidatingPolicy>();
+const compiledPolicies = new WeakMap<ValidatingAdmissionPolicySpec, CompiledValidatingPolicy>();
 
 /** A failed validation or an evaluation error. */
 interface Failure {
@@ -31,7 +31,7 @@ interface Failure {
   readonly index: number;
 }
 
-const codes: Readonly<Record<string, number>> = {
+const statusCodeByReason: Readonly<Record<string, number>> = {
   Forbidden: 403,
   Unauthorized: 401,
   RequestEntityTooLarge: 413,
@@ -73,8 +73,8 @@ class Enforcement {
     const values = await valuesFor(this.#request, call.matchedKind, this.#values, this.#options);
     this.#values = values;
     const { decisions } = values;
-    const program = compiled.get(policy.spec) ?? compileValidatingPolicy(policy.spec);
-    compiled.set(policy.spec, program);
+    const program = compiledPolicies.get(policy.spec) ?? compileValidatingPolicy(policy.spec);
+    compiledPolicies.set(policy.spec, program);
     const baseScope = values.variables(params);
     try {
       if (!(await allConditionsMatch(program.conditions, baseScope, decisions))) return;
@@ -160,7 +160,7 @@ class Enforcement {
     const [first] = this.#denials;
     if (first === undefined) return;
     const { message, details } = admissionForbidden(this.#request, first.text, [{ message: first.text }]);
-    throw new StatusError(codes[first.reason] ?? 422, first.reason, message, details);
+    throw new StatusError(statusCodeByReason[first.reason] ?? 422, first.reason, message, details);
   }
 }
 

@@ -89,7 +89,7 @@ export interface EnvironmentOptions {
 }
 
 export function admissionEnvironment({ params, variables, patches, types }: EnvironmentOptions): Environment {
-  const declared: [string, Type][] = [
+  const declarations: [string, Type][] = [
     ["object", types?.object ?? dyn],
     ["oldObject", types?.object ?? dyn],
     ["namespaceObject", namespaceType],
@@ -97,10 +97,10 @@ export function admissionEnvironment({ params, variables, patches, types }: Envi
     ["authorizer", parseType("kubernetes.authorization.Authorizer")],
     ["authorizer.requestResource", parseType("kubernetes.authorization.ResourceCheck")],
   ];
-  if (params) declared.push(["params", types?.params ?? dyn]);
-  if (variables) declared.push(["variables", variables]);
+  if (params) declarations.push(["params", types?.params ?? dyn]);
+  if (variables) declarations.push(["variables", variables]);
   return new Environment({
-    variables: new Map(declared),
+    variables: new Map(declarations),
     ...(patches ? { libraries: [patchLibrary], struct: patchStruct } : {}),
   });
 }
@@ -220,7 +220,7 @@ export class Budget {
   /** Evaluates an expression and charges its cost. Throws BudgetExceeded if the budget runs out. */
   async evaluate({ source, program, problem }: Expression, variables: Variables): Promise<Result> {
     if (program === undefined) return { error: `compilation error: ${problem}` };
-    const outcome = await program.settle(variables, { decisions: this.#decisions });
+    const outcome = await program.runAsync(variables, { decisions: this.#decisions });
     this.spend(outcome.cost);
     return "error" in outcome ? { error: `expression '${source}' resulted in error: ${outcome.error}` } : outcome;
   }

@@ -7,7 +7,7 @@ import type { Authorizer } from "../../authorization.ts";
 import type { StoredObject } from "../../registry/object.ts";
 import { collectionPrefix, objectKey } from "../../registry/storage/keys.ts";
 import type { ObjectStorage } from "../../registry/storage/object_storage.ts";
-import { converted } from "../../registry/versions.ts";
+import { convertObjects } from "../../registry/versions.ts";
 import type { AdmissionRequest } from "../admission.ts";
 import { matchesResources } from "../matching.ts";
 import type { BoundPolicy, Named } from "./policy_source.ts";
@@ -32,26 +32,26 @@ export interface Invocation<Policy, Binding> {
 
 /** Yields the invocations sorted by policy name, then by binding name. */
 export async function* invocationsFor<Policy extends PolicySpec, Binding extends BindingSpec>(
-  hooks: readonly BoundPolicy<Policy, Binding>[],
+  boundPolicies: readonly BoundPolicy<Policy, Binding>[],
   request: AdmissionRequest,
   options: PolicyOptions,
 ): AsyncGenerator<Invocation<Policy, Binding>> {
-  for (const { policy, bindings } of hooks) {
-    const seenAs = await matchesResources(policy.spec.matchConstraints, request, options);
-    if (seenAs === undefined) continue;
+  for (const { policy, bindings } of boundPolicies) {
+    const matchedKind = await matchesResources(policy.spec.matchConstraints, request, options);
+    if (matchedKind === undefined) continue;
     const { paramKind } = policy.spec;
     const kind = paramKind && options.kinds.byKind(paramKind.apiVersion ?? "", paramKind.kind ?? "");
     if (paramKind !== undefined && kind === undefined) {
       const problem = `failed to configure policy: failed to find resource referenced by paramKind: '${kindText(paramKind)}'`;
-      yield { policy, matchedKind: seenAs, problem };
+      yield { policy, matchedKind, problem };
       continue;
     }
     for (const binding of bindings) {
       if ((await matchesResources(binding.spec.matchResources, request, options)) === undefined) continue;
       const paramsOrError = await paramsOf(kind, binding.spec.paramRef, request.namespace, options.storage);
       if (typeof paramsOrError === "string")
-        yield { policy, matchedKind: seenAs, binding, problem: `failed to configure binding: ${paramsOrError}` };
-      else for (const params of paramsOrError) yield { policy, matchedKind: seenAs, binding, params };
+        yield { policy, matchedKind, binding, problem: `failed to configure binding: ${paramsOrError}` };
+      else for (const params of paramsOrError) yield { policy, matchedKind, binding, params };
     }
   }
 }
@@ -77,13 +77,13 @@ async function paramsOf(
   const found = ref.name
     ? [(await storage.get(objectKey(kind, namespace, ref.name)))?.object]
     : await listSelectedParams(kind, namespace, ref, storage);
-  const present = await converted(
+  const params = await convertObjects(
     kind,
     found.filter((object) => object !== undefined),
   );
-  if (present.length === 0 && ref.parameterNotFoundAction === "Deny")
+  if (params.length === 0 && ref.parameterNotFoundAction === "Deny")
     return "no params found for policy binding with `Deny` parameterNotFoundAction";
-  return present;
+  return params;
 }
 
 async function listSelectedParams(

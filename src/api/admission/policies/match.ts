@@ -51,10 +51,10 @@ async function namespaceOf(request: AdmissionRequest, storage: ObjectStorage): P
 export async function valuesFor(
   request: AdmissionRequest,
   kind: AnyKind,
-  last: RequestValues | undefined,
+  previousValues: RequestValues | undefined,
   { storage, authorizer }: Pick<PolicyOptions, "storage" | "authorizer">,
 ): Promise<RequestValues> {
-  if (last?.request.kind === kind) return last;
+  if (previousValues?.request.kind === kind) return previousValues;
   return new RequestValues(await convertRequest(request, kind), await namespaceOf(request, storage), authorizer);
 }
 

@@ -8,7 +8,7 @@ import { PatchError } from "../../../kinds/machinery/patch/patch_error.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { type Field, fieldType, type Type } from "../../../kinds/schema.ts";
 import { isRecord } from "../../../lib/record.ts";
-import { merged } from "../../fields/configuration.ts";
+import { mergeConfiguration } from "../../fields/configuration.ts";
 import { copyJson } from "../../registry/object.ts";
 import { type AdmissionRequest, admissionForbidden } from "../admission.ts";
 import type { ReinvocationState } from "../reinvocation.ts";
@@ -17,7 +17,7 @@ import { type CompiledMutatingPolicy, compileMutatingPolicy } from "./compiled.t
 import { Budget, type RequestValues } from "./expressions.ts";
 import { type Invocation, invocationsFor, type PolicyOptions } from "./invocations.ts";
 import { allConditionsMatch, valuesFor } from "./match.ts";
-import { misplacedType } from "./patch_types.ts";
+import { checkTypeNames } from "./patch_types.ts";
 import type { BoundPolicy } from "./policy_source.ts";
 import { PolicyVariables } from "./policy_variables.ts";
 
@@ -28,7 +28,7 @@ export type MutatingHook = BoundPolicy<MutatingAdmissionPolicySpec, MutatingAdmi
 type Call = Invocation<MutatingAdmissionPolicySpec, MutatingAdmissionPolicyBindingSpec>;
 
 /** Caches compiled policies by spec object. Each revision of a policy has a different spec object. */
-const compiled = new WeakMap<MutatingAdmissionPolicySpec, CompiledMutatingPolicy>();
+const compiledPolicies = new WeakMap<MutatingAdmissionPolicySpec, CompiledMutatingPolicy>();
 
 /**
  * Applies the policies in order, so that each policy sees the changes of the previous ones. Throws StatusError if a
@@ -45,7 +45,7 @@ export async function mutateObject(
   const problems: string[] = [];
   let values: RequestValues | undefined;
   for await (const call of invocationsFor(hooks, request, options)) {
-    const { policy, matchedKind: seenAs, binding, params } = call;
+    const { policy, matchedKind, binding, params } = call;
     const invocationKey = JSON.stringify([
       policy.name,
       binding?.name,
@@ -53,11 +53,11 @@ export async function mutateObject(
       params?.metadata.name,
     ]);
     if (!round.isDue(invocationKey)) continue;
-    values = await valuesFor(request, seenAs, values, options);
-    const before = problems.length;
+    values = await valuesFor(request, matchedKind, values, options);
+    const earlierProblemCount = problems.length;
     const changed = await applyPolicy(call, request, values, (text) => problems.push(text));
     // Discard this policy's errors.
-    if (policy.spec.failurePolicy === "Ignore") problems.length = before;
+    if (policy.spec.failurePolicy === "Ignore") problems.length = earlierProblemCount;
     round.recordCall(invocationKey, changed, policy.spec.reinvocationPolicy);
   }
   round.end();
@@ -78,18 +78,18 @@ async function applyPolicy(
   values: RequestValues,
   fail: (text: string) => void,
 ): Promise<boolean> {
-  const failed = (why: string) =>
+  const deny = (why: string) =>
     fail(
       binding === undefined
         ? `policy ${JSON.stringify(policy.name)} denied request: ${why}`
         : `policy '${policy.name}' with binding '${binding.name}' denied request: ${why}`,
     );
   if (problem !== undefined) {
-    failed(problem);
+    deny(problem);
     return false;
   }
-  const program = compiled.get(policy.spec) ?? compileMutatingPolicy(policy.spec);
-  compiled.set(policy.spec, program);
+  const program = compiledPolicies.get(policy.spec) ?? compileMutatingPolicy(policy.spec);
+  compiledPolicies.set(policy.spec, program);
   let changed = false;
   try {
     if (!(await allConditionsMatch(program.conditions, values.variables(params), values.decisions))) return false;
@@ -99,29 +99,29 @@ async function applyPolicy(
       const baseScope = values.variables(params);
       const scope = { ...baseScope, variables: new PolicyVariables(program.variables, baseScope, budget) };
       const result = await budget.evaluate(expression, scope);
-      if ("error" in result) failed(result.error);
-      else if (await replaceConverted(request, values.request, patched(values.request, patchType, result.value)))
+      if ("error" in result) deny(result.error);
+      else if (await replaceConverted(request, values.request, applyPatch(values.request, patchType, result.value)))
         changed = true;
     }
   } catch (error) {
     if (!(error instanceof Error)) throw error;
-    failed(error.message);
+    deny(error.message);
   }
   return changed;
 }
 
 /** Returns the patched object. Throws an Error if the patch cannot be applied. */
-function patched({ object, kind }: AdmissionRequest, patchType: string, value: Value): unknown {
+function applyPatch({ object, kind }: AdmissionRequest, patchType: string, value: Value): unknown {
   if (patchType === "ApplyConfiguration") {
     const config = plainJson(value);
-    const misplaced = misplacedType(value);
-    if (misplaced !== undefined) throw new Error(`type mismatch: ${misplaced}`);
-    const atomic = findAtomicPaths(kind, config);
-    if (atomic.length > 0)
+    const typeMismatch = checkTypeNames(value);
+    if (typeMismatch !== undefined) throw new Error(`type mismatch: ${typeMismatch}`);
+    const atomicPaths = findAtomicPaths(kind, config);
+    if (atomicPaths.length > 0)
       throw new Error(
-        `error applying patch: invalid ApplyConfiguration: may not mutate atomic arrays, maps or structs: ${atomic.join(", ")}`,
+        `error applying patch: invalid ApplyConfiguration: may not mutate atomic arrays, maps or structs: ${atomicPaths.join(", ")}`,
       );
-    return merged(kind.schema, copyJson(object ?? {}), isRecord(config) ? config : {});
+    return mergeConfiguration(kind.schema, copyJson(object ?? {}), isRecord(config) ? config : {});
   }
   try {
     return jsonPatch(copyJson(object), plainJson(value));

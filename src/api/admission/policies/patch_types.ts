@@ -40,10 +40,10 @@ export function patchStruct(name: string): StructType | undefined {
  * Checks that each type name matches its position: `Object.spec.template` is valid only at spec.template. List items
  * use the list field's name. Returns an error message or undefined.
  */
-export function misplacedType(value: Value, path = "Object"): string | undefined {
+export function checkTypeNames(value: Value, path = "Object"): string | undefined {
   if (value instanceof ListValue) {
     for (let at = 0; at < value.size; at++) {
-      const problem = misplacedType(value.at(at), path);
+      const problem = checkTypeNames(value.at(at), path);
       if (problem !== undefined) return problem;
     }
     return undefined;
@@ -52,7 +52,7 @@ export function misplacedType(value: Value, path = "Object"): string | undefined
   if (value.typeName !== path)
     return `unexpected type name ${JSON.stringify(value.typeName)}, expected ${JSON.stringify(path)}, which matches field name path from root Object type`;
   for (const field of value.keys()) {
-    const problem = misplacedType(value.get(field) ?? null, `${path}.${String(field)}`);
+    const problem = checkTypeNames(value.get(field) ?? null, `${path}.${String(field)}`);
     if (problem !== undefined) return problem;
   }
   return undefined;

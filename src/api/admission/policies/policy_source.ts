@@ -26,7 +26,7 @@ type KindWith<Spec> = Kind<KubeObject & { spec?: Spec | undefined }>;
 export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec> {
   readonly #policies: Specs<Policy>;
   readonly #bindings: Specs<Binding>;
-  #hooks: readonly BoundPolicy<Policy, Binding>[] = [];
+  #boundPolicies: readonly BoundPolicy<Policy, Binding>[] = [];
   #version = "";
 
   constructor(storage: ObjectStorage, hub: WatchHub, policies: KindWith<Policy>, bindings: KindWith<Binding>) {
@@ -44,16 +44,16 @@ export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec
    * Returns each policy with its bindings, sorted by name. The result is cached until a policy or binding changes. Call
    * `ready` first.
    */
-  hooks(): readonly BoundPolicy<Policy, Binding>[] {
+  boundPolicies(): readonly BoundPolicy<Policy, Binding>[] {
     const version = `${this.#policies.objects.version} ${this.#bindings.objects.version}`;
-    if (version === this.#version) return this.#hooks;
+    if (version === this.#version) return this.#boundPolicies;
     this.#version = version;
     const bindings = this.#bindings.all();
-    this.#hooks = this.#policies
+    this.#boundPolicies = this.#policies
       .all()
       .map((policy) => ({ policy, bindings: bindings.filter(({ spec }) => spec.policyName === policy.name) }))
-      .filter((hook) => hook.bindings.length > 0);
-    return this.#hooks;
+      .filter((boundPolicy) => boundPolicy.bindings.length > 0);
+    return this.#boundPolicies;
   }
 }
 
@@ -75,8 +75,8 @@ class Specs<Spec extends object> {
   }
 
   #parse(object: StoredObject): Named<Spec> | undefined {
-    const known = this.#parsedSpecs.get(object);
-    if (known !== undefined) return known;
+    const cached = this.#parsedSpecs.get(object);
+    if (cached !== undefined) return cached;
     const { spec } = checkObject(this.#kind, object).object;
     if (spec === undefined) return undefined;
     const named = { name: object.metadata.name, spec };

@@ -70,24 +70,24 @@ export class PolicyVariables extends MapValue {
   get(key: Value): Value | undefined {
     const expression = typeof key === "string" ? this.#compiled.expressions.get(key) : undefined;
     if (typeof key !== "string" || expression === undefined) return undefined;
-    const known = this.#values.get(key);
-    if (known !== undefined) return known;
+    const cachedValue = this.#values.get(key);
+    if (cachedValue !== undefined) return cachedValue;
     const value = this.#evaluate(key, expression);
     this.#values.set(key, value);
     return value;
   }
 
   #evaluate(name: string, { program, problem }: Expression): Value {
-    const failed = (how: string, why: string) =>
-      new CelError(`composited variable ${JSON.stringify(name)} fails to ${how}: ${why}`);
-    if (program === undefined) return failed("compile", problem);
+    const variableError = (phase: string, reason: string) =>
+      new CelError(`composited variable ${JSON.stringify(name)} fails to ${phase}: ${reason}`);
+    if (program === undefined) return variableError("compile", problem);
     if (this.#depth >= maxDepth)
-      return failed("evaluate", `variable references are nested more than ${maxDepth} levels deep`);
+      return variableError("evaluate", `variable references are nested more than ${maxDepth} levels deep`);
     this.#depth++;
     try {
       const outcome = program.run(this.#scope, { decisions: this.#budget.decisions });
       this.#budget.spend(outcome.cost);
-      return "error" in outcome ? failed("evaluate", outcome.error) : outcome.value;
+      return "error" in outcome ? variableError("evaluate", outcome.error) : outcome.value;
     } finally {
       this.#depth--;
     }

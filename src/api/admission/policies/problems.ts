@@ -25,9 +25,9 @@ import { kindText } from "./invocations.ts";
  * because each kind's own validation rejects them.
  */
 
-type ExpressionAt = readonly [path: string, expression: Expression | undefined];
+type ExpressionWithPath = readonly [path: string, expression: Expression | undefined];
 
-function problemsOf(expressions: readonly ExpressionAt[]): FieldError[] {
+function problemsOf(expressions: readonly ExpressionWithPath[]): FieldError[] {
   return expressions.flatMap(([path, expression]) =>
     expression === undefined || expression.problem === "" || expression.source.trim() === ""
       ? []
@@ -35,31 +35,33 @@ function problemsOf(expressions: readonly ExpressionAt[]): FieldError[] {
   );
 }
 
-const conditionsAt = (path: string, conditions: readonly Expression[]) =>
-  conditions.map((condition, index): ExpressionAt => [`${path}[${index}].expression`, condition]);
+const conditionsWithPaths = (path: string, conditions: readonly Expression[]) =>
+  conditions.map((condition, index): ExpressionWithPath => [`${path}[${index}].expression`, condition]);
 
 export function conditionProblems(conditions: readonly DeepReadonly<MatchCondition>[], path: string): FieldError[] {
-  return problemsOf(conditionsAt(path, compileConditions(conditions)));
+  return problemsOf(conditionsWithPaths(path, compileConditions(conditions)));
 }
 
-function validationsAt({ validations }: CompiledValidatingPolicy): ExpressionAt[] {
-  return validations.flatMap(({ expression, message }, index): ExpressionAt[] => [
+function validationsWithPaths({ validations }: CompiledValidatingPolicy): ExpressionWithPath[] {
+  return validations.flatMap(({ expression, message }, index): ExpressionWithPath[] => [
     [`spec.validations[${index}].expression`, expression],
     [`spec.validations[${index}].messageExpression`, message],
   ]);
 }
 
-const variablesAt = (variables: ReadonlyMap<string, Expression>) =>
-  [...variables.values()].map((variable, index): ExpressionAt => [`spec.variables[${index}].expression`, variable]);
+const variablesWithPaths = (variables: ReadonlyMap<string, Expression>) =>
+  [...variables.values()].map(
+    (variable, index): ExpressionWithPath => [`spec.variables[${index}].expression`, variable],
+  );
 
 export function validatingPolicyProblems(spec: DeepReadonly<ValidatingAdmissionPolicySpec>): FieldError[] {
   const compiled = compileValidatingPolicy(spec);
   return problemsOf([
-    ...conditionsAt("spec.matchConditions", compiled.conditions),
-    ...variablesAt(compiled.variables.expressions),
-    ...validationsAt(compiled),
+    ...conditionsWithPaths("spec.matchConditions", compiled.conditions),
+    ...variablesWithPaths(compiled.variables.expressions),
+    ...validationsWithPaths(compiled),
     ...compiled.annotations.map(
-      ({ value }, index): ExpressionAt => [`spec.auditAnnotations[${index}].valueExpression`, value],
+      ({ value }, index): ExpressionWithPath => [`spec.auditAnnotations[${index}].valueExpression`, value],
     ),
   ]);
 }
@@ -67,9 +69,9 @@ export function validatingPolicyProblems(spec: DeepReadonly<ValidatingAdmissionP
 export function mutatingPolicyProblems(spec: DeepReadonly<MutatingAdmissionPolicySpec>): FieldError[] {
   const { conditions, variables, mutations } = compileMutatingPolicy(spec);
   return problemsOf([
-    ...conditionsAt("spec.matchConditions", conditions),
-    ...variablesAt(variables.expressions),
-    ...mutations.map(({ patchType, expression }, index): ExpressionAt => {
+    ...conditionsWithPaths("spec.matchConditions", conditions),
+    ...variablesWithPaths(variables.expressions),
+    ...mutations.map(({ patchType, expression }, index): ExpressionWithPath => {
       const field = patchType === "JSONPatch" ? "jsonPatch" : "applyConfiguration";
       return [`spec.mutations[${index}].${field}.expression`, expression];
     }),
@@ -90,16 +92,17 @@ export function typeWarnings(
   const { apiVersion = "", kind = "" } = spec.paramKind ?? {};
   const paramKind = kinds.byKind(apiVersion, kind);
   const params: Type = paramKind ? messageType(paramKind.schema) : dyn;
-  const texts = new Map<string, string[]>();
-  for (const checked of matchedKinds(spec.matchConstraints?.resourceRules ?? [], kinds)) {
-    const compiled = compileValidatingPolicy(spec, { object: messageType(checked.schema), params });
-    for (const [path, expression] of validationsAt(compiled)) {
+  const warningsByPath = new Map<string, string[]>();
+  for (const matchedKind of matchedKinds(spec.matchConstraints?.resourceRules ?? [], kinds)) {
+    const compiled = compileValidatingPolicy(spec, { object: messageType(matchedKind.schema), params });
+    for (const [path, expression] of validationsWithPaths(compiled)) {
       // The result type was already checked, so report only compilation errors.
       const errors = /^compilation failed: ([\s\S]*)$/.exec(expression?.problem ?? "")?.[1];
-      if (errors !== undefined) texts.set(path, [...(texts.get(path) ?? []), `${kindText(checked)}: ${errors}\n`]);
+      if (errors !== undefined)
+        warningsByPath.set(path, [...(warningsByPath.get(path) ?? []), `${kindText(matchedKind)}: ${errors}\n`]);
     }
   }
-  return [...texts].map(([fieldRef, warnings]) => ({ fieldRef, warning: warnings.join("\n") }));
+  return [...warningsByPath].map(([fieldRef, warnings]) => ({ fieldRef, warning: warnings.join("\n") }));
 }
 
 function matchedKinds(rules: readonly DeepReadonly<NamedRuleWithOperations>[], kinds: KindRegistry): AnyKind[] {

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { stringify } from "yaml";
 import { readBlockYaml } from "./block_yaml.ts";
-import { parseAny, readYaml } from "./yaml_body.ts";
+import { parseWithFullParser, readYaml } from "./yaml_body.ts";
 
 /** A parser's result as a comparable string: the value, including key order, or the error. */
 function outcome(read: (text: string) => unknown, text: string): string {
@@ -29,12 +29,12 @@ const scalars = fc.constantFrom(
   `${"say: 'it' ".repeat(12)}\n\tand "more" \\ `.repeat(2),
 );
 const texts = fc.oneof(scalars, scalars, fc.string());
-const { value: values } = fc.letrec((again) => ({
+const { value: values } = fc.letrec((recurse) => ({
   value: fc.oneof(
     { maxDepth: 4, withCrossShrink: true },
     fc.oneof(texts, fc.integer(), fc.boolean(), fc.constant(null), fc.double({ noNaN: true })),
-    fc.array(again("value"), { maxLength: 4 }),
-    fc.dictionary(texts, again("value"), { maxKeys: 4 }),
+    fc.array(recurse("value"), { maxLength: 4 }),
+    fc.dictionary(texts, recurse("value"), { maxKeys: 4 }),
   ),
 }));
 const styles = fc.record({
@@ -79,7 +79,7 @@ test("the fast parser yields the same value, duplicate keys and errors as the fu
         },
         stringify(value, style),
       );
-      expect(outcome(readWithFastParser, text)).toBe(outcome(parseAny, text));
+      expect(outcome(readWithFastParser, text)).toBe(outcome(parseWithFullParser, text));
     }),
     { numRuns: 1000 },
   );
@@ -87,7 +87,7 @@ test("the fast parser yields the same value, duplicate keys and errors as the fu
 
 test("the fast parser agrees with the full parser on document markers and on tabs in multi-line strings", () => {
   const texts = ["a: 'b\n  \tc'\n", 'a: "b\n  \tc"\n', "--- a: 1\n", "a: 1\n--- b: 2\n", "a: 1\n... b: 2\n"];
-  for (const text of texts) expect(outcome(readWithFastParser, text)).toBe(outcome(parseAny, text));
+  for (const text of texts) expect(outcome(readWithFastParser, text)).toBe(outcome(parseWithFullParser, text));
 });
 
 test("the fast parser handles typical Kubernetes manifests", () => {

@@ -61,7 +61,7 @@ class BlockReader {
   #at = 0;
   /** The column of `#at`, or -1 at the end of the text. */
   #column = 0;
-  #objects = 0;
+  #collectionCount = 0;
 
   constructor(text: string, resolve: Resolve, limits: Limits) {
     this.#text = text;
@@ -76,7 +76,7 @@ class BlockReader {
       this.#enterLine();
     }
     if (this.#column !== 0) throw new UnsupportedYaml();
-    const value = this.#isItem() ? this.#list(0, 0) : this.#isKey() ? this.#map(0, 0) : undefined;
+    const value = this.#isItem() ? this.#parseList(0, 0) : this.#isKey() ? this.#parseMap(0, 0) : undefined;
     if (value === undefined || this.#at < this.#text.length) throw new UnsupportedYaml();
     return value;
   }
@@ -147,34 +147,34 @@ class BlockReader {
   }
 
   #countCollection(depth: number): void {
-    if (depth >= this.#limits.depth || ++this.#objects > this.#limits.objects) throw new UnsupportedYaml();
+    if (depth >= this.#limits.depth || ++this.#collectionCount > this.#limits.objects) throw new UnsupportedYaml();
   }
 
-  #map(column: number, depth: number): unknown {
+  #parseMap(column: number, depth: number): unknown {
     this.#countCollection(depth);
     const map: Record<string, unknown> = {};
     while (this.#column === column) {
       const end = this.#endOfKey();
       if (end === undefined) throw new UnsupportedYaml();
-      const key = this.#key(this.#at, end);
+      const key = this.#parseKey(this.#at, end);
       const isDuplicate = Object.hasOwn(map, key);
       const at = this.#skipSpaces(end + 1);
-      map[key] = this.#valueOf(at, column, depth, isDuplicate ? key : undefined);
+      map[key] = this.#parseMapValue(at, column, depth, isDuplicate ? key : undefined);
     }
     if (this.#column > column) throw new UnsupportedYaml();
     return map;
   }
 
-  #key(start: number, end: number): string {
+  #parseKey(start: number, end: number): string {
     const quote = this.#text[start];
-    if (quote === '"' || quote === "'") return checkedKey(this.#quoted(start, this.#endOfQuoted(start)));
+    if (quote === '"' || quote === "'") return checkedKey(this.#parseQuoted(start, this.#endOfQuoted(start)));
     const token = trimTrailingSpaces(this.#text.slice(start, end));
     // Non-string keys and the merge key `<<` have special rules.
     if (token === "<<" || this.#resolve(token) !== token) throw new UnsupportedYaml();
     return checkedKey(token);
   }
 
-  #valueOf(at: number, column: number, depth: number, duplicateKey: string | undefined): unknown {
+  #parseMapValue(at: number, column: number, depth: number, duplicateKey: string | undefined): unknown {
     const code = this.#text.charCodeAt(at);
     const recordDuplicate = (offset: number) => {
       if (duplicateKey !== undefined && this.duplicates.length < this.#limits.duplicates)
@@ -182,28 +182,28 @@ class BlockReader {
     };
     if (at < this.#text.length && code !== lineEnd && code !== hash) {
       recordDuplicate(at);
-      return this.#scalar(at, column, depth);
+      return this.#parseScalar(at, column, depth);
     }
     this.#nextLine(at);
     // A list may have the same indentation as its key.
     const hasNestedValue = this.#column > column || (this.#column === column && this.#isItem());
     recordDuplicate(hasNestedValue ? this.#at : at - 1);
     if (!hasNestedValue) return null;
-    return this.#node(column, depth);
+    return this.#parseNode(column, depth);
   }
 
   /**
    * Parses the node at `#at`. `parentColumn` is the parent node's column. The node must be indented further, unless it
    * is a list.
    */
-  #node(parentColumn: number, depth: number): unknown {
-    if (this.#isItem()) return this.#list(this.#column, depth + 1);
+  #parseNode(parentColumn: number, depth: number): unknown {
+    if (this.#isItem()) return this.#parseList(this.#column, depth + 1);
     const start = this.#text[this.#at] ?? "";
-    if (!"[{|>&*!".includes(start) && this.#isKey()) return this.#map(this.#column, depth + 1);
-    return this.#scalar(this.#at, parentColumn, depth);
+    if (!"[{|>&*!".includes(start) && this.#isKey()) return this.#parseMap(this.#column, depth + 1);
+    return this.#parseScalar(this.#at, parentColumn, depth);
   }
 
-  #list(column: number, depth: number): unknown {
+  #parseList(column: number, depth: number): unknown {
     this.#countCollection(depth);
     const list: unknown[] = [];
     while (this.#column === column && this.#isItem()) {
@@ -211,11 +211,11 @@ class BlockReader {
       const code = this.#text.charCodeAt(at);
       if (at >= this.#text.length || code === lineEnd || code === hash) {
         this.#nextLine(at);
-        list.push(this.#column > column ? this.#node(column, depth) : null);
+        list.push(this.#column > column ? this.#parseNode(column, depth) : null);
       } else {
         this.#column += at - this.#at;
         this.#at = at;
-        list.push(this.#node(column, depth));
+        list.push(this.#parseNode(column, depth));
       }
     }
     if (this.#column > column) throw new UnsupportedYaml();
@@ -223,38 +223,38 @@ class BlockReader {
   }
 
   /** Parses a scalar or a single-line flow collection. Continuation lines must be indented more than `parentColumn`. */
-  #scalar(start: number, parentColumn: number, depth: number): unknown {
+  #parseScalar(start: number, parentColumn: number, depth: number): unknown {
     const first = this.#text[start] ?? "";
-    if (first === "|" || first === ">") return this.#blockText(start, parentColumn);
+    if (first === "|" || first === ">") return this.#parseBlockScalar(start, parentColumn);
     if (first === '"' || first === "'") {
       const end = this.#endOfQuoted(start, parentColumn);
-      const value = this.#quoted(start, end);
+      const value = this.#parseQuoted(start, end);
       this.#leaveLine(end);
       return value;
     }
     if (first === "[" || first === "{") {
       this.#at = start;
-      const value = this.#flow(depth + 1);
+      const value = this.#parseFlow(depth + 1);
       this.#leaveLine(this.#at);
       return value;
     }
-    return this.#plain(start, parentColumn);
+    return this.#parsePlain(start, parentColumn);
   }
 
-  #plain(start: number, parentColumn: number): unknown {
+  #parsePlain(start: number, parentColumn: number): unknown {
     let end = this.#endOfPlain(start);
     let value = trimTrailingSpaces(this.#text.slice(start, end));
     let lines = 1;
     for (;;) {
       if (this.#text.charCodeAt(end) === colon) throw new UnsupportedYaml();
       const next = this.#endOfLine(end) + 1;
-      const commented = end < next - 1;
+      const hasComment = end < next - 1;
       this.#at = next;
       this.#enterLine();
       if (this.#column <= parentColumn) break;
       // A plain scalar cannot continue after a comment.
       const between = this.#text.slice(next, this.#at);
-      if (commented || between.includes("#")) throw new UnsupportedYaml();
+      if (hasComment || between.includes("#")) throw new UnsupportedYaml();
       const emptyLines = between.split("\n").length - 1;
       end = this.#endOfPlain(this.#at, false);
       value += (emptyLines === 0 ? " " : "\n".repeat(emptyLines)) + trimTrailingSpaces(this.#text.slice(this.#at, end));
@@ -264,10 +264,10 @@ class BlockReader {
   }
 
   /** The offset at which a plain scalar ends on this line: a colon, a comment or the line break. */
-  #endOfPlain(start: number, first = true): number {
+  #endOfPlain(start: number, isFirstLine = true): number {
     const text = this.#text;
     plainStart.lastIndex = start;
-    if (first && !plainStart.test(text)) throw new UnsupportedYaml();
+    if (isFirstLine && !plainStart.test(text)) throw new UnsupportedYaml();
     for (let at = start; ; at++) {
       const code = text.charCodeAt(at);
       if (code === lineEnd || at >= text.length) return at;
@@ -299,7 +299,7 @@ class BlockReader {
     }
   }
 
-  #quoted(start: number, end: number): string {
+  #parseQuoted(start: number, end: number): string {
     const raw = this.#text.slice(start + 1, end - 1);
     const joined = raw.includes("\n") ? foldQuotedLines(raw, this.#text[start] === '"') : raw;
     if (this.#text[start] === "'") return joined.replaceAll("''", "'");
@@ -314,7 +314,7 @@ class BlockReader {
   }
 
   /** Parses a literal (`|`) or folded (`>`) block scalar. */
-  #blockText(start: number, parentColumn: number): string {
+  #parseBlockScalar(start: number, parentColumn: number): string {
     blockHeader.lastIndex = start;
     const [header = "", style, indentIndicator, chomp] = blockHeader.exec(this.#text) ?? [];
     if (header === "") throw new UnsupportedYaml();
@@ -349,13 +349,13 @@ class BlockReader {
   }
 
   /** Parses a value in flow style, on one line. */
-  #flow(depth: number): unknown {
+  #parseFlow(depth: number): unknown {
     const text = this.#text;
     const first = text[this.#at];
     if (first === '"' || first === "'") {
       const start = this.#at;
       this.#at = this.#endOfQuoted(start);
-      return this.#quoted(start, this.#at);
+      return this.#parseQuoted(start, this.#at);
     }
     if (first !== "[" && first !== "{") {
       plainInFlow.lastIndex = this.#at;
@@ -370,11 +370,11 @@ class BlockReader {
     const close = first === "[" ? "]" : "}";
     this.#at = this.#skipSpaces(this.#at + 1);
     while (text[this.#at] !== close) {
-      if (first === "[") list.push(this.#flow(depth + 1));
+      if (first === "[") list.push(this.#parseFlow(depth + 1));
       else {
-        const key = this.#flowKey();
+        const key = this.#parseFlowKey();
         if (Object.hasOwn(map, key)) throw new UnsupportedYaml();
-        map[key] = this.#flow(depth + 1);
+        map[key] = this.#parseFlow(depth + 1);
         list.push(key);
       }
       this.#at = this.#skipSpaces(this.#at);
@@ -386,13 +386,13 @@ class BlockReader {
     return first === "[" ? list : map;
   }
 
-  #flowKey(): string {
-    const quoted = /["']/.test(this.#text[this.#at] ?? "");
+  #parseFlowKey(): string {
+    const isQuoted = /["']/.test(this.#text[this.#at] ?? "");
     if (/[[{]/.test(this.#text[this.#at] ?? "")) throw new UnsupportedYaml();
-    const key = this.#flow(0);
+    const key = this.#parseFlow(0);
     const at = this.#at;
     if (typeof key !== "string" || this.#text.charCodeAt(at) !== colon) throw new UnsupportedYaml();
-    if (!quoted && this.#text.charCodeAt(at + 1) !== space) throw new UnsupportedYaml();
+    if (!isQuoted && this.#text.charCodeAt(at + 1) !== space) throw new UnsupportedYaml();
     this.#at = this.#skipSpaces(at + 1);
     return checkedKey(key);
   }
@@ -415,39 +415,45 @@ function trimTrailingSpaces(text: string): string {
  * Folds a multi-line quoted scalar. A line break becomes a space, an empty line becomes a line break, and a trailing
  * backslash removes the line break.
  */
-function foldQuotedLines(raw: string, double: boolean): string {
+function foldQuotedLines(raw: string, isDoubleQuoted: boolean): string {
   let text = "";
-  let [empty, joined] = [0, true];
+  let [emptyLines, omitsSeparator] = [0, true];
   const lines = raw.split("\n");
   lines.forEach((line, at) => {
-    const last = at === lines.length - 1;
-    const start = at === 0 ? line : line.replace(/^ +/, "");
-    const end = last ? start : trimTrailingSpaces(start);
-    if (end === "" && at > 0 && !last) {
-      empty++;
+    const isLastLine = at === lines.length - 1;
+    const unindentedLine = at === 0 ? line : line.replace(/^ +/, "");
+    const trimmedLine = isLastLine ? unindentedLine : trimTrailingSpaces(unindentedLine);
+    if (trimmedLine === "" && at > 0 && !isLastLine) {
+      emptyLines++;
       return;
     }
-    const escaped = double && !last && /(?<!\\)(?:\\\\)*\\$/.test(end);
+    const endsWithBackslash = isDoubleQuoted && !isLastLine && /(?<!\\)(?:\\\\)*\\$/.test(trimmedLine);
     // Tabs or an escaped space next to a line break need the full parser.
-    if ((last ? /^\t/ : /^\t|\t$/).test(end) || (joined && empty > 0) || (escaped && end !== start))
+    if (
+      (isLastLine ? /^\t/ : /^\t|\t$/).test(trimmedLine) ||
+      (omitsSeparator && emptyLines > 0) ||
+      (endsWithBackslash && trimmedLine !== unindentedLine)
+    )
       throw new UnsupportedYaml();
-    text += (joined ? "" : "\n".repeat(empty) || " ") + (escaped ? end.slice(0, -1) : end);
-    [empty, joined] = [0, escaped];
+    text +=
+      (omitsSeparator ? "" : "\n".repeat(emptyLines) || " ") +
+      (endsWithBackslash ? trimmedLine.slice(0, -1) : trimmedLine);
+    [emptyLines, omitsSeparator] = [0, endsWithBackslash];
   });
   // JSON strings cannot contain raw line breaks.
-  return double ? text.replaceAll("\n", "\\n") : text;
+  return isDoubleQuoted ? text.replaceAll("\n", "\\n") : text;
 }
 
 function foldBlockLines(lines: readonly string[]): string {
   let text = "";
-  let empty = 0;
+  let emptyLines = 0;
   for (const line of lines) {
     // More-indented lines are not folded, which needs the full parser.
     if (line.startsWith(" ") || line.startsWith("\t")) throw new UnsupportedYaml();
-    if (line === "") empty++;
+    if (line === "") emptyLines++;
     else {
-      text += (empty > 0 ? "\n".repeat(empty) : text === "" ? "" : " ") + line;
-      empty = 0;
+      text += (emptyLines > 0 ? "\n".repeat(emptyLines) : text === "" ? "" : " ") + line;
+      emptyLines = 0;
     }
   }
   return text;

@@ -21,13 +21,13 @@ export interface DecodedBody {
 
 /** Reads the complete body. Stops reading and throws StatusError 413 as soon as the body exceeds the limit. */
 export async function readBody(request: Request, maxBytes = maxBodyBytes): Promise<Uint8Array> {
-  const tooLarge = () =>
+  const tooLargeError = () =>
     new StatusError(413, "RequestEntityTooLarge", `Request entity too large: limit is ${maxBytes}`, {});
   const received = receivedBody(request);
   if (received !== undefined && received.length <= maxBytes) return received;
   if (Number(request.headers.get("content-length") ?? 0) > maxBytes) {
     await request.body?.cancel();
-    throw tooLarge();
+    throw tooLargeError();
   }
   if (!request.body) return new Uint8Array(0);
   // Copy the chunks into one buffer. If the client sent one-byte chunks, retaining them would take a hundred times the
@@ -44,7 +44,7 @@ export async function readBody(request: Request, maxBytes = maxBodyBytes): Promi
     size += value.length;
     if (size > maxBytes) {
       await reader.cancel();
-      throw tooLarge();
+      throw tooLargeError();
     }
     if (previousSize === 0) body = value;
     else {
@@ -136,14 +136,14 @@ function decodeText(body: Uint8Array): string {
 
 function decodeJson(body: Uint8Array, context: BodyContext): DecodedBody {
   return readJson(decodeText(body), context.findDuplicates, (problem) =>
-    unrecognized(context, `couldn't get version/kind; json parse error: ${problem}`, body),
+    unrecognizedObjectError(context, `couldn't get version/kind; json parse error: ${problem}`, body),
   );
 }
 
-function readJson(text: string, findDuplicates: boolean, failed: (problem: string) => StatusError): DecodedBody {
+function readJson(text: string, findDuplicates: boolean, toError: (problem: string) => StatusError): DecodedBody {
   // Always scan first, because JSON.parse accepts nesting deep enough to overflow the stack in later recursive code.
   const { error, duplicates } = scanJson(text);
-  if (error !== undefined) throw failed(error);
+  if (error !== undefined) throw toError(error);
   const value = parseJson(text);
   const paths = new Set(findDuplicates ? duplicates.map(({ path }) => path) : []);
   return { value, problems: [...paths].map((path) => `duplicate field ${JSON.stringify(path)}`) };
@@ -154,7 +154,7 @@ function decodeYaml(body: Uint8Array, context: BodyContext): DecodedBody {
     return parseYaml(decodeText(body));
   } catch (error) {
     if (!(error instanceof YamlError)) throw error;
-    throw unrecognized(context, `couldn't get version/kind; ${error.message}`, body);
+    throw unrecognizedObjectError(context, `couldn't get version/kind; ${error.message}`, body);
   }
 }
 
@@ -164,23 +164,23 @@ function decodeProtobuf(body: Uint8Array, context: BodyContext): DecodedBody {
     const schema = schemaOf(context.kinds, apiVersion, kind);
     if (!schema) {
       const what = `no kind ${JSON.stringify(kind)} is registered for version ${JSON.stringify(apiVersion)}`;
-      throw unrecognized(context, what, body);
+      throw unrecognizedObjectError(context, what, body);
     }
     return { value: { apiVersion, kind, ...decodeMessage(schema, raw) }, problems: [] };
   } catch (error) {
-    if (error instanceof MalformedMessage) throw unrecognized(context, error.reason, body);
+    if (error instanceof MalformedMessage) throw unrecognizedObjectError(context, error.reason, body);
     throw error;
   }
 }
 
-function unrecognized(context: BodyContext, problem: string, body: Uint8Array): StatusError {
+function unrecognizedObjectError(context: BodyContext, problem: string, body: Uint8Array): StatusError {
   return badRequest(
-    `the object provided is unrecognized (must be of type ${context.expectedKind}): ${problem} (${summary(body)})`,
+    `the object provided is unrecognized (must be of type ${context.expectedKind}): ${problem} (${bodyExcerpt(body)})`,
   );
 }
 
 /** The start of a body as Kubernetes quotes it: text if it looks like JSON, otherwise hexadecimal. */
-function summary(body: Uint8Array): string {
+function bodyExcerpt(body: Uint8Array): string {
   if (body.length === 0) return "<empty>";
   const start = body.subarray(0, 30);
   const quotedStart =

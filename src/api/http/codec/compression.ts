@@ -12,7 +12,7 @@ const minBytes = 128 * 1024;
 const minBytesForConsole = 1024;
 
 /** Compresses the response if the client accepts gzip, and the response is long or its length is unknown. */
-export function compressed(request: Request, response: Response): Response {
+export function compressResponse(request: Request, response: Response): Response {
   const length = response.headers.get("content-length");
   const threshold = request.headers.has("x-wherry-console") ? minBytesForConsole : minBytes;
   // Check the length before accessing `response.body`, because that converts a buffered response into a stream.

@@ -1,4 +1,4 @@
-import { maxPathLength, truncated } from "../../../kinds/machinery/check.ts";
+import { maxPathLength, truncate } from "../../../kinds/machinery/check.ts";
 
 /** Information that JSON.parse does not provide: syntax errors with Go's messages, and duplicate keys. */
 export interface JsonScan {
@@ -23,21 +23,21 @@ const maxDuplicates = 100;
  * The maximum number of objects and lists in a body. 3 MB of empty objects would grow to gigabytes after defaulting.
  */
 export const maxJsonObjects = 100_000;
-export const tooManyObjects = `more than ${maxJsonObjects} objects and lists`;
+export const tooManyObjectsMessage = `more than ${maxJsonObjects} objects and lists`;
 
 class JsonSyntaxError extends Error {}
 
 export function scanJson(text: string): JsonScan {
   const duplicates: RepeatedKey[] = [];
   let offset = 0;
-  let objects = 0;
+  let objectCount = 0;
 
-  const quoted = (char: string): string =>
+  const quoteChar = (char: string): string =>
     char === "'" ? `'\\''` : char === '"' ? `'"'` : `'${JSON.stringify(char).slice(1, -1)}'`;
   const fail = (context: string): never => {
     if (offset >= text.length) throw new JsonSyntaxError("unexpected end of JSON input");
     throw new JsonSyntaxError(
-      `invalid character ${quoted(String.fromCodePoint(text.codePointAt(offset) ?? 0))} ${context}`,
+      `invalid character ${quoteChar(String.fromCodePoint(text.codePointAt(offset) ?? 0))} ${context}`,
     );
   };
   const skipWhitespace = () => {
@@ -48,7 +48,7 @@ export function scanJson(text: string): JsonScan {
     }
   };
   /** Reads a string, and decodes it only if it contains escapes. */
-  const string = (): string => {
+  const scanString = (): string => {
     const start = ++offset;
     let escaped = false;
     for (;;) {
@@ -70,29 +70,30 @@ export function scanJson(text: string): JsonScan {
     const raw = text.slice(start, offset++);
     return escaped ? String(JSON.parse(`"${raw}"`)) : raw;
   };
-  const literal = (expected: string) => {
+  const scanLiteral = (expected: string) => {
     for (let index = 0; index < expected.length; index++, offset++)
-      if (text[offset] !== expected[index]) fail(`in literal ${expected} (expecting ${quoted(expected[index] ?? "")})`);
+      if (text[offset] !== expected[index])
+        fail(`in literal ${expected} (expecting ${quoteChar(expected[index] ?? "")})`);
   };
-  const digits = (context: string) => {
+  const scanDigits = (context: string) => {
     if (!/[0-9]/.test(text[offset] ?? "")) fail(context);
     while (/[0-9]/.test(text[offset] ?? "")) offset++;
   };
-  const number = () => {
+  const scanNumber = () => {
     if (text[offset] === "-") offset++;
     if (text[offset] === "0") offset++;
-    else digits("in numeric literal");
+    else scanDigits("in numeric literal");
     if (text[offset] === ".") {
       offset++;
-      digits("after decimal point in numeric literal");
+      scanDigits("after decimal point in numeric literal");
     }
     if (text[offset] === "e" || text[offset] === "E") {
       offset++;
       if (text[offset] === "+" || text[offset] === "-") offset++;
-      digits("in exponent of numeric literal");
+      scanDigits("in exponent of numeric literal");
     }
   };
-  const object = (path: string, depth: number) => {
+  const scanObject = (path: string, depth: number) => {
     const seen = new Set<string>();
     offset++;
     skipWhitespace();
@@ -103,17 +104,16 @@ export function scanJson(text: string): JsonScan {
     for (;;) {
       skipWhitespace();
       if (text[offset] !== '"') fail("looking for beginning of object key string");
-      const key = string();
+      const key = scanString();
       const keyPath = path === "" ? key : `${path}.${key}`;
       skipWhitespace();
       if (text[offset] !== ":") fail("after object key");
       offset++;
       if (seen.has(key)) {
         skipWhitespace();
-        if (duplicates.length < maxDuplicates)
-          duplicates.push({ key, path: truncated(keyPath, maxPathLength), offset });
+        if (duplicates.length < maxDuplicates) duplicates.push({ key, path: truncate(keyPath, maxPathLength), offset });
       } else seen.add(key);
-      value(keyPath, depth);
+      scanValue(keyPath, depth);
       skipWhitespace();
       const char = text[offset];
       if (char === ",") offset++;
@@ -123,7 +123,7 @@ export function scanJson(text: string): JsonScan {
       } else fail("after object key:value pair");
     }
   };
-  const array = (path: string, depth: number) => {
+  const scanArray = (path: string, depth: number) => {
     offset++;
     skipWhitespace();
     if (text[offset] === "]") {
@@ -131,7 +131,7 @@ export function scanJson(text: string): JsonScan {
       return;
     }
     for (let index = 0; ; index++) {
-      value(`${path}[${index}]`, depth);
+      scanValue(`${path}[${index}]`, depth);
       skipWhitespace();
       const char = text[offset];
       if (char === ",") offset++;
@@ -141,23 +141,24 @@ export function scanJson(text: string): JsonScan {
       } else fail("after array element");
     }
   };
-  const value = (path: string, depth: number): void => {
+  const scanValue = (path: string, depth: number): void => {
     if (depth > maxDepth) throw new JsonSyntaxError("exceeded max depth");
     skipWhitespace();
     const char = text[offset];
-    if ((char === "{" || char === "[") && ++objects > maxJsonObjects) throw new JsonSyntaxError(tooManyObjects);
-    if (char === "{") object(path, depth + 1);
-    else if (char === "[") array(path, depth + 1);
-    else if (char === '"') string();
-    else if (char === "t") literal("true");
-    else if (char === "f") literal("false");
-    else if (char === "n") literal("null");
-    else if (char === "-" || (char !== undefined && char >= "0" && char <= "9")) number();
+    if ((char === "{" || char === "[") && ++objectCount > maxJsonObjects)
+      throw new JsonSyntaxError(tooManyObjectsMessage);
+    if (char === "{") scanObject(path, depth + 1);
+    else if (char === "[") scanArray(path, depth + 1);
+    else if (char === '"') scanString();
+    else if (char === "t") scanLiteral("true");
+    else if (char === "f") scanLiteral("false");
+    else if (char === "n") scanLiteral("null");
+    else if (char === "-" || (char !== undefined && char >= "0" && char <= "9")) scanNumber();
     else fail("looking for beginning of value");
   };
 
   try {
-    value("", 0);
+    scanValue("", 0);
     skipWhitespace();
     if (offset < text.length) fail("after top-level value");
     return { duplicates };

@@ -26,7 +26,7 @@ setDefaultTimeout(60_000);
 const arrayOf = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at));
 const merge = (metadata: object, patch: object) =>
   strategicMerge(configMapKind.schema, { metadata }, { metadata: patch });
-const labelled = arrayOf(5000, () => ({ a: "x" }));
+const labelSets = arrayOf(5000, () => ({ a: "x" }));
 
 const inputs: Readonly<Record<string, () => unknown>> = {
   "a quantity of many digits": () => parseQuantity(`0.${"0".repeat(50_000)}x`),
@@ -73,11 +73,11 @@ const inputs: Readonly<Record<string, () => unknown>> = {
     ),
   "a label selector of many terms, for many objects": () => {
     const matches = labelMatcher(parseLabelSelector(arrayOf(20_000, (at) => `!a${at}`).join()));
-    return labelled.filter(matches);
+    return labelSets.filter(matches);
   },
   "a label selector of many values, for many objects": () => {
     const matches = labelMatcher(parseLabelSelector(`a in (${arrayOf(50_000, String).join()})`));
-    return labelled.filter(matches);
+    return labelSets.filter(matches);
   },
   "a field selector of many terms": () => parseFieldSelector(arrayOf(100_000, (at) => `metadata.name!=a${at}`).join()),
 };
@@ -127,7 +127,7 @@ test("a body with many empty objects is rejected before defaulting", () => {
   );
   // Wraps bytes in protobuf field 2. That number happens to be used for the pod in the envelope, the spec in the pod,
   // and each container in the spec.
-  const field = (bytes: Uint8Array): Uint8Array => {
+  const wrapInField2 = (bytes: Uint8Array): Uint8Array => {
     const size: number[] = [];
     for (let left = bytes.length; left > 0 || size.length === 0; left = Math.floor(left / 128))
       size.push((left % 128) + (left >= 128 ? 128 : 0));
@@ -136,7 +136,7 @@ test("a body with many empty objects is rejected before defaulting", () => {
   const type = new TextEncoder().encode("\n\r\n\x02v1\x12\x03Pod");
   const spec = new Uint8Array(400_000).map((_, at) => (at % 2 === 0 ? 0x12 : 0));
   type[1] = type.length - 2;
-  const body = Uint8Array.from([0x6b, 0x38, 0x73, 0, ...type, ...field(field(spec))]);
+  const body = Uint8Array.from([0x6b, 0x38, 0x73, 0, ...type, ...wrapInField2(wrapInField2(spec))]);
   expect(() => decodeObject(body, { ...context, contentType: "application/vnd.kubernetes.protobuf" })).toThrow(
     "more than 100000 objects and lists",
   );

@@ -52,8 +52,8 @@ export function negotiate(accept: string | null, hasTable = true, isCustom = fal
   const ranges = parseAccept(accept);
   // Prefer JSON, because objects are stored as JSON and need no encoding. Protobuf is used only if the client accepts
   // nothing else.
-  const text = firstJsonOrYaml(ranges, hasTable);
-  if (text !== undefined) return text;
+  const textRepresentation = firstJsonOrYaml(ranges, hasTable);
+  if (textRepresentation !== undefined) return textRepresentation;
   for (const range of ranges) {
     const representation =
       range.type === protobufType ? firstJsonOrYaml([{ ...range, type: "application/json" }], false) : undefined;

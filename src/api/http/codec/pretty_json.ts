@@ -2,10 +2,10 @@
  * Indents JSON for `?pretty=true`. Kubernetes also indents if the User-Agent is curl, wget or a browser. Wherry does
  * not, because that would break scripts that expect curl's output on a single line.
  */
-const truthy = /^(1|t|true)$/i;
+const truthyPattern = /^(1|t|true)$/i;
 
 export function wantsPretty(url: URL): boolean {
-  return url.search.includes("pretty") && truthy.test(url.searchParams.get("pretty") ?? "");
+  return url.search.includes("pretty") && truthyPattern.test(url.searchParams.get("pretty") ?? "");
 }
 
 /** Indents a JSON response if the client requested it. Other responses are returned unchanged. */

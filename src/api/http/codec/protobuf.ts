@@ -7,7 +7,7 @@ import { type Field, fieldType, type Message, type Scalar, type Type } from "../
 import { narrowInteger } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { MalformedMessage, WireReader, type WireType } from "../../../protocols/protobuf/wire.ts";
-import { maxJsonObjects, scanJson, tooManyObjects } from "./json_scan.ts";
+import { maxJsonObjects, scanJson, tooManyObjectsMessage } from "./json_scan.ts";
 import { alternativeOf, wireFields } from "./protobuf_alternatives.ts";
 
 const magic = [0x6b, 0x38, 0x73, 0x00];
@@ -51,62 +51,69 @@ export function readEnvelope(body: Uint8Array): ProtobufEnvelope {
 }
 
 export function decodeMessage(schema: Message, raw: Uint8Array): Record<string, unknown> {
-  return new Decoder().message(planOf(schema), new WireReader(raw), {}, 0);
+  return new Decoder().message(decodingTableOf(schema), new WireReader(raw), {}, 0);
 }
 
 /**
  * A decoding table for one message type, which maps field numbers to fields. If Go inlines a struct, the nested
  * message's fields are decoded into the parent's JSON object.
  */
-interface Plan {
+interface DecodingTable {
   readonly schema: string;
-  readonly entries: Map<number, { readonly name: string; readonly field: Field } | { readonly inlined: Plan }>;
+  readonly entries: Map<number, { readonly name: string; readonly field: Field } | { readonly inlined: DecodingTable }>;
 }
 
-const plans = new WeakMap<Message, Plan>();
+const decodingTables = new WeakMap<Message, DecodingTable>();
 
-function planOf(schema: Message): Plan {
-  const known = plans.get(schema);
-  if (known) return known;
-  const plan: Plan = { schema: schema.name, entries: new Map() };
-  plans.set(schema, plan);
+function decodingTableOf(schema: Message): DecodingTable {
+  const cached = decodingTables.get(schema);
+  if (cached) return cached;
+  const table: DecodingTable = { schema: schema.name, entries: new Map() };
+  decodingTables.set(schema, table);
   for (const [name, field] of Object.entries(wireFields(schema))) {
-    let level = plan;
+    let level = table;
     for (const [index, number] of field.number.entries()) {
       if (index === field.number.length - 1) {
         level.entries.set(number, { name, field });
         continue;
       }
-      const present = level.entries.get(number);
-      const inlined: Plan =
-        present && "inlined" in present ? present.inlined : { schema: plan.schema, entries: new Map() };
+      const existingEntry = level.entries.get(number);
+      const inlined: DecodingTable =
+        existingEntry && "inlined" in existingEntry
+          ? existingEntry.inlined
+          : { schema: table.schema, entries: new Map() };
       level.entries.set(number, { inlined });
       level = inlined;
     }
   }
-  return plan;
+  return table;
 }
 
 class Decoder {
-  #values = 0;
-  #objects = 0;
+  #valueCount = 0;
+  #objectCount = 0;
 
-  message(plan: Plan, reader: WireReader, target: Record<string, unknown>, depth: number): Record<string, unknown> {
+  message(
+    table: DecodingTable,
+    reader: WireReader,
+    target: Record<string, unknown>,
+    depth: number,
+  ): Record<string, unknown> {
     if (depth > maxDepth) throw new MalformedMessage(`messages are nested deeper than ${maxDepth}`);
     while (!reader.done) {
       const { number, wire } = reader.tag();
-      const entry = plan.entries.get(number);
+      const entry = table.entries.get(number);
       if (!entry) reader.skip(wire);
       else if ("inlined" in entry) {
-        expectWire(wire, 2, plan.schema);
+        expectWire(wire, 2, table.schema);
         this.message(entry.inlined, new WireReader(reader.lengthDelimited()), target, depth + 1);
-      } else this.#field(plan, entry.name, entry.field, wire, reader, target, depth);
+      } else this.#field(table, entry.name, entry.field, wire, reader, target, depth);
     }
     return target;
   }
 
   #field(
-    plan: Plan,
+    table: DecodingTable,
     name: string,
     field: Field,
     wire: WireType,
@@ -115,22 +122,22 @@ class Decoder {
     depth: number,
   ): void {
     const type = fieldType(field);
-    const before = ownProperty(target, name);
+    const previousValue = ownProperty(target, name);
     if (type.type === "list") {
-      const items: unknown[] = Array.isArray(before) ? before : [];
+      const items: unknown[] = Array.isArray(previousValue) ? previousValue : [];
       if (wire === 2 && isVarint(type.item)) {
         const packed = new WireReader(reader.lengthDelimited());
         while (!packed.done) items.push(this.#value(type.item, 0, packed, depth));
       } else items.push(this.#value(type.item, wire, reader, depth));
       target[name] = items;
     } else if (type.type === "map") {
-      expectWire(wire, 2, `${plan.schema}.${name}`);
-      const entries = isRecord(before) ? before : {};
+      expectWire(wire, 2, `${table.schema}.${name}`);
+      const entries = isRecord(previousValue) ? previousValue : {};
       this.#mapEntry(type.value, new WireReader(reader.lengthDelimited()), entries, depth);
       target[name] = entries;
     } else {
       const value = this.#value(type, wire, reader, depth);
-      if (value !== undefined && !(isZero(value) && !field.required && omitsZero(plan.schema, name, type.type)))
+      if (value !== undefined && !(isZero(value) && !field.required && omitsZero(table.schema, name, type.type)))
         setOwnProperty(target, name, value);
     }
   }
@@ -149,12 +156,15 @@ class Decoder {
 
   /** Returns undefined if JSON would omit the value. */
   #value(type: Type, wire: WireType, reader: WireReader, depth: number): unknown {
-    if (++this.#values > maxValues) throw new MalformedMessage(`more than ${maxValues} values`);
-    if ((type.type === "message" || type.type === "list") && ++this.#objects > maxJsonObjects)
-      throw new MalformedMessage(tooManyObjects);
+    if (++this.#valueCount > maxValues) throw new MalformedMessage(`more than ${maxValues} values`);
+    if ((type.type === "message" || type.type === "list") && ++this.#objectCount > maxJsonObjects)
+      throw new MalformedMessage(tooManyObjectsMessage);
     if (type.type === "message") {
       expectWire(wire, 2, type.name);
-      return alternativeOf(type, this.message(planOf(type), new WireReader(reader.lengthDelimited()), {}, depth + 1));
+      return alternativeOf(
+        type,
+        this.message(decodingTableOf(type), new WireReader(reader.lengthDelimited()), {}, depth + 1),
+      );
     }
     // A list inside a list or a map is wrapped in a message whose field 1 is "items".
     if (type.type === "list") {
@@ -248,10 +258,10 @@ function timestamp(bytes: Uint8Array, micro: boolean): string | undefined {
   // Years 1 to 9999, the range of google.protobuf.Timestamp.
   if (seconds < -62_135_596_800 || seconds > 253_402_300_799)
     throw new MalformedMessage(`time ${seconds} is out of range`);
-  const whole = new Date(seconds * 1000).toISOString().slice(0, 19);
-  if (!micro) return `${whole}Z`;
+  const wholeSeconds = new Date(seconds * 1000).toISOString().slice(0, 19);
+  if (!micro) return `${wholeSeconds}Z`;
   const micros = Math.floor(numberField(bytes, 2) / 1000);
-  return `${whole}.${String(micros).padStart(6, "0")}Z`;
+  return `${wholeSeconds}.${String(micros).padStart(6, "0")}Z`;
 }
 
 /** Formats nanoseconds like Go's time.Duration: "1h0m0s", "1m30s", "1.5s". */

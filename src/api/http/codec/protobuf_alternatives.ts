@@ -6,19 +6,19 @@ import { isRecord } from "../../../lib/record.ts";
  * Handles union fields. Some fields of JSONSchemaProps hold either a schema or a value of another type. JSON contains
  * the value directly, whereas protobuf wraps it in a message with one field per alternative.
  */
-const orSchemas = message("JSONSchemaPropsOrArray", {
+const schemaOrArray = message("JSONSchemaPropsOrArray", {
   schema: optional(1, JsonSchemaProps),
   other: optional(2, list(JsonSchemaProps)),
 });
-const orBoolean = message("JSONSchemaPropsOrBool", {
+const schemaOrBoolean = message("JSONSchemaPropsOrBool", {
   other: optional(1, boolean),
   schema: optional(2, JsonSchemaProps),
 });
-const orStrings = message("JSONSchemaPropsOrStringArray", {
+const schemaOrStrings = message("JSONSchemaPropsOrStringArray", {
   schema: optional(1, JsonSchemaProps),
   other: optional(2, list(string)),
 });
-const alternatives: readonly Message[] = [orSchemas, orBoolean, orStrings];
+const alternatives: readonly Message[] = [schemaOrArray, schemaOrBoolean, schemaOrStrings];
 
 /** A message's fields in their protobuf form. */
 export function wireFields({ name, fields }: Message): FieldMap {
@@ -27,10 +27,10 @@ export function wireFields({ name, fields }: Message): FieldMap {
     return fields;
   return {
     ...fields,
-    items: { ...items, of: orSchemas },
-    additionalItems: { ...additionalItems, of: orBoolean },
-    additionalProperties: { ...additionalProperties, of: orBoolean },
-    dependencies: { ...dependencies, of: map(orStrings) },
+    items: { ...items, of: schemaOrArray },
+    additionalItems: { ...additionalItems, of: schemaOrBoolean },
+    additionalProperties: { ...additionalProperties, of: schemaOrBoolean },
+    dependencies: { ...dependencies, of: map(schemaOrStrings) },
   };
 }
 
@@ -43,5 +43,5 @@ export function alternativeOf(type: Message, decoded: Record<string, unknown>): 
 export function alternativeFields(type: Message, value: unknown): Record<string, unknown> {
   if (!alternatives.includes(type)) return isRecord(value) ? value : {};
   if (!isRecord(value)) return { other: value };
-  return type === orBoolean ? { other: true, schema: value } : { schema: value };
+  return type === schemaOrBoolean ? { other: true, schema: value } : { schema: value };
 }

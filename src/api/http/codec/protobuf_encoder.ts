@@ -12,7 +12,7 @@ import { doubleField, field, integerField } from "./protobuf_writer.ts";
 import { schemaOf } from "./wire_kinds.ts";
 
 const magic = Uint8Array.of(0x6b, 0x38, 0x73, 0x00);
-const partial = message("PartialObjectMetadata", { metadata: optional(1, ObjectMeta) });
+const partialMetadataSchema = message("PartialObjectMetadata", { metadata: optional(1, ObjectMeta) });
 
 /** Encodes the `k8s\0` prefix and the runtime.Unknown envelope, which specifies the object's kind. */
 export function encodeObject(kinds: KindRegistry, object: unknown): Uint8Array<ArrayBuffer> {
@@ -32,7 +32,7 @@ export function encodeWatchFrame(kinds: KindRegistry, type: string, object: unkn
 }
 
 function schemaFor(kinds: KindRegistry, apiVersion: string, kind: string): Message | undefined {
-  const schema = kind === "PartialObjectMetadata" ? partial : schemaOf(kinds, apiVersion, kind);
+  const schema = kind === "PartialObjectMetadata" ? partialMetadataSchema : schemaOf(kinds, apiVersion, kind);
   if (schema !== undefined || !kind.endsWith("List")) return schema;
   const item = schemaFor(kinds, apiVersion, kind.slice(0, -"List".length));
   return item && message(kind, { metadata: optional(1, ListMeta), items: optional(2, list(item)) });
@@ -41,15 +41,15 @@ function schemaFor(kinds: KindRegistry, apiVersion: string, kind: string): Messa
 export function encodeMessage(schema: Message, value: unknown): Uint8Array {
   const fields = wireFields(schema);
   const parts: Uint8Array[] = [];
-  for (const [name, member] of Object.entries(alternativeFields(schema, value))) {
+  for (const [name, fieldValue] of Object.entries(alternativeFields(schema, value))) {
     const descriptor = Object.hasOwn(fields, name) ? fields[name] : undefined;
     const number = descriptor?.number.at(-1);
-    if (descriptor === undefined || number === undefined || member === undefined || member === null) continue;
+    if (descriptor === undefined || number === undefined || fieldValue === undefined || fieldValue === null) continue;
     // A struct that Go inlines in JSON is a nested message in protobuf. Wrap each of its fields in a separate copy of
     // that message, because protobuf decoders merge repeated messages.
-    const enclosing = descriptor.number.slice(0, -1);
-    const encoded = encodeField(number, fieldType(descriptor), member);
-    parts.push(enclosing.reduceRight((inner, outer) => field(outer, inner), encoded));
+    const enclosingNumbers = descriptor.number.slice(0, -1);
+    const encoded = encodeField(number, fieldType(descriptor), fieldValue);
+    parts.push(enclosingNumbers.reduceRight((inner, outer) => field(outer, inner), encoded));
   }
   return concatBytes(parts);
 }
@@ -62,8 +62,8 @@ function encodeField(number: number, type: Type, value: unknown): Uint8Array {
       return concatBytes((Array.isArray(value) ? value : []).map((item) => encodeElement(number, type.item, item)));
     case "map":
       return concatBytes(
-        Object.entries(isRecord(value) ? value : {}).map(([key, member]) =>
-          field(number, concatBytes([field(1, key), encodeElement(2, type.value, member)])),
+        Object.entries(isRecord(value) ? value : {}).map(([key, entryValue]) =>
+          field(number, concatBytes([field(1, key), encodeElement(2, type.value, entryValue)])),
         ),
       );
     case "string":

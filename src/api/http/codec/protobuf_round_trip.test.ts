@@ -17,12 +17,13 @@ function varint(value: bigint): Uint8Array {
   for (; rest >= 0x80n; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | 0x80);
   return Uint8Array.from([...bytes, Number(rest)]);
 }
-const number = (at: number, value: number | bigint) => concatBytes([varint(BigInt(at << 3)), varint(BigInt(value))]);
+const varintField = (fieldNumber: number, value: number | bigint) =>
+  concatBytes([varint(BigInt(fieldNumber << 3)), varint(BigInt(value))]);
 
-function double(at: number, value: number): Uint8Array {
+function doubleField(fieldNumber: number, value: number): Uint8Array {
   const bytes = new Uint8Array(8);
   new DataView(bytes.buffer).setFloat64(0, value, true);
-  return concatBytes([varint(BigInt((at << 3) | 1)), bytes]);
+  return concatBytes([varint(BigInt((fieldNumber << 3) | 1)), bytes]);
 }
 
 /** Encodes a value as the given field, as Go does. */
@@ -42,11 +43,11 @@ function encodeField(fieldNumber: number, type: Type, value: unknown): Uint8Arra
       );
     case "int32":
     case "int64":
-      return number(fieldNumber, Number(value));
+      return varintField(fieldNumber, Number(value));
     case "boolean":
-      return number(fieldNumber, value === true ? 1 : 0);
+      return varintField(fieldNumber, value === true ? 1 : 0);
     case "double":
-      return double(fieldNumber, Number(value));
+      return doubleField(fieldNumber, Number(value));
     case "bytes":
       return field(fieldNumber, Uint8Array.fromBase64(String(value)));
     case "quantity":
@@ -54,15 +55,18 @@ function encodeField(fieldNumber: number, type: Type, value: unknown): Uint8Arra
     case "intOrString":
       return field(
         fieldNumber,
-        typeof value === "number" ? number(2, value) : concatBytes([number(1, 1), field(3, String(value))]),
+        typeof value === "number" ? varintField(2, value) : concatBytes([varintField(1, 1), field(3, String(value))]),
       );
     case "time":
     case "microTime": {
       const ms = Date.parse(String(value));
-      return field(fieldNumber, concatBytes([number(1, Math.floor(ms / 1000)), number(2, (ms % 1000) * 1_000_000)]));
+      return field(
+        fieldNumber,
+        concatBytes([varintField(1, Math.floor(ms / 1000)), varintField(2, (ms % 1000) * 1_000_000)]),
+      );
     }
     case "duration":
-      return field(fieldNumber, number(1, (durationMs(String(value)) ?? 0) * 1_000_000));
+      return field(fieldNumber, varintField(1, (durationMs(String(value)) ?? 0) * 1_000_000));
     case "fieldsV1":
     case "any":
     case "json":
@@ -95,12 +99,14 @@ function normalized(type: Type, value: unknown): unknown {
     const inner = type.type === "map" ? type.value : fieldDescriptor && fieldType(fieldDescriptor);
     // An embedded object has apiVersion and kind only in JSON, because they have no field number.
     if (!inner || member === null || fieldDescriptor?.number.length === 0) return [];
-    const zero = member === "" || member === 0 || member === false;
-    if (type.type === "message" && zero && !fieldDescriptor?.required && omitsZero(type.name, name, inner.type))
+    const isZero = member === "" || member === 0 || member === false;
+    if (type.type === "message" && isZero && !fieldDescriptor?.required && omitsZero(type.name, name, inner.type))
       return [];
-    const after = normalized(inner, member);
-    const container = inner.type === "message" || inner.type === "list" || inner.type === "map";
-    return container && isRecord(after) && Object.keys(after).length === 0 ? [] : [[name, after] as const];
+    const normalizedMember = normalized(inner, member);
+    const isContainer = inner.type === "message" || inner.type === "list" || inner.type === "map";
+    return isContainer && isRecord(normalizedMember) && Object.keys(normalizedMember).length === 0
+      ? []
+      : [[name, normalizedMember] as const];
   });
   return Object.fromEntries(entries.filter(([, member]) => !Array.isArray(member) || member.length > 0));
 }

@@ -15,12 +15,12 @@ import {
   Parser,
   type SchemaOptions,
 } from "yaml";
-import { truncated } from "../../../kinds/machinery/check.ts";
+import { truncate } from "../../../kinds/machinery/check.ts";
 import { parseJson } from "../../../lib/json/text.ts";
 import { kubernetesTags } from "../../../lib/yaml/numbers.ts";
 import { withLineFeeds } from "../../../lib/yaml/text.ts";
 import { readBlockYaml } from "./block_yaml.ts";
-import { maxJsonObjects, scanJson, tooManyObjects } from "./json_scan.ts";
+import { maxJsonObjects, scanJson, tooManyObjectsMessage } from "./json_scan.ts";
 
 /** A YAML parse error, with the message of Kubernetes' converter. */
 export class YamlError extends Error {
@@ -53,7 +53,7 @@ export function parseYaml(text: string): ParsedYaml {
 /** If `isLong`, tries the fast block parser before the full parser. */
 export function readYaml(text: string, isLong: boolean): ParsedYaml {
   try {
-    return asJson(text) ?? (isLong ? asBlocks(text) : undefined) ?? parseAny(text);
+    return tryParseJson(text) ?? (isLong ? tryFastParser(text) : undefined) ?? parseWithFullParser(text);
   } catch (cause) {
     // The parser is recursive, so deep nesting overflows the stack.
     if (cause instanceof RangeError) throw new YamlError("error converting YAML to JSON: yaml: exceeded max depth");
@@ -65,7 +65,7 @@ export function readYaml(text: string, isLong: boolean): ParsedYaml {
  * Parses the text as JSON, or returns undefined if it is not valid JSON. Clients often send JSON as YAML, and JSON
  * parses a hundred times faster.
  */
-function asJson(text: string): ParsedYaml | undefined {
+function tryParseJson(text: string): ParsedYaml | undefined {
   if (!/^\s*[{[]/.test(text)) return undefined;
   const { error, duplicates } = scanJson(text);
   if (error !== undefined) return undefined;
@@ -73,7 +73,7 @@ function asJson(text: string): ParsedYaml | undefined {
 }
 
 /** Tries the fast parser for block-style YAML, which handles almost all long documents. */
-function asBlocks(text: string): ParsedYaml | undefined {
+function tryFastParser(text: string): ParsedYaml | undefined {
   const read = readBlockYaml(text, scalarResolver(), {
     depth: maxDepth,
     objects: maxJsonObjects,
@@ -111,7 +111,7 @@ function describeDuplicates(
 
 const maxKeyLength = 1024;
 const duplicateKeyMessage = (line: number, key: unknown) =>
-  `line ${line}: key ${JSON.stringify(typeof key === "string" ? truncated(key, maxKeyLength) : key)} already set in map`;
+  `line ${line}: key ${JSON.stringify(typeof key === "string" ? truncate(key, maxKeyLength) : key)} already set in map`;
 
 const options: ParseOptions & DocumentOptions & SchemaOptions = {
   version: "1.1",
@@ -123,14 +123,14 @@ const options: ParseOptions & DocumentOptions & SchemaOptions = {
  * Parses with the full YAML parser, which also reports errors. It is slow, so for long texts it is only a fallback.
  * Tests compare the fast parser against it.
  */
-export function parseAny(text: string): ParsedYaml {
+export function parseWithFullParser(text: string): ParsedYaml {
   const lines = new LineCounter();
   const composer = new Composer(options);
-  const [document, another] = composer.compose(tokensOf(text, lines), true, text.length);
+  const [document, secondDocument] = composer.compose(tokensOf(text, lines), true, text.length);
   if (document === undefined) return { value: null, problems: [] };
   const [problem] = document.errors;
-  if (problem !== undefined || another !== undefined) {
-    const { line } = lines.linePos(problem?.pos[0] ?? another?.range[0] ?? 0);
+  if (problem !== undefined || secondDocument !== undefined) {
+    const { line } = lines.linePos(problem?.pos[0] ?? secondDocument?.range[0] ?? 0);
     const what = problem ? firstLineWithoutPosition(problem.message) : "Source contains multiple documents";
     throw yamlError(`${line === 0 ? "" : `line ${line}: `}${what}`);
   }
@@ -194,15 +194,15 @@ class DocumentChecker {
   readonly #anchors = new Map<string, boolean>();
   #objects = 0;
 
-  constructor(repeated: (pair: Pair, key: unknown) => void) {
-    this.#onDuplicate = repeated;
+  constructor(onDuplicate: (pair: Pair, key: unknown) => void) {
+    this.#onDuplicate = onDuplicate;
   }
 
   check(node: unknown, depth: number): void {
     if (depth > maxDepth) throw yamlError("exceeded max depth");
     this.#recordAnchor(node);
     if (!isCollection(node)) return;
-    if (++this.#objects > maxJsonObjects) throw yamlError(tooManyObjects);
+    if (++this.#objects > maxJsonObjects) throw yamlError(tooManyObjectsMessage);
     if (isSeq(node)) for (const item of node.items) this.check(item, depth + 1);
     if (!isMap(node)) return;
     const seen = new Set<unknown>();

@@ -52,7 +52,7 @@ export class OpenApiRoutes {
   index(): Response {
     const paths: Record<string, { serverRelativeURL: string }> = {};
     for (const groupVersion of this.#groupVersions()) {
-      const hash = this.#knownHash(groupVersion) ?? this.#generate(groupVersion).hash;
+      const hash = this.#knownHash(groupVersion) ?? this.#computeHash(groupVersion).hash;
       paths[groupVersion.path] = { serverRelativeURL: `/openapi/v3/${groupVersion.path}?hash=${hash}` };
     }
     return jsonResponse(200, { paths });
@@ -60,13 +60,13 @@ export class OpenApiRoutes {
 
   /** Serves the v3 document of one group version. `path` is, for example, "api/v1" or "apis/apps/v1". */
   async document(path: string, request: Request): Promise<Response> {
-    const requested = this.#groupVersions().find((one) => one.path === path);
-    if (!requested) return pathNotFound();
+    const groupVersion = this.#groupVersions().find((one) => one.path === path);
+    if (!groupVersion) return pathNotFound();
     const requestedHash = new URL(request.url).searchParams.get("hash");
-    const etagHash = this.#knownHash(requested);
-    if (etagHash !== undefined && matchesEtag(request, etagHash)) return notModified(etagHash);
-    const hash = etagHash ?? this.#generate(requested).hash;
-    const { group, version, kinds } = requested;
+    const knownHash = this.#knownHash(groupVersion);
+    if (knownHash !== undefined && matchesEtag(request, knownHash)) return notModified(knownHash);
+    const hash = knownHash ?? this.#computeHash(groupVersion).hash;
+    const { group, version, kinds } = groupVersion;
     const documentWithDescriptions = openApiDocument(
       this.#kinds,
       group,
@@ -113,7 +113,7 @@ export class OpenApiRoutes {
    * Hashes a document without its descriptions, and caches the hash. The index needs the hashes of all documents at
    * once, so this must be cheap. Omitting the descriptions is safe because they change only between releases.
    */
-  #generate({ group, version, kinds, path }: GroupVersion) {
+  #computeHash({ group, version, kinds, path }: GroupVersion) {
     const document = openApiDocument(this.#kinds, group, version, kinds, this.#version);
     const bytes = encoder.encode(stringifyJson(document));
     const hash = hashOf(bytes);

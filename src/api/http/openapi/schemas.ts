@@ -87,10 +87,10 @@ const enumValues: Readonly<Record<string, Readonly<Record<string, readonly strin
 const requiredFields: Readonly<Record<string, readonly string[] | undefined>> = published.required;
 
 /** Adds an `enum` keyword to a schema. For a list or a map, the keyword is added to the element schema. */
-function withValues(schema: JsonSchema, values: readonly string[]): JsonSchema {
+function withEnum(schema: JsonSchema, values: readonly string[]): JsonSchema {
   for (const inner of ["items", "additionalProperties"]) {
     // Safe cast: both keywords hold schemas that `SchemaCollection` built.
-    if (inner in schema) return { ...schema, [inner]: withValues(schema[inner] as JsonSchema, values) };
+    if (inner in schema) return { ...schema, [inner]: withEnum(schema[inner] as JsonSchema, values) };
   }
   return { ...schema, enum: values };
 }
@@ -117,13 +117,13 @@ function definitionName({ custom, schema, group, version, kind }: AnyKind): stri
 export class SchemaCollection {
   readonly #schemas: Record<string, JsonSchema> = {};
   readonly #dialect: OpenApiDialect;
-  readonly #named: ReturnType<typeof namedScalars>;
+  readonly #namedScalars: ReturnType<typeof namedScalars>;
   readonly #descriptions: Descriptions;
 
   constructor(dialect: OpenApiDialect, descriptions: Descriptions = {}) {
     this.#dialect = dialect;
     this.#descriptions = descriptions;
-    this.#named = namedScalars(dialect);
+    this.#namedScalars = namedScalars(dialect);
   }
 
   has(message: Message): boolean {
@@ -145,7 +145,7 @@ export class SchemaCollection {
       for (const [name, field] of Object.entries(message.fields)) {
         const property = this.#property(field, this.#descriptions[message.name]?.[name]);
         const values = enumValues[message.name]?.[name];
-        properties[name] = values === undefined ? property : withValues(property, values);
+        properties[name] = values === undefined ? property : withEnum(property, values);
       }
       this.#schemas[message.name] = {
         ...this.#descriptionOf(message.name),
@@ -215,8 +215,8 @@ export class SchemaCollection {
   }
 
   #withKeywords(schema: JsonSchema, keywords: JsonSchema): JsonSchema {
-    const wrapped = this.#dialect.wrapsReferences && "$ref" in schema && Object.keys(keywords).length > 0;
-    return wrapped ? { ...keywords, allOf: [schema] } : { ...keywords, ...schema };
+    const needsAllOf = this.#dialect.wrapsReferences && "$ref" in schema && Object.keys(keywords).length > 0;
+    return needsAllOf ? { ...keywords, allOf: [schema] } : { ...keywords, ...schema };
   }
 
   #property(field: Field, description: string | undefined): JsonSchema {
@@ -236,9 +236,9 @@ export class SchemaCollection {
     if (type.type === "message") return this.add(type);
     if (type.type === "list") return { type: "array", items: this.#type(type.item) };
     if (type.type === "map") return { type: "object", additionalProperties: this.#type(type.value) };
-    const known = this.#named[type.type];
-    if (!known) return plainScalars[type.type] ?? {};
-    const [name, schema] = known;
+    const namedScalar = this.#namedScalars[type.type];
+    if (!namedScalar) return plainScalars[type.type] ?? {};
+    const [name, schema] = namedScalar;
     this.#schemas[name] = { ...this.#descriptionOf(name), ...schema };
     return this.#reference(name);
   }

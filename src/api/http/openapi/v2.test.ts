@@ -20,15 +20,15 @@ const Schema: Message = message("Schema", {
   additionalProperties: optional(21, () => message("AdditionalPropertiesItem", { schema: optional(1, Schema) })),
   type: optional(22, message("TypeItem", { value: optional(1, list(string)) })),
   items: optional(23, () => message("ItemsItem", { schema: optional(1, Schema) })),
-  properties: optional(25, () => Named),
+  properties: optional(25, () => NamedSchemas),
   extensions: optional(31, list(NamedAny)),
 });
 const NamedSchema = message("NamedSchema", { name: optional(1, string), value: optional(2, Schema) });
-const Named = message("Definitions", { entries: optional(1, list(NamedSchema)) });
+const NamedSchemas = message("Definitions", { entries: optional(1, list(NamedSchema)) });
 const Document = message("Document", {
   swagger: optional(1, string),
   info: optional(2, message("Info", { title: optional(1, string), version: optional(2, string) })),
-  definitions: optional(9, Named),
+  definitions: optional(9, NamedSchemas),
 });
 
 /** Converts a decoded protobuf Schema to its JSON form. */
@@ -49,8 +49,8 @@ function toJsonSchema(schema: unknown): unknown {
   return result;
 }
 
-function toJsonSchemas(named: unknown): Record<string, unknown> {
-  const entries = isRecord(named) && Array.isArray(named.entries) ? named.entries : [];
+function toJsonSchemas(namedSchemas: unknown): Record<string, unknown> {
+  const entries = isRecord(namedSchemas) && Array.isArray(namedSchemas.entries) ? namedSchemas.entries : [];
   return Object.fromEntries(entries.map(({ name, value }) => [name, toJsonSchema(value)]));
 }
 

@@ -18,13 +18,13 @@ export type AggregatedDefinitions = Readonly<Record<string, unknown>>;
  * that an extension server can describe only the API that it serves.
  */
 export function definitionsOfVersion(document: unknown, group: string, version: string): AggregatedDefinitions {
-  const all = recordAt(document, "definitions");
+  const allDefinitions = recordAt(document, "definitions");
   const found = new Map<string, unknown>();
   const root = `/apis/${group}/${version}/`;
   const paths = Object.entries(recordAt(document, "paths")).filter(([path]) => path.startsWith(root));
   const namesToVisit = paths.flatMap(([, operations]) => referencesOf(operations));
   for (let name = namesToVisit.pop(); name !== undefined; name = namesToVisit.pop()) {
-    const definition = all[name];
+    const definition = allDefinitions[name];
     if (found.has(name) || !isRecord(definition)) continue;
     // Drop other groups' kinds, so that clients do not find an extension server's definition of a built-in kind.
     const kinds = arrayAt(definition, kindsKey).filter(
@@ -47,25 +47,29 @@ function referencesOf(value: unknown, depth = 0): string[] {
 }
 
 /** Merges the servers' definitions. As in Kubernetes, a name that is already taken becomes `NAME_v2`. */
-export function withUniqueNames(taken: ReadonlySet<string>, servers: readonly AggregatedDefinitions[]): Definitions {
+export function withUniqueNames(
+  takenNames: ReadonlySet<string>,
+  servers: readonly AggregatedDefinitions[],
+): Definitions {
   const merged: Record<string, JsonSchema> = {};
   for (const definitions of servers) {
     const names = new Map<string, string>();
     for (const name of Object.keys(definitions)) {
       let uniqueName = name;
-      for (let number = 2; taken.has(uniqueName) || Object.hasOwn(merged, uniqueName); number++)
+      for (let number = 2; takenNames.has(uniqueName) || Object.hasOwn(merged, uniqueName); number++)
         uniqueName = `${name}_v${number}`;
       names.set(name, uniqueName);
     }
-    for (const [name, schema] of Object.entries(definitions)) merged[names.get(name) ?? name] = renamed(schema, names);
+    for (const [name, schema] of Object.entries(definitions))
+      merged[names.get(name) ?? name] = withRenamedReferences(schema, names);
   }
   return merged;
 }
 
 /** Rewrites a schema's references to the new names, and drops keywords that cannot be encoded. */
-function renamed(schema: unknown, names: ReadonlyMap<string, string>, depth = 0): JsonSchema {
+function withRenamedReferences(schema: unknown, names: ReadonlyMap<string, string>, depth = 0): JsonSchema {
   if (!isRecord(schema) || depth > maxDepth) return {};
-  const renameChild = (value: unknown) => renamed(value, names, depth + 1);
+  const renameChild = (value: unknown) => withRenamedReferences(value, names, depth + 1);
   return Object.fromEntries(
     Object.entries(schema)
       .filter(([keyword, value]) => isEncodable(keyword) && (keyword !== "additionalProperties" || isRecord(value)))

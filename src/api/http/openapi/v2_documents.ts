@@ -49,27 +49,27 @@ export class OpenApiV2Documents {
     encoding: DocumentEncoding,
     extensionDefinitions: readonly AggregatedDefinitions[] = [],
   ): Promise<{ readonly bytes: Uint8Array<ArrayBuffer>; readonly hash: string }> {
-    const { encoded, hash: builtInHash, names, descriptions } = await this.#builtInAs(encoding);
+    const { encoded, hash: builtInHash, names, descriptions } = await this.#cachedBuiltInKinds(encoding);
     const { generation } = this.#kinds;
     const customKinds = this.#kinds.kinds.filter((kind) => kind.custom !== undefined);
-    const all = Object.entries(definitionsOf(customKinds, descriptions));
+    const customEntries = Object.entries(definitionsOf(customKinds, descriptions));
     // Skip shared definitions such as ObjectMeta, which the built-in part already has.
-    const custom = Object.fromEntries(all.filter(([name]) => !names.has(name)));
-    const foreign =
+    const custom = Object.fromEntries(customEntries.filter(([name]) => !names.has(name)));
+    const fromExtensions =
       extensionDefinitions.length === 0
         ? {}
         : withUniqueNames(new Set([...names, ...Object.keys(custom)]), extensionDefinitions);
-    const added = encoding.write({ ...custom, ...foreign });
-    const hash = hashOf(encoding.document(`${this.#version} ${builtInHash}`, [added]));
+    const encodedExtras = encoding.write({ ...custom, ...fromExtensions });
+    const hash = hashOf(encoding.document(`${this.#version} ${builtInHash}`, [encodedExtras]));
     if (generation === this.#generation && extensionDefinitions.length === 0) this.#hashes.set(encoding, hash);
-    return { bytes: encoding.document(this.#version, [encoded, added]), hash };
+    return { bytes: encoding.document(this.#version, [encoded, encodedExtras]), hash };
   }
 
-  #builtInAs(encoding: DocumentEncoding): Promise<EncodedBuiltInKinds> {
+  #cachedBuiltInKinds(encoding: DocumentEncoding): Promise<EncodedBuiltInKinds> {
     this.#cacheExpiry?.cancel();
     this.#cacheExpiry = this.#clock.schedule(cacheTtlMs, () => this.#builtIn.clear());
-    const present = this.#builtIn.get(encoding);
-    if (present) return present;
+    const cached = this.#builtIn.get(encoding);
+    if (cached) return cached;
     const pending = this.#generate(encoding);
     this.#builtIn.set(encoding, pending);
     pending.catch(() => this.#builtIn.delete(encoding));

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { testServer } from "../http.test_support.ts";
 
-async function document(server: ReturnType<typeof testServer>, path: string) {
+async function fetchDocument(server: ReturnType<typeof testServer>, path: string) {
   const { paths } = await (await server.fetch("/openapi/v3")).json();
   return server.fetch(paths[path].serverRelativeURL);
 }
@@ -11,7 +11,7 @@ test("every group version has a document, and all its references resolve", async
   const { paths } = await (await server.fetch("/openapi/v3")).json();
   expect(Object.keys(paths)).toContain("apis/apps/v1");
   for (const path of Object.keys(paths)) {
-    const text = await (await document(server, path)).text();
+    const text = await (await fetchDocument(server, path)).text();
     const { components } = JSON.parse(text);
     for (const [, name] of text.matchAll(/#\/components\/schemas\/([^"]+)"/g))
       expect(components.schemas).toHaveProperty([name ?? ""]);
@@ -20,7 +20,7 @@ test("every group version has a document, and all its references resolve", async
 
 test("a patch operation declares its kind, fieldValidation, dryRun and strategic merge support", async () => {
   const server = testServer();
-  const { paths, components } = await (await document(server, "apis/apps/v1")).json();
+  const { paths, components } = await (await fetchDocument(server, "apis/apps/v1")).json();
   const { patch } = paths["/apis/apps/v1/namespaces/{namespace}/deployments/{name}"];
   expect(patch["x-kubernetes-group-version-kind"]).toEqual({ group: "apps", kind: "Deployment", version: "v1" });
   expect(patch.parameters.map((one: { name: string }) => one.name)).toEqual(
@@ -38,7 +38,7 @@ test("a patch operation declares its kind, fieldValidation, dryRun and strategic
 
 test("a delete operation declares whether it returns the object or a Status", async () => {
   const server = testServer();
-  const { paths } = await (await document(server, "api/v1")).json();
+  const { paths } = await (await fetchDocument(server, "api/v1")).json();
   const responseType = (path: string) =>
     paths[`/api/v1/namespaces/{namespace}/${path}`].delete.responses[200].content["application/json"].schema.$ref;
   expect(responseType("services/{name}")).toEndWith("io.k8s.api.core.v1.Service");
@@ -48,24 +48,24 @@ test("a delete operation declares whether it returns the object or a Status", as
 
 test("a document is cacheable as immutable if its URL has the current hash, and a matching ETag gets 304", async () => {
   const server = testServer();
-  const response = await document(server, "api/v1");
+  const response = await fetchDocument(server, "api/v1");
   const etag = response.headers.get("etag") ?? "";
   expect(response.headers.get("cache-control")).toContain("immutable");
-  const again = await server.fetch("/openapi/v3/api/v1", { headers: { "if-none-match": etag } });
-  expect(again.status).toBe(304);
+  const conditionalResponse = await server.fetch("/openapi/v3/api/v1", { headers: { "if-none-match": etag } });
+  expect(conditionalResponse.status).toBe(304);
   expect((await server.fetch("/openapi/v3/api/v1?hash=OLD")).headers.get("cache-control")).not.toContain("immutable");
   expect((await server.fetch("/openapi/v3/apis/none/v1")).status).toBe(404);
 });
 
 test("empty parameter lists are omitted, so that a typed client's round trip is lossless", async () => {
   const server = testServer();
-  const { paths } = await (await document(server, "apis/admissionregistration.k8s.io/v1")).json();
+  const { paths } = await (await fetchDocument(server, "apis/admissionregistration.k8s.io/v1")).json();
   for (const [path, { parameters }] of Object.entries<{ parameters?: unknown[] }>(paths))
     expect([path, parameters?.length]).not.toEqual([path, 0]);
 });
 
 test("an enum field lists its values, and a list field lists the values of its items", async () => {
-  const { components } = await (await document(testServer(), "api/v1")).json();
+  const { components } = await (await fetchDocument(testServer(), "api/v1")).json();
   const fieldsOf = (name: string) => components.schemas[`io.k8s.api.core.v1.${name}`].properties;
   expect(fieldsOf("Container").imagePullPolicy.enum).toEqual(["Always", "IfNotPresent", "Never"]);
   expect(fieldsOf("PersistentVolumeClaimSpec").accessModes.items.enum).toContain("ReadWriteOnce");
@@ -77,7 +77,7 @@ test("a kind has the same group, version and kind in every document that contain
   const { paths } = await (await server.fetch("/openapi/v3")).json();
   const identities = new Map<string, unknown>();
   for (const path of Object.keys(paths)) {
-    const { components } = await (await document(server, path)).json();
+    const { components } = await (await fetchDocument(server, path)).json();
     for (const name of Object.keys(components.schemas)) {
       const identity = components.schemas[name]["x-kubernetes-group-version-kind"];
       if (!identities.has(name)) identities.set(name, identity);

@@ -46,7 +46,7 @@ const deleteParameters = [
   parameter("propagationPolicy"),
 ];
 
-const actions: Readonly<Record<string, string>> = {
+const actionsByVerb: Readonly<Record<string, string>> = {
   get: "get",
   list: "list",
   create: "post",
@@ -68,11 +68,11 @@ interface OperationOptions {
 }
 
 function operation({ verb, kind, schemas, schema }: OperationOptions): JsonSchema {
-  const identity = { group: kind.group, kind: kind.kind, version: kind.version };
+  const groupVersionKind = { group: kind.group, kind: kind.kind, version: kind.version };
   const okResponse = { 200: { description: "OK", content: content(bodyTypes, schema) } };
   const base = {
-    "x-kubernetes-action": actions[verb] ?? verb,
-    "x-kubernetes-group-version-kind": identity,
+    "x-kubernetes-action": actionsByVerb[verb] ?? verb,
+    "x-kubernetes-group-version-kind": groupVersionKind,
     responses: okResponse,
   };
   switch (verb) {
@@ -203,20 +203,20 @@ function watchPaths(kind: AnyKind, root: string, schemas: SchemaCollection): Rec
 
 function subresourceOperations(kinds: KindRegistry, sub: ApiSubresource, schemas: SchemaCollection): JsonSchema {
   const apiVersion = apiVersionOf(sub.group, sub.version);
-  const served = kinds.byKind(apiVersion, sub.kind);
+  const servedKind = kinds.byKind(apiVersion, sub.kind);
   const message = schemaOf(kinds, apiVersion, sub.kind);
   // Parameter kinds such as PodExecOptions, and kinds that are not served, have no schema to refer to.
-  const schema = served
-    ? schemas.addKind(served)
+  const schema = servedKind
+    ? schemas.addKind(servedKind)
     : message
       ? schemas.add(message, [{ group: sub.group, version: sub.version, kind: sub.kind }])
       : { type: "object" };
   // Subresources with an options kind, such as PodExecOptions, have the connect action for every method.
-  const connects = sub.kind.endsWith("Options") ? { "x-kubernetes-action": "connect" } : {};
+  const connectAction = sub.kind.endsWith("Options") ? { "x-kubernetes-action": "connect" } : {};
   return Object.fromEntries(
     sub.verbs.map((verb) => [
       methodOf(verb),
-      { ...operation({ verb, kind: served ?? sub, schemas, schema }), ...connects },
+      { ...operation({ verb, kind: servedKind ?? sub, schemas, schema }), ...connectAction },
     ]),
   );
 }

@@ -125,8 +125,8 @@ test("absolute redirects and links are rewritten to stay under the proxy path", 
   for (const unchangedLink of ["a/b", "https://example.com/a", "//example.com/a", `${prefix}/a`, "#x", "mailto:a@b.c"])
     expect(rewriteLink(unchangedLink, context)).toBe(unchangedLink);
 
-  const moved = proxyServer({ status: 302, headers: new Headers({ location: "/login" }) });
-  const response = await moved.fetch(`${prefix}/`);
+  const redirectingServer = proxyServer({ status: 302, headers: new Headers({ location: "/login" }) });
+  const response = await redirectingServer.fetch(`${prefix}/`);
   expect([response.status, response.headers.get("location")]).toEqual([302, `${prefix}/login`]);
 
   const html =
@@ -153,13 +153,13 @@ test("a protocol switch is passed through to the client", async () => {
 });
 
 test("nodes/proxy forwards to the node's kubelet", async () => {
-  const unused = () => Promise.reject(new Error("not used here"));
+  const notImplemented = () => Promise.reject(new Error("not used here"));
   const server = testServer({
     kubelets: () => ({
-      logs: unused,
-      exec: unused,
-      attach: unused,
-      portForward: unused,
+      logs: notImplemented,
+      exec: notImplemented,
+      attach: notImplemented,
+      portForward: notImplemented,
       serve: async (method, path) => new Response(`${method} ${path}`),
     }),
   });

@@ -1,6 +1,6 @@
 /** Forwards a request to another server. Used by the proxy subresources and aggregated APIs. */
 
-import { splice, wantsUpgrade, withoutHopByHop } from "../../../env/hop_by_hop.ts";
+import { removeHopByHopHeaders, splice, wantsUpgrade } from "../../../env/hop_by_hop.ts";
 import type { HttpRelay, ProtocolSwitch, RelayedRequest, RelayedResponse } from "../../../env/http.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 
@@ -46,10 +46,10 @@ export async function reverseProxy(
   try {
     const { method, signal } = request;
     const body = isGetOrHead ? null : request.body;
-    const { url, tls, identity: repeated } = upstream;
+    const { url, tls, identity: identityHeaders } = upstream;
     const connectionOptions = {
       ...(tls === undefined ? {} : { tls }),
-      ...(repeated === undefined ? {} : { repeated }),
+      ...(identityHeaders === undefined ? {} : { repeated: identityHeaders }),
     };
     response = await relays.send({ url, method, headers, body, signal, ...connectionOptions });
   } catch (error) {
@@ -64,19 +64,19 @@ export async function reverseProxy(
   const { switched } = response;
   if (switched) return { switchTo: response.headers, serveRaw: (connection) => splice(connection, switched) };
   const { status, headers: responseHeaders, body } = upstream.rewrite ? await upstream.rewrite(response) : response;
-  withoutHopByHop(responseHeaders);
+  removeHopByHopHeaders(responseHeaders);
   // A 1xx status cannot be a final response.
   if (status < 200 || status > 599) {
     await body?.cancel();
     throw new StatusError(502, "InternalError", `error trying to reach service: it responded with status ${status}`);
   }
-  const empty = status === 204 || status === 205 || status === 304;
-  return new Response(empty ? null : body, { status, headers: responseHeaders });
+  const hasNoBody = status === 204 || status === 205 || status === 304;
+  return new Response(hasNoBody ? null : body, { status, headers: responseHeaders });
 }
 
 function forwardedHeaders(original: Headers, { headers = [], clientAddress }: UpstreamRequest): Headers {
   const forwarded = new Headers(original);
-  withoutHopByHop(forwarded);
+  removeHopByHopHeaders(forwarded);
   // Credentials and identity headers are for this server and must not reach the upstream.
   for (const name of [...forwarded.keys()])
     if (/^(authorization|host|expect|impersonate-.*|x-remote-.*)$/.test(name)) forwarded.delete(name);

@@ -42,11 +42,11 @@ const linkAttributes: Readonly<Record<string, readonly string[]>> = {
 
 export function rewriteLink(link: string, { prefix, host, requestHost }: RewriteContext): string {
   const [, linkHost, rest = ""] = /^(?:(?:https?:)?\/\/([^/?#]*))?(.*)$/is.exec(link) ?? [];
-  const elsewhere = linkHost !== undefined && linkHost !== host && linkHost !== requestHost;
+  const isOtherHost = linkHost !== undefined && linkHost !== host && linkHost !== requestHost;
   const path = linkHost !== undefined && rest === "" ? "/" : rest;
-  if (elsewhere || !path.startsWith("/")) return link;
-  const within = path === prefix || path.startsWith(`${prefix}/`);
-  return within ? path : prefix + path;
+  if (isOtherHost || !path.startsWith("/")) return link;
+  const hasPrefix = path === prefix || path.startsWith(`${prefix}/`);
+  return hasPrefix ? path : prefix + path;
 }
 
 export async function rewriteResponse(response: RelayedResponse, context: RewriteContext): Promise<RelayedResponse> {
@@ -71,8 +71,8 @@ async function rewriteHtml(
 ): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
   // Loaded lazily, because HTML pages are rarely proxied.
   const { RewritingStream } = await import("parse5-html-rewriting-stream");
-  const rewriting = new RewritingStream();
-  rewriting.on("startTag", (tag, raw) => {
+  const rewriter = new RewritingStream();
+  rewriter.on("startTag", (tag, raw) => {
     const names = linkAttributes[tag.tagName] ?? [];
     let changed = false;
     for (const attribute of tag.attrs) {
@@ -81,17 +81,17 @@ async function rewriteHtml(
       changed ||= value !== attribute.value;
       attribute.value = value;
     }
-    if (changed) rewriting.emitStartTag(tag);
-    else rewriting.emitRaw(raw);
+    if (changed) rewriter.emitStartTag(tag);
+    else rewriter.emitRaw(raw);
   });
-  const chunks = pipeline(Readable.from(asLatin1(html)), rewriting, () => undefined)[Symbol.asyncIterator]();
+  const chunks = pipeline(Readable.from(asLatin1(html)), rewriter, () => undefined)[Symbol.asyncIterator]();
   return new ReadableStream<Uint8Array<ArrayBuffer>>({
     async pull(controller) {
       const { done, value } = await chunks.next();
       if (done) controller.close();
       else controller.enqueue(new Uint8Array(Buffer.from(String(value), "latin1")));
     },
-    cancel: () => void rewriting.destroy(),
+    cancel: () => void rewriter.destroy(),
   });
 }
 

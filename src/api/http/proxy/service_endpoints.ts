@@ -60,20 +60,20 @@ export async function serviceEndpoints(
   const service = await reader.get("", "services", name);
   let portName = port;
   if (/^\d+$/.test(port)) {
-    const found = arrayAt(recordAt(service, "spec"), "ports").find((each) => portOf(each) === port);
-    if (!found) throw unavailable(`no service port ${port} found for service ${JSON.stringify(name)}`);
-    portName = stringAt(found, "name");
+    const servicePort = arrayAt(recordAt(service, "spec"), "ports").find((each) => portOf(each) === port);
+    if (!servicePort) throw unavailableError(`no service port ${port} found for service ${JSON.stringify(name)}`);
+    portName = stringAt(servicePort, "name");
   }
   const slices = await reader.list("discovery.k8s.io", "endpointslices", `kubernetes.io/service-name=${name}`);
   const ready = slices.flatMap((slice) => {
-    const target = arrayAt(slice, "ports").find((each) => stringAt(each, "name") === portName);
-    if (!target) return [];
+    const slicePort = arrayAt(slice, "ports").find((each) => stringAt(each, "name") === portName);
+    if (!slicePort) return [];
     return arrayAt(slice, "endpoints").flatMap((endpoint) => {
       const [address] = arrayAt(endpoint, "addresses");
       if (recordAt(endpoint, "conditions").ready === false || typeof address !== "string") return [];
       const targetRef = recordAt(endpoint, "targetRef");
       const pod = stringAt(targetRef, "kind") === "Pod" ? stringAt(targetRef, "name") : undefined;
-      return [{ address, port: portOf(target), pod }];
+      return [{ address, port: portOf(slicePort), pod }];
     });
   });
   const from = Math.floor(fraction * ready.length);
@@ -85,10 +85,10 @@ function portOf(port: unknown): string {
   return typeof number === "number" ? String(number) : "";
 }
 
-export function noEndpoints(service: string): StatusError {
-  return unavailable(`no endpoints available for service ${JSON.stringify(service)}`);
+export function noEndpointsError(service: string): StatusError {
+  return unavailableError(`no endpoints available for service ${JSON.stringify(service)}`);
 }
 
-function unavailable(message: string): StatusError {
+function unavailableError(message: string): StatusError {
   return new StatusError(503, "ServiceUnavailable", message);
 }

@@ -5,7 +5,7 @@ import { formatIp, parseIp } from "../../../lib/ip.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
 import type { HttpOptions } from "../options.ts";
 import type { ResourceRequest } from "../resource_routes.ts";
-import { noEndpoints, ObjectReader, serviceEndpoints } from "./service_endpoints.ts";
+import { noEndpointsError, ObjectReader, serviceEndpoints } from "./service_endpoints.ts";
 
 /** The name segment of a proxy URL: "web", "web:8080" or "https:web:8443". A Service's port may be a name. */
 export interface ProxyName {
@@ -38,24 +38,24 @@ export async function proxyTarget(
   fraction: number,
 ): Promise<ProxyTarget> {
   const { plural, namespace = "", name: text = "" } = path;
-  const requested = parseProxyName(text);
-  if (!requested) throw badRequest(`invalid ${plural.slice(0, -1)} request ${JSON.stringify(text)}`);
+  const proxyName = parseProxyName(text);
+  if (!proxyName) throw badRequest(`invalid ${plural.slice(0, -1)} request ${JSON.stringify(text)}`);
   const reader = new ObjectReader(options.core, namespace);
-  if (plural === "pods") return podOrigin(await reader.get("", "pods", requested.name), requested);
-  if (plural === "services") return serviceOrigin(reader, requested, fraction);
-  const node = await reader.get("", "nodes", requested.name);
-  if (requested.port === "" || requested.port === "10250") return { kubeletOf: requested.name };
+  if (plural === "pods") return podOrigin(await reader.get("", "pods", proxyName.name), proxyName);
+  if (plural === "services") return serviceOrigin(reader, proxyName, fraction);
+  const node = await reader.get("", "nodes", proxyName.name);
+  if (proxyName.port === "" || proxyName.port === "10250") return { kubeletOf: proxyName.name };
   const addresses = arrayAt(recordAt(node, "status"), "addresses");
-  const internal = addresses.find((each) => stringAt(each, "type") === "InternalIP") ?? addresses[0];
-  return { origin: originOf(requested.scheme, stringAt(internal, "address"), requested.port) };
+  const nodeAddress = addresses.find((each) => stringAt(each, "type") === "InternalIP") ?? addresses[0];
+  return { origin: originOf(proxyName.scheme, stringAt(nodeAddress, "address"), proxyName.port) };
 }
 
 /** Returns the pod's origin. The port defaults to the first container port, and then to the scheme's default port. */
 function podOrigin(pod: unknown, { scheme, port }: ProxyName): ProxyTarget {
   const ports = arrayAt(recordAt(pod, "spec"), "containers").flatMap((container) => arrayAt(container, "ports"));
-  const first = recordAt({ port: ports[0] }, "port").containerPort;
-  const chosen = port !== "" ? port : typeof first === "number" ? String(first) : "";
-  return { origin: originOf(scheme, stringAt(recordAt(pod, "status"), "podIP"), chosen) };
+  const firstPort = recordAt({ port: ports[0] }, "port").containerPort;
+  const targetPort = port !== "" ? port : typeof firstPort === "number" ? String(firstPort) : "";
+  return { origin: originOf(scheme, stringAt(recordAt(pod, "status"), "podIP"), targetPort) };
 }
 
 /**
@@ -73,7 +73,7 @@ async function serviceOrigin(
     const ips = arrayAt(recordAt(pod, "status"), "podIPs").map((each) => stringAt(each, "ip"));
     if (ips.includes(address)) return { origin: originOf(scheme, address, target) };
   }
-  throw noEndpoints(name);
+  throw noEndpointsError(name);
 }
 
 /** As in Kubernetes, loopback, link-local, unspecified and multicast addresses are not proxied. */
@@ -87,8 +87,8 @@ function isAllowedAddress(address: string): boolean {
   const ip = parseIp(address);
   if (ip === undefined) return false;
   const isMapped = ip.family === "IPv6" && ip.value >> 32n === 0xffffn;
-  const plain = isMapped ? ({ family: "IPv4", value: ip.value & 0xffff_ffffn } as const) : ip;
-  return !forbiddenAddresses.test(formatIp(plain));
+  const unmappedIp = isMapped ? ({ family: "IPv4", value: ip.value & 0xffff_ffffn } as const) : ip;
+  return !forbiddenAddresses.test(formatIp(unmappedIp));
 }
 
 function originOf(scheme: string, address: string, port: string): string {

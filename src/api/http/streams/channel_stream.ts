@@ -42,7 +42,7 @@ export async function serveChannels(
       if (options[name]) await connection.send(frame(channel[name], bytes));
     status = exitStatus(await stream.exitCode);
   } catch (error) {
-    status = failedStatus(`error executing command in container: ${describeError(error)}`);
+    status = internalErrorStatus(`error executing command in container: ${describeError(error)}`);
   }
   await sendStatus(connection, status);
   connection.close(1000);
@@ -57,8 +57,8 @@ export async function failChannels(connection: WebSocketConnection, rejection: S
 }
 
 async function sendStatus(connection: WebSocketConnection, status: unknown): Promise<void> {
-  const isOldest = !channelProtocols.includes(connection.protocol);
-  const text = isOldest ? stringAt(status, "message") : JSON.stringify(status);
+  const isPlainTextProtocol = !channelProtocols.includes(connection.protocol);
+  const text = isPlainTextProtocol ? stringAt(status, "message") : JSON.stringify(status);
   if (text !== "") await connection.send(frame(channel.error, encoder.encode(text)));
 }
 
@@ -110,15 +110,15 @@ function frame(number: number, bytes: Uint8Array): Uint8Array {
 export function exitStatus(code: number | undefined): unknown {
   if (code === undefined || code === 0) return { metadata: {}, status: "Success" };
   const message = `command terminated with non-zero exit code: exit status ${code}`;
-  return failure("NonZeroExitCode", undefined, message, [{ reason: "ExitCode", message: String(code) }]);
+  return failureStatus("NonZeroExitCode", undefined, message, [{ reason: "ExitCode", message: String(code) }]);
 }
 
 /** The Status for a command that could not be started or was interrupted. */
-export function failedStatus(message: string): unknown {
-  return failure("InternalError", 500, message, []);
+export function internalErrorStatus(message: string): unknown {
+  return failureStatus("InternalError", 500, message, []);
 }
 
-function failure(
+function failureStatus(
   reason: string,
   code: number | undefined,
   message: string,

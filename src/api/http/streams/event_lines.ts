@@ -20,12 +20,12 @@ interface Line extends CoreEvent {
 }
 
 /** The recently encoded lines for each serializer, oldest first. */
-const linesOf = new WeakMap<JsonBytes, Line[]>();
+const linesBySerializer = new WeakMap<JsonBytes, Line[]>();
 
 /** Encodes a watch event as a JSON line. The bytes are shared by all watchers and must not be modified. */
 export function eventLine({ type, object }: CoreEvent, jsonBytes: JsonBytes): Uint8Array {
-  const lines = linesOf.get(jsonBytes) ?? [];
-  if (lines.length === 0) linesOf.set(jsonBytes, lines);
+  const lines = linesBySerializer.get(jsonBytes) ?? [];
+  if (lines.length === 0) linesBySerializer.set(jsonBytes, lines);
   for (let at = lines.length - 1; at >= 0; at--) {
     const line = lines[at];
     if (line !== undefined && line.object === object && line.type === type) return line.bytes;

@@ -24,31 +24,33 @@ test("items of a built-in kind omit kind and apiVersion", async () => {
     items: [{ metadata: { name: "a" }, kind: "ConfigMap", apiVersion: "v1", data: {} }, {}],
   };
   const options = { includesKinds: false };
-  const short = encodeList(list, createJsonBytes(), options);
-  expect(JSON.parse(Buffer.from(short).toString()).items).toEqual([{ metadata: { name: "a" }, data: {} }, {}]);
+  const bufferedBytes = encodeList(list, createJsonBytes(), options);
+  expect(JSON.parse(Buffer.from(bufferedBytes).toString()).items).toEqual([{ metadata: { name: "a" }, data: {} }, {}]);
   const chunks: Uint8Array[] = [];
   for await (const chunk of listStream(list, createJsonBytes(), options)) chunks.push(chunk);
-  expect(Buffer.concat(chunks)).toEqual(Buffer.from(short));
+  expect(Buffer.concat(chunks)).toEqual(Buffer.from(bufferedBytes));
 });
 
 test("kind and apiVersion are stripped from items in every chunk, even if the items have different kinds", async () => {
   const { items, ...rest } = listOf(1000);
   const kinds = ["ConfigMap", "ConfigMap", "Pod", undefined];
-  const named = items.map((item, at) => (kinds[at % 4] ? { ...item, kind: kinds[at % 4], apiVersion: "v1" } : item));
-  const stream = listStream({ ...rest, items: named }, createJsonBytes(), { includesKinds: false });
+  const itemsWithKinds = items.map((item, at) =>
+    kinds[at % 4] ? { ...item, kind: kinds[at % 4], apiVersion: "v1" } : item,
+  );
+  const stream = listStream({ ...rest, items: itemsWithKinds }, createJsonBytes(), { includesKinds: false });
   expect(await new Response(stream).json()).toEqual({ ...rest, items });
 });
 
 test("additional pages are appended to the list, even after an empty page", async () => {
   const { items, ...rest } = listOf(700);
-  const more = async function* () {
+  const laterPages = async function* () {
     yield [];
     yield items.slice(200, 450);
     yield items.slice(450);
   };
   const firstPage = { ...rest, items: items.slice(0, 200) };
   const chunks: Uint8Array[] = [];
-  for await (const chunk of listStream(firstPage, createJsonBytes(), { includesKinds: true }, more()))
+  for await (const chunk of listStream(firstPage, createJsonBytes(), { includesKinds: true }, laterPages()))
     chunks.push(chunk);
   expect(JSON.parse(Buffer.concat(chunks).toString())).toEqual({ ...rest, items });
 });
@@ -69,8 +71,8 @@ test("a list-like object keeps its 64-bit integers, whether buffered or streamed
 });
 
 test("an item that is longer than a chunk gets a separate chunk", async () => {
-  const long = { metadata: { name: "long" }, data: { text: "a".repeat(100_000) } };
-  const list = { ...listOf(0), items: [long, long, long] };
+  const longItem = { metadata: { name: "long" }, data: { text: "a".repeat(100_000) } };
+  const list = { ...listOf(0), items: [longItem, longItem, longItem] };
   const chunks: Uint8Array[] = [];
   for await (const chunk of listStream(list, createJsonBytes(), { includesKinds: true })) chunks.push(chunk);
   expect(chunks).toHaveLength(3);

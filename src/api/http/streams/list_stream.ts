@@ -7,7 +7,7 @@ import { pullStream } from "./pull_stream.ts";
 const encoder = new TextEncoder();
 const comma = 0x2c;
 const noBytes = new Uint8Array();
-const end = encoder.encode("]}\n");
+const listSuffix = encoder.encode("]}\n");
 /** Lists with fewer items are sent in one piece. */
 const minStreamedItems = 500;
 const chunkBytes = 64 << 10;
@@ -41,7 +41,7 @@ export function encodeList(
 ): Uint8Array<ArrayBuffer> {
   const writer = new ListWriter(rest, options);
   for (const object of items) writer.add(jsonBytes(object));
-  return writer.take(end);
+  return writer.take(listSuffix);
 }
 
 /**
@@ -58,9 +58,9 @@ class ListWriter {
   /** The previous item's prefix: `{"kind":"...","apiVersion":"...",`. */
   #kindPrefix: Uint8Array | undefined;
 
-  constructor(withoutItems: object, options: ListEncodingOptions) {
+  constructor(envelope: object, options: ListEncodingOptions) {
     this.#options = options;
-    this.#head = encoder.encode(`${stringifyJson(withoutItems).slice(0, -1)},"items":[`);
+    this.#head = encoder.encode(`${stringifyJson(envelope).slice(0, -1)},"items":[`);
   }
 
   /** Whether the item fits into the current chunk. An empty chunk accepts an item of any size. */
@@ -82,7 +82,7 @@ class ListWriter {
       if (!this.#isFirst) chunk[at++] = comma;
       this.#isFirst = false;
       chunk.set(item, at);
-      const omitted = this.#options.includesKinds ? 0 : this.#kindBytes(item);
+      const omitted = this.#options.includesKinds ? 0 : this.#kindFieldsLength(item);
       if (omitted > 0) chunk.copyWithin(at + 1, at + 1 + omitted, at + item.length);
       at += item.length - omitted;
     }
@@ -94,7 +94,7 @@ class ListWriter {
   }
 
   /** The length of `"kind":"...","apiVersion":"...",` after the item's opening brace, or 0. */
-  #kindBytes(item: Uint8Array): number {
+  #kindFieldsLength(item: Uint8Array): number {
     if (this.#kindPrefix === undefined || !startsWith(item, this.#kindPrefix)) {
       const prefix = kindAtStart.exec(decoder.decode(item.subarray(0, maxPrefixBytes)))?.[0];
       if (prefix === undefined) return 0;
@@ -121,10 +121,10 @@ export function listStream(
   list: ItemList,
   jsonBytes: JsonBytes,
   options: ListEncodingOptions,
-  more: AsyncIterable<readonly unknown[]> = noPages(),
+  remainingPages: AsyncIterable<readonly unknown[]> = noPages(),
 ): ReadableStream<Uint8Array> {
   return pullStream<Uint8Array>({
-    source: chunksOf(list, jsonBytes, options, more),
+    source: chunksOf(list, jsonBytes, options, remainingPages),
     encode: (chunk) => chunk,
     release: () => undefined,
   });
@@ -136,22 +136,22 @@ async function* chunksOf(
   { items, ...rest }: ItemList,
   jsonBytes: JsonBytes,
   options: ListEncodingOptions,
-  more: AsyncIterable<readonly unknown[]>,
+  remainingPages: AsyncIterable<readonly unknown[]>,
 ): AsyncGenerator<Uint8Array, undefined> {
   const writer = new ListWriter(rest, options);
-  for await (const page of pagesOf(items, more))
+  for await (const page of pagesOf(items, remainingPages))
     for (const object of page) {
       const item = jsonBytes(object);
       if (!writer.hasRoom(item)) yield writer.take();
       writer.add(item);
     }
-  yield writer.take(end);
+  yield writer.take(listSuffix);
 }
 
 async function* pagesOf(
   first: readonly unknown[],
-  more: AsyncIterable<readonly unknown[]>,
+  remainingPages: AsyncIterable<readonly unknown[]>,
 ): AsyncGenerator<readonly unknown[]> {
   yield first;
-  yield* more;
+  yield* remainingPages;
 }

@@ -19,18 +19,18 @@ export async function serveLog(options: HttpOptions, resource: ResourceRequest):
   if (target.nodeName === "") return textResponse(200, "");
 
   const stop = new AbortController();
-  const end = () => stop.abort();
-  resource.request.signal.addEventListener("abort", end, { once: true });
+  const onAbort = () => stop.abort();
+  resource.request.signal.addEventListener("abort", onAbort, { once: true });
   let chunks: AsyncIterator<Uint8Array>;
   try {
     const log = await kubeletOf(options, target).logs(request, stop.signal);
     chunks = log[Symbol.asyncIterator]();
   } catch (error) {
-    resource.request.signal.removeEventListener("abort", end);
-    throw isNotFound(error) ? (notStarted(target, container, request.previous) ?? error) : error;
+    resource.request.signal.removeEventListener("abort", onAbort);
+    throw isNotFound(error) ? (missingLogError(target, container, request.previous) ?? error) : error;
   }
   const release = () => {
-    resource.request.signal.removeEventListener("abort", end);
+    resource.request.signal.removeEventListener("abort", onAbort);
     stop.abort();
   };
   const body = pullStream<Uint8Array>({ source: chunks, encode: (chunk) => chunk, release });
@@ -97,13 +97,13 @@ function flag(parameters: URLSearchParams, name: string): boolean {
 }
 
 /** Uses the pod's status to explain why a container has no log, with the kubelet's messages. */
-function notStarted(target: PodTarget, container: string, previous: boolean): StatusError | undefined {
+function missingLogError(target: PodTarget, container: string, previous: boolean): StatusError | undefined {
   const status = recordAt(target.pod, "status");
-  const found = ["containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses"]
+  const containerStatus = ["containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses"]
     .flatMap((key) => arrayAt(status, key))
     .find((one) => stringAt(one, "name") === container);
   const pod = target.ref.name;
   if (previous) return badRequest(`previous terminated container "${container}" in pod "${pod}" not found`);
-  const waiting = recordAt(found, "state").waiting;
+  const waiting = recordAt(containerStatus, "state").waiting;
   return isRecord(waiting) ? badRequest(waitingText(container, pod, stringAt(waiting, "reason"))) : undefined;
 }

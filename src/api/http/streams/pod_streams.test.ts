@@ -14,7 +14,7 @@ import { EchoProcess } from "./echo_process.test_support.ts";
 const path = "/api/v1/namespaces/default/pods/web";
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (frame: Uint8Array) => new TextDecoder().decode(frame);
-const framed = (channel: number, payload: string) => new Uint8Array([channel, ...bytes(payload)]);
+const frameOf = (channel: number, payload: string) => new Uint8Array([channel, ...bytes(payload)]);
 
 /** A fake client that sends `frames`, then keeps the connection open until the server closes it. */
 function connectionOf(protocol: string, frames: readonly Uint8Array[], hangUp = false) {
@@ -37,7 +37,12 @@ function connectionOf(protocol: string, frames: readonly Uint8Array[], hangUp = 
 describe("channels", () => {
   test("relays stdin, stdout, stderr and resizes, then sends the exit code as a Status", async () => {
     const process = new EchoProcess(3);
-    const frames = [framed(0, "a"), framed(4, '{"Width":80,"Height":24}\n'), framed(0, "b"), new Uint8Array([255, 0])];
+    const frames = [
+      frameOf(0, "a"),
+      frameOf(4, '{"Width":80,"Height":24}\n'),
+      frameOf(0, "b"),
+      new Uint8Array([255, 0]),
+    ];
     const { connection, sent, closed } = connectionOf("v5.channel.k8s.io", frames);
     await serveChannels(connection, process, { stdin: true, stdout: true, stderr: true });
     expect(sent.slice(0, 2).map((frame) => [frame[0], text(frame.subarray(1))])).toEqual([
@@ -58,7 +63,7 @@ describe("channels", () => {
     [0, undefined],
     [3, "command terminated with non-zero exit code: exit status 3"],
   ])("channel.k8s.io reports exit code %d on the error channel as %p", async (code, expectedError) => {
-    const { connection, sent, closed } = connectionOf("channel.k8s.io", [framed(0, "x")], true);
+    const { connection, sent, closed } = connectionOf("channel.k8s.io", [frameOf(0, "x")], true);
     await serveChannels(connection, new EchoProcess(code), { stdin: true, stdout: true, stderr: false });
     const failure = sent.find((frame) => frame[0] === 3);
     expect(failure && text(failure.subarray(1))).toBe(expectedError);
@@ -67,7 +72,7 @@ describe("channels", () => {
 
   test("success is also a Status, and a client disconnect closes the process stream", async () => {
     const process = new EchoProcess(0);
-    const { connection, sent } = connectionOf("v4.channel.k8s.io", [framed(0, "x")], true);
+    const { connection, sent } = connectionOf("v4.channel.k8s.io", [frameOf(0, "x")], true);
     await serveChannels(connection, process, { stdin: true, stdout: true, stderr: false });
     expect(process.closed).toBe(true);
     expect(sent.map((frame) => frame[0])).toEqual([1, 3]);
@@ -139,8 +144,8 @@ describe("exec and attach", () => {
   });
 
   test("a kubelet error is sent on the error channel instead of failing the handshake", async () => {
-    const rejecting = podServer({ exec: () => Promise.reject(badRequest('container "main" is not running')) });
-    const result = await rejecting.upgrade(`${path}/exec?command=ls&stdout=1`);
+    const rejectingServer = podServer({ exec: () => Promise.reject(badRequest('container "main" is not running')) });
+    const result = await rejectingServer.upgrade(`${path}/exec?command=ls&stdout=1`);
     if (!("protocol" in result)) throw new Error("the upgrade was rejected");
     const { connection, sent, closed } = connectionOf("v5.channel.k8s.io", []);
     await result.serve(connection);
@@ -187,13 +192,13 @@ describe("exec and attach", () => {
   );
 
   test("a missing pod or an ambiguous container is rejected with a Status", async () => {
-    const several = podServer({}, twoContainers);
-    const result = await several.upgrade(`${path}/exec?command=ls&stdout=1`);
+    const multiContainerServer = podServer({}, twoContainers);
+    const result = await multiContainerServer.upgrade(`${path}/exec?command=ls&stdout=1`);
     if (!(result instanceof Response)) throw new Error("the upgrade was not rejected");
     expect((await result.json()).message).toBe(
       "a container name must be specified for pod web, choose one of: [i a b]",
     );
-    const missing = await several.upgrade("/api/v1/namespaces/default/pods/none/attach?stdout=1");
+    const missing = await multiContainerServer.upgrade("/api/v1/namespaces/default/pods/none/attach?stdout=1");
     expect(missing instanceof Response && missing.status).toBe(404);
   });
 });
@@ -254,13 +259,13 @@ describe("logs", () => {
     const server = podServer({ logs: async () => (async function* () {})() });
     const result = await server.upgrade(`${path}/log?container=main`, { "sec-websocket-protocol": "binary.k8s.io" });
     if (!("protocol" in result)) throw new Error("the upgrade was rejected");
-    const taken = Promise.withResolvers<void>();
+    const messageConsumed = Promise.withResolvers<void>();
     const messages = (async function* () {
       yield bytes("hello?");
-      taken.resolve();
+      messageConsumed.resolve();
     })();
     await result.serve({ ...connectionOf(result.protocol, []).connection, messages });
-    await taken.promise;
+    await messageConsumed.promise;
   });
 
   test.each([
@@ -296,8 +301,8 @@ describe("logs", () => {
     expect(await (await unscheduled.fetch(`${path}/log`)).text()).toBe("");
     const unreachable = podServer({}, { spec: { nodeName: "n2", containers: [{ name: "main" }] } });
     expect((await unreachable.fetch(`${path}/log`)).status).toBe(503);
-    const rejecting = podServer({ logs: () => Promise.reject(badRequest("not yet")) });
-    expect((await rejecting.fetch(`${path}/log`)).status).toBe(400);
+    const rejectingServer = podServer({ logs: () => Promise.reject(badRequest("not yet")) });
+    expect((await rejectingServer.fetch(`${path}/log`)).status).toBe(400);
   });
 
   test("the kubelet request is aborted if the log fails, or if a client disconnects while following the log", async () => {

@@ -65,15 +65,15 @@ export function kubeletOf(options: HttpOptions, { ref, nodeName }: PodTarget): K
 }
 
 /** Returns the requested container, or the pod's only container. Otherwise throws with Kubernetes' message. */
-export function chooseContainer({ pod, ref }: PodTarget, wanted: string | null): string {
+export function chooseContainer({ pod, ref }: PodTarget, requestedName: string | null): string {
   const spec = recordAt(pod, "spec");
   const names = (key: string) => arrayAt(spec, key).map((container) => stringAt(container, "name"));
   const containers = names("containers");
   // The same order as in kube-apiserver.
   const all = [...names("initContainers"), ...containers, ...names("ephemeralContainers")];
-  if (wanted !== null && wanted !== "") {
-    if (!all.includes(wanted)) throw badRequest(`container ${wanted} is not valid for pod ${ref.name}`);
-    return wanted;
+  if (requestedName !== null && requestedName !== "") {
+    if (!all.includes(requestedName)) throw badRequest(`container ${requestedName} is not valid for pod ${ref.name}`);
+    return requestedName;
   }
   const [only] = containers;
   if (containers.length === 1 && only !== undefined) return only;

@@ -144,14 +144,14 @@ function offeredProtocols(request: Request): readonly string[] {
 }
 
 /** The first offered subprotocol that is supported. */
-function agreedProtocol(request: Request, served: readonly string[]): string {
+function agreedProtocol(request: Request, supportedProtocols: readonly string[]): string {
   const offered = offeredProtocols(request);
-  const agreed = offered.find((offer) => served.includes(offer));
+  const agreed = offered.find((offer) => supportedProtocols.includes(offer));
   if (agreed === undefined)
     throw new StatusError(
       403,
       "Forbidden",
-      `unable to upgrade: the subprotocols ${JSON.stringify(offered)} are not served, use one of ${served.filter(Boolean).join(", ")}`,
+      `unable to upgrade: the subprotocols ${JSON.stringify(offered)} are not served, use one of ${supportedProtocols.filter(Boolean).join(", ")}`,
       {},
     );
   return agreed;

@@ -37,13 +37,13 @@ export async function serveTunnel(
   const session = new SpdySession({
     send: (bytes) => connection.send(bytes),
     onStream(stream) {
-      const request = stream.headers.get("requestid") ?? "";
+      const requestId = stream.headers.get("requestid") ?? "";
       if (stream.headers.get("streamtype") === "error") {
-        errorStreamsByRequestId.set(request, stream);
+        errorStreamsByRequestId.set(requestId, stream);
         return;
       }
-      const errors = errorStreamsByRequestId.get(request);
-      errorStreamsByRequestId.delete(request);
+      const errors = errorStreamsByRequestId.get(requestId);
+      errorStreamsByRequestId.delete(requestId);
       void forward(stream, errors, Number(stream.headers.get("port")), dial);
     },
   });
@@ -59,13 +59,13 @@ export async function serveTunnel(
 /** Forwards one connection in both directions, then closes both streams. Errors are written to the error stream. */
 async function forward(data: SpdyStream, errors: SpdyStream | undefined, port: number, dial: Dial): Promise<void> {
   // Data may arrive before the connection to the pod is open.
-  const opening = dial(port);
-  let writing: Promise<unknown> = opening.catch(() => undefined);
+  const podStreamPromise = dial(port);
+  let pendingWrites: Promise<unknown> = podStreamPromise.catch(() => undefined);
   let queuedBytes = 0;
   data.onData = (bytes) => {
     queuedBytes += bytes.length;
-    writing = writing
-      .then(async () => (await opening).write(bytes))
+    pendingWrites = pendingWrites
+      .then(async () => (await podStreamPromise).write(bytes))
       // Ignore write errors, which mean that the pod closed the connection. The read loop below then ends and reports
       // any error.
       .catch(() => undefined)
@@ -73,18 +73,18 @@ async function forward(data: SpdyStream, errors: SpdyStream | undefined, port: n
         queuedBytes -= bytes.length;
       });
     // Apply backpressure only if too much data is queued, because it also stalls the session's other connections.
-    return queuedBytes > maxQueuedBytes ? writing.then(() => undefined) : undefined;
+    return queuedBytes > maxQueuedBytes ? pendingWrites.then(() => undefined) : undefined;
   };
   data.onEnd = (reset) => {
     const closeOrHalfClose = async () => {
-      const stream = await opening;
+      const stream = await podStreamPromise;
       if (reset) stream.close();
       else stream.end();
     };
-    void (reset ? closeOrHalfClose() : writing.then(closeOrHalfClose)).catch(() => undefined);
+    void (reset ? closeOrHalfClose() : pendingWrites.then(closeOrHalfClose)).catch(() => undefined);
   };
   try {
-    const stream = await opening;
+    const stream = await podStreamPromise;
     for await (const bytes of stream.input) await data.write(bytes);
     stream.close();
   } catch (error) {
@@ -111,12 +111,12 @@ export async function servePortChannels(
   };
   // Data may arrive before the connection to the pod is open.
   const streams = ports.map((port) => {
-    const opening = dial(port);
+    const podStreamPromise = dial(port);
     // The error is handled below, after the port numbers have been sent.
-    opening.catch(() => undefined);
-    return opening;
+    podStreamPromise.catch(() => undefined);
+    return podStreamPromise;
   });
-  const copies = ports.map(async (port, index) => {
+  const podToClientCopies = ports.map(async (port, index) => {
     const portBytes = Uint8Array.from([port & 255, port >> 8]);
     try {
       await send(2 * index, portBytes);
@@ -128,7 +128,7 @@ export async function servePortChannels(
       await send(2 * index + 1, encoder.encode(`error forwarding port ${port} to pod: ${describeError(error)}`));
     }
   });
-  const allPortsDone = Promise.allSettled(copies).then(() => connection.close(1000));
+  const allPortsDone = Promise.allSettled(podToClientCopies).then(() => connection.close(1000));
   for await (const message of connection.messages) {
     const channel = message[0] ?? 0;
     if (channel === 255 && connection.protocol === halfClosingPortProtocol)

@@ -101,24 +101,30 @@ const dataFrame = (id: number, payload: string, flags = 0) =>
 /** Parses the server's output into frames. */
 function frames(bytes: readonly Uint8Array[]) {
   const all = Uint8Array.from(bytes.flatMap((part) => [...part]));
-  const found: { control: boolean; id: number; type: number; fin: boolean; payload: string }[] = [];
+  const parsedFrames: { control: boolean; id: number; type: number; fin: boolean; payload: string }[] = [];
   for (let at = 0; at < all.length; ) {
     const view = new DataView(all.buffer, at);
     const length = view.getUint32(4) & 0xffffff;
     const control = (view.getUint8(0) & 0x80) !== 0;
     const id = (control ? view.getUint32(8) : view.getUint32(0)) & 0x7fffffff;
     const payload = control ? "" : new TextDecoder().decode(all.subarray(at + 8, at + 8 + length));
-    found.push({ control, id, type: control ? view.getUint16(2) : 0, fin: (view.getUint8(4) & 1) === 1, payload });
+    parsedFrames.push({
+      control,
+      id,
+      type: control ? view.getUint16(2) : 0,
+      fin: (view.getUint8(4) & 1) === 1,
+      payload,
+    });
     at += 8 + length;
   }
-  return found;
+  return parsedFrames;
 }
 
 function clientOf(protocol: string) {
   const sent: Uint8Array[] = [];
   const queue: Uint8Array[] = [];
   let wake = () => {};
-  let over = false;
+  let isClosed = false;
   const connection: WebSocketConnection = {
     protocol,
     async send(frame) {
@@ -128,7 +134,7 @@ function clientOf(protocol: string) {
       for (;;) {
         const next = queue.shift();
         if (next) yield next;
-        else if (over) return;
+        else if (isClosed) return;
         else
           await new Promise<void>((resolve) => {
             wake = resolve;
@@ -136,7 +142,7 @@ function clientOf(protocol: string) {
       }
     })(),
     close() {
-      over = true;
+      isClosed = true;
       wake();
     },
   };
@@ -155,9 +161,9 @@ function clientOf(protocol: string) {
 function upperCaseEcho(): ByteStream & { closed: boolean } {
   const queue: Uint8Array[] = [];
   let wake = () => {};
-  let over = false;
+  let isClosed = false;
   const finish = () => {
-    over = true;
+    isClosed = true;
     wake();
   };
   const stream = {
@@ -166,7 +172,7 @@ function upperCaseEcho(): ByteStream & { closed: boolean } {
       for (;;) {
         const next = queue.shift();
         if (next) yield next;
-        else if (over) return;
+        else if (isClosed) return;
         else
           await new Promise<void>((resolve) => {
             wake = resolve;
@@ -189,22 +195,22 @@ function upperCaseEcho(): ByteStream & { closed: boolean } {
 test("a tunnelled connection forwards data in both directions, then closes its data and error streams", async () => {
   const compress = compressor(6);
   const client = clientOf("SPDY/3.1+portforward.k8s.io");
-  const dialled: number[] = [];
+  const dialledPorts: number[] = [];
   const serving = serveTunnel(client.connection, async (port) => {
-    dialled.push(port);
+    dialledPorts.push(port);
     return upperCaseEcho();
   });
   const headers = { port: "80", requestid: "0" };
-  const opening = [
+  const clientFrames = [
     synStream(1, await compress(headerBlock({ streamtype: "error", ...headers })), 1),
     synStream(3, await compress(headerBlock({ streamtype: "data", ...headers }))),
     dataFrame(3, "hello"),
     dataFrame(3, "", 1),
   ];
   // Send single bytes, because frames may be split anywhere.
-  for (const byte of opening.flatMap((part) => [...part])) client.send(Uint8Array.from([byte]));
+  for (const byte of clientFrames.flatMap((part) => [...part])) client.send(Uint8Array.from([byte]));
   await until(() => frames(client.sent).filter(({ fin }) => fin).length === 2, "both streams are closed");
-  expect(dialled).toEqual([80]);
+  expect(dialledPorts).toEqual([80]);
   expect(frames(client.sent)).toMatchObject([
     { control: true, type: 2, id: 1 },
     { control: true, type: 2, id: 3 },
@@ -258,10 +264,10 @@ test("a refused connection is reported on the error stream, and the session stay
 test("a client disconnect or a stream reset closes the connection to the pod", async () => {
   const compress = compressor(6);
   const client = clientOf("SPDY/3.1+portforward.k8s.io");
-  const opened: ReturnType<typeof upperCaseEcho>[] = [];
+  const podStreams: ReturnType<typeof upperCaseEcho>[] = [];
   const serving = serveTunnel(client.connection, async () => {
     const stream = upperCaseEcho();
-    opened.push(stream);
+    podStreams.push(stream);
     return stream;
   });
   for (const [id, request] of [
@@ -269,13 +275,13 @@ test("a client disconnect or a stream reset closes the connection to the pod", a
     [3, "b"],
   ] as const)
     client.send(synStream(id, await compress(headerBlock({ streamtype: "data", port: "1", requestid: request }))));
-  await until(() => opened.length === 2, "both are dialled");
+  await until(() => podStreams.length === 2, "both are dialled");
   client.send(Uint8Array.from([0x80, 3, 0, 3, 0, 0, 0, 8, ...uint32(1), ...uint32(5)]));
-  await until(() => opened[0]?.closed === true, "the reset stream is closed");
-  expect(opened[1]?.closed).toBe(false);
+  await until(() => podStreams[0]?.closed === true, "the reset stream is closed");
+  expect(podStreams[1]?.closed).toBe(false);
   client.hangUp();
   await serving;
-  await until(() => opened[1]?.closed === true, "the other is closed too");
+  await until(() => podStreams[1]?.closed === true, "the other is closed too");
 });
 
 test("pings are echoed, and a frame that is not SPDY/3.1 ends the session", async () => {
@@ -307,14 +313,14 @@ test("the channel protocol has two channels per port, each starting with the por
 
 test("the v5 channel protocol lets the client half-close one port", async () => {
   const client = clientOf("v5.channel.k8s.io");
-  const ended: number[] = [];
+  const halfClosedPorts: number[] = [];
   const serving = servePortChannels(client.connection, [80, 8080], async (port) => ({
     ...upperCaseEcho(),
-    end: () => void ended.push(port),
+    end: () => void halfClosedPorts.push(port),
   }));
   client.send(Uint8Array.from([255, 2]));
-  await until(() => ended.length === 1, "the pod's connection is half-closed");
-  expect(ended).toEqual([8080]);
+  await until(() => halfClosedPorts.length === 1, "the pod's connection is half-closed");
+  expect(halfClosedPorts).toEqual([8080]);
   client.send(Uint8Array.from([0, ...text("hi")]));
   await until(() => client.sent.length === 5, "the other port echoes");
   client.hangUp();

@@ -8,7 +8,7 @@ import type { ProtocolSwitch, RawConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import { SpdySession, type SpdyStream } from "../../../protocols/spdy/session.ts";
-import { type ChannelOptions, exitStatus, failedStatus, terminalSize } from "./channel_stream.ts";
+import { type ChannelOptions, exitStatus, internalErrorStatus, terminalSize } from "./channel_stream.ts";
 
 const encoder = new TextEncoder();
 
@@ -16,22 +16,22 @@ export function isSpdy(request: Request): boolean {
   return /^spdy\/3\.1$/i.test(request.headers.get("upgrade") ?? "");
 }
 
-/** Accepts the upgrade. `served` lists the supported stream protocols, and the client must offer one of them. */
+/** Accepts the upgrade. `supportedProtocols` lists the supported stream protocols, and the client must offer one of them. */
 export function switchToSpdy(
   request: Request,
-  served: readonly string[],
+  supportedProtocols: readonly string[],
   serveRaw: ProtocolSwitch["serveRaw"],
 ): ProtocolSwitch {
   const offered = (request.headers.get("x-stream-protocol-version") ?? "").split(",").map((offer) => offer.trim());
-  const agreed = offered.find((offer) => served.includes(offer));
-  if (agreed === undefined)
+  const protocol = offered.find((offer) => supportedProtocols.includes(offer));
+  if (protocol === undefined)
     throw new StatusError(
       403,
       "Forbidden",
-      `unable to upgrade: unable to negotiate protocol: client supports ${JSON.stringify(offered)}, server accepts ${JSON.stringify(served)}`,
+      `unable to upgrade: unable to negotiate protocol: client supports ${JSON.stringify(offered)}, server accepts ${JSON.stringify(supportedProtocols)}`,
       {},
     );
-  const switchTo = new Headers({ connection: "Upgrade", upgrade: "SPDY/3.1", "x-stream-protocol-version": agreed });
+  const switchTo = new Headers({ connection: "Upgrade", upgrade: "SPDY/3.1", "x-stream-protocol-version": protocol });
   return { switchTo, serveRaw };
 }
 
@@ -92,7 +92,7 @@ export async function serveSpdyStreams(
     status =
       error instanceof StatusError
         ? error.toStatus()
-        : failedStatus(`error executing command in container: ${describeError(error)}`);
+        : internalErrorStatus(`error executing command in container: ${describeError(error)}`);
   }
   await streams.get("error")?.write(encoder.encode(JSON.stringify(status)));
   for (const stream of streams.values()) await stream.end();

@@ -26,7 +26,7 @@ export interface WatchStreamOptions {
   readonly disconnected: AbortSignal;
   readonly warnings?: readonly string[];
   /** Starts the watch. The watch calls `onDropped` if it ends because the client is too slow. */
-  start(signal: AbortSignal, dropped: () => void): AsyncIterable<CoreEvent>;
+  start(signal: AbortSignal, onDropped: () => void): AsyncIterable<CoreEvent>;
   /** Encodes one event, including its newline or length prefix. */
   encode(event: CoreEvent): Uint8Array;
   /** The content type for protobuf. For JSON, omit both `contentType` and `encodeError`. */
@@ -69,26 +69,26 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
     release();
     throw error;
   }
-  const first = events.next();
+  const firstEvent = events.next();
   // An invalid request fails quickly and gets an HTTP status. A 410 is sent as an ERROR event instead, because clients
   // expect it there.
-  const earlyFailure = first.catch((error: unknown) => {
+  const earlyFailure = firstEvent.catch((error: unknown) => {
     if (!(error instanceof StatusError) || error.code !== 410) throw error;
   });
-  let grace = clock.schedule(0, () => {});
-  const started = new Promise<"started">((resolve) => {
-    grace = clock.schedule(earlyErrorMs, () => resolve("started"));
+  let headerTimer = clock.schedule(0, () => {});
+  const headerDelayElapsed = new Promise<"started">((resolve) => {
+    headerTimer = clock.schedule(earlyErrorMs, () => resolve("started"));
   });
   try {
-    await Promise.race([earlyFailure, started]);
+    await Promise.race([earlyFailure, headerDelayElapsed]);
   } catch (error) {
     release();
     throw error;
   } finally {
-    grace.cancel();
+    headerTimer.cancel();
   }
 
-  let unreadFirstEvent: Promise<IteratorResult<CoreEvent>> | undefined = first;
+  let unreadFirstEvent: Promise<IteratorResult<CoreEvent>> | undefined = firstEvent;
   const body = pullStream<CoreEvent>({
     source: {
       next() {
@@ -107,7 +107,7 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
     },
     release,
   });
-  first.catch(() => undefined);
+  firstEvent.catch(() => undefined);
   response = streamResponse(body, options.warnings, options.contentType);
   return response;
 }

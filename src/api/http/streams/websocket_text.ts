@@ -56,13 +56,13 @@ function binaryForm(protocol: string): string | undefined {
 }
 
 /** Adds the base64 variant of each channel protocol except v5, which has none. */
-export function withBase64Forms(served: readonly string[]): readonly string[] {
-  const forms = served.flatMap((protocol) =>
+export function withBase64Forms(protocols: readonly string[]): readonly string[] {
+  const forms = protocols.flatMap((protocol) =>
     protocol.endsWith("channel.k8s.io") && !protocol.startsWith("v5.")
       ? [protocol.replace("channel.k8s.io", "base64.channel.k8s.io")]
       : [],
   );
-  return [...served, ...forms];
+  return [...protocols, ...forms];
 }
 
 /**
@@ -75,10 +75,10 @@ export function acceptChannels(
 ): WebSocketAccept {
   const binary = binaryForm(protocol);
   if (binary === undefined) return { protocol, serve };
-  return { protocol, sendsText: true, serve: (connection) => serve(inBase64(connection, binary)) };
+  return { protocol, sendsText: true, serve: (connection) => serve(wrapBase64Connection(connection, binary)) };
 }
 
-function inBase64(connection: WebSocketConnection, protocol: string): WebSocketConnection {
+function wrapBase64Connection(connection: WebSocketConnection, protocol: string): WebSocketConnection {
   return {
     protocol,
     send: (frame) => connection.send(encoder.encode(`${frame[0] ?? 0}${frame.subarray(1).toBase64()}`)),

@@ -2,7 +2,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { authorize } from "../../authorization.ts";
 import { EncryptionKeys, JoiningMember, JoinTokenRequest, rpcVersionHeader } from "../../cluster_service.ts";
 import type { Identity } from "../../core.ts";
-import { unauthorized } from "../authentication.ts";
+import { unauthorizedError } from "../authentication.ts";
 import type { HttpOptions } from "../options.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, textResponse } from "../respond.ts";
 import { pullStream } from "../streams/pull_stream.ts";
@@ -22,7 +22,7 @@ export function caCertResponse({ cluster }: HttpOptions): Response {
 export async function serveJoin({ cluster }: HttpOptions, request: Request): Promise<Response> {
   if (cluster === undefined) return pathNotFound();
   const [, token] = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "") ?? [];
-  if (token === undefined) throw unauthorized();
+  if (token === undefined) throw unauthorizedError();
   return jsonResponse(200, await cluster.admit(token, () => readJson(request, JoiningMember)));
 }
 
@@ -69,16 +69,16 @@ export async function serveBackup(
     .backup(hasVolumeData === undefined ? undefined : hasVolumeData === "true")
     [Symbol.asyncIterator]();
   // Wait for the first chunk, so that an early error is returned as an HTTP status.
-  let first = await source.next().then((result) => (result.done === true ? undefined : result));
-  const all: typeof source = {
+  let firstChunk = await source.next().then((result) => (result.done === true ? undefined : result));
+  const allChunks: typeof source = {
     next: async () => {
-      const next = first ?? (await source.next());
-      first = undefined;
+      const next = firstChunk ?? (await source.next());
+      firstChunk = undefined;
       return next;
     },
     return: async () => (await source.return?.()) ?? { done: true, value: undefined },
   };
-  const body = pullStream({ source: all, encode: (piece: Uint8Array) => piece, release: () => undefined });
+  const body = pullStream({ source: allChunks, encode: (piece: Uint8Array) => piece, release: () => undefined });
   return new Response(body, { headers: { "content-type": "application/x-tar" } });
 }
 

@@ -20,8 +20,8 @@ export async function serveHistory(options: HttpOptions, identity: Identity, url
       `since ${JSON.stringify(since)} is not a valid timestamp; expected a value such as 2026-12-19T00:00:00Z`,
     );
   authorize(authorizer, { identity, verb: "list", group: "", resource: "events", namespace });
-  const log = { identity, verb: "get", group: "", resource: "pods", subresource: "log", namespace };
-  const withLines = authorizer.decide(log).allowed;
+  const logAccess = { identity, verb: "get", group: "", resource: "pods", subresource: "log", namespace };
+  const withLines = authorizer.decide(logAccess).allowed;
   const items = await history.read({ namespace, sinceMs, withLines, isOwn: url.searchParams.has("own") });
   return jsonResponse(200, { kind: "EventList", apiVersion: "v1", metadata: {}, items });
 }

@@ -11,7 +11,7 @@ export interface JsonBodyOptions {
   /** The details of the Status for a body that is not JSON. */
   readonly details?: StatusDetails;
   /** Creates the error for a body that does not match the schema. */
-  invalid(issues: Issues): Error;
+  createError(issues: Issues): Error;
 }
 
 /** Formats validation errors as "path: message". `rootName` is used as the path for errors about the whole body. */
@@ -21,7 +21,7 @@ export const describeIssues = (issues: Issues, rootName = "body"): string =>
 const defaults: JsonBodyOptions = {
   maxBytes: 64 * 1024,
   details: {},
-  invalid: (issues) =>
+  createError: (issues) =>
     new StatusError(400, "BadRequest", `The request body is invalid: ${describeIssues(issues, "")}`, {}),
 };
 
@@ -36,5 +36,5 @@ export async function readJson<T>(request: Request, schema: z.ZodType<T>, option
   }
   const parsed = schema.safeParse(value);
   if (parsed.success) return parsed.data;
-  throw options.invalid(parsed.error.issues);
+  throw options.createError(parsed.error.issues);
 }

@@ -44,8 +44,8 @@ test("a namespace's time series requires permission to list its pods", async () 
     steps: 288,
   });
   await expect(get("namespace=bank")).rejects.toMatchObject({ code: 403 });
-  for (const wrong of ["", "namespace=shop&minutes=0", "namespace=shop&steps=x"])
-    await expect(get(wrong)).rejects.toMatchObject({ code: 400 });
+  for (const invalidQuery of ["", "namespace=shop&minutes=0", "namespace=shop&steps=x"])
+    await expect(get(invalidQuery)).rejects.toMatchObject({ code: 400 });
 });
 
 test("the list of blocked Ingresses requires permission to list Ingresses in all namespaces", async () => {

@@ -11,10 +11,11 @@ import { jsonResponse, pathNotFound } from "../respond.ts";
  */
 export async function serveForecast({ stats, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
   if (stats === undefined) return pathNotFound();
-  const listing = { identity, verb: "list", group: "" };
-  authorize(authorizer, { ...listing, resource: "nodes" });
-  const isVisible = (namespace: string) => authorizer.decide({ ...listing, resource: "secrets", namespace }).allowed;
-  return jsonResponse(200, await stats.forecast(isVisible));
+  const listAttributes = { identity, verb: "list", group: "" };
+  authorize(authorizer, { ...listAttributes, resource: "nodes" });
+  const canListSecrets = (namespace: string) =>
+    authorizer.decide({ ...listAttributes, resource: "secrets", namespace }).allowed;
+  return jsonResponse(200, await stats.forecast(canListSecrets));
 }
 
 /**

@@ -8,7 +8,7 @@ import { describeIssues, type JsonBodyOptions, readJson } from "./json_body.ts";
 
 const bodyOptions: JsonBodyOptions = {
   maxBytes: 2 * chunkBytes,
-  invalid: (issues) => badRequest(`The request body is invalid: ${describeIssues(issues)}`),
+  createError: (issues) => badRequest(`The request body is invalid: ${describeIssues(issues)}`),
 };
 
 /**

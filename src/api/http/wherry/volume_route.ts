@@ -25,32 +25,32 @@ export async function serveVolumeOperation(
   const isServer = identity.groups.includes("system:wherry:servers");
   if (!isServer)
     authorize(authorizer, { identity, verb: "create", group: "wherry", resource: "volumeoperations", name: operation });
-  const forwarded = request.headers.get(forwardedAccessHeader);
-  const access = isServer && (forwarded === null || forwarded === "servers") ? "servers" : "admins";
+  const forwardedAccess = request.headers.get(forwardedAccessHeader);
+  const access = isServer && (forwardedAccess === null || forwardedAccess === "servers") ? "servers" : "admins";
   const body = parseOperationBody(await readBody(request, maxBodyBytes));
-  const call = { nodeName, operation, body, access, isForwarded: forwarded !== null } as const;
+  const call = { nodeName, operation, body, access, isForwarded: forwardedAccess !== null } as const;
   return operationResponse(request.signal, (signal) => volumes({ ...call, signal }));
 }
 
 /** Starts an operation, and aborts it when the client stops reading the response. */
 export async function operationResponse(
-  client: AbortSignal,
+  clientSignal: AbortSignal,
   open: (signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>,
 ): Promise<Response> {
-  const done = abortedWith(client);
+  const controller = abortedWith(clientSignal);
   try {
-    const chunks = await open(done.signal);
+    const chunks = await open(controller.signal);
     const source = chunks[Symbol.asyncIterator]();
     // If the node fails, the response ends without its final message, and the client reports a truncated stream.
     const stream = pullStream({
       source,
       encode: (chunk: Uint8Array) => chunk,
       encodeError: () => new Uint8Array(),
-      release: () => done.abort(),
+      release: () => controller.abort(),
     });
     return new Response(stream, { headers: { "content-type": "application/octet-stream" } });
   } catch (error) {
-    done.abort();
+    controller.abort();
     throw error;
   }
 }

@@ -14,7 +14,7 @@ const timeoutSeconds = 30;
  * The maximum number of JSON characters per request. It is well below the size limit for responses, because a webhook's
  * response may be larger than the request.
  */
-const batchSize = 1 << 20;
+const maxBatchCharacters = 1 << 20;
 
 type ReadonlyObject = DeepReadonly<KubeObject>;
 
@@ -30,14 +30,14 @@ export function conversionWebhook(
 ): Converter | undefined {
   const { webhook, strategy } = spec.conversion ?? {};
   const config = webhook?.clientConfig;
-  const version = webhook?.conversionReviewVersions.find((each) => each === "v1" || each === "v1beta1");
-  if (strategy !== "Webhook" || config === undefined || version === undefined) return undefined;
+  const reviewVersion = webhook?.conversionReviewVersions.find((each) => each === "v1" || each === "v1beta1");
+  if (strategy !== "Webhook" || config === undefined || reviewVersion === undefined) return undefined;
   const convert = async (objects: readonly ReadonlyObject[], desiredAPIVersion: string): Promise<ReadonlyObject[]> => {
     const uid = uuid(random);
-    const apiVersion = `apiextensions.k8s.io/${version}`;
+    const apiVersion = `apiextensions.k8s.io/${reviewVersion}`;
     const review = { kind: "ConversionReview", apiVersion, request: { uid, desiredAPIVersion, objects } };
     const body = await client.post(config, review, timeoutSeconds);
-    const converted = convertedObjects(body, version === "v1" ? { apiVersion, uid } : undefined);
+    const converted = convertedObjects(body, reviewVersion === "v1" ? { apiVersion, uid } : undefined);
     if (converted.length !== objects.length)
       throw new InvalidConversion(`returned ${converted.length} objects, expected ${objects.length}`);
     return objects.map((object, index) => validateConverted(object, converted[index], desiredAPIVersion, index));
@@ -48,10 +48,10 @@ export function conversionWebhook(
       try {
         results.push(...(await convert(batch, apiVersion)));
       } catch (error) {
-        const { apiVersion: from = "", kind = "" } = batch[0] ?? {};
+        const { apiVersion: sourceVersion = "", kind = "" } = batch[0] ?? {};
         const reason = error instanceof Error ? error.message : String(error);
-        const what = error instanceof InvalidConversion ? reason : `failed: ${reason}`;
-        throw new StatusError(500, "", `conversion webhook for ${from}, Kind=${kind} ${what}`, {}, error);
+        const detail = error instanceof InvalidConversion ? reason : `failed: ${reason}`;
+        throw new StatusError(500, "", `conversion webhook for ${sourceVersion}, Kind=${kind} ${detail}`, {}, error);
       }
     return results;
   };
@@ -67,7 +67,7 @@ function* batches(objects: readonly ReadonlyObject[]): Generator<readonly Readon
   let size = 0;
   for (const object of objects) {
     const length = stringifyJson(object).length;
-    if (batch.length > 0 && size + length > batchSize) {
+    if (batch.length > 0 && size + length > maxBatchCharacters) {
       yield batch;
       batch = [];
       size = 0;

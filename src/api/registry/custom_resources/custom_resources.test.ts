@@ -38,7 +38,7 @@ async function establish(cluster: TestCluster, name: string): Promise<void> {
   await cluster.update("customresourcedefinitions", name, { ...definition, status }, { subresource: "status" });
 }
 
-async function withBoats(version?: Fields): Promise<TestCluster> {
+async function clusterWithBoats(version?: Fields): Promise<TestCluster> {
   const cluster = await TestCluster.started();
   await cluster.create("customresourcedefinitions", boatsDefinition(version));
   await establish(cluster, "boats.example.com");
@@ -61,7 +61,7 @@ describe("a custom resource", () => {
   });
 
   test("is pruned and defaulted, and an absent spec stays absent", async () => {
-    const cluster = await withBoats();
+    const cluster = await clusterWithBoats();
     const body = { metadata: { name: "ark" }, spec: { name: "Ark", sail: 1 }, status: { afloat: true } };
     const { object, warnings } = await cluster.send("create", "boats", {}, body);
     expect(object.spec).toEqual({ name: "Ark", oars: 2 });
@@ -75,23 +75,27 @@ describe("a custom resource", () => {
   });
 
   test("accepts status changes only through the status subresource", async () => {
-    const cluster = await withBoats();
+    const cluster = await clusterWithBoats();
     await cluster.create("boats", { metadata: { name: "ark" }, spec: {} });
-    const where = { subresource: "status" };
+    const options = { subresource: "status" };
     const merge = "application/merge-patch+json";
     const patch = { metadata: { labels: { a: "b" } }, spec: { oars: 9 }, status: { afloat: true } };
-    const after = await cluster.patch("boats", "ark", merge, patch, where);
-    expect(after).toMatchObject({ spec: { oars: 2 }, status: { afloat: true }, metadata: { generation: 1 } });
-    expect(after.metadata).not.toHaveProperty("labels");
-    const again = await cluster.patch("boats", "ark", merge, { spec: { oars: 4 }, status: { afloat: false } });
-    expect(again).toMatchObject({ spec: { oars: 4 }, status: { afloat: true }, metadata: { generation: 2 } });
+    const afterStatusPatch = await cluster.patch("boats", "ark", merge, patch, options);
+    expect(afterStatusPatch).toMatchObject({
+      spec: { oars: 2 },
+      status: { afloat: true },
+      metadata: { generation: 1 },
+    });
+    expect(afterStatusPatch.metadata).not.toHaveProperty("labels");
+    const afterMainPatch = await cluster.patch("boats", "ark", merge, { spec: { oars: 4 }, status: { afloat: false } });
+    expect(afterMainPatch).toMatchObject({ spec: { oars: 4 }, status: { afloat: true }, metadata: { generation: 2 } });
   });
 
   test("supports server-side apply but not strategic merge patch", async () => {
-    const cluster = await withBoats();
+    const cluster = await clusterWithBoats();
     const config = { apiVersion: "example.com/v1", kind: "Boat", metadata: { name: "ark" }, spec: { name: "Ark" } };
-    const where = { query: { fieldManager: "me" } };
-    const applied = await cluster.patch("boats", "ark", "application/apply-patch+yaml", config, where);
+    const options = { query: { fieldManager: "me" } };
+    const applied = await cluster.patch("boats", "ark", "application/apply-patch+yaml", config, options);
     expect(applied.spec).toEqual({ name: "Ark", oars: 2 });
     const strategic = cluster.patch("boats", "ark", "application/strategic-merge-patch+json", { spec: {} });
     expect(await rejectionOf(strategic)).toMatchObject({ code: 415 });
@@ -110,7 +114,7 @@ describe("a custom resource", () => {
       "x-kubernetes-list-map-keys": ["name"],
     };
     const spec = { type: "object", properties: { ports } };
-    const cluster = await withBoats({ schema: { openAPIV3Schema: { type: "object", properties: { spec } } } });
+    const cluster = await clusterWithBoats({ schema: { openAPIV3Schema: { type: "object", properties: { spec } } } });
     const apply = (fieldManager: string, ...items: Fields[]) =>
       cluster.patch(
         "boats",
@@ -131,7 +135,7 @@ describe("a custom resource", () => {
   });
 
   test("can be watched", async () => {
-    const cluster = await withBoats();
+    const cluster = await clusterWithBoats();
     const events = cluster.watch("boats");
     await cluster.create("boats", { metadata: { name: "ark" } });
     expect(await events.names(1)).toEqual(["ADDED ark"]);
@@ -141,7 +145,7 @@ describe("a custom resource", () => {
   });
 
   test("can be read and deleted, but not created, while its definition is terminating", async () => {
-    const cluster = await withBoats();
+    const cluster = await clusterWithBoats();
     await cluster.create("boats", { metadata: { name: "ark" } });
     const terminating = await cluster.delete("customresourcedefinitions", "boats.example.com");
     expect(terminating.metadata).toMatchObject({ finalizers: ["customresourcecleanup.apiextensions.k8s.io"] });
@@ -156,7 +160,7 @@ describe("a custom resource", () => {
 });
 
 test("a CRD created through one server is also served by another server", async () => {
-  const cluster = await withBoats();
+  const cluster = await clusterWithBoats();
   const other = new TestCluster({ store: cluster.store });
   const list = { ...cluster.request("list", "boats") };
   expect((await other.core.call(list)).object).toMatchObject({ kind: "BoatList" });

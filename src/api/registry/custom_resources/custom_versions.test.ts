@@ -6,7 +6,7 @@ import type { Fields } from "../object.ts";
 const schema = (properties: Fields) => ({
   openAPIV3Schema: { type: "object", properties: { spec: { type: "object", properties } } },
 });
-const text = { type: "string" };
+const stringSchema = { type: "string" };
 
 function definition(versions: Fields[], conversion?: Fields): Fields {
   return {
@@ -47,8 +47,18 @@ async function callVersion(
 
 describe("a custom resource in two versions", () => {
   const versions = [
-    { name: "v1", served: true, storage: true, schema: schema({ name: text, oars: { type: "integer", default: 2 } }) },
-    { name: "v2", served: true, storage: false, schema: schema({ name: text, sail: { ...text, default: "none" } }) },
+    {
+      name: "v1",
+      served: true,
+      storage: true,
+      schema: schema({ name: stringSchema, oars: { type: "integer", default: 2 } }),
+    },
+    {
+      name: "v2",
+      served: true,
+      storage: false,
+      schema: schema({ name: stringSchema, sail: { ...stringSchema, default: "none" } }),
+    },
   ];
 
   test("is pruned by the schema of the version that the client requests", async () => {
@@ -64,11 +74,11 @@ describe("a custom resource in two versions", () => {
 
   test("gets defaults that were added to the CRD after the object was written", async () => {
     const [v1, v2] = versions;
-    const cluster = await clusterWith(definition([{ ...v1, schema: schema({ name: text }) }, v2 ?? {}]));
+    const cluster = await clusterWith(definition([{ ...v1, schema: schema({ name: stringSchema }) }, v2 ?? {}]));
     await callVersion(cluster, "v1", "create", { metadata: { name: "ark" }, spec: { name: "Ark" } });
     expect((await callVersion(cluster, "v1", "get")).spec).toEqual({ name: "Ark" });
-    const merge = "application/merge-patch+json";
-    await cluster.patch("customresourcedefinitions", "boats.example.com", merge, { spec: { versions } });
+    const mergePatchType = "application/merge-patch+json";
+    await cluster.patch("customresourcedefinitions", "boats.example.com", mergePatchType, { spec: { versions } });
     await cluster.core.refreshKinds();
     expect((await callVersion(cluster, "v1", "get")).spec).toEqual({ name: "Ark", oars: 2 });
   });
@@ -76,10 +86,10 @@ describe("a custom resource in two versions", () => {
 
 test("a watch survives a change to the CRD's conditions, but ends when the CRD's spec changes", async () => {
   const versions = (properties: Fields) => [{ name: "v1", served: true, storage: true, schema: schema(properties) }];
-  const cluster = await clusterWith(definition(versions({ name: text })));
-  const merge = "application/merge-patch+json";
-  const change = (patch: Fields, where = {}) =>
-    cluster.patch("customresourcedefinitions", "boats.example.com", merge, patch, where);
+  const cluster = await clusterWith(definition(versions({ name: stringSchema })));
+  const mergePatchType = "application/merge-patch+json";
+  const change = (patch: Fields, options = {}) =>
+    cluster.patch("customresourcedefinitions", "boats.example.com", mergePatchType, patch, options);
   const events = cluster.watch("boats");
   await cluster.create("boats", { metadata: { name: "ark" }, spec: { name: "a", sail: "b" } });
   expect((await events.next())?.object.spec).toEqual({ name: "a" });
@@ -96,15 +106,15 @@ test("a watch survives a change to the CRD's conditions, but ends when the CRD's
   );
   await cluster.core.refreshKinds();
   await cluster.create("boats", { metadata: { name: "raft" } });
-  await change({ spec: { versions: versions({ name: text, sail: text }) } });
+  await change({ spec: { versions: versions({ name: stringSchema, sail: stringSchema }) } });
   await cluster.core.refreshKinds();
   expect(await events.names(2)).toEqual(["ADDED raft", "end"]);
 });
 
 describe("a conversion webhook", () => {
   const versions = [
-    { name: "v1", served: true, storage: true, schema: schema({ host: text, port: text }) },
-    { name: "v2", served: true, storage: false, schema: schema({ address: text }) },
+    { name: "v1", served: true, storage: true, schema: schema({ host: stringSchema, port: stringSchema }) },
+    { name: "v2", served: true, storage: false, schema: schema({ address: stringSchema }) },
   ];
   const conversion = {
     strategy: "Webhook",

@@ -145,16 +145,16 @@ export class Definitions {
     )
       this.#compiler = await loadSchemaCompiler();
     this.#builtIn ??= await this.#loadBuiltIn();
-    const stored = [...this.#definitions.values()].flatMap((one) => {
+    const storedKinds = [...this.#definitions.values()].flatMap((one) => {
       one.kinds ??= this.#createKinds(one.definition);
       return one.kinds;
     });
     const builtInKinds = [...this.#builtIn].flatMap(([key, kinds]) =>
       this.#definitions.get(key)?.kinds?.length ? [] : kinds,
     );
-    const kinds = [...stored, ...builtInKinds];
-    const before = this.#published;
-    if (kinds.length === before.length && kinds.every((kind, index) => kind === before[index])) return;
+    const kinds = [...storedKinds, ...builtInKinds];
+    const previousKinds = this.#published;
+    if (kinds.length === previousKinds.length && kinds.every((kind, index) => kind === previousKinds[index])) return;
     this.#published = kinds;
     this.#options.kinds.setCustom(kinds);
   }
@@ -187,19 +187,19 @@ export class Definitions {
 function trackDefinition(
   object: StoredObject,
   revision: number,
-  before: TrackedDefinition | undefined,
+  previous: TrackedDefinition | undefined,
 ): TrackedDefinition {
   // Safe cast: objects under this prefix were checked against the CustomResourceDefinition schema when they were
   // written.
   const definition = object as unknown as Observed<CustomResourceDefinition>;
   // Replacing a kind in the registry ends all watches on it. So reuse the existing kinds if the change to the CRD does
   // not affect what is served.
-  const kinds = before && servesSameKinds(before.definition, definition) ? before.kinds : undefined;
+  const kinds = previous && servesSameKinds(previous.definition, definition) ? previous.kinds : undefined;
   return { revision, definition, ...(kinds ? { kinds } : {}) };
 }
 
 function servesSameKinds(a: Observed<CustomResourceDefinition>, b: Observed<CustomResourceDefinition>): boolean {
-  const relevant = ({ metadata, status }: typeof a) => [
+  const relevantFields = ({ metadata, status }: typeof a) => [
     metadata.uid,
     metadata.generation,
     metadata.deletionTimestamp !== undefined,
@@ -208,5 +208,5 @@ function servesSameKinds(a: Observed<CustomResourceDefinition>, b: Observed<Cust
       ?.filter(({ type }) => type === "NamesAccepted" || type === "Established")
       .map((one) => one.status),
   ];
-  return sameValue(relevant(a), relevant(b));
+  return sameValue(relevantFields(a), relevantFields(b));
 }

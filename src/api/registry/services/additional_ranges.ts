@@ -14,7 +14,7 @@ export interface AdditionalRange {
    * A transaction comparison that fails if the ServiceCIDR has changed. It prevents allocating from a range that is
    * being deleted.
    */
-  readonly unchanged: Compare;
+  readonly unchangedCondition: Compare;
 }
 
 const prefix = collectionPrefix(serviceCidrKind);
@@ -35,7 +35,7 @@ export async function additionalRanges(store: Store, storage: ObjectStorage): Pr
       if (network === undefined) continue;
       const addresses = { first: network + 1, last: network + 2 ** (32 - Number(length)) - 2 };
       if (addresses.first > addresses.last) continue;
-      ranges.push({ cidr, addresses, unchanged: { key, target: "mod", result: "=", operand: modRevision } });
+      ranges.push({ cidr, addresses, unchangedCondition: { key, target: "mod", result: "=", operand: modRevision } });
     }
   }
   return ranges;

@@ -28,6 +28,6 @@ export function serviceAddresses(cidr: string): NumberRange {
 export function dynamicBand(range: NumberRange, divisor: number, max: number): NumberRange {
   const size = range.last - range.first + 1;
   if (size <= 16) return range;
-  const lower = Math.min(Math.max(16, Math.floor(size / divisor)), max);
-  return lower >= size ? range : { first: range.first + lower, last: range.last };
+  const lowerSize = Math.min(Math.max(16, Math.floor(size / divisor)), max);
+  return lowerSize >= size ? range : { first: range.first + lowerSize, last: range.last };
 }

@@ -33,7 +33,7 @@ const claimVersion = 1;
 const randomAttempts = 16;
 
 /** The labels and spec of the IPAddress object for a Service's address. */
-export function addressOf(service: { readonly namespace: string; readonly name: string }) {
+export function ipAddressFieldsOf(service: { readonly namespace: string; readonly name: string }) {
   const labels = {
     "ipaddress.kubernetes.io/ip-family": "IPv4",
     "ipaddress.kubernetes.io/managed-by": "ipallocator.k8s.io",
@@ -117,7 +117,7 @@ export class ServiceAllocator implements ValueAllocator {
 
   #addressObject(address: string, namespace: string, name: string): ApiObject {
     const { apiVersion, kind } = ipAddressKind;
-    const { metadata, spec } = addressOf({ namespace, name });
+    const { metadata, spec } = ipAddressFieldsOf({ namespace, name });
     const identity = { name: address, uid: uuid(this.#random), creationTimestamp: rfc3339(this.#clock.now()) };
     return { apiVersion, kind, metadata: { ...identity, ...metadata }, spec };
   }
@@ -155,18 +155,19 @@ export class ServiceAllocator implements ValueAllocator {
       // A Service keeps its address even if the range is terminating.
       if (existingClaims.has(addressPrefix + address)) continue;
       const number = parseIpv4(address);
-      const isIn = ({ first, last }: NumberRange) => number !== undefined && number >= first && number <= last;
+      const containsAddress = ({ first, last }: NumberRange) =>
+        number !== undefined && number >= first && number <= last;
       const addError = (detail: string) =>
         errors.push(invalidValue("spec.clusterIPs", addresses, `failed to allocate IP ${address}: ${detail}`));
-      if (!isIn(this.#addresses)) {
+      if (!containsAddress(this.#addresses)) {
         const ranges = await additionalRanges(this.#store, this.#storage);
-        const range = ranges.find((one) => isIn(one.addresses));
+        const range = ranges.find((one) => containsAddress(one.addresses));
         if (range === undefined) {
-          const valid = [this.#cidr, ...ranges.map(({ cidr }) => cidr)].join(", ");
-          addError(`the provided IP (${address}) is not in the valid range. The range of valid IPs is ${valid}`);
+          const validRanges = [this.#cidr, ...ranges.map(({ cidr }) => cidr)].join(", ");
+          addError(`the provided IP (${address}) is not in the valid range. The range of valid IPs is ${validRanges}`);
           continue;
         }
-        compare.push(range.unchanged);
+        compare.push(range.unchangedCondition);
       }
       if (await this.#isTaken(addressPrefix + address)) addError("provided IP is already allocated");
     }
@@ -181,10 +182,10 @@ export class ServiceAllocator implements ValueAllocator {
       );
     const preferred = await pickFrom(this.#addresses);
     if (preferred !== undefined) return preferred;
-    for (const { addresses, unchanged } of await additionalRanges(this.#store, this.#storage)) {
+    for (const { addresses, unchangedCondition } of await additionalRanges(this.#store, this.#storage)) {
       const address = await pickFrom(addresses);
       if (address === undefined) continue;
-      compare.push(unchanged);
+      compare.push(unchangedCondition);
       return address;
     }
     throw rangeIsFull("a serviceIP");
@@ -277,9 +278,9 @@ function needsAddress(spec: Spec): boolean {
  * Returns the node port of another Service port with the same number but a different protocol. Such ports (for example,
  * DNS over TCP and UDP) share one node port.
  */
-function sharedNodePort(spec: Spec, wanted: DeepReadonly<ServicePort>): number | undefined {
+function sharedNodePort(spec: Spec, servicePort: DeepReadonly<ServicePort>): number | undefined {
   return spec.ports?.find(
-    ({ port, protocol, nodePort }) => nodePort && port === wanted.port && protocol !== wanted.protocol,
+    ({ port, protocol, nodePort }) => nodePort && port === servicePort.port && protocol !== servicePort.protocol,
   )?.nodePort;
 }
 

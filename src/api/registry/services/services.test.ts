@@ -8,7 +8,7 @@ const service = (name: string, spec: object = {}) => ({
   metadata: { name },
   spec: { selector: { app: name }, ports: [{ port: 80 }], ...spec },
 });
-const merge = "application/merge-patch+json";
+const mergePatch = "application/merge-patch+json";
 
 describe("a ClusterIP", () => {
   test("is allocated from the range, and is preserved by updates", async () => {
@@ -40,10 +40,13 @@ describe("a ClusterIP", () => {
     const cluster = await TestCluster.started();
     const errorFor = async (spec: object) =>
       (await rejectionOf(cluster.create("services", service("six", spec)))).message;
-    const none = 'Service "six" is invalid: spec.ipFamilies[0]: Invalid value: "IPv6": not configured on this cluster';
-    expect(await errorFor({ ipFamilies: ["IPv6"] })).toBe(none);
-    expect(await errorFor({ ipFamilies: ["IPv6"], clusterIP: "None" })).toBe(none);
-    expect(await errorFor({ ipFamilies: ["IPv6", "IPv4"], ipFamilyPolicy: "PreferDualStack" })).toBe(none);
+    const notConfiguredMessage =
+      'Service "six" is invalid: spec.ipFamilies[0]: Invalid value: "IPv6": not configured on this cluster';
+    expect(await errorFor({ ipFamilies: ["IPv6"] })).toBe(notConfiguredMessage);
+    expect(await errorFor({ ipFamilies: ["IPv6"], clusterIP: "None" })).toBe(notConfiguredMessage);
+    expect(await errorFor({ ipFamilies: ["IPv6", "IPv4"], ipFamilyPolicy: "PreferDualStack" })).toBe(
+      notConfiguredMessage,
+    );
     expect(await errorFor({ ipFamilyPolicy: "RequireDualStack" })).toBe(
       'Service "six" is invalid: spec.ipFamilyPolicy: Invalid value: "RequireDualStack": this cluster is not configured for dual-stack services',
     );
@@ -98,14 +101,14 @@ describe("a ClusterIP", () => {
     expect(valueAt(headless, "spec.clusterIP")).toBe("None");
     const external = { type: "ExternalName", externalName: "example.com", ports: undefined };
     expect(valueAt(await cluster.create("services", service("shop", external)), "spec.clusterIP")).toBeUndefined();
-    const changed = await cluster.patch("services", "shop", merge, {
+    const changed = await cluster.patch("services", "shop", mergePatch, {
       spec: { type: "ClusterIP", externalName: null, ports: [{ port: 80 }] },
     });
     expect(valueAt(changed, "spec.clusterIP")).toStartWith("10.43.");
-    const back = await cluster.patch("services", "shop", merge, {
+    const externalAgain = await cluster.patch("services", "shop", mergePatch, {
       spec: { type: "ExternalName", externalName: "example.com" },
     });
-    expect(valueAt(back, "spec.clusterIP")).toBeUndefined();
+    expect(valueAt(externalAgain, "spec.clusterIP")).toBeUndefined();
     const ip = String(valueAt(changed, "spec.clusterIP"));
     await cluster.create("services", service("heir", { clusterIP: ip }));
   });
@@ -159,8 +162,10 @@ describe("a ClusterIP", () => {
   test("stays allocated for a server that starts later", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("services", service("web", { clusterIP: "10.43.0.10" }));
-    const later = new TestCluster({ store: cluster.store });
-    expect((await rejectionOf(later.create("services", service("shop", { clusterIP: "10.43.0.10" })))).code).toBe(422);
+    const laterServer = new TestCluster({ store: cluster.store });
+    expect((await rejectionOf(laterServer.create("services", service("shop", { clusterIP: "10.43.0.10" })))).code).toBe(
+      422,
+    );
   });
 });
 
@@ -171,16 +176,16 @@ describe("a node port", () => {
     const nodePort = Number(valueAt(created, "spec.ports.0.nodePort"));
     expect(nodePort).toBeGreaterThanOrEqual(30000);
     expect(nodePort).toBeLessThanOrEqual(32767);
-    const taken = service("shop", { type: "NodePort", ports: [{ port: 80, nodePort }] });
-    expect((await rejectionOf(cluster.create("services", taken))).message).toBe(
+    const serviceWithTakenPort = service("shop", { type: "NodePort", ports: [{ port: 80, nodePort }] });
+    expect((await rejectionOf(cluster.create("services", serviceWithTakenPort))).message).toBe(
       `Service "shop" is invalid: spec.ports[0].nodePort: Invalid value: ${nodePort}: provided port is already allocated`,
     );
-    const outside = service("shop", { type: "NodePort", ports: [{ port: 80, nodePort: 80 }] });
-    expect((await rejectionOf(cluster.create("services", outside))).message).toContain(
+    const serviceWithPortOutOfRange = service("shop", { type: "NodePort", ports: [{ port: 80, nodePort: 80 }] });
+    expect((await rejectionOf(cluster.create("services", serviceWithPortOutOfRange))).message).toContain(
       "provided port is not in the valid range. The range of valid ports is 30000-32767",
     );
-    await cluster.patch("services", "web", merge, { spec: { type: "ClusterIP", externalTrafficPolicy: null } });
-    await cluster.create("services", taken);
+    await cluster.patch("services", "web", mergePatch, { spec: { type: "ClusterIP", externalTrafficPolicy: null } });
+    await cluster.create("services", serviceWithTakenPort);
   });
 
   test("is shared by TCP and UDP ports with the same number", async () => {

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { CountingRandom, TestCluster, valueAt } from "../cluster.test_support.ts";
-import { derivedKey, EncryptionError, ValueCipher } from "./encryption.ts";
+import { deriveClusterKey, EncryptionError, ValueCipher } from "./encryption.ts";
 import { keyBytes } from "./keys.ts";
 
 const prefix = "/registry/core/secrets/";
-const [firstKey, secondKey] = [derivedKey("one"), derivedKey("two")];
+const [firstKey, secondKey] = [deriveClusterKey("one"), deriveClusterKey("two")];
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 test("another server can decrypt a value, unless it was modified or moved to another store key", () => {
@@ -25,20 +25,20 @@ test("another server can decrypt a value, unless it was modified or moved to ano
 });
 
 test("reencrypt encrypts plaintext Secrets once, and leaves other kinds unchanged", async () => {
-  const plain = await TestCluster.started();
-  const { store } = plain;
-  await plain.create("secrets", { metadata: { name: "old" }, stringData: { word: "sesame" } });
-  await plain.create("configmaps", { metadata: { name: "old" }, data: { word: "sesame" } });
+  const plaintextCluster = await TestCluster.started();
+  const { store } = plaintextCluster;
+  await plaintextCluster.create("secrets", { metadata: { name: "old" }, stringData: { word: "sesame" } });
+  await plaintextCluster.create("configmaps", { metadata: { name: "old" }, data: { word: "sesame" } });
   const cipher = new ValueCipher(new CountingRandom(), [firstKey], [prefix]);
   const cluster = new TestCluster({ store, cipher });
-  const versionOf = async (key: string) => (await store.range({ key: keyBytes(key) })).kvs[0]?.value[0];
-  expect(await versionOf(`${prefix}default/old`)).toBe(1);
+  const formatVersionOf = async (key: string) => (await store.range({ key: keyBytes(key) })).kvs[0]?.value[0];
+  expect(await formatVersionOf(`${prefix}default/old`)).toBe(1);
   expect(valueAt(await cluster.get("secrets", "old"), "data.word")).toBe(btoa("sesame"));
   expect([await cluster.core.reencrypt(), await cluster.core.reencrypt()]).toEqual([1, 0]);
-  expect(await versionOf(`${prefix}default/old`)).toBe(2);
-  expect(await versionOf("/registry/core/configmaps/default/old")).toBe(1);
-  const later = new TestCluster({ store, cipher });
-  expect(valueAt(await later.get("secrets", "old"), "data.word")).toBe(btoa("sesame"));
+  expect(await formatVersionOf(`${prefix}default/old`)).toBe(2);
+  expect(await formatVersionOf("/registry/core/configmaps/default/old")).toBe(1);
+  const restartedCluster = new TestCluster({ store, cipher });
+  expect(valueAt(await restartedCluster.get("secrets", "old"), "data.word")).toBe(btoa("sesame"));
 });
 
 test("an empty patch rewrites a Secret only if it is encrypted with an outdated key", async () => {

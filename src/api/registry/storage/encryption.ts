@@ -14,9 +14,9 @@ export const encryptedValueVersion = 2;
 const keyBytes = 32;
 const nonceBytes = 12;
 const tagBytes = 16;
-const nameBytes = 4;
+const keyIdBytes = 4;
 const wrappedBytes = nonceBytes + keyBytes + tagBytes;
-const headerBytes = 1 + nameBytes;
+const headerBytes = 1 + keyIdBytes;
 /**
  * How many values are encrypted with one data key before it is replaced. This is well below 2^32, the safe limit for
  * random 96-bit nonces (NIST SP 800-38D, 8.3).
@@ -28,7 +28,7 @@ const maxCachedKeys = 1000;
 const keyWrapContext = new TextEncoder().encode("wherry data key");
 
 /** Derives the initial cluster key from the CA's private key, which all servers have. */
-export function derivedKey(caKeyPem: string): Uint8Array {
+export function deriveClusterKey(caKeyPem: string): Uint8Array {
   return new Uint8Array(hkdfSync("sha256", caKeyPem, "", "wherry encryption at rest 1", keyBytes));
 }
 
@@ -49,7 +49,7 @@ export class ValueCipher {
   #keys: readonly ClusterKey[] = [];
   #dataKey: { readonly key: Uint8Array; readonly wrapped: Uint8Array } | undefined;
   #valuesUnderDataKey = 0;
-  readonly #unwrapped = new Map<string, Uint8Array>();
+  readonly #dataKeyCache = new Map<string, Uint8Array>();
 
   /** New values are encrypted with the first key in `keys`. Any of the keys can be used to decrypt. */
   constructor(random: Random, keys: readonly Uint8Array[], prefixes: readonly string[]) {
@@ -63,9 +63,9 @@ export class ValueCipher {
       throw new EncryptionError(
         `Cannot encrypt: at least one key is required, and each key must be ${keyBytes} bytes long`,
       );
-    this.#keys = keys.map((key) => ({ key, name: nameOf(key) }));
+    this.#keys = keys.map((key) => ({ key, name: keyIdOf(key) }));
     this.#dataKey = undefined;
-    this.#unwrapped.clear();
+    this.#dataKeyCache.clear();
   }
 
   /** Whether values under this store key should be encrypted. */
@@ -101,19 +101,19 @@ export class ValueCipher {
    * another store key.
    */
   decrypt(storeKey: string, value: Uint8Array): Uint8Array {
-    const name = hex(value.subarray(1, headerBytes));
-    const clusterKey = this.#keys.find((each) => each.name === name);
+    const keyId = hex(value.subarray(1, headerBytes));
+    const clusterKey = this.#keys.find((each) => each.name === keyId);
     if (!clusterKey)
       throw new EncryptionError(
-        `it is encrypted with the key ${name}, which is not in DATA-DIR/pki/encryption.keys: restore that file from a backup, or copy it from another server`,
+        `it is encrypted with the key ${keyId}, which is not in DATA-DIR/pki/encryption.keys: restore that file from a backup, or copy it from another server`,
       );
     const wrapped = value.subarray(headerBytes, headerBytes + wrappedBytes);
-    const id = hex(wrapped);
-    let key = this.#unwrapped.get(id);
+    const cacheKey = hex(wrapped);
+    let key = this.#dataKeyCache.get(cacheKey);
     if (!key) {
       key = decrypt(clusterKey.key, wrapped, keyWrapContext);
-      if (this.#unwrapped.size >= maxCachedKeys) this.#unwrapped.clear();
-      this.#unwrapped.set(id, key);
+      if (this.#dataKeyCache.size >= maxCachedKeys) this.#dataKeyCache.clear();
+      this.#dataKeyCache.set(cacheKey, key);
     }
     return decrypt(key, value.subarray(headerBytes + wrappedBytes), new TextEncoder().encode(storeKey));
   }
@@ -138,12 +138,12 @@ function decrypt(key: Uint8Array, encrypted: Uint8Array, context: Uint8Array): U
 }
 
 /** An ID for a key that does not reveal the key. */
-function nameOf(key: Uint8Array): string {
+function keyIdOf(key: Uint8Array): string {
   return createHash("sha256")
     .update("wherry key name")
     .update(key)
     .digest("hex")
-    .slice(0, 2 * nameBytes);
+    .slice(0, 2 * keyIdBytes);
 }
 
 function hex(bytes: Uint8Array): string {

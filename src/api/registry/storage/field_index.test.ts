@@ -15,14 +15,14 @@ test("listing a large collection by field creates an index that stays up to date
   await cluster.create("events", event("e0", "u0"));
   const [first] = (await cluster.store.range({ key: keyBytes("/registry/core/events/default/e0") })).kvs;
   if (!first) throw new Error("the event is not there");
-  const putOfEvent = (at: number) => {
+  const eventPut = (at: number) => {
     const draft = draftOf(decodeStored("", first.value, 1));
     draft.metadata.name = `e${at}`;
     draft.involvedObject = event("", `u${at}`).involvedObject;
     const key = keyBytes(`/registry/core/events/default/e${at}`);
     return { type: "put", key, value: encodeStored(draft) } as const;
   };
-  const others = Array.from({ length: 1000 }, (_, at) => putOfEvent(at + 1));
+  const others = Array.from({ length: 1000 }, (_, at) => eventPut(at + 1));
   await cluster.store.txn({ compare: [], success: others, failure: [] });
   const names = async (uid: string) => {
     const list = await cluster.list("events", { fieldSelector: `involvedObject.uid=${uid},reason=Started` });

@@ -27,6 +27,6 @@ test("a list is assembled from its items", async () => {
   const list = async () => (await cluster.send("list", "configmaps")).object;
   expect(JSON.parse(text(bytesOf(await list())))).toMatchObject({ kind: "ConfigMapList", items: [] });
   for (const name of ["a", "b", "c"]) await cluster.create("configmaps", { metadata: { name } });
-  const three = await list();
-  expect(JSON.parse(text(bytesOf(three)))).toEqual(three);
+  const listOfThree = await list();
+  expect(JSON.parse(text(bytesOf(listOfThree)))).toEqual(listOfThree);
 });

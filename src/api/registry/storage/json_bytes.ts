@@ -12,8 +12,8 @@ export function createJsonBytes(): JsonBytes {
   const cache = new WeakMap<object, Uint8Array>();
   const bytesOf = (object: unknown): Uint8Array => {
     if (typeof object !== "object" || object === null) return encoder.encode(stringifyJson(object) ?? "null");
-    const present = cache.get(object);
-    if (present) return present;
+    const cachedBytes = cache.get(object);
+    if (cachedBytes) return cachedBytes;
     if (isList(object)) return listBytes(object, bytesOf);
     const bytes = encoder.encode(stringifyJson(withKindFirst(object)));
     // Only immutable objects can be cached.

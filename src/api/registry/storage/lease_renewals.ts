@@ -6,8 +6,8 @@ import type { Entry } from "./object_storage.ts";
 /** How often a node's Lease is persisted, regardless of how often the kubelet renews it. */
 const persistEveryMs = 10 * 60_000;
 export const nodeLeaseNamespace = "kube-node-lease";
-const leases = "/registry/coordination.k8s.io/leases/";
-const prefix = `${leases}${nodeLeaseNamespace}/`;
+const leasePrefix = "/registry/coordination.k8s.io/leases/";
+const nodeLeasePrefix = `${leasePrefix}${nodeLeaseNamespace}/`;
 
 interface Renewal {
   /**
@@ -39,10 +39,10 @@ export class LeaseRenewals {
 
   /** Returns the Lease entry with its newest in-memory renewal applied. Other entries are returned unchanged. */
   current(entry: Entry): Entry {
-    if (!entry.key.startsWith(prefix)) return entry;
+    if (!entry.key.startsWith(nodeLeasePrefix)) return entry;
     const renewal = this.#renewals.get(entry.key);
     if (renewal?.modRevision === entry.modRevision) return renewal.entry;
-    if (!this.#isReachable(entry.key.slice(prefix.length))) return entry;
+    if (!this.#isReachable(entry.key.slice(nodeLeasePrefix.length))) return entry;
     const { spec } = entry.object;
     const renewTime = rfc3339Micro(this.#clock.now());
     return { ...entry, object: deepFreeze({ ...entry.object, spec: { ...(isRecord(spec) ? spec : {}), renewTime } }) };
@@ -50,7 +50,7 @@ export class LeaseRenewals {
 
   /** Applies `current` to entries of one resource. Skips the loop unless the entries are Leases. */
   allCurrent(entries: readonly Entry[]): readonly Entry[] {
-    return entries[0]?.key.startsWith(leases) ? entries.map((entry) => this.current(entry)) : entries;
+    return entries[0]?.key.startsWith(leasePrefix) ? entries.map((entry) => this.current(entry)) : entries;
   }
 
   /**
@@ -58,24 +58,24 @@ export class LeaseRenewals {
    * if it must be written to the store instead.
    */
   renewInMemory(stored: Entry, desired: StoredObject): Entry | undefined {
-    if (!stored.key.startsWith(prefix)) return undefined;
+    if (!stored.key.startsWith(nodeLeasePrefix)) return undefined;
     if (!equalJson(withoutRenewTime(stored.object), withoutRenewTime(desired))) return undefined;
     const now = this.#clock.monotonicMs();
-    const present = this.#renewals.get(stored.key);
+    const renewal = this.#renewals.get(stored.key);
     // The stored Lease may be old when a server starts, so the first renewal is always persisted.
     if (
-      present === undefined ||
-      present.modRevision !== stored.modRevision ||
-      now - present.persistedAt >= persistEveryMs
+      renewal === undefined ||
+      renewal.modRevision !== stored.modRevision ||
+      now - renewal.persistedAt >= persistEveryMs
     )
       return undefined;
-    present.entry = { ...stored, object: deepFreeze(desired) };
-    return present.entry;
+    renewal.entry = { ...stored, object: deepFreeze(desired) };
+    return renewal.entry;
   }
 
   /** Called for each Lease that was written. */
-  persisted(entry: Entry): void {
-    if (!entry.key.startsWith(prefix)) return;
+  recordPersisted(entry: Entry): void {
+    if (!entry.key.startsWith(nodeLeasePrefix)) return;
     this.#renewals.set(entry.key, { modRevision: entry.modRevision, persistedAt: this.#clock.monotonicMs(), entry });
   }
 

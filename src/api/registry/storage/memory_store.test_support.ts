@@ -23,7 +23,7 @@ interface Version {
 }
 
 /** The key as Latin-1 text, which sorts in the same order as the bytes. */
-function text(key: Uint8Array): string {
+function keyText(key: Uint8Array): string {
   return String.fromCharCode(...key);
 }
 
@@ -73,7 +73,7 @@ export class MemoryStore implements Store {
       for (const [key, versions] of this.#versions)
         for (const [at, version] of versions.entries())
           if (version.revision === revision) events.push(eventOf(key, version, versions[at - 1]));
-      const matching = events.filter(({ kv }) => isInRange(text(kv.key), request));
+      const matching = events.filter(({ kv }) => isInRange(keyText(kv.key), request));
       if (matching.length > 0) listener.events(revision, matching);
     }
     const watch = { request, listener };
@@ -164,8 +164,8 @@ export class MemoryStore implements Store {
   #isSatisfied(compare: Compare): boolean {
     const { target, result, operand } = compare;
     if (target !== "mod" && target !== "create") throw new Error("not needed by these tests");
-    const present = this.#range(compare).kvs.map((kv) => (target === "mod" ? kv.modRevision : kv.createRevision));
-    return (present.length === 0 ? [0] : present).every((actual) => {
+    const revisions = this.#range(compare).kvs.map((kv) => (target === "mod" ? kv.modRevision : kv.createRevision));
+    return (revisions.length === 0 ? [0] : revisions).every((actual) => {
       if (result === "=") return actual === operand;
       if (result === "!=") return actual !== operand;
       return result === "<" ? actual < operand : actual > operand;
@@ -187,7 +187,7 @@ export class MemoryStore implements Store {
     }
     const { key, value, lease = 0n } = operation;
     if (lease !== 0n && !this.leases.has(lease)) throw new StoreError("LeaseNotFound", `lease ${lease} is not there`);
-    const before = this.#versions.get(text(key))?.at(-1)?.kv;
+    const before = this.#versions.get(keyText(key))?.at(-1)?.kv;
     const kv: KeyValue = {
       key,
       value,
@@ -196,7 +196,7 @@ export class MemoryStore implements Store {
       version: (before?.version ?? 0) + 1,
       lease,
     };
-    this.#add(text(key), { revision, kv }, events);
+    this.#add(keyText(key), { revision, kv }, events);
     return { type: "put" };
   }
 
@@ -209,14 +209,14 @@ export class MemoryStore implements Store {
 
   #notify(revision: number, events: readonly WatchEvent[]): void {
     for (const { request, listener } of [...this.#watches]) {
-      const matching = events.filter(({ kv }) => isInRange(text(kv.key), request));
+      const matching = events.filter(({ kv }) => isInRange(keyText(kv.key), request));
       if (matching.length > 0) listener.events(revision, matching);
     }
   }
 }
 
 function eventOf(key: string, { revision, kv }: Version, before: Version | undefined): WatchEvent {
-  const deleted: KeyValue = {
+  const tombstone: KeyValue = {
     key: Uint8Array.from(key, (char) => char.charCodeAt(0)),
     value: new Uint8Array(),
     createRevision: 0,
@@ -226,14 +226,14 @@ function eventOf(key: string, { revision, kv }: Version, before: Version | undef
   };
   return {
     type: kv ? "put" : "delete",
-    kv: kv ?? deleted,
+    kv: kv ?? tombstone,
     ...(before?.kv ? { previous: before.kv } : {}),
   };
 }
 
 function isInRange(key: string, range: KeyRange): boolean {
-  const from = text(range.key);
+  const from = keyText(range.key);
   if (range.end === undefined) return key === from;
-  const end = text(range.end);
+  const end = keyText(range.end);
   return key >= from && (end === "\0" || key < end);
 }

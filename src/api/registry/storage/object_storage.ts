@@ -58,7 +58,7 @@ interface ScanOptions {
 export interface ObjectChange {
   readonly key: string;
   /** The expected modRevision, or 0 if the object must not exist. */
-  readonly basis: number;
+  readonly expectedModRevision: number;
   /** If absent, the object is deleted. */
   readonly put?: ApiObject;
   readonly lease?: bigint;
@@ -80,7 +80,7 @@ const maxCachedObjects = 20_000;
  */
 const evictionBatchSize = 200;
 /** Objects per page. Decoding an uncached object takes 20 to 30 µs. */
-const pageObjects = 250;
+const objectsPerPage = 250;
 /** How long a list may spend decoding before it yields to the event loop and waits behind other long lists. */
 const timeSliceMs = 5;
 
@@ -145,20 +145,20 @@ export class ObjectStorage {
     prefix: string,
     options: ScanOptions & {
       readonly limit?: number;
-      readonly unreadable?: (key: string, error: StoredValueError) => void;
+      readonly onUnreadable?: (key: string, error: StoredValueError) => void;
     } = {},
   ): Promise<Page> {
-    const { limit = 0, unreadable } = options;
+    const { limit = 0, onUnreadable } = options;
     const found = await this.#range(prefix, options, limit);
     const entries: Entry[] = [];
-    for await (const page of this.#decoded(found.kvs, unreadable)) entries.push(...page);
+    for await (const page of this.#decodePages(found.kvs, onUnreadable)) entries.push(...page);
     return { entries, revision: found.revision, more: found.more, count: found.count };
   }
 
   /** Like `list`, but decodes one page at a time. */
   async scan(prefix: string, options: ScanOptions = {}): Promise<Scan> {
     const { kvs, revision, count } = await this.#range(prefix, options, 0);
-    return { revision, count, pages: this.#decoded(kvs) };
+    return { revision, count, pages: this.#decodePages(kvs) };
   }
 
   async #range(prefix: string, options: ScanOptions, limit: number): Promise<RangeResponse> {
@@ -172,31 +172,31 @@ export class ObjectStorage {
    * Decodes `kvs` one page at a time. Keeping the undecoded pairs in memory is cheap, because they only reference the
    * store's immutable values.
    */
-  async *#decoded(
+  async *#decodePages(
     kvs: readonly KeyValue[],
-    unreadable?: (key: string, error: StoredValueError) => void,
+    onUnreadable?: (key: string, error: StoredValueError) => void,
   ): AsyncGenerator<readonly Entry[]> {
     // Caching a list that is larger than the cache would only evict objects that other requests need.
     const shouldCache = kvs.length <= maxCachedObjects - evictionBatchSize;
-    const readable = (kv: KeyValue): Entry[] => {
+    const decodeOrSkip = (kv: KeyValue): Entry[] => {
       try {
         return [this.entryOf(kv, shouldCache)];
       } catch (error) {
-        if (!unreadable || !(error instanceof StoredValueError)) throw error;
-        unreadable(keyText(kv.key), error);
+        if (!onUnreadable || !(error instanceof StoredValueError)) throw error;
+        onUnreadable(keyText(kv.key), error);
         return [];
       }
     };
     // Only decoding time counts, so a list of cached objects does not have to yield.
     let spentMs = 0;
-    for (let at = 0; at < kvs.length; at += pageObjects) {
+    for (let at = 0; at < kvs.length; at += objectsPerPage) {
       if (spentMs >= timeSliceMs) {
         await this.#throttle.next("");
         spentMs = 0;
       }
       const startMs = this.#clock.monotonicMs();
-      const page = kvs.slice(at, at + pageObjects);
-      const entries = unreadable ? page.flatMap(readable) : page.map((kv) => this.entryOf(kv, shouldCache));
+      const page = kvs.slice(at, at + objectsPerPage);
+      const entries = onUnreadable ? page.flatMap(decodeOrSkip) : page.map((kv) => this.entryOf(kv, shouldCache));
       spentMs += this.#clock.monotonicMs() - startMs;
       yield entries;
     }
@@ -215,7 +215,7 @@ export class ObjectStorage {
             ...(change.lease === undefined ? {} : { lease: change.lease }),
           };
     const response = await this.store.txn({
-      compare: [{ key, target: "mod", result: "=", operand: change.basis }, ...(change.compare ?? [])],
+      compare: [{ key, target: "mod", result: "=", operand: change.expectedModRevision }, ...(change.compare ?? [])],
       success: [objectOperation, ...(change.also ?? [])],
       failure: [{ type: "range", request: { key } }],
       ...(this.#term === undefined ? {} : { term: this.#term }),
@@ -266,18 +266,18 @@ export class ObjectStorage {
    * Re-encrypts values that are in plain text or encrypted with an older key. Returns the number of rewritten values.
    */
   async reencrypt(): Promise<number> {
-    let changed = 0;
+    let rewrittenCount = 0;
     for (const prefix of this.#cipher?.prefixes ?? []) {
       let from = keyBytes(prefix);
       for (let more = true; more; ) {
         const page = await this.store.range({ key: from, end: prefixEnd(prefix), limit: 100 });
-        for (const kv of page.kvs) if (await this.#reencryptValue(kv)) changed++;
+        for (const kv of page.kvs) if (await this.#reencryptValue(kv)) rewrittenCount++;
         const last = page.kvs.at(-1);
         more = page.more && last !== undefined;
         if (last) from = Uint8Array.of(...last.key, 0);
       }
     }
-    return changed;
+    return rewrittenCount;
   }
 
   /**

@@ -2,7 +2,7 @@ import type { Clock } from "../../../env/clock.ts";
 import type { Store } from "../../../store/store.ts";
 
 /** A TTL is divided into this many time buckets. Objects written in the same bucket share a lease. */
-const buckets = 12;
+const bucketsPerTtl = 12;
 
 interface Bucket {
   readonly until: number;
@@ -27,7 +27,7 @@ export class TtlLeases {
     const now = this.#clock.monotonicMs();
     const current = this.#current.get(timeToLiveSeconds);
     if (current && now < current.until) return current.lease;
-    const bucketSeconds = Math.max(1, Math.ceil(timeToLiveSeconds / buckets));
+    const bucketSeconds = Math.max(1, Math.ceil(timeToLiveSeconds / bucketsPerTtl));
     const granted = this.#store.leaseGrant(timeToLiveSeconds + bucketSeconds);
     const bucket: Bucket = { until: now + bucketSeconds * 1000, lease: granted.then(({ id }) => id) };
     this.#current.set(timeToLiveSeconds, bucket);

@@ -3,14 +3,14 @@ import type { Identity } from "../../core.ts";
 import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 
 const clusterScope = { namespace: undefined };
-const merge = "application/merge-patch+json";
+const mergePatchType = "application/merge-patch+json";
 const jane: Identity = { name: "jane", uid: "7", groups: ["clerks", "system:authenticated"], extra: { a: ["b"] } };
 const pem = (label: string) => btoa(`-----BEGIN ${label}-----\nMA==\n-----END ${label}-----\n`);
 
 describe("a certificate signing request", () => {
   let cluster: TestCluster;
   const patch = (subresource: string, body: object, identity?: Identity) =>
-    cluster.patch("certificatesigningrequests", "web", merge, body, {
+    cluster.patch("certificatesigningrequests", "web", mergePatchType, body, {
       ...clusterScope,
       subresource,
       ...(identity ? { identity } : {}),
@@ -29,8 +29,8 @@ describe("a certificate signing request", () => {
     const subjects = [{ kind: "User", name: "jane" }];
     await cluster.create("clusterrolebindings", { metadata: { name: "csr" }, roleRef, subjects }, clusterScope);
     const spec = { request: pem("CERTIFICATE REQUEST"), signerName: "example.com/web", usages: ["server auth"] };
-    const claimed = { ...spec, username: "root", groups: ["system:masters"] };
-    const body = { metadata: { name: "web" }, spec: claimed, status: { certificate: pem("CERTIFICATE") } };
+    const forgedSpec = { ...spec, username: "root", groups: ["system:masters"] };
+    const body = { metadata: { name: "web" }, spec: forgedSpec, status: { certificate: pem("CERTIFICATE") } };
     const created = await cluster.create("certificatesigningrequests", body, { ...clusterScope, identity: jane });
     // The server replaces the user fields in the spec with the authenticated user.
     expect(created.spec).toEqual({
@@ -44,14 +44,16 @@ describe("a certificate signing request", () => {
   });
 
   test("is approved through /approval and signed through /status, and neither can be undone", async () => {
-    const approved = { type: "Approved", status: "True", reason: "Test" };
-    await patch("approval", { status: { certificate: pem("CERTIFICATE"), conditions: [approved] } });
+    const approvedCondition = { type: "Approved", status: "True", reason: "Test" };
+    await patch("approval", { status: { certificate: pem("CERTIFICATE"), conditions: [approvedCondition] } });
     const certificate = pem("CERTIFICATE");
-    const issued = await patch("status", { status: { certificate, conditions: [{ type: "Other", status: "True" }] } });
-    expect(valueAt(issued, "status.certificate")).toBe(certificate);
-    expect(valueAt(issued, "status.conditions")).toMatchObject([approved, { type: "Other" }]);
-    const denied = { status: { conditions: [{ type: "Denied", status: "True" }] } };
-    expect((await rejectionOf(patch("approval", denied))).message).toContain(
+    const issuedRequest = await patch("status", {
+      status: { certificate, conditions: [{ type: "Other", status: "True" }] },
+    });
+    expect(valueAt(issuedRequest, "status.certificate")).toBe(certificate);
+    expect(valueAt(issuedRequest, "status.conditions")).toMatchObject([approvedCondition, { type: "Other" }]);
+    const denialPatch = { status: { conditions: [{ type: "Denied", status: "True" }] } };
+    expect((await rejectionOf(patch("approval", denialPatch))).message).toContain(
       'may not remove a condition of type "Approved"',
     );
     expect((await rejectionOf(patch("status", { status: { certificate: btoa("x") } }))).code).toBe(422);

@@ -25,9 +25,15 @@ function setPodStatus(cluster: TestCluster, name: string, status: object) {
   return cluster.patch("pods", name, merge, { status }, { subresource: "status" });
 }
 function setBudgetStatus(cluster: TestCluster, status: object) {
-  const now = { observedGeneration: 1, disruptionsAllowed: 1, currentHealthy: 2, desiredHealthy: 1, expectedPods: 2 };
-  const where = { subresource: "status" };
-  return cluster.patch("poddisruptionbudgets", "guard", merge, { status: { ...now, ...status } }, where);
+  const defaults = {
+    observedGeneration: 1,
+    disruptionsAllowed: 1,
+    currentHealthy: 2,
+    desiredHealthy: 1,
+    expectedPods: 2,
+  };
+  const options = { subresource: "status" };
+  return cluster.patch("poddisruptionbudgets", "guard", merge, { status: { ...defaults, ...status } }, options);
 }
 function evict(cluster: TestCluster, name: string, deleteOptions?: object, query = {}) {
   const body = {
@@ -96,8 +102,13 @@ describe("an eviction", () => {
       ],
       retryAfterSeconds: 10,
     });
-    const failed = { type: "DisruptionAllowed", status: "False", reason: "SyncFailed", message: "unknown controller" };
-    const conditions = [{ ...failed, lastTransitionTime: "2026-01-02T03:04:05Z" }];
+    const syncFailedCondition = {
+      type: "DisruptionAllowed",
+      status: "False",
+      reason: "SyncFailed",
+      message: "unknown controller",
+    };
+    const conditions = [{ ...syncFailedCondition, lastTransitionTime: "2026-01-02T03:04:05Z" }];
     await setBudgetStatus(cluster, { disruptionsAllowed: 0, conditions });
     expect((await rejectionOf(evict(cluster, "a"))).details?.causes?.[0]?.message).toBe(
       "The disruption budget guard does not allow evicting pods currently because it failed sync: unknown controller",
@@ -112,13 +123,13 @@ describe("an eviction", () => {
     expect(valueAt(await healthyCluster.get("poddisruptionbudgets", "guard"), "status.disruptedPods")).toBeUndefined();
 
     const tooFewHealthy = { ...exhaustedBudget, desiredHealthy: 2 };
-    const strict = await clusterWithBudget(tooFewHealthy);
-    await setPodStatus(strict, "a", { conditions: ready("False") });
-    expect((await rejectionOf(evict(strict, "a"))).code).toBe(429);
-    const lenient = await clusterWithBudget(tooFewHealthy, { unhealthyPodEvictionPolicy: "AlwaysAllow" });
-    await setPodStatus(lenient, "a", { conditions: ready("False") });
-    await evict(lenient, "a");
-    expect((await rejectionOf(evict(lenient, "b"))).code).toBe(429);
+    const defaultPolicyCluster = await clusterWithBudget(tooFewHealthy);
+    await setPodStatus(defaultPolicyCluster, "a", { conditions: ready("False") });
+    expect((await rejectionOf(evict(defaultPolicyCluster, "a"))).code).toBe(429);
+    const alwaysAllowCluster = await clusterWithBudget(tooFewHealthy, { unhealthyPodEvictionPolicy: "AlwaysAllow" });
+    await setPodStatus(alwaysAllowCluster, "a", { conditions: ready("False") });
+    await evict(alwaysAllowCluster, "a");
+    expect((await rejectionOf(evict(alwaysAllowCluster, "b"))).code).toBe(429);
   });
 
   test("of a pending or terminated pod ignores the budget", async () => {

@@ -1,9 +1,9 @@
 import { rfc3339 } from "../../../env/clock.ts";
-import { disruptionTarget } from "../../../kinds/core/pod/disruption_target.ts";
+import { disruptionTargetCondition } from "../../../kinds/core/pod/disruption_target.ts";
 import { Pod } from "../../../kinds/core/pod.ts";
 import { checkMessage } from "../../../kinds/machinery/check.ts";
 import { badRequest, conflict, isConflict, StatusError } from "../../../kinds/meta/status_error.ts";
-import { failedSync, protects, withDisruptionAllowed } from "../../../kinds/policy/disruption.ts";
+import { protects, syncFailureMessage, withDisruptionAllowed } from "../../../kinds/policy/disruption.ts";
 import {
   PodDisruptionBudget,
   type PodDisruptionBudgetStatus,
@@ -16,7 +16,7 @@ import type { Registry, Subject } from "../registry.ts";
 import { admitSubresource } from "../verbs/admit.ts";
 import { type DeleteRequest, deleteObject, parseDeleteOptions } from "../verbs/delete.ts";
 import { getObject, listObjects } from "../verbs/read.ts";
-import { success } from "../verbs/success.ts";
+import { successStatus } from "../verbs/success.ts";
 import { updateObject } from "../verbs/update.ts";
 
 const evictionKind = { group: "policy", version: "v1", kind: "Eviction" };
@@ -59,7 +59,7 @@ export async function evictPod(registry: Registry, subject: Subject, request: Co
     const { resourceVersion = isBudgetDecremented ? undefined : pod.metadata.resourceVersion } = deleteRequest;
     try {
       await markAndDelete(registry, subject, name, { ...deleteRequest, resourceVersion });
-      return { code: 201, object: success(undefined, 201), warnings };
+      return { code: 201, object: successStatus(undefined, 201), warnings };
     } catch (error) {
       const shouldRetry =
         isConflict(error) &&
@@ -145,7 +145,7 @@ function checkAllowed(object: StoredObject): void {
       { name, group: "policy", kind: "poddisruptionbudget" },
     );
   if (disruptionsAllowed > 0) return;
-  const failure = failedSync(status);
+  const failure = syncFailureMessage(status);
   throw tooManyRequests(
     failure === undefined
       ? `The disruption budget ${name} needs ${desiredHealthy} healthy pods and has ${currentHealthy} currently`
@@ -161,16 +161,16 @@ function tooManyRequests(message: string, retryAfterSeconds?: number): StatusErr
 }
 
 function checkPreconditions({ metadata }: StoredObject, { uid, resourceVersion }: DeleteRequest): void {
-  const pods = { group: "", plural: "Pod" };
+  const podResource = { group: "", plural: "Pod" };
   if (uid !== undefined && uid !== metadata.uid)
     throw conflict(
-      pods,
+      podResource,
       metadata.name,
       `the UID in the precondition (${uid}) does not match the UID in record (${metadata.uid}). The object might have been deleted and then recreated`,
     );
   if (resourceVersion !== undefined && resourceVersion !== metadata.resourceVersion)
     throw conflict(
-      pods,
+      podResource,
       metadata.name,
       `the ResourceVersion in the precondition (${resourceVersion}) does not match the ResourceVersion in record (${metadata.resourceVersion}). The object might have been modified`,
     );
@@ -195,7 +195,12 @@ async function markAndDelete(
       const draft = draftOf(old);
       const { status } = podOf(old);
       const now = rfc3339(registry.clock.now());
-      const target = disruptionTarget(status?.conditions, "EvictionByEvictionAPI", "Eviction API: evicting", now);
+      const target = disruptionTargetCondition(
+        status?.conditions,
+        "EvictionByEvictionAPI",
+        "Eviction API: evicting",
+        now,
+      );
       const others = (status?.conditions ?? []).filter(({ type }) => type !== target.type);
       draft.status = { ...status, conditions: [...others, target] };
       delete draft.metadata.resourceVersion;
@@ -212,11 +217,11 @@ function podOf(object: StoredObject): Pod {
 
 function budgetOf(object: StoredObject) {
   const { spec = {}, status } = checkMessage(PodDisruptionBudget, object).object;
-  const none: PodDisruptionBudgetStatus = {
+  const emptyStatus: PodDisruptionBudgetStatus = {
     disruptionsAllowed: 0,
     currentHealthy: 0,
     desiredHealthy: 0,
     expectedPods: 0,
   };
-  return { metadata: object.metadata, spec, status: status ?? none };
+  return { metadata: object.metadata, spec, status: status ?? emptyStatus };
 }

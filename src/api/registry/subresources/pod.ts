@@ -10,10 +10,10 @@ import { type ApiObject, draftOf, type StoredObject } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";
 import { admitSubresource } from "../verbs/admit.ts";
 import { writeOptions } from "../verbs/query.ts";
-import { success } from "../verbs/success.ts";
+import { successStatus } from "../verbs/success.ts";
 import { copyPreconditions, updateObject } from "../verbs/update.ts";
 
-const bindings = { group: "", plural: "pods/binding" };
+const bindingResource = { group: "", plural: "pods/binding" };
 
 /** Handles POST pods/NAME/binding and the older POST bindings, which assign an unscheduled pod to a node. */
 export async function bindPod(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
@@ -34,7 +34,7 @@ export async function bindPod(registry: Registry, subject: Subject, request: Cor
     warnings: [],
     desiredFrom: (old) => bindToNode(old, binding.metadata, node, rfc3339(registry.clock.now())),
   });
-  return { code: 201, object: success(undefined, 201), warnings: [] };
+  return { code: 201, object: successStatus(undefined, 201), warnings: [] };
 }
 
 function bindToNode(
@@ -47,16 +47,20 @@ function bindToNode(
   const { name, uid, deletionTimestamp } = old.metadata;
   if (bindingMetadata?.uid && bindingMetadata.uid !== uid)
     throw conflict(
-      bindings,
+      bindingResource,
       name,
       `Precondition failed: UID in precondition: ${bindingMetadata.uid}, UID in object meta: ${uid}`,
     );
   if (deletionTimestamp !== undefined)
-    throw conflict(bindings, name, `pod ${name} is being deleted, cannot be assigned to a host`);
+    throw conflict(bindingResource, name, `pod ${name} is being deleted, cannot be assigned to a host`);
   const pod = checkMessage(Pod, draft).object;
-  if (pod.spec === undefined) throw conflict(bindings, name, `pod ${name} has no spec`);
+  if (pod.spec === undefined) throw conflict(bindingResource, name, `pod ${name} has no spec`);
   if (pod.spec.nodeName)
-    throw conflict(bindings, name, `pod ${name} is already assigned to node ${JSON.stringify(pod.spec.nodeName)}`);
+    throw conflict(
+      bindingResource,
+      name,
+      `pod ${name} is already assigned to node ${JSON.stringify(pod.spec.nodeName)}`,
+    );
   const otherConditions = (pod.status?.conditions ?? []).filter(({ type }) => type !== "PodScheduled");
   draft.spec = { ...pod.spec, nodeName: node };
   const { nominatedNodeName, ...status } = pod.status ?? {};
@@ -95,8 +99,8 @@ export function withResources(old: StoredObject, desired: ApiObject): ApiObject 
   const { containers, initContainers = [] } = spec;
   draft.spec = {
     ...spec,
-    containers: resized(containers, wantedSpec.containers),
-    initContainers: resized(initContainers, wantedSpec.initContainers ?? []),
+    containers: withResizedContainers(containers, wantedSpec.containers),
+    initContainers: withResizedContainers(initContainers, wantedSpec.initContainers ?? []),
   };
   copyPreconditions(draft, desired);
   return draft;
@@ -106,9 +110,10 @@ export function withResources(old: StoredObject, desired: ApiObject): ApiObject 
  * Returns the containers with the resources and resize policies from `desired`. If the names or their order differ,
  * returns `desired` unchanged, so that validation rejects the update.
  */
-function resized(containers: readonly Container[], desired: Container[]): Container[] {
-  const same = containers.length === desired.length && containers.every(({ name }, at) => desired[at]?.name === name);
-  if (!same) return desired;
+function withResizedContainers(containers: readonly Container[], desired: Container[]): Container[] {
+  const hasSameNames =
+    containers.length === desired.length && containers.every(({ name }, at) => desired[at]?.name === name);
+  if (!hasSameNames) return desired;
   return containers.map((container, at) => {
     const { resources, resizePolicy } = desired[at] ?? container;
     return { ...container, resources, resizePolicy };

@@ -12,7 +12,13 @@ type ScaleAccess = NonNullable<AnyKind["scale"]>;
  * The metadata fields that are kept from a Scale in a server-side apply, because they identify the object or are
  * validated. All other metadata is ignored.
  */
-const checkedMetadata: ReadonlySet<string> = new Set(["name", "namespace", "uid", "resourceVersion", "managedFields"]);
+const keptMetadataFields: ReadonlySet<string> = new Set([
+  "name",
+  "namespace",
+  "uid",
+  "resourceVersion",
+  "managedFields",
+]);
 
 /** The object's autoscaling/v1 Scale. */
 export function scaleOf(access: ScaleAccess, object: StoredObject): StoredObject {
@@ -36,7 +42,7 @@ export function scaleConfiguration(kind: AnyKind, access: ScaleAccess, body: unk
   // Drop labels, annotations and similar fields. Otherwise the applier would conflict with the field managers of the
   // parent's metadata, or take over their fields.
   const keptMetadata = Object.entries(isRecord(metadata) ? metadata : {}).filter(([field]) =>
-    checkedMetadata.has(field),
+    keptMetadataFields.has(field),
   );
   const config: ApiObject = {
     apiVersion: kind.apiVersion,
@@ -62,7 +68,7 @@ export function withStoredMetadata(old: StoredObject, applied: ApiObject): ApiOb
 }
 
 /** Returns a copy of `old` with the replicas from the Scale in `body`. Throws StatusError 400 or 422. */
-export function scaled(access: ScaleAccess, old: StoredObject, body: unknown): ApiObject {
+export function applyScale(access: ScaleAccess, old: StoredObject, body: unknown): ApiObject {
   let scale: Scale;
   try {
     scale = checkMessage(Scale, body).object;
@@ -90,13 +96,14 @@ export function scaled(access: ScaleAccess, old: StoredObject, body: unknown): A
 }
 
 /**
- * Presents the parent object to admission plugins as a Scale (`show`), and copies their change of the replicas back to
- * the parent (`take`).
+ * Presents the parent object to admission plugins as a Scale (`toView`), and copies their change of the replicas back to
+ * the parent (`applyMutations`).
  */
 export function scaleView(access: ScaleAccess): AdmissionView {
   return {
     kind: { group: "autoscaling", version: "v1", kind: "Scale" },
-    show: (object) => scaleOf(access, object),
-    take: (object, shown) => access.setReplicas(object, checkMessage(Scale, shown).object.spec?.replicas ?? 0),
+    toView: (object) => scaleOf(access, object),
+    applyMutations: (object, scale) =>
+      access.setReplicas(object, checkMessage(Scale, scale).object.spec?.replicas ?? 0),
   };
 }

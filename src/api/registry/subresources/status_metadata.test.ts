@@ -67,14 +67,14 @@ const cases: readonly (readonly [plural: string, stored: string, owned: string, 
   ["boats", "", "lafo", {}],
 ];
 
-const added = {
+const probeMetadata = {
   labels: { probe: "1" },
   annotations: { probe: "1" },
   finalizers: ["example.com/probe"],
   ownerReferences: [{ apiVersion: "v1", kind: "Namespace", name: "probe", uid: "1" }],
 };
 const initialsOf = (has: (field: string) => boolean) =>
-  Object.keys(added)
+  Object.keys(probeMetadata)
     .filter(has)
     .map((field) => field[0])
     .join("");
@@ -96,13 +96,13 @@ for (const verb of ["update", "patch", "apply"] as const)
       if (plural === "boats") await defineBoats(cluster);
       const { apiVersion, kind } = cluster.kinds.kinds.find((each) => each.plural === plural) ?? {};
       const object = await cluster.create(plural, { apiVersion, kind, metadata: { name, labels: { a: "b" } }, spec });
-      const where = { subresource: "status", query: { fieldManager: "probe" } };
-      const metadata = { ...(isRecord(object.metadata) ? object.metadata : {}), ...added };
-      const configuration = { apiVersion, kind, metadata: { name, ...added } };
+      const options = { subresource: "status", query: { fieldManager: "probe" } };
+      const metadata = { ...(isRecord(object.metadata) ? object.metadata : {}), ...probeMetadata };
+      const configuration = { apiVersion, kind, metadata: { name, ...probeMetadata } };
       const result = await {
-        update: () => cluster.update(plural, name, { ...object, metadata }, where),
-        patch: () => cluster.patch(plural, name, "application/merge-patch+json", { metadata: added }, where),
-        apply: () => cluster.patch(plural, name, "application/apply-patch+yaml", configuration, where),
+        update: () => cluster.update(plural, name, { ...object, metadata }, options),
+        patch: () => cluster.patch(plural, name, "application/merge-patch+json", { metadata: probeMetadata }, options),
+        apply: () => cluster.patch(plural, name, "application/apply-patch+yaml", configuration, options),
       }[verb]();
       const managers = valueAt(result, "metadata.managedFields");
       const entry: unknown = Array.isArray(managers) && managers.find(({ manager }) => manager === "probe");

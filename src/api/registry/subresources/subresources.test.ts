@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 
-const strategic = "application/strategic-merge-patch+json";
-const merge = "application/merge-patch+json";
-const json = "application/json-patch+json";
+const strategicPatch = "application/strategic-merge-patch+json";
+const mergePatch = "application/merge-patch+json";
+const jsonPatch = "application/json-patch+json";
 
 const deployment = {
   metadata: { name: "web" },
@@ -15,7 +15,7 @@ const deployment = {
 };
 const pod = { metadata: { name: "web" }, spec: { containers: [{ name: "nginx", image: "nginx" }] } };
 
-async function withDeployment(): Promise<TestCluster> {
+async function clusterWithDeployment(): Promise<TestCluster> {
   const cluster = await TestCluster.started();
   await cluster.create("deployments", deployment);
   return cluster;
@@ -23,14 +23,16 @@ async function withDeployment(): Promise<TestCluster> {
 
 describe("a patch", () => {
   test("of each type changes the object", async () => {
-    const cluster = await withDeployment();
+    const cluster = await clusterWithDeployment();
     const image = "spec.template.spec.containers.0.image";
     const containers = [{ name: "nginx", image: "nginx:2" }];
-    const a = await cluster.patch("deployments", "web", strategic, { spec: { template: { spec: { containers } } } });
+    const a = await cluster.patch("deployments", "web", strategicPatch, {
+      spec: { template: { spec: { containers } } },
+    });
     expect(valueAt(a, image)).toBe("nginx:2");
-    const b = await cluster.patch("deployments", "web", merge, { metadata: { labels: { x: "y" } } });
+    const b = await cluster.patch("deployments", "web", mergePatch, { metadata: { labels: { x: "y" } } });
     expect(valueAt(b, "metadata.labels.x")).toBe("y");
-    const c = await cluster.patch("deployments", "web", json, [
+    const c = await cluster.patch("deployments", "web", jsonPatch, [
       { op: "replace", path: "/spec/template/spec/containers/0/image", value: "nginx:3" },
     ]);
     expect(valueAt(c, image)).toBe("nginx:3");
@@ -38,65 +40,69 @@ describe("a patch", () => {
   });
 
   test("is retried after a concurrent write", async () => {
-    const cluster = await withDeployment();
+    const cluster = await clusterWithDeployment();
     cluster.store.beforeTxn = async () => {
-      await cluster.patch("deployments", "web", merge, { metadata: { labels: { rival: "1" } } });
+      await cluster.patch("deployments", "web", mergePatch, { metadata: { labels: { rival: "1" } } });
     };
-    const patched = await cluster.patch("deployments", "web", merge, { metadata: { labels: { mine: "1" } } });
+    const patched = await cluster.patch("deployments", "web", mergePatch, { metadata: { labels: { mine: "1" } } });
     expect(valueAt(patched, "metadata.labels")).toEqual({ rival: "1", mine: "1" });
   });
 
   test("with a resourceVersion applies only to that version", async () => {
-    const cluster = await withDeployment();
+    const cluster = await clusterWithDeployment();
     const resourceVersion = valueAt(await cluster.get("deployments", "web"), "metadata.resourceVersion");
     const body = { metadata: { resourceVersion, labels: { a: "1" } } };
-    await cluster.patch("deployments", "web", merge, body);
-    const error = await rejectionOf(cluster.patch("deployments", "web", merge, body));
+    await cluster.patch("deployments", "web", mergePatch, body);
+    const error = await rejectionOf(cluster.patch("deployments", "web", mergePatch, body));
     expect([error.code, error.reason]).toEqual([409, "Conflict"]);
 
-    const present = valueAt(await cluster.get("deployments", "web"), "metadata.resourceVersion");
+    const currentVersion = valueAt(await cluster.get("deployments", "web"), "metadata.resourceVersion");
     cluster.store.beforeTxn = async () => {
-      await cluster.patch("deployments", "web", merge, { metadata: { labels: { rival: "1" } } });
+      await cluster.patch("deployments", "web", mergePatch, { metadata: { labels: { rival: "1" } } });
     };
-    const stale = { metadata: { resourceVersion: present, labels: { b: "1" } } };
-    expect((await rejectionOf(cluster.patch("deployments", "web", merge, stale))).reason).toBe("Conflict");
+    const stale = { metadata: { resourceVersion: currentVersion, labels: { b: "1" } } };
+    expect((await rejectionOf(cluster.patch("deployments", "web", mergePatch, stale))).reason).toBe("Conflict");
   });
 
   test("is not written to the store if it changes nothing", async () => {
-    const cluster = await withDeployment();
+    const cluster = await clusterWithDeployment();
     const { writes } = cluster.store;
-    await cluster.patch("deployments", "web", merge, { spec: { replicas: 1 } });
+    await cluster.patch("deployments", "web", mergePatch, { spec: { replicas: 1 } });
     expect(cluster.store.writes).toBe(writes);
   });
 
   test("ignores status on the main resource", async () => {
-    const cluster = await withDeployment();
-    const patched = await cluster.patch("deployments", "web", strategic, { status: { replicas: 7 } });
+    const cluster = await clusterWithDeployment();
+    const patched = await cluster.patch("deployments", "web", strategicPatch, { status: { replicas: 7 } });
     expect(valueAt(patched, "status.replicas")).toBeUndefined();
   });
 
   test("with a wrong type, unknown fields or an unknown media type is rejected", async () => {
-    const cluster = await withDeployment();
-    const typed = await rejectionOf(cluster.patch("deployments", "web", merge, { spec: { replicas: "many" } }));
-    expect(typed.code).toBe(422);
-    expect(typed.message).toContain("cannot unmarshal string into Go struct field");
-    const where = { query: { fieldValidation: "Strict" } };
-    const unknown = await rejectionOf(cluster.patch("deployments", "web", merge, { spec: { replica: 1 } }, where));
-    expect(unknown.code).toBe(422);
-    expect(unknown.message).toContain('strict decoding error: unknown field "spec.replica"');
-    expect((await rejectionOf(cluster.patch("deployments", "web", "text/plain", {}))).code).toBe(415);
-    expect((await rejectionOf(cluster.patch("deployments", "web", json, [{ op: "remove", path: "/x" }]))).code).toBe(
-      422,
+    const cluster = await clusterWithDeployment();
+    const typeError = await rejectionOf(
+      cluster.patch("deployments", "web", mergePatch, { spec: { replicas: "many" } }),
     );
-    expect((await rejectionOf(cluster.patch("deployments", "web", json, {}))).code).toBe(400);
-    expect((await rejectionOf(cluster.patch("deployments", "shop", merge, {}))).code).toBe(404);
+    expect(typeError.code).toBe(422);
+    expect(typeError.message).toContain("cannot unmarshal string into Go struct field");
+    const options = { query: { fieldValidation: "Strict" } };
+    const unknownFieldError = await rejectionOf(
+      cluster.patch("deployments", "web", mergePatch, { spec: { replica: 1 } }, options),
+    );
+    expect(unknownFieldError.code).toBe(422);
+    expect(unknownFieldError.message).toContain('strict decoding error: unknown field "spec.replica"');
+    expect((await rejectionOf(cluster.patch("deployments", "web", "text/plain", {}))).code).toBe(415);
+    expect(
+      (await rejectionOf(cluster.patch("deployments", "web", jsonPatch, [{ op: "remove", path: "/x" }]))).code,
+    ).toBe(422);
+    expect((await rejectionOf(cluster.patch("deployments", "web", jsonPatch, {}))).code).toBe(400);
+    expect((await rejectionOf(cluster.patch("deployments", "shop", mergePatch, {}))).code).toBe(404);
   });
 
   test("with dryRun=All shows the result and stores nothing", async () => {
-    const cluster = await withDeployment();
+    const cluster = await clusterWithDeployment();
     const { writes } = cluster.store;
-    const where = { query: { dryRun: "All" } };
-    const shown = await cluster.patch("deployments", "web", merge, { spec: { replicas: 5 } }, where);
+    const options = { query: { dryRun: "All" } };
+    const shown = await cluster.patch("deployments", "web", mergePatch, { spec: { replicas: 5 } }, options);
     expect(valueAt(shown, "spec.replicas")).toBe(5);
     expect(cluster.store.writes).toBe(writes);
   });
@@ -104,7 +110,7 @@ describe("a patch", () => {
 
 describe("status", () => {
   test("changes status and nothing else", async () => {
-    const cluster = await withDeployment();
+    const cluster = await clusterWithDeployment();
     const body = { metadata: { name: "web" }, spec: { ...deployment.spec, replicas: 9 }, status: { replicas: 2 } };
     const object = await cluster.update("deployments", "web", body, { subresource: "status" });
     expect([valueAt(object, "status.replicas"), valueAt(object, "spec.replicas")]).toEqual([2, 1]);
@@ -112,7 +118,7 @@ describe("status", () => {
     const patched = await cluster.patch(
       "deployments",
       "web",
-      merge,
+      mergePatch,
       { status: { readyReplicas: 1 } },
       { subresource: "status" },
     );
@@ -128,22 +134,24 @@ describe("status", () => {
 
 describe("scale", () => {
   test("shows and sets the replicas", async () => {
-    const cluster = await withDeployment();
-    const where = { subresource: "scale" };
-    expect(await cluster.get("deployments", "web", where)).toMatchObject({
+    const cluster = await clusterWithDeployment();
+    const options = { subresource: "scale" };
+    expect(await cluster.get("deployments", "web", options)).toMatchObject({
       kind: "Scale",
       apiVersion: "autoscaling/v1",
       metadata: { name: "web", namespace: "default" },
       spec: { replicas: 1 },
       status: { replicas: 0, selector: "app=web" },
     });
-    const patched = await cluster.patch("deployments", "web", merge, { spec: { replicas: 3 } }, where);
+    const patched = await cluster.patch("deployments", "web", mergePatch, { spec: { replicas: 3 } }, options);
     expect(valueAt(patched, "spec.replicas")).toBe(3);
     expect(valueAt(await cluster.get("deployments", "web"), "spec.replicas")).toBe(3);
-    const updated = await cluster.update("deployments", "web", { ...patched, spec: { replicas: 2 } }, where);
+    const updated = await cluster.update("deployments", "web", { ...patched, spec: { replicas: 2 } }, options);
     expect(valueAt(updated, "spec.replicas")).toBe(2);
-    expect((await rejectionOf(cluster.update("deployments", "web", patched, where))).reason).toBe("Conflict");
-    const negative = await rejectionOf(cluster.patch("deployments", "web", merge, { spec: { replicas: -1 } }, where));
+    expect((await rejectionOf(cluster.update("deployments", "web", patched, options))).reason).toBe("Conflict");
+    const negative = await rejectionOf(
+      cluster.patch("deployments", "web", mergePatch, { spec: { replicas: -1 } }, options),
+    );
     expect(negative.message).toBe(
       'Scale.autoscaling "web" is invalid: spec.replicas: Invalid value: -1: must be greater than or equal to 0',
     );
@@ -156,8 +164,8 @@ describe("scale", () => {
     const ownerReferences = [{ apiVersion: "v1", kind: "ConfigMap", name: "gone", uid: "1" }];
     const metadata = { labels: { a: "b" }, annotations: { a: "b" }, finalizers: ["a.b/c"], ownerReferences };
     const body = { apiVersion: "autoscaling/v1", kind: "Scale", metadata, spec: { replicas: 3 } };
-    const where = { subresource: "scale", query: { fieldManager, force: "true" } };
-    await cluster.patch("deployments", "web", "application/apply-patch+yaml", body, where);
+    const options = { subresource: "scale", query: { fieldManager, force: "true" } };
+    await cluster.patch("deployments", "web", "application/apply-patch+yaml", body, options);
     const stored = await cluster.get("deployments", "web");
     expect(valueAt(stored, "spec.replicas")).toBe(3);
     expect(valueAt(stored, "metadata.annotations")).toEqual(annotations);
@@ -187,7 +195,7 @@ describe("pods", () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", pod);
     const nomination = { status: { nominatedNodeName: "n1" } };
-    await cluster.patch("pods", "web", merge, nomination, { subresource: "status" });
+    await cluster.patch("pods", "web", mergePatch, nomination, { subresource: "status" });
     const { code, object } = await cluster.send("create", "pods", { name: "web", subresource: "binding" }, bind("n1"));
     expect([code, object.status]).toEqual([201, "Success"]);
     const bound = await cluster.get("pods", "web");
@@ -215,12 +223,12 @@ describe("pods", () => {
       metadata: { deletionTimestamp: "2026-01-02T03:04:35Z", deletionGracePeriodSeconds: 30 },
     });
     expect(await cluster.delete("pods", "web")).toBe(terminating);
-    const shorter = await cluster.delete("pods", "web", { gracePeriodSeconds: 10 });
-    expect(shorter).toMatchObject({
+    const afterShorterGrace = await cluster.delete("pods", "web", { gracePeriodSeconds: 10 });
+    expect(afterShorterGrace).toMatchObject({
       metadata: { deletionTimestamp: "2026-01-02T03:04:15Z", deletionGracePeriodSeconds: 10 },
     });
-    const longer = await cluster.delete("pods", "web", { gracePeriodSeconds: 60 });
-    expect(valueAt(longer, "metadata.deletionGracePeriodSeconds")).toBe(10);
+    const afterLongerGrace = await cluster.delete("pods", "web", { gracePeriodSeconds: 60 });
+    expect(valueAt(afterLongerGrace, "metadata.deletionGracePeriodSeconds")).toBe(10);
     const preconditions = { uid: valueAt(terminating, "metadata.uid") };
     const gone = await cluster.delete("pods", "web", { gracePeriodSeconds: 0, preconditions });
     expect(gone).toMatchObject({ kind: "Pod", metadata: preconditions });
@@ -247,14 +255,14 @@ describe("pods", () => {
 
   test("accept the largest int64 grace period, which a later delete can shorten", async () => {
     const cluster = await TestCluster.started();
-    const longest = 2n ** 63n - 1n;
-    await cluster.create("pods", { ...pod, spec: { ...pod.spec, terminationGracePeriodSeconds: longest } });
-    expect(valueAt(await cluster.get("pods", "web"), "spec.terminationGracePeriodSeconds")).toBe(longest);
+    const maxInt64 = 2n ** 63n - 1n;
+    await cluster.create("pods", { ...pod, spec: { ...pod.spec, terminationGracePeriodSeconds: maxInt64 } });
+    expect(valueAt(await cluster.get("pods", "web"), "spec.terminationGracePeriodSeconds")).toBe(maxInt64);
     await cluster.create("pods", bind("n1"), { name: "web", subresource: "binding" });
     const deleted = await cluster.delete("pods", "web");
     expect(valueAt(deleted, "metadata.deletionTimestamp")).toStartWith("21");
-    const shorter = await cluster.delete("pods", "web", { gracePeriodSeconds: 10 });
-    expect(valueAt(shorter, "metadata.deletionGracePeriodSeconds")).toBe(10);
+    const afterShorterGrace = await cluster.delete("pods", "web", { gracePeriodSeconds: 10 });
+    expect(valueAt(afterShorterGrace, "metadata.deletionGracePeriodSeconds")).toBe(10);
   });
 
   test("are deleted immediately if they have no node or gracePeriodSeconds is 0", async () => {
@@ -280,13 +288,13 @@ describe("pods", () => {
   test("accept new ephemeral containers, but not the removal of existing ones", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", pod);
-    const where = { subresource: "ephemeralcontainers" };
+    const options = { subresource: "ephemeralcontainers" };
     const add = (name: string) => ({ spec: { ephemeralContainers: [{ name, image: "busybox" }] } });
-    await cluster.patch("pods", "web", strategic, add("debug"), where);
-    const both = await cluster.patch("pods", "web", strategic, add("more"), where);
+    await cluster.patch("pods", "web", strategicPatch, add("debug"), options);
+    const both = await cluster.patch("pods", "web", strategicPatch, add("more"), options);
     expect(valueAt(both, "spec.ephemeralContainers")).toHaveLength(2);
     const remove = { spec: { ephemeralContainers: null } };
-    expect((await rejectionOf(cluster.patch("pods", "web", merge, remove, where))).code).toBe(422);
+    expect((await rejectionOf(cluster.patch("pods", "web", mergePatch, remove, options))).code).toBe(422);
   });
 
   test("validate ephemeral containers as Kubernetes does", async () => {
@@ -294,34 +302,42 @@ describe("pods", () => {
     await cluster.create("pods", pod);
     const debug = { name: "debug", image: "busybox" };
     const set = (...ephemeralContainers: object[]) =>
-      cluster.patch("pods", "web", merge, { spec: { ephemeralContainers } }, { subresource: "ephemeralcontainers" });
-    const rejected = async (...containers: object[]) => (await rejectionOf(set(...containers))).message;
+      cluster.patch(
+        "pods",
+        "web",
+        mergePatch,
+        { spec: { ephemeralContainers } },
+        { subresource: "ephemeralcontainers" },
+      );
+    const rejectionMessage = async (...containers: object[]) => (await rejectionOf(set(...containers))).message;
     expect(valueAt(await set(debug), "metadata.generation")).toBe(2);
     // The stored container has defaults. Sending it again without them is not a change.
     expect(valueAt(await set(debug), "metadata.generation")).toBe(2);
 
     const forbidden = 'spec.ephemeralContainers: Forbidden: existing ephemeral containers "debug"';
-    expect(await rejected()).toContain(`${forbidden} may not be removed`);
-    expect(await rejected({ ...debug, image: "alpine" })).toContain(`${forbidden} may not be changed`);
-    const added = "spec.ephemeralContainers[1]";
+    expect(await rejectionMessage()).toContain(`${forbidden} may not be removed`);
+    expect(await rejectionMessage({ ...debug, image: "alpine" })).toContain(`${forbidden} may not be changed`);
+    const newContainerPath = "spec.ephemeralContainers[1]";
     const other = { name: "other", image: "busybox" };
-    expect(await rejected(debug, { name: "other" })).toContain(`${added}.image: Required value`);
-    expect(await rejected(debug, { ...other, name: "nginx" })).toContain(`${added}.name: Duplicate value: "nginx"`);
-    expect(await rejected(debug, { ...other, targetContainerName: "none" })).toContain(
-      `${added}.targetContainerName: Not found: "none"`,
+    expect(await rejectionMessage(debug, { name: "other" })).toContain(`${newContainerPath}.image: Required value`);
+    expect(await rejectionMessage(debug, { ...other, name: "nginx" })).toContain(
+      `${newContainerPath}.name: Duplicate value: "nginx"`,
     );
-    expect(await rejected(debug, { ...other, ports: [{ containerPort: 80 }] })).toContain(
-      `${added}.ports: Forbidden: cannot be set for an Ephemeral Container`,
+    expect(await rejectionMessage(debug, { ...other, targetContainerName: "none" })).toContain(
+      `${newContainerPath}.targetContainerName: Not found: "none"`,
+    );
+    expect(await rejectionMessage(debug, { ...other, ports: [{ containerPort: 80 }] })).toContain(
+      `${newContainerPath}.ports: Forbidden: cannot be set for an Ephemeral Container`,
     );
   });
 
   test("can be resized, but only in CPU and memory and only to valid values", async () => {
     const cluster = await TestCluster.started();
-    const where = { subresource: "resize" };
+    const options = { subresource: "resize" };
     const resources = { requests: { cpu: "100m", memory: "64Mi" }, limits: { memory: "64Mi" } };
     await cluster.create("pods", { ...pod, spec: { containers: [{ name: "nginx", image: "nginx", resources }] } });
-    const resize = (changes: object, type = strategic) =>
-      cluster.patch("pods", "web", type, { spec: { containers: [{ name: "nginx", ...changes }] } }, where);
+    const resize = (changes: object, type = strategicPatch) =>
+      cluster.patch("pods", "web", type, { spec: { containers: [{ name: "nginx", ...changes }] } }, options);
     const changes = {
       image: "other",
       resources: { requests: { cpu: "0.2" }, limits: { cpu: "1", memory: "128Mi" } },
@@ -345,11 +361,11 @@ describe("pods", () => {
     expect(
       await errorFor(
         { name: "other", image: "nginx", resources: valueAt(resized, "spec.containers.0.resources") },
-        merge,
+        mergePatch,
       ),
     ).toContain("containers may not be renamed or reordered on resize");
-    const main = { spec: { containers: [{ name: "nginx", ...changes, image: "nginx", resources }] } };
-    expect((await rejectionOf(cluster.patch("pods", "web", strategic, main))).code).toBe(422);
+    const mainResourcePatch = { spec: { containers: [{ name: "nginx", ...changes, image: "nginx", resources }] } };
+    expect((await rejectionOf(cluster.patch("pods", "web", strategicPatch, mainResourcePatch))).code).toBe(422);
   });
 
   test.each([
@@ -390,8 +406,8 @@ describe("a namespace", () => {
     await cluster.create("namespaces", { metadata: { name: "shop" } });
     const terminating = await cluster.delete("namespaces", "shop");
     expect(terminating).toMatchObject({ spec: { finalizers: ["kubernetes"] }, status: { phase: "Terminating" } });
-    const where = { subresource: "finalize", namespace: undefined };
-    await cluster.update("namespaces", "shop", { ...terminating, spec: { finalizers: [] } }, where);
+    const options = { subresource: "finalize", namespace: undefined };
+    await cluster.update("namespaces", "shop", { ...terminating, spec: { finalizers: [] } }, options);
     expect((await rejectionOf(cluster.get("namespaces", "shop"))).code).toBe(404);
   });
 });

@@ -29,8 +29,8 @@ function apply(
   manager = "kubectl",
   query: Record<string, string> = {},
 ) {
-  const where = { name: "web", patchType: applyPatchType, query: { fieldManager: manager, ...query } };
-  return cluster.send("patch", plural, where, body);
+  const requestOptions = { name: "web", patchType: applyPatchType, query: { fieldManager: manager, ...query } };
+  return cluster.send("patch", plural, requestOptions, body);
 }
 
 describe("apply", () => {
@@ -52,13 +52,13 @@ describe("apply", () => {
     Object.assign(deploymentWithDeprecatedLabel.spec.template.spec, {
       nodeSelector: { "beta.kubernetes.io/os": "linux" },
     });
-    const where = (name: string) => ({ name, patchType: applyPatchType, query: { fieldManager: "kubectl" } });
+    const requestOptions = (name: string) => ({ name, patchType: applyPatchType, query: { fieldManager: "kubectl" } });
     for (const [plural, name, body] of [
       ["customresourcedefinitions", "boats.example.com", definition],
       ["deployments", "web", deploymentWithDeprecatedLabel],
     ] as const) {
-      const first = await cluster.send("patch", plural, where(name), body);
-      const again = await cluster.send("patch", plural, where(name), body);
+      const first = await cluster.send("patch", plural, requestOptions(name), body);
+      const again = await cluster.send("patch", plural, requestOptions(name), body);
       expect(valueAt(again.object, "metadata.resourceVersion")).toBe(valueAt(first.object, "metadata.resourceVersion"));
       expect([first.warnings.length, again.warnings]).toEqual([plural === "deployments" ? 1 : 0, []]);
     }
@@ -152,8 +152,8 @@ describe("apply", () => {
     const forced = await apply(cluster, "deployments", deployment({ replicas: 2 }), "two", { force: "true" });
     expect(valueAt(forced.object, "spec.replicas")).toBe(2);
     // "one" no longer owns the field, so omitting it does not remove it.
-    const without = await apply(cluster, "deployments", deployment(), "one");
-    expect(valueAt(without.object, "spec.replicas")).toBe(2);
+    const afterOmission = await apply(cluster, "deployments", deployment(), "one");
+    expect(valueAt(afterOmission.object, "spec.replicas")).toBe(2);
   });
 
   test("keeps a field that two appliers set to the same value until both omit it", async () => {
@@ -167,30 +167,33 @@ describe("apply", () => {
   test("supports dryRun and rejects invalid requests", async () => {
     const cluster = await TestCluster.started();
     const { writes } = cluster.store;
-    const shown = await apply(cluster, "configmaps", configMap({ a: "1" }), "kubectl", { dryRun: "All" });
-    expect([valueAt(shown.object, "data.a"), cluster.store.writes]).toEqual(["1", writes]);
+    const dryRunResult = await apply(cluster, "configmaps", configMap({ a: "1" }), "kubectl", { dryRun: "All" });
+    expect([valueAt(dryRunResult.object, "data.a"), cluster.store.writes]).toEqual(["1", writes]);
     expect((await rejectionOf(apply(cluster, "configmaps", configMap({}), ""))).message).toContain(
       "is required for apply patch",
     );
-    const managed = { ...configMap({}), metadata: { name: "web", managedFields: [{ manager: "x" }] } };
-    expect((await rejectionOf(apply(cluster, "configmaps", managed))).message).toBe(
+    const withManagedFields = { ...configMap({}), metadata: { name: "web", managedFields: [{ manager: "x" }] } };
+    expect((await rejectionOf(apply(cluster, "configmaps", withManagedFields))).message).toBe(
       "metadata.managedFields must be nil",
     );
-    const other = { ...configMap({}), metadata: { name: "shop" } };
-    expect((await rejectionOf(apply(cluster, "configmaps", other))).code).toBe(400);
-    const strict = { ...configMap({}), dat: {} };
+    const withWrongName = { ...configMap({}), metadata: { name: "shop" } };
+    expect((await rejectionOf(apply(cluster, "configmaps", withWrongName))).code).toBe(400);
+    const withUnknownField = { ...configMap({}), dat: {} };
     expect(
-      (await rejectionOf(apply(cluster, "configmaps", strict, "kubectl", { fieldValidation: "Strict" }))).message,
+      (await rejectionOf(apply(cluster, "configmaps", withUnknownField, "kubectl", { fieldValidation: "Strict" })))
+        .message,
     ).toBe(
       "failed to create typed patch object (default/web; /v1, Kind=ConfigMap): .dat: field not declared in schema",
     );
-    const twice = {
+    const duplicateKeyOptions = {
       name: "web",
       patchType: applyPatchType,
       query: { fieldManager: "kubectl", fieldValidation: "Strict" },
       decodeProblems: ['line 9: key "a" already set in map'],
     };
-    expect((await rejectionOf(cluster.send("patch", "configmaps", twice, configMap({ a: "2" })))).message).toBe(
+    expect(
+      (await rejectionOf(cluster.send("patch", "configmaps", duplicateKeyOptions, configMap({ a: "2" })))).message,
+    ).toBe(
       'error strict decoding YAML: error converting YAML to JSON: yaml: unmarshal errors:\n  line 9: key "a" already set in map',
     );
     const old = { ...deployment(), apiVersion: "apps/v1beta1" };
@@ -266,19 +269,19 @@ describe("apply", () => {
       ]),
     );
     expect([0, 1, 2].map((at) => valueAt(object, `spec.ports.${at}.name`))).toEqual(["b", "u", undefined]);
-    const twice = service([
+    const serviceWithDuplicatePorts = service([
       { name: "a", port: 80 },
       { name: "b", port: 80, protocol: "TCP" },
     ]);
-    expect((await rejectionOf(apply(cluster, "services", twice))).message).toEndWith(
+    expect((await rejectionOf(apply(cluster, "services", serviceWithDuplicatePorts))).message).toEndWith(
       '.spec.ports: duplicate entries for key [port=80,protocol="TCP"]',
     );
     const spec = { containers: [{ name: "a", image: "a" }] };
     const pod = { apiVersion: "v1", kind: "Pod", spec };
-    const nameless = await rejectionOf(
+    const missingNameError = await rejectionOf(
       apply(cluster, "pods", { ...pod, spec: { ...spec, containers: [{ image: "a" }] } }),
     );
-    expect(nameless.code).toBe(422);
+    expect(missingNameError.code).toBe(422);
   });
 
   test("merges sets by value and replaces atomic lists and maps entirely", async () => {
@@ -286,8 +289,8 @@ describe("apply", () => {
     const finalizers = (...names: string[]) => ({ ...configMap({}), metadata: { name: "web", finalizers: names } });
     await apply(cluster, "configmaps", finalizers("a.b/one"), "one");
     await apply(cluster, "configmaps", finalizers("a.b/two"), "two");
-    const left = await apply(cluster, "configmaps", finalizers(), "one");
-    expect(valueAt(left.object, "metadata.finalizers")).toEqual(["a.b/two"]);
+    const afterRemoval = await apply(cluster, "configmaps", finalizers(), "one");
+    expect(valueAt(afterRemoval.object, "metadata.finalizers")).toEqual(["a.b/two"]);
 
     const service = (selector: object) => ({
       apiVersion: "v1",
@@ -320,14 +323,14 @@ describe("apply", () => {
   test("owns only status through /status, and only the replicas through /scale", async () => {
     const cluster = await TestCluster.started();
     await apply(cluster, "deployments", deployment({ replicas: 1 }));
-    const where = (subresource: string, force = "false") => ({
+    const requestOptions = (subresource: string, force = "false") => ({
       name: "web",
       subresource,
       patchType: applyPatchType,
       query: { fieldManager: "hpa", force },
     });
     const status = { apiVersion: "apps/v1", kind: "Deployment", spec: { replicas: 9 }, status: { replicas: 1 } };
-    const { object } = await cluster.send("patch", "deployments", where("status"), status);
+    const { object } = await cluster.send("patch", "deployments", requestOptions("status"), status);
     expect([valueAt(object, "spec.replicas"), valueAt(object, "status.replicas")]).toEqual([1, 1]);
     expect(valueAt(object, "metadata.managedFields.0")).toMatchObject({
       manager: "hpa",
@@ -335,11 +338,14 @@ describe("apply", () => {
       fieldsV1: { "f:status": { "f:replicas": {} } },
     });
     const scale = { apiVersion: "autoscaling/v1", kind: "Scale", spec: { replicas: 5 } };
-    expect((await rejectionOf(cluster.send("patch", "deployments", where("scale"), scale))).message).toBe(
+    expect((await rejectionOf(cluster.send("patch", "deployments", requestOptions("scale"), scale))).message).toBe(
       'Apply failed with 1 conflict: conflict with "kubectl": .spec.replicas',
     );
     expect(
-      valueAt((await cluster.send("patch", "deployments", where("scale", "true"), scale)).object, "spec.replicas"),
+      valueAt(
+        (await cluster.send("patch", "deployments", requestOptions("scale", "true"), scale)).object,
+        "spec.replicas",
+      ),
     ).toBe(5);
     // kubectl omits the replicas, which another manager now owns, so they are kept.
     expect(valueAt((await apply(cluster, "deployments", deployment())).object, "spec.replicas")).toBe(5);

@@ -16,13 +16,13 @@ import type { CoreRequest } from "../../core.ts";
 import { ApplyConflict, type ApplyRequest, serverSideApply } from "../../fields/apply.ts";
 import { changesOf } from "../../fields/changes.ts";
 import { ConfigurationError } from "../../fields/configuration.ts";
-import { difference, emptySet, type FieldSet, isEmptySet, member, pathsOf } from "../../fields/field_set.ts";
+import { difference, emptySet, type FieldSet, isEmptySet, leafMember, pathsOf } from "../../fields/field_set.ts";
 import { isSameManager, type Manager, type ManagerEntry, readEntries, writeEntries } from "../../fields/managers.ts";
 import { type ApiObject, copyJson, type Fields, type StoredObject, setField } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";
 import { statusMetadataRule } from "../subresources/status_metadata.ts";
 import { createObject } from "./create.ts";
-import { checkedBody } from "./incoming.ts";
+import { checkBody } from "./incoming.ts";
 import { conflictsNotInLastApplied, updateLastApplied } from "./last_applied.ts";
 import { entriesOf, ownedByCreator, statusField, versionsOf } from "./managed_fields.ts";
 import { isTrue, writeOptions } from "./query.ts";
@@ -53,7 +53,7 @@ export async function applyConfiguration(
     throw invalid({ group: "meta.k8s.io", kind: "PatchOptions" }, "", [
       requiredValue("fieldManager", "is required for apply patch"),
     ]);
-  const config = configurationOf(kind, request, options.fieldValidation, warnings);
+  const config = parseConfiguration(kind, request, options.fieldValidation, warnings);
   const applyRequest: ObjectApplyRequest = {
     versions: versionsOf(registry, kind),
     by: { manager, operation: "Apply", apiVersion: kind.apiVersion, subresource },
@@ -77,7 +77,7 @@ export async function applyConfiguration(
           const applied = await applyToStored(kind, applyRequest, old);
           const desired = limit(old, applied);
           if (desired !== applied)
-            desired.metadata.managedFields = withoutDiscarded(kind, applyRequest.by, applied, desired);
+            desired.metadata.managedFields = managedFieldsWithoutDiscarded(kind, applyRequest.by, applied, desired);
           return desired;
         },
       });
@@ -98,7 +98,7 @@ export async function applyConfiguration(
       );
     try {
       const { object, owned: managerEntries } = await apply(kind, applyRequest, { apiVersion: kind.apiVersion }, []);
-      const body = checkedBody(kind, copyJson(object), "Ignore", [], []);
+      const body = checkBody(kind, copyJson(object), "Ignore", [], []);
       body.metadata.name = name;
       body.metadata.managedFields = writeEntries(managerEntries);
       return { object: await createObject(registry, subject, body, options, warnings, true), created: true };
@@ -113,7 +113,7 @@ export async function applyConfiguration(
  * Returns the managedFields of `applied`, minus the applier's ownership of any change that the subresource discarded.
  * `desired` is the object after those changes were discarded.
  */
-function withoutDiscarded(kind: AnyKind, applier: Manager, applied: ApiObject, desired: ApiObject) {
+function managedFieldsWithoutDiscarded(kind: AnyKind, applier: Manager, applied: ApiObject, desired: ApiObject) {
   const { changed, removed } = changesOf(kind.schema, applied, desired);
   const managerEntries = (readEntries(applied.metadata.managedFields) ?? []).map((entry) =>
     isSameManager(entry, applier) ? { ...entry, set: difference(difference(entry.set, changed), removed) } : entry,
@@ -125,7 +125,7 @@ interface ObjectApplyRequest extends ApplyRequest {
   readonly config: ApiObject;
 }
 
-function configurationOf(
+function parseConfiguration(
   kind: AnyKind,
   request: CoreRequest,
   mode: "Strict" | "Warn" | "Ignore",
@@ -144,10 +144,10 @@ function configurationOf(
     throw badRequest("metadata.managedFields must be nil");
   const { object, problems, dropped = [] } = checkObject(kind, body, { fillRequired: false });
   if (problems.length > 0) {
-    const unknown = problems.map(
+    const unknownFieldErrors = problems.map(
       (problem) => `.${/"(.*)"/.exec(problem)?.[1] ?? problem}: field not declared in schema`,
     );
-    throw typedPatchError(kind, namespace, name, unknown);
+    throw typedPatchError(kind, namespace, name, unknownFieldErrors);
   }
   const duplicateKeyProblems = request.decodeProblems ?? [];
   if (duplicateKeyProblems.length > 0 && mode === "Strict")
@@ -171,9 +171,9 @@ function typedPatchError(
   details: readonly string[],
 ): StatusError {
   const version = kind.group === "" ? `/${kind.version}` : kind.apiVersion;
-  const what = `${namespace}/${name}; ${version}, Kind=${kind.kind}`;
+  const objectDescription = `${namespace}/${name}; ${version}, Kind=${kind.kind}`;
   const list = details.length === 1 ? details[0] : `errors:\n${details.map((detail) => `  ${detail}`).join("\n")}`;
-  return new StatusError(500, "", `failed to create typed patch object (${what}): ${list}`);
+  return new StatusError(500, "", `failed to create typed patch object (${objectDescription}): ${list}`);
 }
 
 /**
@@ -197,9 +197,9 @@ function ignoredFields(kind: AnyKind, part: "main" | "status"): FieldSet {
   if (part === "main") return kind.status ? statusField : emptySet;
   const ignored: Record<string, FieldSet> = {};
   for (const field of Object.keys(kind.schema.fields))
-    if (field !== "status" && field !== "metadata") ignored[`f:${field}`] = member;
+    if (field !== "status" && field !== "metadata") ignored[`f:${field}`] = leafMember;
   const unownedMetadata = ["generateName", ...statusMetadataRule(kind).unowned];
-  return { ...ignored, "f:metadata": Object.fromEntries(unownedMetadata.map((field) => [`f:${field}`, member])) };
+  return { ...ignored, "f:metadata": Object.fromEntries(unownedMetadata.map((field) => [`f:${field}`, leafMember])) };
 }
 
 async function applyToStored(kind: AnyKind, applyRequest: ObjectApplyRequest, old: StoredObject): Promise<ApiObject> {
@@ -207,8 +207,8 @@ async function applyToStored(kind: AnyKind, applyRequest: ObjectApplyRequest, ol
   let managerEntries: readonly ManagerEntry[] = readEntries(entriesOf(old)) ?? [];
   if (managerEntries.length === 0) {
     // No managers are recorded, so a placeholder manager owns the existing fields.
-    const before: Manager = { ...by, manager: "before-first-apply", operation: "Update" };
-    managerEntries = ownedByCreator(kind, old, before, ignored, time);
+    const placeholderManager: Manager = { ...by, manager: "before-first-apply", operation: "Update" };
+    managerEntries = ownedByCreator(kind, old, placeholderManager, ignored, time);
   }
   const { managedFields: _, ...metadata } = old.metadata;
   const live = { ...old, metadata };
@@ -223,7 +223,7 @@ async function applyToStored(kind: AnyKind, applyRequest: ObjectApplyRequest, ol
     if (conflicts.length > 0) throw conflictStatus(conflicts);
     result = await apply(kind, { ...applyRequest, force: true }, live, managerEntries);
   }
-  const object = checkedBody(kind, copyJson(result.object), "Ignore", [], []);
+  const object = checkBody(kind, copyJson(result.object), "Ignore", [], []);
   if (by.manager === "kubectl") updateLastApplied(object, config);
   object.metadata.managedFields = writeEntries(result.owned);
   // The configuration's resourceVersion, if any, is a precondition.
@@ -253,10 +253,10 @@ function conflictStatus(conflicts: readonly ManagerEntry[]): StatusError {
   const causes = conflictsByOwner.flatMap(({ owner, paths }) =>
     paths.map((field) => ({ reason: "FieldManagerConflict", message: `conflict with ${owner}`, field })),
   );
-  const [only] = causes;
+  const [firstCause] = causes;
   const message =
-    causes.length === 1 && only
-      ? `Apply failed with 1 conflict: ${only.message}: ${only.field}`
+    causes.length === 1 && firstCause
+      ? `Apply failed with 1 conflict: ${firstCause.message}: ${firstCause.field}`
       : `Apply failed with ${causes.length} conflicts: ${conflictsByOwner
           .map(({ owner, paths }) => [`conflicts with ${owner}:`, ...paths.map((path) => `- ${path}`)].join("\n"))
           .join("\n")}`;
@@ -264,6 +264,6 @@ function conflictStatus(conflicts: readonly ManagerEntry[]): StatusError {
 }
 
 function describeManager({ manager, operation, apiVersion, subresource }: Manager): string {
-  const by = subresource === undefined ? "" : ` with subresource ${JSON.stringify(subresource)}`;
-  return `${JSON.stringify(manager)}${by}${operation === "Update" ? ` using ${apiVersion}` : ""}`;
+  const subresourceText = subresource === undefined ? "" : ` with subresource ${JSON.stringify(subresource)}`;
+  return `${JSON.stringify(manager)}${subresourceText}${operation === "Update" ? ` using ${apiVersion}` : ""}`;
 }

@@ -52,9 +52,9 @@ function ownersIn(object: unknown): Map<string, Set<string>> {
   const owners = new Map<string, Set<string>>();
   const entries = valueAt(object, "metadata.managedFields");
   for (const { manager, operation, fieldsV1 } of Array.isArray(entries) ? entries : [])
-    for (const step of Object.keys(valueAt(fieldsV1, "f:data") ?? {}))
-      if (step !== ".")
-        owners.set(step.slice(2), (owners.get(step.slice(2)) ?? new Set()).add(`${manager} ${operation}`));
+    for (const fieldKey of Object.keys(valueAt(fieldsV1, "f:data") ?? {}))
+      if (fieldKey !== ".")
+        owners.set(fieldKey.slice(2), (owners.get(fieldKey.slice(2)) ?? new Set()).add(`${manager} ${operation}`));
   return owners;
 }
 
@@ -67,20 +67,20 @@ test("values and field managers match the model after any sequence of applies an
       // managers.
       const base = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "web", labels: { kept: "1" } } };
       const query = { fieldManager: "base", force: "true" };
-      const type = { name: "web", patchType: "application/apply-patch+yaml" };
-      await cluster.send("patch", "configmaps", { ...type, query }, base);
+      const patchOptions = { name: "web", patchType: "application/apply-patch+yaml" };
+      await cluster.send("patch", "configmaps", { ...patchOptions, query }, base);
       for (const write of sequence) {
         const { how, manager, data } = write;
         const body = { ...base, data: { ...data } };
         // Omit `data` if it is empty. Applying an empty map takes ownership of the map itself, which the model does not
         // cover.
-        const applied = Object.keys(data).length === 0 ? {} : { data: { ...data } };
-        const config = { apiVersion: "v1", kind: "ConfigMap", ...applied };
-        const where = { ...type, query: { fieldManager: manager, force: String(how === "force") } };
+        const dataField = Object.keys(data).length === 0 ? {} : { data: { ...data } };
+        const config = { apiVersion: "v1", kind: "ConfigMap", ...dataField };
+        const applyOptions = { ...patchOptions, query: { fieldManager: manager, force: String(how === "force") } };
         const send = () =>
           how === "update"
             ? cluster.send("update", "configmaps", { name: "web", userAgent: manager }, body)
-            : cluster.send("patch", "configmaps", where, config);
+            : cluster.send("patch", "configmaps", applyOptions, config);
         let accepted = true;
         try {
           await send();

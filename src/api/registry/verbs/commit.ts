@@ -2,26 +2,26 @@ import type { AnyKind } from "../../../kinds/kind.ts";
 import type { Charge } from "../quota_ledger.ts";
 import type { Registry } from "../registry.ts";
 import { type Entry, isStoreError, type ObjectChange, type Outcome } from "../storage/object_storage.ts";
-import { convertedEntry, storedForm } from "../versions.ts";
+import { convertEntry, convertToStorageVersion } from "../versions.ts";
 
 /** Reads the object stored under `key`, converted to the API version of `kind`. */
 export async function findObject(registry: Registry, kind: AnyKind, key: string): Promise<Entry | undefined> {
   const entry = await registry.storage.get(key);
-  return entry && convertedEntry(kind, entry);
+  return entry && convertEntry(kind, entry);
 }
 
 /** Writes an object and updates quota usage. Throws Forbidden if a quota does not allow the write. */
 export function commitObject(registry: Registry, kind: AnyKind, change: Charge): Promise<Outcome> {
-  return registry.quotas.commit(kind, change, (complete) => commitVersion(registry, kind, complete));
+  return registry.quotas.commit(kind, change, (chargedChange) => commitVersion(registry, kind, chargedChange));
 }
 
 /** Writes the object in its storage version, and converts the outcome back to the version of `kind`. */
 async function commitVersion(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<Outcome> {
   if (kind.versions === undefined) return commitStored(registry, kind, change);
-  const stored = change.put && (await storedForm(kind, change.put));
+  const stored = change.put && (await convertToStorageVersion(kind, change.put));
   const outcome = await commitStored(registry, kind, { ...change, ...(stored ? { put: stored } : {}) });
-  if (outcome.done) return { ...outcome, entry: outcome.entry && (await convertedEntry(kind, outcome.entry)) };
-  return { ...outcome, present: outcome.present && (await convertedEntry(kind, outcome.present)) };
+  if (outcome.done) return { ...outcome, entry: outcome.entry && (await convertEntry(kind, outcome.entry)) };
+  return { ...outcome, present: outcome.present && (await convertEntry(kind, outcome.present)) };
 }
 
 async function commitStored(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<Outcome> {

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 import { continueToken } from "./list_cursor.ts";
 
-async function withFiveObjects() {
+async function startWithFiveObjects() {
   const cluster = await TestCluster.started();
   for (const name of ["a", "b", "c", "d", "e"]) await cluster.create("configmaps", { metadata: { name } });
   const page = async (token = "") => {
@@ -18,7 +18,7 @@ async function withFiveObjects() {
 }
 
 test("a continue token expires after five minutes, and the 410 has a token for the rest of the list", async () => {
-  const { cluster, page } = await withFiveObjects();
+  const { cluster, page } = await startWithFiveObjects();
   const first = await page();
   cluster.clock.advance(290_000);
   const second = await page(first.token);
@@ -27,18 +27,18 @@ test("a continue token expires after five minutes, and the 410 has a token for t
   expect(cluster.store.status().revision).toBe(first.version);
 
   expect(await rejectionOf(page(second.token))).toMatchObject({ code: 410, reason: "Expired" });
-  const expired = await rejectionOf(page(first.token));
+  const expiredError = await rejectionOf(page(first.token));
   expect(cluster.store.status().revision).toBe(first.version + 1);
 
-  const inconsistent = String(valueAt(expired.toStatus(), "metadata.continue"));
+  const inconsistentToken = String(valueAt(expiredError.toStatus(), "metadata.continue"));
   cluster.clock.advance(600_000);
-  const rest = await page(inconsistent);
+  const rest = await page(inconsistentToken);
   expect(rest).toMatchObject({ names: ["c", "d"], version: first.version + 1 });
   expect(await page(rest.token)).toEqual({ names: ["e"], token: "", version: rest.version });
 });
 
 test("a continue token without an issue time, as older servers create it, is accepted", async () => {
-  const { cluster, page } = await withFiveObjects();
+  const { cluster, page } = await startWithFiveObjects();
   const { version } = await page();
   cluster.clock.advance(600_000);
   expect((await page(continueToken(version, "c"))).names).toEqual(["c", "d"]);

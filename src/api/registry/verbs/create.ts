@@ -37,11 +37,11 @@ export async function createObject(
     throw new StatusError(500, "", "resourceVersion should not be set on objects to be created");
   resolveNamespace(kind, body, namespace);
   const generateName = (metadata.name ?? "") === "" ? (metadata.generateName ?? "") : "";
-  const generate = () => {
+  const assignGeneratedName = () => {
     if (generateName !== "")
       metadata.name = generateName.slice(0, generatedNameLength - 5) + nameSuffix(registry.random);
   };
-  generate();
+  assignGeneratedName();
   metadata.uid = uuid(registry.random);
   metadata.creationTimestamp = rfc3339(registry.clock.now());
   for (const field of ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] as const) delete metadata[field];
@@ -88,7 +88,7 @@ export async function createObject(
     if (options.dryRun) {
       if (await registry.storage.get(key)) {
         if (generateName === "") throw alreadyExists(kind, object.metadata.name ?? "");
-        generate();
+        assignGeneratedName();
         continue;
       }
       await registry.quotas.check(kind, { key, put: object, old: undefined });
@@ -97,7 +97,7 @@ export async function createObject(
     }
     const outcome = await commitObject(registry, kind, {
       key,
-      basis: 0,
+      expectedModRevision: 0,
       old: undefined,
       put: object,
       compare: [...admission.conditions, ...(plan?.compare ?? [])],
@@ -105,12 +105,12 @@ export async function createObject(
     });
     // A successful put always returns an entry.
     if (outcome.done && outcome.entry) {
-      registry.renewals.persisted(outcome.entry);
+      registry.renewals.recordPersisted(outcome.entry);
       return outcome.entry.object;
     }
     if (!outcome.done && outcome.present) {
       if (generateName === "" || attempt >= maxAttempts) throw alreadyExists(kind, object.metadata.name ?? "");
-      generate();
+      assignGeneratedName();
     } else if (attempt >= maxAttempts)
       throw new StatusError(
         409,

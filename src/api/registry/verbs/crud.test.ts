@@ -80,15 +80,18 @@ describe("create", () => {
     expect(other.code).toBe(400);
     expect(other.message).toBe("the namespace of the provided object does not match the namespace sent on the request");
     const withResourceVersion = { metadata: { name: "web", resourceVersion: "5" } };
-    const old = await rejectionOf(cluster.create("configmaps", withResourceVersion));
-    expect([old.code, old.message]).toEqual([500, "resourceVersion should not be set on objects to be created"]);
+    const resourceVersionError = await rejectionOf(cluster.create("configmaps", withResourceVersion));
+    expect([resourceVersionError.code, resourceVersionError.message]).toEqual([
+      500,
+      "resourceVersion should not be set on objects to be created",
+    ]);
     const result = await cluster.create("configmaps", withResourceVersion, { query: { dryRun: "All" } });
     expect(valueAt(result, "metadata.resourceVersion")).toBe("5");
   });
 
   test("drops the namespace from a cluster-scoped object", async () => {
     const cluster = await TestCluster.started();
-    const named = (value: number) => ({ metadata: { name: "high", namespace: "shop" }, value });
+    const priorityClass = (value: number) => ({ metadata: { name: "high", namespace: "shop" }, value });
     const apply = {
       patchType: "application/apply-patch+yaml",
       query: { fieldManager: "chart", force: "true" },
@@ -100,9 +103,9 @@ describe("create", () => {
       value: 5,
     });
     const responses = [
-      await cluster.create("priorityclasses", named(5)),
-      await cluster.update("priorityclasses", "high", { ...named(5), description: "x" }),
-      await cluster.patch("priorityclasses", "high", "application/merge-patch+json", named(5)),
+      await cluster.create("priorityclasses", priorityClass(5)),
+      await cluster.update("priorityclasses", "high", { ...priorityClass(5), description: "x" }),
+      await cluster.patch("priorityclasses", "high", "application/merge-patch+json", priorityClass(5)),
       (await cluster.send("patch", "priorityclasses", { name: "high", ...apply }, fullObject("high"))).object,
       (await cluster.send("patch", "priorityclasses", { name: "low", ...apply }, fullObject("low"))).object,
     ];
@@ -143,10 +146,10 @@ describe("create", () => {
     const { writes } = cluster.store;
     const object = await cluster.create("configmaps", configMap("web"), { query: { dryRun: "All" } });
     expect(valueAt(object, "metadata.uid")).toBeString();
-    const read = { ...configMap("web"), metadata: { name: "web", resourceVersion: "7" } };
-    expect(valueAt(await cluster.create("configmaps", read, { query: { dryRun: "All" } }), "metadata.name")).toBe(
-      "web",
-    );
+    const withResourceVersion = { ...configMap("web"), metadata: { name: "web", resourceVersion: "7" } };
+    expect(
+      valueAt(await cluster.create("configmaps", withResourceVersion, { query: { dryRun: "All" } }), "metadata.name"),
+    ).toBe("web");
     expect(cluster.store.writes).toBe(writes);
     await cluster.create("configmaps", configMap("web"));
     const error = await rejectionOf(cluster.create("configmaps", configMap("web"), { query: { dryRun: "All" } }));
@@ -180,11 +183,11 @@ describe("a warning about a pod spec", () => {
     test(`is returned for new ${plural}, ${plural === "pods" ? "and never again" : "and for a spec change, but not for a label change"}`, async () => {
       const cluster = await TestCluster.started();
       await cluster.create("serviceaccounts", { metadata: { name: "default" } });
-      const where = { name: "web", patchType: "application/strategic-merge-patch+json" };
+      const patchOptions = { name: "web", patchType: "application/strategic-merge-patch+json" };
       const responses = [
         await cluster.send("create", plural, {}, { metadata: { name: "web" }, ...specWithImage("a") }),
-        await cluster.send("patch", plural, where, { metadata: { labels: { team: "paint" } } }),
-        await cluster.send("patch", plural, where, specWithImage("b")),
+        await cluster.send("patch", plural, patchOptions, { metadata: { labels: { team: "paint" } } }),
+        await cluster.send("patch", plural, patchOptions, specWithImage("b")),
       ];
       expect(responses.map(({ warnings }) => warnings.length)).toEqual([1, 0, plural === "pods" ? 0 : 1]);
     });
@@ -195,8 +198,8 @@ describe("field validation", () => {
 
   test("Strict rejects unknown and duplicate fields", async () => {
     const cluster = await TestCluster.started();
-    const where = { query: { fieldValidation: "Strict" }, decodeProblems: ['duplicate field "data"'] };
-    const error = await rejectionOf(cluster.create("configmaps", body, where));
+    const options = { query: { fieldValidation: "Strict" }, decodeProblems: ['duplicate field "data"'] };
+    const error = await rejectionOf(cluster.create("configmaps", body, options));
     expect(error.code).toBe(400);
     expect(error.message).toEndWith(
       'as a ConfigMap: strict decoding error: duplicate field "data", unknown field "dat"',
@@ -207,17 +210,19 @@ describe("field validation", () => {
     const cluster = await TestCluster.started();
     const labels = { "a.b/c": "1" };
     const reordered = { dat: {}, metadata: { name: "web", unknown: 1, labels }, data: {}, last: 1 };
-    const strict = async (...decodeProblems: string[]) =>
+    const strictErrorMessage = async (...decodeProblems: string[]) =>
       (
         await rejectionOf(
           cluster.create("configmaps", reordered, { query: { fieldValidation: "Strict" }, decodeProblems }),
         )
       ).message;
-    expect(await strict('duplicate field "metadata.labels.a.b/c"', 'duplicate field "data"')).toEndWith(
+    expect(await strictErrorMessage('duplicate field "metadata.labels.a.b/c"', 'duplicate field "data"')).toEndWith(
       'strict decoding error: unknown field "dat", unknown field "metadata.unknown", ' +
         'duplicate field "metadata.labels.a.b/c", duplicate field "data", unknown field "last"',
     );
-    expect(await strict('line 7: key "a" already set in map', 'line 9: key "b" already set in map')).toContain(
+    expect(
+      await strictErrorMessage('line 7: key "a" already set in map', 'line 9: key "b" already set in map'),
+    ).toContain(
       'strict decoding error: yaml: unmarshal errors:\n  line 7: key "a" already set in map\n' +
         '  line 9: key "b" already set in map, unknown field',
     );
@@ -291,10 +296,12 @@ describe("update", () => {
   test("with another uid or another name is rejected", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap("web"));
-    const uid = await rejectionOf(cluster.update("configmaps", "web", { metadata: { name: "web", uid: "other" } }));
-    expect(uid.reason).toBe("Conflict");
-    const name = await rejectionOf(cluster.update("configmaps", "web", configMap("shop")));
-    expect(name.message).toBe("the name of the object (shop) does not match the name on the URL (web)");
+    const uidError = await rejectionOf(
+      cluster.update("configmaps", "web", { metadata: { name: "web", uid: "other" } }),
+    );
+    expect(uidError.reason).toBe("Conflict");
+    const nameError = await rejectionOf(cluster.update("configmaps", "web", configMap("shop")));
+    expect(nameError.message).toBe("the name of the object (shop) does not match the name on the URL (web)");
     expect((await rejectionOf(cluster.update("configmaps", "shop", configMap("shop")))).code).toBe(404);
   });
 
@@ -335,10 +342,13 @@ describe("delete", () => {
     ];
     for (const [index, plural] of ["pods", "services", "storageclasses"].entries()) {
       const result = await cluster.delete(plural, "web");
-      const last = created[index];
-      expect(result).toMatchObject({ kind: valueAt(last, "kind"), metadata: { uid: valueAt(last, "metadata.uid") } });
+      const original = created[index];
+      expect(result).toMatchObject({
+        kind: valueAt(original, "kind"),
+        metadata: { uid: valueAt(original, "metadata.uid") },
+      });
       expect(Number(valueAt(result, "metadata.resourceVersion"))).toBeGreaterThan(
-        Number(valueAt(last, "metadata.resourceVersion")),
+        Number(valueAt(original, "metadata.resourceVersion")),
       );
       expect((await rejectionOf(cluster.get(plural, "web"))).code).toBe(404);
     }
@@ -350,8 +360,8 @@ describe("delete", () => {
     await cluster.create("configmaps", body);
     const terminating = await cluster.delete("configmaps", "web");
     expect(terminating).toMatchObject({ kind: "ConfigMap", metadata: { deletionTimestamp: "2026-01-02T03:04:05Z" } });
-    const more = { metadata: { name: "web", finalizers: ["example.com/hold", "example.com/more"] } };
-    expect((await rejectionOf(cluster.update("configmaps", "web", more))).code).toBe(422);
+    const withExtraFinalizer = { metadata: { name: "web", finalizers: ["example.com/hold", "example.com/more"] } };
+    expect((await rejectionOf(cluster.update("configmaps", "web", withExtraFinalizer))).code).toBe(422);
     await cluster.update("configmaps", "web", { metadata: { name: "web", finalizers: [] } });
     expect((await rejectionOf(cluster.get("configmaps", "web"))).code).toBe(404);
   });
@@ -373,18 +383,21 @@ describe("delete", () => {
       spec: { restartPolicy: "Never", containers: [{ name: "c", image: "c" }] },
     };
     for (const name of ["a", "b"]) await cluster.create("jobs", { metadata: { name }, spec: { template } });
-    const always = { ...template, spec: { containers: template.spec.containers } };
-    await cluster.create("replicationcontrollers", { metadata: { name: "a" }, spec: { template: always } });
+    const restartingTemplate = { ...template, spec: { containers: template.spec.containers } };
+    await cluster.create("replicationcontrollers", { metadata: { name: "a" }, spec: { template: restartingTemplate } });
 
-    const left = await cluster.send("delete", "jobs", { name: "a" });
-    expect(valueAt(left.object, "metadata.finalizers")).toEqual(["orphan"]);
-    expect(left.warnings).toEqual([
+    const jobDeletion = await cluster.send("delete", "jobs", { name: "a" });
+    expect(valueAt(jobDeletion.object, "metadata.finalizers")).toEqual(["orphan"]);
+    expect(jobDeletion.warnings).toEqual([
       expect.stringMatching(/^child pods are preserved by default when jobs are deleted; /),
     ]);
-    const explicit = await cluster.send("delete", "jobs", { name: "b" }, { propagationPolicy: "Background" });
-    expect([valueAt(explicit.object, "kind"), explicit.warnings]).toEqual(["Status", []]);
-    const silent = await cluster.send("delete", "replicationcontrollers", { name: "a" });
-    expect([valueAt(silent.object, "metadata.finalizers"), silent.warnings]).toEqual([["orphan"], []]);
+    const backgroundDeletion = await cluster.send("delete", "jobs", { name: "b" }, { propagationPolicy: "Background" });
+    expect([valueAt(backgroundDeletion.object, "kind"), backgroundDeletion.warnings]).toEqual(["Status", []]);
+    const controllerDeletion = await cluster.send("delete", "replicationcontrollers", { name: "a" });
+    expect([valueAt(controllerDeletion.object, "metadata.finalizers"), controllerDeletion.warnings]).toEqual([
+      ["orphan"],
+      [],
+    ]);
   });
 
   test("checks preconditions", async () => {
@@ -538,8 +551,8 @@ describe("authorization", () => {
       403,
       'pods is forbidden: User "jane" cannot list resource "pods" in API group "" in the namespace "default"',
     ]);
-    const everywhere = await rejectionOf(cluster.list("deployments", {}, { identity, namespace: undefined }));
-    expect(everywhere.message).toBe(
+    const clusterScopeError = await rejectionOf(cluster.list("deployments", {}, { identity, namespace: undefined }));
+    expect(clusterScopeError.message).toBe(
       'deployments.apps is forbidden: User "jane" cannot list resource "deployments" in API group "apps" at the cluster scope',
     );
     for (const name of ["system:anonymous", "system:serviceaccount:default:default"])

@@ -46,22 +46,23 @@ const maxAttempts = 50;
  * 3339.
  */
 const maxGraceSeconds = 100 * 365 * 86_400;
-const orphan = "orphan";
-const foreground = "foregroundDeletion";
+const orphanFinalizer = "orphan";
+const foregroundFinalizer = "foregroundDeletion";
 
 /** Reads DeleteOptions from the body, where `kind` is optional, and from the query. Throws StatusError 400 or 422. */
 export function parseDeleteOptions(body: unknown, query: Query): DeleteRequest {
   const options = bodyOptions(body);
   const dryRun = options.dryRun?.[0] ?? query.dryRun ?? "";
   const policy = options.propagationPolicy ?? query.propagationPolicy;
-  const desired = options.gracePeriodSeconds ?? numberOf(query.gracePeriodSeconds);
-  const grace = desired === undefined ? undefined : Number(desired);
-  const orphans = options.orphanDependents ?? (query.orphanDependents ? isTrue(query.orphanDependents) : undefined);
+  const requestedGrace = options.gracePeriodSeconds ?? numberOf(query.gracePeriodSeconds);
+  const grace = requestedGrace === undefined ? undefined : Number(requestedGrace);
+  const orphanDependents =
+    options.orphanDependents ?? (query.orphanDependents ? isTrue(query.orphanDependents) : undefined);
   const errors: FieldError[] = [];
   if (dryRun !== "" && dryRun !== "All") errors.push(notSupportedValue("dryRun", dryRun, ["All"]));
   if (policy !== undefined && policy !== "Orphan" && policy !== "Background" && policy !== "Foreground")
     errors.push(notSupportedValue("propagationPolicy", policy, ["Background", "Foreground", "Orphan"]));
-  if (policy !== undefined && orphans !== undefined)
+  if (policy !== undefined && orphanDependents !== undefined)
     errors.push(
       invalidValue("propagationPolicy", policy, "orphanDependents and deletionPropagation cannot be both set"),
     );
@@ -71,9 +72,9 @@ export function parseDeleteOptions(body: unknown, query: Query): DeleteRequest {
     propagationPolicy:
       policy === "Orphan" || policy === "Background" || policy === "Foreground"
         ? policy
-        : orphans === undefined
+        : orphanDependents === undefined
           ? undefined
-          : orphans
+          : orphanDependents
             ? "Orphan"
             : "Background",
     uid: options.preconditions?.uid,
@@ -137,25 +138,25 @@ export async function deleteObject(
       old,
     });
     if (!admitted) await validate(registry.admission, admission);
-    const marked = markForDeletion(registry, subject, deleteRequest, old);
-    const gone = marked === undefined || completesDeletion(kind, marked);
-    if (!gone && equalJson(marked, old)) return { object: old, gone: false };
+    const markedObject = markForDeletion(registry, subject, deleteRequest, old);
+    const gone = markedObject === undefined || completesDeletion(kind, markedObject);
+    if (!gone && equalJson(markedObject, old)) return { object: old, gone: false };
     // Safe cast: the identity fields were copied from the stored object.
-    const result = marked as StoredObject | undefined;
+    const result = markedObject as StoredObject | undefined;
     if (deleteRequest.dryRun) return { object: deepFreeze(result ?? old), gone };
 
-    const plan = await allocatorFor(registry, kind)?.plan(gone ? undefined : marked, old);
+    const plan = await allocatorFor(registry, kind)?.plan(gone ? undefined : markedObject, old);
     const outcome = await commitObject(registry, kind, {
       key,
-      basis: stored.modRevision,
+      expectedModRevision: stored.modRevision,
       old,
-      ...(gone || marked === undefined ? {} : { put: marked }),
+      ...(gone || markedObject === undefined ? {} : { put: markedObject }),
       compare: [...admission.conditions, ...(plan?.compare ?? [])],
       also: plan?.also ?? [],
     });
     if (outcome.done) {
       if (outcome.entry) {
-        registry.renewals.persisted(outcome.entry);
+        registry.renewals.recordPersisted(outcome.entry);
         return { object: outcome.entry.object, gone: false };
       }
       registry.renewals.forget(key);
@@ -225,11 +226,11 @@ function markForDeletion(
     return draft;
   }
   // The grace period of a deletion in progress can only be shortened.
-  const shorter = defaultGrace === 0 ? 0 : deleteRequest.gracePeriodSeconds;
-  if (shorter !== undefined && shorter < currentGraceSeconds) {
-    const began = Date.parse(metadata.deletionTimestamp ?? "") - currentGraceSeconds * 1000;
-    metadata.deletionTimestamp = rfc3339(began + shorter * 1000);
-    metadata.deletionGracePeriodSeconds = shorter;
+  const requestedGraceSeconds = defaultGrace === 0 ? 0 : deleteRequest.gracePeriodSeconds;
+  if (requestedGraceSeconds !== undefined && requestedGraceSeconds < currentGraceSeconds) {
+    const deletionStartMs = Date.parse(metadata.deletionTimestamp ?? "") - currentGraceSeconds * 1000;
+    metadata.deletionTimestamp = rfc3339(deletionStartMs + requestedGraceSeconds * 1000);
+    metadata.deletionGracePeriodSeconds = requestedGraceSeconds;
   }
   if ((metadata.deletionGracePeriodSeconds ?? 0) === 0 && !hasFinalizers) return undefined;
   return draft;
@@ -244,14 +245,17 @@ function setPropagationFinalizers(
   { propagationPolicy }: DeleteRequest,
   kind: AnyKind,
 ): void {
-  const present = metadata.finalizers ?? [];
-  const finalizers = present.filter((finalizer) => finalizer !== orphan && finalizer !== foreground);
+  const currentFinalizers = metadata.finalizers ?? [];
+  const finalizers = currentFinalizers.filter(
+    (finalizer) => finalizer !== orphanFinalizer && finalizer !== foregroundFinalizer,
+  );
   // `orphanByDefaultWarning` is set only for kinds whose default policy is Orphan.
-  const skipsOrphanDefault = finalizers.length < present.length || kind.orphanByDefaultWarning === undefined;
-  const policy = propagationPolicy ?? (skipsOrphanDefault ? undefined : "Orphan");
+  const keepsCurrentFinalizers =
+    finalizers.length < currentFinalizers.length || kind.orphanByDefaultWarning === undefined;
+  const policy = propagationPolicy ?? (keepsCurrentFinalizers ? undefined : "Orphan");
   if (policy === undefined) return;
-  if (policy === "Orphan") finalizers.push(orphan);
-  if (policy === "Foreground") finalizers.push(foreground);
+  if (policy === "Orphan") finalizers.push(orphanFinalizer);
+  if (policy === "Foreground") finalizers.push(foregroundFinalizer);
   if (finalizers.length > 0) metadata.finalizers = finalizers;
   else delete metadata.finalizers;
 }

@@ -11,15 +11,15 @@ import { isResourceUsage, readResourceUsage } from "../resource_usage.ts";
 import { withApproval, withCertificate } from "../subresources/certificate_status.ts";
 import { evictPod } from "../subresources/eviction.ts";
 import { bindPod, withEphemeralContainers, withResources } from "../subresources/pod.ts";
-import { scaleConfiguration, scaled, scaleOf, scaleView, withStoredMetadata } from "../subresources/scale.ts";
+import { applyScale, scaleConfiguration, scaleOf, scaleView, withStoredMetadata } from "../subresources/scale.ts";
 import { applyConfiguration } from "./apply.ts";
 import { createObject } from "./create.ts";
 import { type DeleteRequest, deleteObject, parseDeleteOptions } from "./delete.ts";
-import { checkedBody } from "./incoming.ts";
+import { checkBody } from "./incoming.ts";
 import { applyPatch, type Patch, patchedObject } from "./patch.ts";
 import { type WriteOptions, writeOptions } from "./query.ts";
 import { getObject, listByPages, listObjects } from "./read.ts";
-import { success } from "./success.ts";
+import { successStatus } from "./success.ts";
 import { copyPreconditions, type UpdateRequest, updateObject } from "./update.ts";
 
 /** Executes an authorized request. Throws StatusError or StoreError. */
@@ -89,10 +89,10 @@ async function handleMainResource(call: Call): Promise<CoreResponse> {
       if (isApply(request)) return apply(call, "main");
       return respond(call, await updateOrPatch(call, "main"));
     case "delete": {
-      const removed = await deleteObject(registry, subject, name, deleteRequestOf(call));
-      if (!removed.gone || kind.deleteShowsObject) return respond(call, removed.object);
+      const deletion = await deleteObject(registry, subject, name, deleteRequestOf(call));
+      if (!deletion.gone || kind.deleteShowsObject) return respond(call, deletion.object);
       const group = kind.group === "" ? {} : { group: kind.group };
-      return respond(call, success({ name, ...group, kind: kind.plural, uid: removed.object.metadata.uid }));
+      return respond(call, successStatus({ name, ...group, kind: kind.plural, uid: deletion.object.metadata.uid }));
     }
     case "deletecollection":
       return respond(call, await removeCollection(call));
@@ -104,10 +104,10 @@ function handleSubresource(call: Call, subresource: string): Promise<CoreRespons
   const { kind } = subject;
   const { verb } = request;
   const subresourceKey = `${kind.plural}.${kind.group}/${subresource}`;
-  const certificates = "certificatesigningrequests.certificates.k8s.io";
+  const csrResource = "certificatesigningrequests.certificates.k8s.io";
   const now = rfc3339(registry.clock.now());
-  if (subresourceKey === `${certificates}/approval`) return handlePartialUpdate(call, "status", withApproval(now));
-  if (subresourceKey === `${certificates}/status`) return handlePartialUpdate(call, "status", withCertificate(now));
+  if (subresourceKey === `${csrResource}/approval`) return handlePartialUpdate(call, "status", withApproval(now));
+  if (subresourceKey === `${csrResource}/status`) return handlePartialUpdate(call, "status", withCertificate(now));
   if (subresource === "status" && kind.status) return handlePartialUpdate(call, "status", (_, desired) => desired);
   if (subresource === "scale" && kind.scale) return handleScale(call, kind.scale);
   if (subresourceKey === "pods./ephemeralcontainers") return handlePartialUpdate(call, "main", withEphemeralContainers);
@@ -127,13 +127,13 @@ function handleSubresource(call: Call, subresource: string): Promise<CoreRespons
 async function handlePartialUpdate(
   call: Call,
   part: UpdateRequest["part"],
-  limit: (old: StoredObject, desired: ApiObject) => ApiObject,
+  restrict: (old: StoredObject, desired: ApiObject) => ApiObject,
 ): Promise<CoreResponse> {
   const { registry, subject, request, name } = call;
   if (request.verb === "get") return respond(call, await getObject(registry, subject, name, request.query));
   if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
-  if (part !== "exact" && isApply(request)) return apply(call, part, limit);
-  return respond(call, await updateOrPatch(call, part, limit));
+  if (part !== "exact" && isApply(request)) return apply(call, part, restrict);
+  return respond(call, await updateOrPatch(call, part, restrict));
 }
 
 function isApply({ verb, patchType }: CoreRequest): boolean {
@@ -143,17 +143,17 @@ function isApply({ verb, patchType }: CoreRequest): boolean {
 async function apply(
   call: Call,
   part: "main" | "status",
-  limit?: (old: StoredObject, desired: ApiObject) => ApiObject,
+  restrict?: (old: StoredObject, desired: ApiObject) => ApiObject,
 ): Promise<CoreResponse> {
   const { registry, subject, request, warnings } = call;
-  const { object, created } = await applyConfiguration(registry, subject, request, warnings, { part, limit });
+  const { object, created } = await applyConfiguration(registry, subject, request, warnings, { part, limit: restrict });
   return respond(call, object, created ? 201 : 200);
 }
 
 async function updateOrPatch(
   call: Call,
   part: UpdateRequest["part"],
-  limit: (old: StoredObject, desired: ApiObject) => ApiObject = (_, desired) => desired,
+  restrict: (old: StoredObject, desired: ApiObject) => ApiObject = (_, desired) => desired,
 ): Promise<StoredObject> {
   const { registry, subject, request, name, warnings } = call;
   const options = writeOptions(request.query, optionsKind(request), request.userAgent);
@@ -163,11 +163,11 @@ async function updateOrPatch(
   let desiredFrom: UpdateRequest["desiredFrom"];
   if (request.verb === "patch") {
     const patch = patchOf(request, options);
-    desiredFrom = (old) => limit(old, patchedObject(subject.kind, old, patch, warnings));
+    desiredFrom = (old) => restrict(old, patchedObject(subject.kind, old, patch, warnings));
   } else {
     const body = bodyOf(call, options);
     // Copy the body for each attempt, because the update mutates it.
-    desiredFrom = (old) => limit(old, copyJson(body));
+    desiredFrom = (old) => restrict(old, copyJson(body));
   }
   return (await updateObject(registry, subject, { ...common, desiredFrom })).object;
 }
@@ -198,8 +198,8 @@ async function handleScale(call: Call, access: NonNullable<AnyKind["scale"]>): P
     view: scaleView(access),
     warnings,
     desiredFrom: (old) => {
-      if (request.verb === "update") return scaled(access, old, request.body);
-      const draft = scaled(access, old, applyPatch(Scale, copyJson(scaleOf(access, old)), patch));
+      if (request.verb === "update") return applyScale(access, old, request.body);
+      const draft = applyScale(access, old, applyPatch(Scale, copyJson(scaleOf(access, old)), patch));
       if (draft.metadata.resourceVersion === old.metadata.resourceVersion) delete draft.metadata.resourceVersion;
       return draft;
     },
@@ -209,8 +209,8 @@ async function handleScale(call: Call, access: NonNullable<AnyKind["scale"]>): P
 
 function deleteRequestOf({ subject, request, warnings }: Call): DeleteRequest {
   const deleteRequest = parseDeleteOptions(request.body, request.query);
-  const { orphanByDefaultWarning: leavesDependents } = subject.kind;
-  if (leavesDependents && deleteRequest.propagationPolicy === undefined) warnings.push(leavesDependents);
+  const { orphanByDefaultWarning: orphanWarning } = subject.kind;
+  if (orphanWarning && deleteRequest.propagationPolicy === undefined) warnings.push(orphanWarning);
   return deleteRequest;
 }
 
@@ -237,7 +237,7 @@ function respond(call: Call, object: unknown, code = 200): CoreResponse {
 }
 
 function bodyOf({ subject, request, warnings }: Call, { fieldValidation }: WriteOptions): ApiObject {
-  return checkedBody(subject.kind, request.body, fieldValidation, request.decodeProblems ?? [], warnings);
+  return checkBody(subject.kind, request.body, fieldValidation, request.decodeProblems ?? [], warnings);
 }
 
 function patchOf(request: CoreRequest, { fieldValidation }: WriteOptions): Patch {

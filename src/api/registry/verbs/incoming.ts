@@ -6,7 +6,7 @@ import type { WriteOptions } from "./query.ts";
 import { strictDecodingError } from "./strict_decoding.ts";
 
 /** Checks the body's types and handles unknown fields according to `mode`. Appends to `warnings`. */
-export function checkedBody(
+export function checkBody(
   kind: AnyKind,
   body: unknown,
   mode: WriteOptions["fieldValidation"],

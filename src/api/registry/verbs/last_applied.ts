@@ -12,7 +12,7 @@ import { type ApiObject, copyJson, type Fields } from "../object.ts";
  * --server-side`, fields that still have the recorded value are treated as kubectl's. They cause no conflict, whichever
  * manager owns them.
  */
-export const lastApplied = "kubectl.kubernetes.io/last-applied-configuration";
+export const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration";
 /** The maximum total size of an object's annotations, in bytes. */
 const annotationsLimit = 256 * 1024;
 
@@ -33,7 +33,7 @@ export function conflictsNotInLastApplied(
 
 function configurationIn({ metadata }: Readonly<Fields>): Fields | undefined {
   const annotations = isRecord(metadata) ? metadata.annotations : undefined;
-  const text = isRecord(annotations) ? annotations[lastApplied] : undefined;
+  const text = isRecord(annotations) ? annotations[lastAppliedAnnotation] : undefined;
   if (typeof text !== "string" || text === "") return undefined;
   try {
     const config: unknown = JSON.parse(text);
@@ -47,16 +47,16 @@ function configurationIn({ metadata }: Readonly<Fields>): Fields | undefined {
 /** Updates the annotation, if the object has it, so that client-side `kubectl apply` can be used again. */
 export function updateLastApplied(object: ApiObject, config: ApiObject): void {
   const { annotations } = object.metadata;
-  if (annotations?.[lastApplied] === undefined) return;
+  if (annotations?.[lastAppliedAnnotation] === undefined) return;
   const applied = copyJson(config);
-  delete applied.metadata.annotations?.[lastApplied];
+  delete applied.metadata.annotations?.[lastAppliedAnnotation];
   const otherAnnotations = { ...annotations };
-  delete otherAnnotations[lastApplied];
+  delete otherAnnotations[lastAppliedAnnotation];
   const text = `${stringifyJson(applied)}\n`;
-  const size = Object.entries({ ...otherAnnotations, [lastApplied]: text }).reduce(
+  const size = Object.entries({ ...otherAnnotations, [lastAppliedAnnotation]: text }).reduce(
     (sum, [key, value]) => sum + new TextEncoder().encode(key + value).length,
     0,
   );
   object.metadata.annotations =
-    size > annotationsLimit ? otherAnnotations : { ...otherAnnotations, [lastApplied]: text };
+    size > annotationsLimit ? otherAnnotations : { ...otherAnnotations, [lastAppliedAnnotation]: text };
 }

@@ -88,7 +88,7 @@ export function checkWatchOptions({ resourceVersionMatch: match = "", sendInitia
 }
 
 /** The placeholder revision in a token that continues an expired list. It means "use the newest revision". */
-const newest = -1;
+const newestRevision = -1;
 
 export function continueToken(revision: number, start: string, issuedAt?: number): string {
   const json = JSON.stringify({ v: "meta.k8s.io/v1", rv: revision, start, issuedAt });
@@ -105,9 +105,15 @@ function readToken(token: string): Pick<ListCursor, "revision" | "start" | "issu
   const { v, rv, start, issuedAt } = isRecord(parsed) ? parsed : {};
   if (v !== "meta.k8s.io/v1")
     throw badRequest(`continue key is not valid: server does not recognize this encoded version ${JSON.stringify(v)}`);
-  if (typeof rv !== "number" || !Number.isSafeInteger(rv) || rv === 0 || rv < newest || typeof start !== "string")
+  if (
+    typeof rv !== "number" ||
+    !Number.isSafeInteger(rv) ||
+    rv === 0 ||
+    rv < newestRevision ||
+    typeof start !== "string"
+  )
     throw badRequest("continue key is not valid: incorrect encoded start resourceVersion (version meta.k8s.io/v1)");
-  if (rv === newest) return { revision: 0, start };
+  if (rv === newestRevision) return { revision: 0, start };
   return { revision: rv, start, ...(typeof issuedAt === "number" ? { issuedAt } : {}) };
 }
 
@@ -123,7 +129,9 @@ export function resourceVersionTooOld(cursor: ListCursor, cause?: unknown): Stat
     "continue parameter, or use the continue token in this response to retrieve the remainder of the results. Continuing with " +
     "the provided token results in an inconsistent list - objects that were created, modified, or deleted between the time the " +
     "first chunk was returned and now may show up in the list.";
-  return new StatusError(410, "Expired", text, undefined, cause, { continue: continueToken(newest, cursor.start) });
+  return new StatusError(410, "Expired", text, undefined, cause, {
+    continue: continueToken(newestRevision, cursor.start),
+  });
 }
 
 /**

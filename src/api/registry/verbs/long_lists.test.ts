@@ -70,18 +70,18 @@ test("a very long list is paged at one revision, despite concurrent deletions an
   for (const name of [nameOf(0), nameOf(count - 1)]) await cluster.delete("configmaps", name);
   await store.compact(store.status().revision);
   const names: unknown[] = [];
-  const take = (items: unknown) => {
+  const collectNames = (items: unknown) => {
     if (!Array.isArray(items)) throw new Error("a page is a list");
     names.push(...items.map((item) => valueAt(item, "metadata.name")));
   };
-  take(valueAt(object, "items"));
+  collectNames(valueAt(object, "items"));
   expect(names.length).toBeLessThan(1000);
-  for await (const page of rest ?? []) take(page);
+  for await (const page of rest ?? []) collectNames(page);
   expect(names).toEqual(Array.from({ length: count }, (_, number) => nameOf(number)));
 
   names.length = 0;
-  take(valueAt(selected.object, "items"));
-  for await (const page of selected.rest ?? []) take(page);
+  collectNames(valueAt(selected.object, "items"));
+  for await (const page of selected.rest ?? []) collectNames(page);
   expect(names).toEqual(Array.from({ length: 10 }, (_, at) => nameOf(at * 2000 + 1999)));
   expect(await cluster.list("configmaps")).toHaveLength(count - 2);
 });

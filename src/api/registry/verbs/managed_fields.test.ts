@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 import type { Fields } from "../object.ts";
 
-const merge = "application/merge-patch+json";
+const mergePatch = "application/merge-patch+json";
 const configMap = (data: Record<string, string>) => ({ metadata: { name: "web" }, data });
 
 /** Maps "MANAGER OPERATION[/SUBRESOURCE]" to the fields that the manager owns. */
@@ -14,7 +14,7 @@ function owners(object: Fields): Record<string, unknown> {
   return found;
 }
 
-async function withDeployment(): Promise<TestCluster> {
+async function startClusterWithDeployment(): Promise<TestCluster> {
   const cluster = await TestCluster.started();
   const labels = { app: "web" };
   const spec = { containers: [{ name: "nginx", image: "nginx", ports: [{ containerPort: 80 }] }] };
@@ -28,7 +28,7 @@ async function withDeployment(): Promise<TestCluster> {
 
 describe("metadata.managedFields", () => {
   test("assign all fields to the creator, including defaults, in Kubernetes' format", async () => {
-    const cluster = await withDeployment();
+    const cluster = await startClusterWithDeployment();
     const { object } = await cluster.send("get", "deployments", { name: "web" });
     expect(valueAt(object, "metadata.managedFields")).toEqual([
       {
@@ -80,14 +80,14 @@ describe("metadata.managedFields", () => {
     const cluster = await TestCluster.started();
     const pod = { metadata: { labels: { app: "web" } }, spec: { containers: [{ name: "nginx", image: "nginx" }] } };
     const controller = { metadata: { name: "web" }, spec: { selector: { app: "web" }, template: pod } };
-    const by = { userAgent: "kubectl-create" };
+    const asKubectl = { userAgent: "kubectl-create" };
     const template = { "f:template": { ".": {}, "f:metadata": { ".": {} }, "f:spec": { ".": {} } } };
-    expect(owners(await cluster.create("replicationcontrollers", controller, by))).toMatchObject({
+    expect(owners(await cluster.create("replicationcontrollers", controller, asKubectl))).toMatchObject({
       "kubectl-create Update": { "f:spec": template },
     });
     const resources = { requests: { storage: "1Gi" } };
     const claim = { metadata: { name: "web" }, spec: { accessModes: ["ReadWriteOnce"], resources } };
-    const owned = owners(await cluster.create("persistentvolumeclaims", claim, by))["kubectl-create Update"];
+    const owned = owners(await cluster.create("persistentvolumeclaims", claim, asKubectl))["kubectl-create Update"];
     expect((owned as Fields)["f:spec"]).toEqual({
       "f:accessModes": {},
       "f:resources": { "f:requests": { ".": {}, "f:storage": {} } },
@@ -96,17 +96,17 @@ describe("metadata.managedFields", () => {
   });
 
   test("assign a changed field to its writer and record the subresource", async () => {
-    const cluster = await withDeployment();
+    const cluster = await startClusterWithDeployment();
     await cluster.patch(
       "deployments",
       "web",
-      merge,
+      mergePatch,
       { spec: { replicas: 3 } },
       { subresource: "scale", userAgent: "hpa" },
     );
     const status = { status: { replicas: 3, conditions: [{ type: "Available", status: "True" }] } };
-    const where = { subresource: "status", query: { fieldManager: "controller" } };
-    const object = await cluster.patch("deployments", "web", merge, status, where);
+    const options = { subresource: "status", query: { fieldManager: "controller" } };
+    const object = await cluster.patch("deployments", "web", mergePatch, status, options);
     const found = owners(object);
     expect(Object.keys(found).sort()).toEqual([
       "controller Update/status",
@@ -165,15 +165,17 @@ describe("metadata.managedFields", () => {
     async (managedFields) => {
       const cluster = await TestCluster.started();
       await cluster.create("configmaps", configMap({ a: "1" }));
-      const reset = await cluster.patch("configmaps", "web", merge, { metadata: { managedFields } });
+      const reset = await cluster.patch("configmaps", "web", mergePatch, { metadata: { managedFields } });
       expect(valueAt(reset, "metadata.managedFields")).toBeUndefined();
-      expect(owners(await cluster.patch("configmaps", "web", merge, { data: { b: "1" } }))).toEqual({});
+      expect(owners(await cluster.patch("configmaps", "web", mergePatch, { data: { b: "1" } }))).toEqual({});
       const config = { apiVersion: "v1", kind: "ConfigMap", data: { a: "1" } };
-      const where = { query: { fieldManager: "kubectl" } };
-      expect(owners(await cluster.patch("configmaps", "web", "application/apply-patch+yaml", config, where))).toEqual({
-        "before-first-apply Update": { "f:data": { ".": {}, "f:a": {}, "f:b": {} } },
-        "kubectl Apply": { "f:data": { "f:a": {} } },
-      });
+      const options = { query: { fieldManager: "kubectl" } };
+      expect(owners(await cluster.patch("configmaps", "web", "application/apply-patch+yaml", config, options))).toEqual(
+        {
+          "before-first-apply Update": { "f:data": { ".": {}, "f:a": {}, "f:b": {} } },
+          "kubectl Apply": { "f:data": { "f:a": {} } },
+        },
+      );
     },
   );
 
@@ -186,13 +188,13 @@ describe("metadata.managedFields", () => {
     const object = await cluster.patch("configmaps", "web", "application/json-patch+json", renamed);
     expect(owners(object)).toEqual({ "two Update": { "f:data": { ".": {}, "f:a": {} } } });
     const garbled = { managedFields: [{ manager: "x", operation: "Update", apiVersion: "v1", fieldsType: "other" }] };
-    expect(owners(await cluster.patch("configmaps", "web", merge, { metadata: garbled }))).toEqual(owners(object));
+    expect(owners(await cluster.patch("configmaps", "web", mergePatch, { metadata: garbled }))).toEqual(owners(object));
   });
 
   test("cannot be overridden with force=true in a non-apply patch", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap({ a: "1" }));
-    const patch = cluster.patch("configmaps", "web", merge, { data: { a: "2" } }, { query: { force: "true" } });
+    const patch = cluster.patch("configmaps", "web", mergePatch, { data: { a: "2" } }, { query: { force: "true" } });
     expect((await rejectionOf(patch)).message).toEndWith("force: Forbidden: may not be specified for non-apply patch");
   });
 

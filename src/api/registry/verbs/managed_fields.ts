@@ -8,7 +8,7 @@ import {
   changesByVersion,
   type Manager,
   type ManagerEntry,
-  ownable,
+  ownableChanges,
   readEntries,
   type Versions,
   writeEntries,
@@ -17,7 +17,7 @@ import { zeroObject } from "../../fields/zero_object.ts";
 import { type ApiObject, equalJson, type Fields, type StoredObject } from "../object.ts";
 import type { Registry } from "../registry.ts";
 import { statusMetadataRule } from "../subresources/status_metadata.ts";
-import { inVersionOf } from "../versions.ts";
+import { convertToVersion } from "../versions.ts";
 
 /** The writer, as recorded in metadata.managedFields. */
 export interface FieldManager {
@@ -32,7 +32,7 @@ export const statusField: FieldSet = setOf("f:status");
 export function versionsOf({ kinds }: Pick<Registry, "kinds">, kind: AnyKind): Versions {
   return {
     schema: (apiVersion) => (apiVersion === kind.apiVersion ? kind : kinds.byKind(apiVersion, kind.kind))?.schema,
-    convert: (object, apiVersion) => inVersionOf(kind, object, apiVersion),
+    convert: (object, apiVersion) => convertToVersion(kind, object, apiVersion),
   };
 }
 
@@ -53,7 +53,7 @@ export function ownedByCreator(
   ignored: FieldSet,
   time: string,
 ): ManagerEntry[] {
-  const { changed } = ownable(changesOf(kind.schema, zeroObject(kind.schema), object));
+  const { changed } = ownableChanges(changesOf(kind.schema, zeroObject(kind.schema), object));
   const set = difference(changed, ignored, true);
   return isEmptySet(set) ? [] : [{ ...writer, set, time }];
 }
@@ -72,24 +72,25 @@ export async function managedFieldsAfterUpdate(
   { old, desired, requested }: { readonly old: StoredObject; readonly desired: ApiObject; readonly requested: Entries },
   writer: FieldManager,
 ): Promise<Entries> {
-  const present = entriesOf(old);
-  const isEdited = requested !== undefined && writer.subresource === undefined && !equalJson(requested, present);
+  const storedEntries = entriesOf(old);
+  const isEdited = requested !== undefined && writer.subresource === undefined && !equalJson(requested, storedEntries);
   if (isEdited && isReset(requested)) return undefined;
-  const sent = isEdited ? (readEntries(requested) ?? []) : [];
-  const owned = sent.length > 0 ? sent : (readEntries(present) ?? []);
-  if (owned.length === 0) return undefined;
+  const sentEntries = isEdited ? (readEntries(requested) ?? []) : [];
+  const entries = sentEntries.length > 0 ? sentEntries : (readEntries(storedEntries) ?? []);
+  if (entries.length === 0) return undefined;
 
   const manager = updaterOf(kind, writer);
   // Most updates are status updates, which can change only status and metadata.
   const isStatus = writer.subresource === "status";
-  const unowned = Object.fromEntries(statusMetadataRule(kind).unowned.map((field) => [field, undefined]));
+  const unownedFields = Object.fromEntries(statusMetadataRule(kind).unowned.map((field) => [field, undefined]));
   const comparedPart = (object: ApiObject | StoredObject): Readonly<Fields> =>
-    isStatus ? { metadata: { ...object.metadata, ...unowned }, status: object.status } : object;
-  const changes = ownable(changesOf(kind.schema, comparedPart(old), comparedPart(desired)));
-  if (isEmptySet(changes.changed) && isEmptySet(changes.removed)) return isEdited ? writeEntries(owned) : present;
+    isStatus ? { metadata: { ...object.metadata, ...unownedFields }, status: object.status } : object;
+  const changes = ownableChanges(changesOf(kind.schema, comparedPart(old), comparedPart(desired)));
+  if (isEmptySet(changes.changed) && isEmptySet(changes.removed))
+    return isEdited ? writeEntries(entries) : storedEntries;
   const requestChanges = [kind.apiVersion, changes] as const;
-  const all = await changesByVersion(versionsOf(registry, kind), old, desired, requestChanges, owned);
-  return writeEntries(afterUpdate(owned, all, manager, rfc3339(registry.clock.now())));
+  const allChanges = await changesByVersion(versionsOf(registry, kind), old, desired, requestChanges, entries);
+  return writeEntries(afterUpdate(entries, allChanges, manager, rfc3339(registry.clock.now())));
 }
 
 function isReset(entries: readonly ManagedFieldsEntry[]): boolean {

@@ -8,7 +8,7 @@ import { badRequest, invalid, invalidValue, StatusError } from "../../../kinds/m
 import type { Message } from "../../../kinds/schema.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { type ApiObject, copyJson, draftOf, type Fields, type StoredObject } from "../object.ts";
-import { checkedBody } from "./incoming.ts";
+import { checkBody } from "./incoming.ts";
 import type { WriteOptions } from "./query.ts";
 
 export interface Patch {
@@ -23,11 +23,11 @@ export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, wa
   if (kind.custom && patch.type === "application/strategic-merge-patch+json") throw unknownPatchType(false);
   // Only a JSON patch mutates nested values in place, so only it needs a full copy. The other patch types can share
   // managedFields, which is large, with the stored object.
-  const present = patch.type === "application/json-patch+json" ? copyJson<unknown>(old) : draftOf(old);
-  const result = applyPatch(kind.schema, present, patch);
+  const document = patch.type === "application/json-patch+json" ? copyJson<unknown>(old) : draftOf(old);
+  const result = applyPatch(kind.schema, document, patch);
   let object: ApiObject;
   try {
-    object = checkedBody(kind, result, patch.fieldValidation, patch.decodeProblems, warnings);
+    object = checkBody(kind, result, patch.fieldValidation, patch.decodeProblems, warnings);
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
     // A newer release may have stored fields that this release does not recognize. The client is not at fault, so retry
@@ -45,16 +45,16 @@ export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, wa
 }
 
 /** Applies a JSON, merge or strategic merge patch to `document`, which may be mutated. */
-export function applyPatch(schema: Message, present: unknown, { type, body }: Patch): unknown {
-  if (!isRecord(present)) throw badRequest("only an object can be patched");
+export function applyPatch(schema: Message, document: unknown, { type, body }: Patch): unknown {
+  if (!isRecord(document)) throw badRequest("only an object can be patched");
   try {
     switch (type) {
       case "application/json-patch+json":
-        return jsonPatch(present, body);
+        return jsonPatch(document, body);
       case "application/merge-patch+json":
-        return mergePatch(present, objectPatch(body));
+        return mergePatch(document, objectPatch(body));
       case "application/strategic-merge-patch+json":
-        return strategicMerge(schema, present, objectPatch(body));
+        return strategicMerge(schema, document, objectPatch(body));
       default:
         throw unknownPatchType();
     }
@@ -80,8 +80,11 @@ function objectPatch(body: unknown): Fields {
  * Builds the 415 for an unsupported patch type. Pass false for a custom resource, which does not accept strategic merge
  * patches.
  */
-export function unknownPatchType(strategic = true): StatusError {
-  const merges = ["application/merge-patch+json", ...(strategic ? ["application/strategic-merge-patch+json"] : [])];
+export function unknownPatchType(acceptsStrategicMerge = true): StatusError {
+  const merges = [
+    "application/merge-patch+json",
+    ...(acceptsStrategicMerge ? ["application/strategic-merge-patch+json"] : []),
+  ];
   return new StatusError(
     415,
     "UnsupportedMediaType",

@@ -92,13 +92,13 @@ export function selectionOf(kind: AnyKind, query: Query): Selection {
     const labels = parseLabelSelector(labelText);
     const fields = parseFieldSelector(fieldText);
     const matchesFields = fieldMatcher(kind, fields);
-    const hasLabels = labelMatcher(labels);
+    const matchesLabels = labelMatcher(labels);
     const name = fields.find(({ field, operator }) => field === "metadata.name" && operator === "=")?.value;
     return {
       name,
       everything: labels.length === 0 && fields.length === 0,
       indexedTerm: indexedTermOf(kind, (field) => requiredFieldValue(fields, field)),
-      matches: (object) => hasLabels(object.metadata.labels) && matchesFields(object),
+      matches: (object) => matchesLabels(object.metadata.labels) && matchesFields(object),
     };
   } catch (error) {
     if (error instanceof SelectorError) throw badRequest(error.message, error);

@@ -5,7 +5,7 @@ import type { StoredObject } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";
 import { collectionPrefix, keyBytes, objectKey } from "../storage/keys.ts";
 import { type Entry, isStoreError } from "../storage/object_storage.ts";
-import { convertedEntries, convertedEntry } from "../versions.ts";
+import { convertEntries, convertEntry } from "../versions.ts";
 import {
   continueToken,
   isTokenExpired,
@@ -43,7 +43,7 @@ export async function getObject(
   const { entry, revision } = await registry.storage.getAt(key, 0, query.resourceVersion === "0");
   if (minRevision > revision) throw resourceVersionTooLarge(minRevision, revision);
   if (entry === undefined) throw notFound(kind, name);
-  return registry.renewals.current(kind.versions ? await convertedEntry(kind, entry) : entry).object;
+  return registry.renewals.current(kind.versions ? await convertEntry(kind, entry) : entry).object;
 }
 
 export async function listObjects(registry: Registry, subject: Subject, query: Query): Promise<ObjectList> {
@@ -145,10 +145,10 @@ async function listAt(
     );
     return { list: listOf(objects.filter(selection.matches), found.revision) };
   }
-  const { revision, start, allowsStale: any } = cursor;
-  const scan = await registry.storage.scan(prefix, { from: prefix + start, revision, serializable: any });
+  const { revision, start, allowsStale: serializable } = cursor;
+  const scan = await registry.storage.scan(prefix, { from: prefix + start, revision, serializable });
   if (indexedTerm) await registry.indexes.recordScan(kind, indexedTerm, scan.count);
-  const pages = selected(registry, kind, scan.pages, selection);
+  const pages = matchingPages(registry, kind, scan.pages, selection);
   if (scan.count > maxBuffered && kind.versions === undefined) {
     const first = await pages.next();
     return { list: listOf(first.done ? [] : first.value, scan.revision), rest: pages };
@@ -174,18 +174,18 @@ async function listWithLimit(
     const size = selection.everything ? limit : Math.max(limit, minReadSize);
     const page = await registry.storage.list(prefix, { from, revision, limit: size, serializable: cursor.allowsStale });
     revision = page.revision;
-    const taken = collect(await servedObjects(registry, kind, page.entries), selection, items, limit);
-    const last = page.entries[taken - 1];
+    const examinedCount = collect(await servedObjects(registry, kind, page.entries), selection, items, limit);
+    const last = page.entries[examinedCount - 1];
     if (last) from = `${last.key}\0`;
-    if (!page.more && taken === page.entries.length) return { items, revision };
+    if (!page.more && examinedCount === page.entries.length) return { items, revision };
     if (items.length < limit) continue;
-    const remaining = selection.everything ? { remainingItemCount: page.count - taken } : {};
+    const remaining = selection.everything ? { remainingItemCount: page.count - examinedCount } : {};
     const issuedAt = cursor.issuedAt ?? Math.floor(registry.clock.now() / 1000);
     return { items, revision, continue: continueToken(revision, from.slice(prefix.length), issuedAt), ...remaining };
   }
 }
 
-async function* selected(
+async function* matchingPages(
   registry: Registry,
   kind: AnyKind,
   pages: AsyncIterable<readonly Entry[]>,
@@ -203,16 +203,16 @@ async function servedObjects(
   kind: AnyKind,
   entries: readonly Entry[],
 ): Promise<readonly StoredObject[]> {
-  return registry.renewals.allCurrent(await convertedEntries(kind, entries)).map(({ object }) => object);
+  return registry.renewals.allCurrent(await convertEntries(kind, entries)).map(({ object }) => object);
 }
 
 /** Appends matching objects to `items`, up to `limit`. Returns the number of objects examined. */
 function collect(objects: readonly StoredObject[], selection: Selection, items: StoredObject[], limit: number): number {
-  let taken = 0;
+  let examinedCount = 0;
   for (const object of objects) {
     if (items.length >= limit) break;
-    taken++;
+    examinedCount++;
     if (selection.everything || selection.matches(object)) items.push(object);
   }
-  return taken;
+  return examinedCount;
 }

@@ -6,13 +6,13 @@ export function strictDecodingError(
   /** Duplicate keys that the decoder found, identified by path in JSON and by line in YAML. */
   decodeProblems: readonly string[],
   /** The messages about unknown fields. */
-  problems: readonly string[],
+  unknownFields: readonly string[],
 ): string {
   const isYaml = decodeProblems.some((problem) => problem.startsWith("line "));
-  const all = isYaml
-    ? [yamlDuplicateKeyError(decodeProblems), ...problems]
-    : inOrder(body, [...decodeProblems, ...problems]);
-  return `strict decoding error: ${all.join(", ")}`;
+  const messages = isYaml
+    ? [yamlDuplicateKeyError(decodeProblems), ...unknownFields]
+    : sortByPosition(body, [...decodeProblems, ...unknownFields]);
+  return `strict decoding error: ${messages.join(", ")}`;
 }
 
 /** Combines duplicate YAML keys into one error, as Go's decoder does. */
@@ -21,7 +21,7 @@ export function yamlDuplicateKeyError(decodeProblems: readonly string[]): string
 }
 
 /** Sorts problems such as `unknown field "spec.b"` by the position of the field in the body. */
-function inOrder(body: unknown, problems: readonly string[]): string[] {
+function sortByPosition(body: unknown, problems: readonly string[]): string[] {
   const positions = new KeyPositions();
   const positioned = problems.map((problem) => {
     const quoted = /"(?:[^"\\]|\\.)*"/.exec(problem)?.[0];
@@ -37,14 +37,16 @@ function compare(a: readonly number[], b: readonly number[]): number {
 
 /** Finds the positions of fields in a body. Each object's keys are indexed only once. */
 class KeyPositions {
-  readonly #byKey = new WeakMap<object, ReadonlyMap<string, number>>();
+  readonly #positionsByObject = new WeakMap<object, ReadonlyMap<string, number>>();
 
   /** Returns the position at each level of a path such as `spec.containers[0].name`. A key may contain dots. */
   find(value: unknown, path: string): number[] {
     if (path === "") return [];
     if (Array.isArray(value)) {
-      const [start = "", index = "0"] = /^\[(\d+)\]\.?/.exec(path) ?? [];
-      return start === "" ? [] : [Number(index), ...this.find(value[Number(index)], path.slice(start.length))];
+      const [indexPrefix = "", index = "0"] = /^\[(\d+)\]\.?/.exec(path) ?? [];
+      return indexPrefix === ""
+        ? []
+        : [Number(index), ...this.find(value[Number(index)], path.slice(indexPrefix.length))];
     }
     if (!isRecord(value)) return [];
     const positions = this.#positionsIn(value);
@@ -57,10 +59,10 @@ class KeyPositions {
   }
 
   #positionsIn(object: object): ReadonlyMap<string, number> {
-    const present = this.#byKey.get(object);
-    if (present) return present;
+    const cachedPositions = this.#positionsByObject.get(object);
+    if (cachedPositions) return cachedPositions;
     const positions = new Map(Object.keys(object).map((key, at) => [key, at]));
-    this.#byKey.set(object, positions);
+    this.#positionsByObject.set(object, positions);
     return positions;
   }
 }

@@ -58,9 +58,9 @@ export interface UpdateRequest {
 export interface AdmissionView {
   readonly kind: GroupVersionKind;
   /** Builds the view, such as a Scale, from the real object. */
-  show(object: StoredObject): StoredObject;
+  toView(object: StoredObject): StoredObject;
   /** Copies admission's mutations from the view to the real object. */
-  take(object: ApiObject, shown: ApiObject): void;
+  applyMutations(object: ApiObject, view: ApiObject): void;
 }
 
 export interface UpdateResult {
@@ -107,7 +107,7 @@ export async function updateObject(registry: Registry, subject: Subject, change:
     const plan = await allocatorFor(registry, kind)?.plan(removed ? undefined : desired, old);
     const outcome = await commitObject(registry, kind, {
       key,
-      basis: stored.modRevision,
+      expectedModRevision: stored.modRevision,
       old,
       ...(removed ? {} : { put: desired }),
       compare: [...conditions, ...(plan?.compare ?? [])],
@@ -124,13 +124,18 @@ export async function updateObject(registry: Registry, subject: Subject, change:
   }
 }
 
-function finishUpdate(registry: Registry, key: string, entry: Entry | undefined, last: StoredObject): UpdateResult {
+function finishUpdate(
+  registry: Registry,
+  key: string,
+  entry: Entry | undefined,
+  lastObject: StoredObject,
+): UpdateResult {
   if (entry) {
-    registry.renewals.persisted(entry);
+    registry.renewals.recordPersisted(entry);
     return { object: entry.object, removed: false };
   }
   registry.renewals.forget(key);
-  return { object: deepFreeze(last), removed: true };
+  return { object: deepFreeze(lastObject), removed: true };
 }
 
 /** Copies the name, UID and resourceVersion, which identify the object and revision that a request is meant for. */
@@ -170,18 +175,18 @@ async function prepare(
 ): Promise<AdmissionRequest["conditions"]> {
   const { kind } = subject;
   const { view } = change;
-  const requested = desired.metadata.managedFields;
+  const requestedManagedFields = desired.metadata.managedFields;
   preserveIdentity(desired, old);
   if (change.part === "main" && kind.status) desired.status = draftOf(old).status;
   ensureSpecAndStatus(kind, desired);
   kind.defaults?.(desired);
   const { manager } = change;
-  if (manager === "precomputed") desired.metadata.managedFields = requested;
+  if (manager === "precomputed") desired.metadata.managedFields = requestedManagedFields;
   else if (manager)
     desired.metadata.managedFields = await managedFieldsAfterUpdate(
       registry,
       kind,
-      { old, desired, requested },
+      { old, desired, requested: requestedManagedFields },
       manager,
     );
   if (change.admitted) return [];
@@ -194,12 +199,12 @@ async function prepare(
     ...(change.options ? { options: admissionOptions(change.options) } : {}),
     ...(view ? { objectKind: view.kind } : {}),
     // Safe cast: the identity fields, which a StoredObject adds to an ApiObject, were restored above.
-    object: view ? draftOf(view.show(desired as StoredObject)) : desired,
-    old: view ? view.show(old) : old,
+    object: view ? draftOf(view.toView(desired as StoredObject)) : desired,
+    old: view ? view.toView(old) : old,
     warnings: isFirstAttempt ? change.warnings : [],
   });
   await mutate(registry.admission, admission);
-  if (view && admission.object) view.take(desired, admission.object);
+  if (view && admission.object) view.applyMutations(desired, admission.object);
   if (change.part === "status") copyMetadata(desired, old, statusMetadataRule(kind).reset);
   if (change.part === "exact") {
     await validate(registry.admission, admission);

@@ -3,7 +3,7 @@ import type { AnyKind } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { StoreError } from "../../../store/store.ts";
 import { collectionPrefix } from "../storage/keys.ts";
-import { ConvertedEvents } from "../versions.ts";
+import { EventConverter } from "../versions.ts";
 import type { WatchEventQueue } from "./event_queue.ts";
 import type { HubEvent, WatchHub } from "./hub.ts";
 import { type PacedListener, PacedSubscription } from "./paced_subscription.ts";
@@ -22,8 +22,8 @@ const maxPendingConversions = 100;
 export class ChangeFeed implements PacedListener {
   readonly #queue: WatchEventQueue;
   readonly #filter: WatchFilter;
-  readonly #from: number;
-  readonly #conversion: ConvertedEvents | undefined;
+  readonly #startRevision: number;
+  readonly #conversion: EventConverter | undefined;
   /** Undefined during the constructor, in which the WatchHub may already deliver its retained events. */
   readonly #subscription: PacedSubscription | undefined;
 
@@ -31,18 +31,18 @@ export class ChangeFeed implements PacedListener {
   constructor(hub: WatchHub, kind: AnyKind, from: number, filter: WatchFilter, queue: WatchEventQueue) {
     this.#queue = queue;
     this.#filter = filter;
-    this.#from = from;
+    this.#startRevision = from;
     if (kind.versions !== undefined)
-      this.#conversion = new ConvertedEvents(kind, {
-        event: (event) => this.#converted(event),
-        failed: (error) => queue.fail(conversionFailed(error)),
+      this.#conversion = new EventConverter(kind, {
+        event: (event) => this.#onConverted(event),
+        failed: (error) => queue.fail(conversionError(error)),
       });
     this.#subscription = new PacedSubscription(hub, collectionPrefix(kind), from, this);
   }
 
   /** Returns the revision up to which every change has been queued or filtered out. */
   revision(): number {
-    const delivered = this.#subscription?.revision() ?? this.#from;
+    const delivered = this.#subscription?.revision() ?? this.#startRevision;
     return this.#conversion?.revision(delivered) ?? delivered;
   }
 
@@ -66,10 +66,10 @@ export class ChangeFeed implements PacedListener {
   }
 
   ended(reason: StoreError): void {
-    this.#queue.fail(watchErrorOf(reason, this.#from));
+    this.#queue.fail(watchErrorOf(reason, this.#startRevision));
   }
 
-  #converted(event: HubEvent): void {
+  #onConverted(event: HubEvent): void {
     this.#enqueue(event);
     // Resume the subscription after the last pending conversion. Normally the client does that by emptying its queue,
     // but the queue stays empty if the converted events were filtered out.
@@ -82,14 +82,14 @@ export class ChangeFeed implements PacedListener {
   }
 }
 
-function conversionFailed(error: unknown): StatusError {
+function conversionError(error: unknown): StatusError {
   if (error instanceof StatusError) return error;
   return new StatusError(500, "InternalError", `Internal error occurred: ${describeError(error)}`, undefined, error);
 }
 
 function watchErrorOf(reason: StoreError, from: number): StatusError {
   if (reason.code === "Compacted")
-    return expired(`too old resource version: ${from} (${reason.compactRevision ?? "unknown"})`);
+    return expiredError(`too old resource version: ${from} (${reason.compactRevision ?? "unknown"})`);
   return new StatusError(
     503,
     "ServiceUnavailable",
@@ -99,6 +99,6 @@ function watchErrorOf(reason: StoreError, from: number): StatusError {
   );
 }
 
-export function expired(message: string, cause?: unknown): StatusError {
+export function expiredError(message: string, cause?: unknown): StatusError {
   return new StatusError(410, "Expired", message, undefined, cause);
 }

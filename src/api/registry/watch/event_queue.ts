@@ -16,14 +16,14 @@ export interface WatchEventQueueOptions {
   /** 0 means no timeout. */
   readonly timeoutMs: number;
   /** Called when the client has consumed all events, so that the producer can resume. */
-  emptied(): void;
+  onEmptied(): void;
   /** Called once, when the queue is closed. */
   release(): void;
   /**
    * Called if the client has stopped reading and is dropped. The client then receives only the events that are already
    * queued.
    */
-  dropped(): void;
+  onDropped(): void;
 }
 
 /**
@@ -41,15 +41,15 @@ export class WatchEventQueue {
   readonly #options: WatchEventQueueOptions;
   readonly #timer: Timer | undefined;
   #stallTimer: Timer | undefined;
-  readonly #finish = () => this.#end();
+  readonly #onAbortOrTimeout = () => this.#end();
 
   constructor(options: WatchEventQueueOptions) {
     const { clock, signal, timeoutMs } = options;
     this.#options = options;
     this.#ended = signal.aborted;
     if (this.#ended) return;
-    signal.addEventListener("abort", this.#finish, { once: true });
-    if (timeoutMs > 0) this.#timer = clock.schedule(timeoutMs, this.#finish);
+    signal.addEventListener("abort", this.#onAbortOrTimeout, { once: true });
+    if (timeoutMs > 0) this.#timer = clock.schedule(timeoutMs, this.#onAbortOrTimeout);
   }
 
   push(event: CoreEvent, size: number): void {
@@ -66,14 +66,14 @@ export class WatchEventQueue {
 
   get isFull(): boolean {
     const isFull = this.#events.length >= maxQueuedEvents || this.#bytes >= maxQueuedBytes;
-    if (isFull) this.#waitForClient();
+    if (isFull) this.#startStallTimer();
     return isFull;
   }
 
-  #waitForClient(): void {
+  #startStallTimer(): void {
     this.#stallTimer ??= this.#options.clock.schedule(stallTimeoutMs, () => {
       this.finish();
-      this.#options.dropped();
+      this.#options.onDropped();
     });
   }
 
@@ -101,7 +101,7 @@ export class WatchEventQueue {
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
     this.#stallTimer?.cancel();
     this.#stallTimer = undefined;
-    if (this.#events.length === 0 && !this.#ended) this.#options.emptied();
+    if (this.#events.length === 0 && !this.#ended) this.#options.onEmptied();
     const reader = Promise.withResolvers<IteratorResult<CoreEvent, undefined>>();
     this.#reader = reader;
     this.#settleReader();
@@ -153,7 +153,7 @@ export class WatchEventQueue {
     this.#events = [];
     this.#timer?.cancel();
     this.#stallTimer?.cancel();
-    this.#options.signal.removeEventListener("abort", this.#finish);
+    this.#options.signal.removeEventListener("abort", this.#onAbortOrTimeout);
     this.#options.release();
     this.#settleReader();
   }

@@ -28,7 +28,7 @@ export interface Subscription {
   cancel(): void;
 }
 
-const root = "/registry/";
+const registryPrefix = "/registry/";
 const maxRetainedEvents = 1_000;
 const maxRetainedBytes = 8 << 20;
 /**
@@ -62,10 +62,10 @@ export class WatchHub {
   readonly #feeds = new Map<string, Feed>();
   #watch: Watch | undefined;
   #revision = 0;
-  readonly #waiting = new Set<{ readonly revision: number; resolve(): void }>();
+  readonly #revisionWaiters = new Set<{ readonly revision: number; resolve(): void }>();
 
   readonly #clock: Clock;
-  #expiry: ReturnType<Clock["schedule"]> | undefined;
+  #expiryTimer: ReturnType<Clock["schedule"]> | undefined;
 
   constructor(storage: ObjectStorage, log: Log, clock: Clock) {
     this.#clock = clock;
@@ -76,7 +76,7 @@ export class WatchHub {
 
   /** Starts retaining a resource's events. Call this before a list, so that no later event is missed. */
   open(resourcePrefix: string): void {
-    this.#feed(resourcePrefix);
+    this.#getOrCreateFeed(resourcePrefix);
   }
 
   /**
@@ -84,7 +84,7 @@ export class WatchHub {
    * gaps or duplicates. Retained events are delivered before this returns.
    */
   subscribe(resourcePrefix: string, fromRevision: number, listener: HubListener): Subscription {
-    const feed = this.#feed(resourcePrefix);
+    const feed = this.#getOrCreateFeed(resourcePrefix);
     if (fromRevision < feed.floor) return this.#readHistory(resourcePrefix, fromRevision, listener);
     for (const event of feed.events) if (event.revision > fromRevision) listener.event(event);
     const entry = { listener, fromRevision };
@@ -96,7 +96,7 @@ export class WatchHub {
   reached(revision: number): Promise<void> {
     if (this.#watch === undefined || this.#revision >= revision) return Promise.resolve();
     return new Promise((resolve) => {
-      this.#waiting.add({ revision, resolve });
+      this.#revisionWaiters.add({ revision, resolve });
       // The last write may be outside the watched range and produce no event.
       this.#watch?.requestProgress();
     });
@@ -104,10 +104,10 @@ export class WatchHub {
 
   #advance(revision: number): void {
     this.#revision = Math.max(this.#revision, revision);
-    for (const waiting of this.#waiting)
-      if (waiting.revision <= revision) {
-        this.#waiting.delete(waiting);
-        waiting.resolve();
+    for (const waiter of this.#revisionWaiters)
+      if (waiter.revision <= revision) {
+        this.#revisionWaiters.delete(waiter);
+        waiter.resolve();
       }
   }
 
@@ -116,7 +116,7 @@ export class WatchHub {
     this.#end(new StoreError("Unavailable", "the server is shutting down"));
   }
 
-  #feed(resourcePrefix: string): Feed {
+  #getOrCreateFeed(resourcePrefix: string): Feed {
     this.#start();
     let feed = this.#feeds.get(resourcePrefix);
     if (feed === undefined) {
@@ -129,7 +129,12 @@ export class WatchHub {
   #start(): void {
     if (this.#watch) return;
     this.#revision = this.#store.status().revision;
-    const request = { key: keyBytes(root), end: prefixEnd(root), startRevision: this.#revision + 1, previous: true };
+    const request = {
+      key: keyBytes(registryPrefix),
+      end: prefixEnd(registryPrefix),
+      startRevision: this.#revision + 1,
+      previous: true,
+    };
     this.#watch = this.#store.watch(request, {
       events: (revision, events) => {
         this.#deliver(revision, events);
@@ -146,8 +151,8 @@ export class WatchHub {
   #end(reason: StoreError): void {
     this.#watch?.cancel();
     this.#watch = undefined;
-    this.#expiry?.cancel();
-    this.#expiry = undefined;
+    this.#expiryTimer?.cancel();
+    this.#expiryTimer = undefined;
     const feeds = [...this.#feeds.values()];
     this.#feeds.clear();
     for (const feed of feeds) for (const { listener } of feed.listeners) listener.ended(reason);
@@ -158,7 +163,7 @@ export class WatchHub {
   #deliver(revision: number, events: readonly WatchEvent[]): void {
     this.#revision = revision;
     for (const stored of events) {
-      const feed = this.#feeds.get(resourceOf(storeNameOf(stored.kv)));
+      const feed = this.#feeds.get(resourcePrefixOf(storeNameOf(stored.kv)));
       if (feed === undefined) {
         // The store deletes expired Kubernetes Events by itself. Without this, they would stay in the cache of decoded
         // objects.
@@ -185,10 +190,10 @@ export class WatchHub {
    * the next burst replaced it.
    */
   #expireLater(): void {
-    if (this.#expiry !== undefined) return;
+    if (this.#expiryTimer !== undefined) return;
     const revision = this.#revision;
-    this.#expiry = this.#clock.schedule(retentionMs, () => {
-      this.#expiry = undefined;
+    this.#expiryTimer = this.#clock.schedule(retentionMs, () => {
+      this.#expiryTimer = undefined;
       for (const feed of this.#feeds.values()) {
         const count = feed.events.findLastIndex((event) => event.revision <= revision) + 1;
         for (const expired of feed.events.splice(0, count)) {
@@ -220,7 +225,7 @@ export class WatchHub {
   }
 
   #readHistory(prefix: string, fromRevision: number, listener: HubListener): Subscription {
-    let delivered = fromRevision;
+    let deliveredRevision = fromRevision;
     const request = { key: keyBytes(prefix), end: prefixEnd(prefix), startRevision: fromRevision + 1, previous: true };
     const watch = this.#store.watch(request, {
       events: (revision, events) => {
@@ -228,16 +233,16 @@ export class WatchHub {
           const event = this.#decode(stored);
           if (event) listener.event(event);
         }
-        delivered = revision;
+        deliveredRevision = revision;
       },
       ended: (reason) => listener.ended(reason),
     });
-    return { revision: () => delivered, cancel: () => watch.cancel() };
+    return { revision: () => deliveredRevision, cancel: () => watch.cancel() };
   }
 }
 
 /** Maps "/registry/core/pods/default/web" to "/registry/core/pods/". */
-function resourceOf(key: string): string {
+function resourcePrefixOf(key: string): string {
   let slashes = 0;
   for (let at = 0; at < key.length; at++) if (key[at] === "/" && ++slashes === 4) return key.slice(0, at + 1);
   return key;

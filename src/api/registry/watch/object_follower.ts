@@ -69,12 +69,12 @@ export class ObjectFollower {
         // A local read is enough, because the watch delivers later changes.
         const { entries, revision } = await storage.list(prefix, {
           serializable: true,
-          unreadable: (key, error) => this.#logSkipped(key, error),
+          onUnreadable: (key, error) => this.#logSkipped(key, error),
         });
         if (this.#stopped) return;
-        const present = new Set(entries.map(({ key }) => key));
+        const listedKeys = new Set(entries.map(({ key }) => key));
         for (const [key, object] of known)
-          if (!present.has(key)) {
+          if (!listedKeys.has(key)) {
             known.delete(key);
             this.#follower.remove(object);
           }

@@ -17,7 +17,7 @@ export class PacedSubscription implements Subscription {
   readonly #hub: WatchHub;
   readonly #resource: string;
   readonly #listener: PacedListener;
-  #delivered: number;
+  #deliveredRevision: number;
   #subscription: Subscription | undefined;
   /** Incremented for each hub subscription, so that events for an abandoned subscription are ignored. */
   #generation = 0;
@@ -27,7 +27,7 @@ export class PacedSubscription implements Subscription {
   constructor(hub: WatchHub, resource: string, from: number, listener: PacedListener) {
     this.#hub = hub;
     this.#resource = resource;
-    this.#delivered = from;
+    this.#deliveredRevision = from;
     this.#listener = listener;
     this.#listen();
   }
@@ -37,7 +37,9 @@ export class PacedSubscription implements Subscription {
   }
 
   revision(): number {
-    return this.#isPaused ? this.#delivered : Math.max(this.#delivered, this.#subscription?.revision() ?? 0);
+    return this.#isPaused
+      ? this.#deliveredRevision
+      : Math.max(this.#deliveredRevision, this.#subscription?.revision() ?? 0);
   }
 
   /** Continues after the last delivered revision. */
@@ -55,9 +57,9 @@ export class PacedSubscription implements Subscription {
 
   #listen(): void {
     const generation = ++this.#generation;
-    const subscription = this.#hub.subscribe(this.#resource, this.#delivered, {
+    const subscription = this.#hub.subscribe(this.#resource, this.#deliveredRevision, {
       event: (event) => {
-        if (generation === this.#generation) this.#take(event);
+        if (generation === this.#generation) this.#deliverOrPause(event);
       },
       ended: (reason) => {
         if (generation === this.#generation) this.#listener.ended(reason);
@@ -68,14 +70,14 @@ export class PacedSubscription implements Subscription {
     else subscription.cancel();
   }
 
-  #take(event: HubEvent): void {
-    if (event.revision > this.#delivered && this.#listener.isFull()) {
+  #deliverOrPause(event: HubEvent): void {
+    if (event.revision > this.#deliveredRevision && this.#listener.isFull()) {
       this.#generation++;
       this.#isPaused = true;
       this.#subscription?.cancel();
       return;
     }
-    this.#delivered = event.revision;
+    this.#deliveredRevision = event.revision;
     this.#listener.event(event);
   }
 }

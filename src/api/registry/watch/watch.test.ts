@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 
-const labelled = (name: string, app: string, data: Record<string, string> = {}) => ({
+const configMap = (name: string, app: string, data: Record<string, string> = {}) => ({
   metadata: { name, labels: { app } },
   data,
 });
@@ -9,12 +9,12 @@ const labelled = (name: string, app: string, data: Record<string, string> = {}) 
 describe("a watch", () => {
   test("without a resourceVersion sends the existing objects, then changes", async () => {
     const cluster = await TestCluster.started();
-    await cluster.create("configmaps", labelled("a", "x"));
+    await cluster.create("configmaps", configMap("a", "x"));
     const watch = cluster.watch("configmaps");
     expect(await watch.names(1)).toEqual(["ADDED a"]);
     const pending = watch.names(3);
-    await cluster.create("configmaps", labelled("b", "x"));
-    await cluster.update("configmaps", "a", labelled("a", "x", { k: "v" }));
+    await cluster.create("configmaps", configMap("b", "x"));
+    await cluster.update("configmaps", "a", configMap("a", "x", { k: "v" }));
     await cluster.delete("configmaps", "b");
     expect(await pending).toEqual(["ADDED b", "MODIFIED a", "DELETED b"]);
     watch.abort();
@@ -23,27 +23,27 @@ describe("a watch", () => {
 
   test("from a resourceVersion sends later changes, from memory or from the store's history", async () => {
     const cluster = await TestCluster.started();
-    const first = await cluster.create("configmaps", labelled("a", "x"));
+    const first = await cluster.create("configmaps", configMap("a", "x"));
     const resourceVersion = String(valueAt(first, "metadata.resourceVersion"));
-    await cluster.create("configmaps", labelled("b", "x"));
+    await cluster.create("configmaps", configMap("b", "x"));
     await cluster.delete("configmaps", "a");
     // The resource has not been watched yet, so this watch is served from the store.
-    const old = cluster.watch("configmaps", { resourceVersion });
-    expect(await old.names(2)).toEqual(["ADDED b", "DELETED a"]);
-    const later = await cluster.create("configmaps", labelled("c", "x"));
-    expect(await old.names(1)).toEqual(["ADDED c"]);
-    await cluster.create("configmaps", labelled("d", "x"));
-    const recent = cluster.watch("configmaps", {
+    const watchFromStore = cluster.watch("configmaps", { resourceVersion });
+    expect(await watchFromStore.names(2)).toEqual(["ADDED b", "DELETED a"]);
+    const later = await cluster.create("configmaps", configMap("c", "x"));
+    expect(await watchFromStore.names(1)).toEqual(["ADDED c"]);
+    await cluster.create("configmaps", configMap("d", "x"));
+    const watchFromMemory = cluster.watch("configmaps", {
       resourceVersion: String(valueAt(later, "metadata.resourceVersion")),
     });
-    expect(await recent.names(1)).toEqual(["ADDED d"]);
+    expect(await watchFromMemory.names(1)).toEqual(["ADDED d"]);
   });
 
   test("returns the same object instance as get, and reports a deletion at the deletion's revision", async () => {
     const cluster = await TestCluster.started();
     const watch = cluster.watch("configmaps");
     const pending = watch.next();
-    await cluster.create("configmaps", labelled("a", "x"));
+    await cluster.create("configmaps", configMap("a", "x"));
     expect((await pending)?.object).toBe(await cluster.get("configmaps", "a"));
     await cluster.delete("configmaps", "a");
     const deleted = await watch.next();
@@ -54,15 +54,15 @@ describe("a watch", () => {
 
   test("with a selector sends ADDED when an object starts to match, and DELETED when it stops", async () => {
     const cluster = await TestCluster.started();
-    await cluster.create("configmaps", labelled("a", "x"));
+    await cluster.create("configmaps", configMap("a", "x"));
     const watch = cluster.watch("configmaps", { labelSelector: "app=x" });
     expect(await watch.names(1)).toEqual(["ADDED a"]);
-    await cluster.update("configmaps", "a", labelled("a", "y"));
-    await cluster.update("configmaps", "a", labelled("a", "z"));
-    await cluster.update("configmaps", "a", labelled("a", "x"));
-    await cluster.update("configmaps", "a", labelled("a", "x", { k: "v" }));
-    const left = await watch.next();
-    expect([left?.type, valueAt(left?.object, "metadata.labels.app")]).toEqual(["DELETED", "x"]);
+    await cluster.update("configmaps", "a", configMap("a", "y"));
+    await cluster.update("configmaps", "a", configMap("a", "z"));
+    await cluster.update("configmaps", "a", configMap("a", "x"));
+    await cluster.update("configmaps", "a", configMap("a", "x", { k: "v" }));
+    const leaveEvent = await watch.next();
+    expect([leaveEvent?.type, valueAt(leaveEvent?.object, "metadata.labels.app")]).toEqual(["DELETED", "x"]);
     expect(await watch.names(2)).toEqual(["ADDED a", "MODIFIED a"]);
   });
 
@@ -72,23 +72,23 @@ describe("a watch", () => {
     const shop = cluster.watch("configmaps", {}, { namespace: "shop" });
     const one = cluster.watch("configmaps", { fieldSelector: "metadata.name=b" });
     const pending = [shop.names(1), one.names(1)];
-    await cluster.create("configmaps", labelled("a", "x"));
-    await cluster.create("configmaps", labelled("b", "x"));
-    await cluster.create("configmaps", labelled("c", "x"), { namespace: "shop" });
+    await cluster.create("configmaps", configMap("a", "x"));
+    await cluster.create("configmaps", configMap("b", "x"));
+    await cluster.create("configmaps", configMap("c", "x"), { namespace: "shop" });
     expect(await Promise.all(pending)).toEqual([["ADDED c"], ["ADDED b"]]);
   });
 
   test("in the WatchList form marks the end of the initial events", async () => {
     const cluster = await TestCluster.started();
-    await cluster.create("configmaps", labelled("a", "x"));
+    await cluster.create("configmaps", configMap("a", "x"));
     const watch = cluster.watch("configmaps", {
       sendInitialEvents: "true",
       resourceVersionMatch: "NotOlderThan",
       allowWatchBookmarks: "true",
     });
     expect(await watch.names(1)).toEqual(["ADDED a"]);
-    const mark = await watch.next();
-    expect(mark).toEqual({
+    const bookmark = await watch.next();
+    expect(bookmark).toEqual({
       type: "BOOKMARK",
       object: {
         kind: "ConfigMap",
@@ -97,7 +97,7 @@ describe("a watch", () => {
       },
     });
     const pending = watch.names(1);
-    await cluster.create("configmaps", labelled("b", "x"));
+    await cluster.create("configmaps", configMap("b", "x"));
     expect(await pending).toEqual(["ADDED b"]);
   });
 
@@ -127,11 +127,11 @@ describe("a watch", () => {
 
   test("can resume from a compacted revision only while its changes are retained in memory", async () => {
     const cluster = await TestCluster.started();
-    const first = await cluster.create("configmaps", labelled("a", "x"));
+    const first = await cluster.create("configmaps", configMap("a", "x"));
     const resourceVersion = String(valueAt(first, "metadata.resourceVersion"));
     const live = cluster.watch("configmaps");
     await live.names(1);
-    for (const name of ["b", "c"]) await cluster.create("configmaps", labelled(name, "x"));
+    for (const name of ["b", "c"]) await cluster.create("configmaps", configMap(name, "x"));
     await live.names(2);
     await cluster.store.compact(cluster.store.revision);
     expect(await cluster.watch("configmaps", { resourceVersion }).names(1)).toEqual(["ADDED b"]);
@@ -141,19 +141,19 @@ describe("a watch", () => {
 
   test("from a compacted revision is 410 Expired", async () => {
     const cluster = await TestCluster.started();
-    await cluster.create("configmaps", labelled("a", "x"));
+    await cluster.create("configmaps", configMap("a", "x"));
     await cluster.store.compact(3);
     const error = await rejectionOf(cluster.watch("configmaps", { resourceVersion: "1" }).next());
     expect([error.code, error.reason, error.message]).toEqual([410, "Expired", "too old resource version: 1 (3)"]);
   });
 
   const change = async (cluster: TestCluster, times: number) => {
-    for (let at = 0; at < times; at++) await cluster.update("configmaps", "a", labelled("a", "x", { at: String(at) }));
+    for (let at = 0; at < times; at++) await cluster.update("configmaps", "a", configMap("a", "x", { at: String(at) }));
   };
 
   test("receives all changes in order even if it is thousands of changes behind", async () => {
     const cluster = await TestCluster.started();
-    const first = await cluster.create("configmaps", labelled("a", "x"));
+    const first = await cluster.create("configmaps", configMap("a", "x"));
     const quick = cluster.watch("configmaps");
     expect(await quick.names(1)).toEqual(["ADDED a"]);
     await change(cluster, 2_500);
@@ -168,7 +168,7 @@ describe("a watch", () => {
 
   test("is 410 Expired if the history is compacted while its client is lagging", async () => {
     const cluster = await TestCluster.started();
-    await cluster.create("configmaps", labelled("a", "x"));
+    await cluster.create("configmaps", configMap("a", "x"));
     const slow = cluster.watch("configmaps");
     expect(await slow.names(1)).toEqual(["ADDED a"]);
     await change(cluster, 2_500);
@@ -187,7 +187,7 @@ describe("a watch", () => {
     const slow = cluster.watch("configmaps", { resourceVersion: "2" }, { dropped: () => drops++ });
     const quick = cluster.watch("configmaps", { resourceVersion: "2" });
     const started = [slow.next(), quick.next()];
-    await cluster.create("configmaps", labelled("a", "x"));
+    await cluster.create("configmaps", configMap("a", "x"));
     await Promise.all(started);
     await change(cluster, 600);
     for (let at = 0; at < 600; at++) await quick.next();
@@ -197,9 +197,9 @@ describe("a watch", () => {
     const pending = quick.names(1);
     await cluster.delete("configmaps", "a");
     expect(await pending).toEqual(["DELETED a"]);
-    let rest = 0;
-    while ((await slow.next()) !== undefined) rest++;
-    expect(rest).toBe(500);
+    let remainingEvents = 0;
+    while ((await slow.next()) !== undefined) remainingEvents++;
+    expect(remainingEvents).toBe(500);
   });
 
   test("with an invalid query or without permission is rejected synchronously", async () => {
@@ -217,7 +217,7 @@ describe("a watch", () => {
     const cluster = await TestCluster.started();
     const watch = cluster.watch("configmaps");
     const first = watch.next();
-    await cluster.create("configmaps", labelled("a", "x"));
+    await cluster.create("configmaps", configMap("a", "x"));
     expect((await first)?.type).toBe("ADDED");
     const pending = rejectionOf(watch.next());
     await cluster.store.close();

@@ -56,16 +56,16 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   readonly #subject: Subject;
   readonly #plan: WatchPlan;
   readonly #queue: WatchEventQueue;
-  #begun: Promise<void> | undefined;
-  #live = false;
+  #startPromise: Promise<void> | undefined;
+  #hasStarted = false;
   /** The initial events, which are sent before any change. */
-  #initial: CoreEvent[] = [];
-  #sent = 0;
+  #initialEvents: CoreEvent[] = [];
+  #initialEventsSent = 0;
   #feed: ChangeFeed | undefined;
   #bookmarkTimer: Timer | undefined;
   #stopWatchingKinds: (() => void) | undefined;
 
-  constructor(registry: Registry, subject: Subject, plan: WatchPlan, signal: AbortSignal, dropped?: () => void) {
+  constructor(registry: Registry, subject: Subject, plan: WatchPlan, signal: AbortSignal, onDropped?: () => void) {
     this.#registry = registry;
     this.#subject = subject;
     this.#plan = plan;
@@ -73,9 +73,9 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
       clock: registry.clock,
       signal,
       timeoutMs: plan.timeoutMs,
-      emptied: () => this.#feed?.resume(),
+      onEmptied: () => this.#feed?.resume(),
       release: () => this.#release(),
-      dropped: () => dropped?.(),
+      onDropped: () => onDropped?.(),
     });
   }
 
@@ -85,7 +85,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
 
   /** True once all initial events have been returned, so that further events come from the queue. */
   get isLive(): boolean {
-    return this.#live && this.#initial.length === 0;
+    return this.#hasStarted && this.#initialEvents.length === 0;
   }
 
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
@@ -94,18 +94,18 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   }
 
   async #nextInitial(): Promise<IteratorResult<CoreEvent, undefined>> {
-    if (!this.#live) {
-      this.#begun ??= this.#begin();
+    if (!this.#hasStarted) {
+      this.#startPromise ??= this.#begin();
       try {
-        await this.#begun;
+        await this.#startPromise;
       } catch (error) {
         this.#queue.close();
         throw error;
       }
     }
-    if (this.#sent < this.#initial.length && !this.#queue.ended) {
-      const value = this.#initial[this.#sent++];
-      if (this.#sent === this.#initial.length) this.#initial = [];
+    if (this.#initialEventsSent < this.#initialEvents.length && !this.#queue.ended) {
+      const value = this.#initialEvents[this.#initialEventsSent++];
+      if (this.#initialEventsSent === this.#initialEvents.length) this.#initialEvents = [];
       if (value) return { done: false, value };
     }
     return this.#queue.next();
@@ -126,10 +126,10 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
       const list = await listObjects(this.#registry, this.#subject, selectors);
       from = Number(list.metadata.resourceVersion);
       if (atLeast > from) throw resourceVersionTooLarge(atLeast, from);
-      if (initial) for (const object of list.items) this.#initial.push({ type: "ADDED", object });
-      if (marksEnd) this.#initial.push(bookmarkOf(kind, from, true));
+      if (initial) for (const object of list.items) this.#initialEvents.push({ type: "ADDED", object });
+      if (marksEnd) this.#initialEvents.push(bookmarkOf(kind, from, true));
     }
-    this.#live = true;
+    this.#hasStarted = true;
     if (this.#queue.ended) return;
     if (kind.custom) this.#endOnKindChange(kind);
     const feed = new ChangeFeed(hub, kind, from, watchFilters.acquire(this.#subject, selectors), this.#queue);
@@ -156,14 +156,14 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
     this.#stopWatchingKinds?.();
     this.#bookmarkTimer?.cancel();
     this.#feed?.cancel();
-    this.#initial = [];
+    this.#initialEvents = [];
   }
 }
 
-function bookmarkOf(kind: AnyKind, revision: number, end: boolean): CoreEvent {
+function bookmarkOf(kind: AnyKind, revision: number, endsInitialEvents: boolean): CoreEvent {
   const metadata = {
     resourceVersion: String(revision),
-    ...(end ? { annotations: { [initialEventsEnd]: "true" } } : {}),
+    ...(endsInitialEvents ? { annotations: { [initialEventsEnd]: "true" } } : {}),
   };
   return { type: "BOOKMARK", object: deepFreeze({ kind: kind.kind, apiVersion: kind.apiVersion, metadata }) };
 }

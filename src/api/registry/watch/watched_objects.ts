@@ -5,7 +5,7 @@ import type { ObjectStorage } from "../storage/object_storage.ts";
 import type { Subscription, WatchHub } from "./hub.ts";
 
 type Objects = Map<string, StoredObject>;
-const none: ReadonlyMap<string, StoredObject> = new Map();
+const noObjects: ReadonlyMap<string, StoredObject> = new Map();
 
 /**
  * An in-memory cache of one resource that admission needs for every write, such as webhook configurations, quotas or
@@ -40,7 +40,7 @@ export class WatchedObjects {
 
   /** The objects in a namespace, or the cluster-scoped objects by default. Call `ready` first. */
   in(namespace = ""): ReadonlyMap<string, StoredObject> {
-    return this.#objects?.get(namespace) ?? none;
+    return this.#objects?.get(namespace) ?? noObjects;
   }
 
   async #load(): Promise<void> {
@@ -66,7 +66,7 @@ export class WatchedObjects {
 
 function put(objects: Map<string, Objects>, object: StoredObject): void {
   const { namespace = "", name } = object.metadata;
-  const present = objects.get(namespace);
-  if (present) present.set(name, object);
+  const namespaceObjects = objects.get(namespace);
+  if (namespaceObjects) namespaceObjects.set(name, object);
   else objects.set(namespace, new Map([[name, object]]));
 }

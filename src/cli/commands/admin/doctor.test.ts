@@ -178,15 +178,19 @@ describe("doctor finds", () => {
 });
 
 test("doctor reports a down app once in text output, but lists both the app and its pod in JSON output", async () => {
-  const down = withFault({ lists: { pods: [pod({ status: { phase: "Running", conditions: [ready("False")] } })] } });
-  const { out, code } = await wherry(["doctor", "-o", "json"], down);
+  const appDownOptions = withFault({
+    lists: { pods: [pod({ status: { phase: "Running", conditions: [ready("False")] } })] },
+  });
+  const { out, code } = await wherry(["doctor", "-o", "json"], appDownOptions);
   const command = "wherry why pod/web-1 -n shop";
   expect(JSON.parse(out)).toMatchObject([
     { id: "AppDown", severity: "high", command },
     { id: "PodFails", severity: "medium", command },
   ]);
   expect(code).toBe(1);
-  expect((await wherry(["doctor"], down)).out).toMatch(/^HIGH +shop\/web-1 is down[\s\S]*Problems: 1 high\.$/m);
+  expect((await wherry(["doctor"], appDownOptions)).out).toMatch(
+    /^HIGH +shop\/web-1 is down[\s\S]*Problems: 1 high\.$/m,
+  );
 });
 
 test("doctor recognises its own node if the executable was renamed", async () => {
@@ -305,15 +309,15 @@ test("doctor suggests shared containerd shims on an old Docker version, and stil
 });
 
 test("doctor reports transparent huge pages only if they are always on and memory is scarce", async () => {
-  const ids = async (gigabytes: number, hugePagesAlways: boolean) => {
+  const findingIds = async (gigabytes: number, hugePagesAlways: boolean) => {
     const totalBytes = gigabytes * 1e9;
     const memory = { totalBytes, availableBytes: totalBytes / 2, swapBytes: 0, freeSwapBytes: 0, hugePagesAlways };
     const { out } = await wherry(["doctor", "-o", "json"], withFault({ host: { memory } }));
     return JSON.parse(out).map(({ id }: { id: string }) => id);
   };
-  expect(await ids(1, true)).toEqual(["HugePagesAlways"]);
-  expect(await ids(1, false)).toEqual([]);
-  expect(await ids(8, true)).toEqual([]);
+  expect(await findingIds(1, true)).toEqual(["HugePagesAlways"]);
+  expect(await findingIds(1, false)).toEqual([]);
+  expect(await findingIds(8, true)).toEqual([]);
 });
 
 test("doctor --before-install --fix applies the fixes, and then checks the host again", async () => {
@@ -338,7 +342,7 @@ test("doctor --before-install --fix applies the fixes, and then checks the host 
 });
 
 test("doctor --before-install --fix lowers Docker's GOGC without restarting running containers", async () => {
-  const fixes = async (runningContainers: number, dockerSetsGogc: boolean | undefined) => {
+  const commandsRunByFix = async (runningContainers: number, dockerSetsGogc: boolean | undefined) => {
     const executedCommands: string[] = [];
     const hostInspector = {
       inspect: async () => ({ ...healthyHost, dockerSetsGogc, docker: { ...healthyHost.docker, runningContainers } }),
@@ -350,7 +354,7 @@ test("doctor --before-install --fix lowers Docker's GOGC without restarting runn
     await wherry(["doctor", "--before-install", "--fix", "--yes"], withFault({}, { hostInspector }));
     return executedCommands;
   };
-  expect(await fixes(0, false)).toEqual([expect.stringMatching(/GOGC=25.*try-restart/)]);
-  expect(await fixes(1, false)).toEqual([expect.not.stringContaining("try-restart")]);
-  expect([await fixes(0, true), await fixes(0, undefined)]).toEqual([[], []]);
+  expect(await commandsRunByFix(0, false)).toEqual([expect.stringMatching(/GOGC=25.*try-restart/)]);
+  expect(await commandsRunByFix(1, false)).toEqual([expect.not.stringContaining("try-restart")]);
+  expect([await commandsRunByFix(0, true), await commandsRunByFix(0, undefined)]).toEqual([[], []]);
 });

@@ -5,7 +5,7 @@ import { buildFindings } from "../../../additions/diagnosis/findings/build_findi
 import {
   type ClusterSnapshot,
   clusterFindings,
-  sharedPorts,
+  requestedHostPorts,
 } from "../../../additions/diagnosis/findings/cluster_findings.ts";
 import { dockerHeapFindings } from "../../../additions/diagnosis/findings/docker_heap.ts";
 import { isPodFinding } from "../../../additions/diagnosis/findings/health_findings.ts";
@@ -55,30 +55,31 @@ export function define(cli: Cli) {
       const canList = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
       const agent = await agentWithoutKubeconfig(cli, dataDir);
       const closedRoutes = canList ? await readClosedRoutes(cli) : [];
-      const [report, disks] = canList
+      const [appsResult, diskFindings] = canList
         ? await Promise.all([readApps(cli, { ...cluster, closedRoutes }), readDiskFindings(cli)])
         : [undefined, []];
       const sources = canList ? await visibleSources(cli) : [];
-      const apps = report instanceof StatusError ? undefined : report;
+      const apps = appsResult instanceof StatusError ? undefined : appsResult;
       const failingPods = apps?.apps.flatMap(({ status }) => status.failingPods);
       const snapshot = typeof cluster === "string" ? cluster : { ...cluster, failingPods };
-      const all = bySeverity([
+      const unfilteredFindings = sortBySeverity([
         ...(agent === undefined
           ? allFindings(hostInfo, snapshot, await nodeCertificates(cli, dataDir))
           : [...localAgentFindings(agent), ...(hostInfo === undefined ? [] : hostFindings(hostInfo))]),
         ...(await tokenFindings(cli.env.disk, dataDir)),
         ...(apps?.findings ?? []),
-        ...(report instanceof StatusError ? [appsNotCheckedFinding(report)] : []),
+        ...(appsResult instanceof StatusError ? [appsNotCheckedFinding(appsResult)] : []),
         // The host checks already report current disk usage, so keep only the forecasts if the host was inspected.
-        ...disks.filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
+        ...diskFindings.filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
         ...closedRouteFindings(closedRoutes),
         ...buildFindings(hostInfo?.hasBuildx),
         ...sourceFindings(sources, agent === undefined ? hostInfo?.hasGit : undefined),
       ]);
       // If an app is down, its finding already covers its failing pods, so the text output omits the per-pod findings.
       // The JSON output keeps them, because existing scripts read them.
-      const findings = apps === undefined ? all : all.filter((finding) => !isPodFinding(finding));
-      if (output === "json") await cli.print(JSON.stringify(all.map(withLegacyFieldNames), null, 4));
+      const findings =
+        apps === undefined ? unfilteredFindings : unfilteredFindings.filter((finding) => !isPodFinding(finding));
+      if (output === "json") await cli.print(JSON.stringify(unfilteredFindings.map(withLegacyFieldNames), null, 4));
       else {
         const width = textWidth(cli.env.terminal);
         for (const finding of findings) await cli.print(`${findingText(finding, width)}\n`);
@@ -104,18 +105,19 @@ async function checkBeforeInstall(
   const check = async () => {
     const hostInfo = await inspect(cli, dataDir, dockerHost);
     const isInstalled = await cli.env.disk.exists(dataDir);
-    return bySeverity([
+    return sortBySeverity([
       ...hostFindings(hostInfo),
       ...dockerHeapFindings(hostInfo),
       ...(isInstalled ? [] : beforeInstallFindings(hostInfo)),
     ]);
   };
-  let found = await check();
-  for (const finding of found) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
+  let findings = await check();
+  for (const finding of findings) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
   // Check the host again, because a fix command can succeed without solving the problem.
-  if (fix === true && (await applyFixes(cli, found, yes === true)).length < found.length) found = await check();
-  if (found.some(({ severity }) => severity === "high")) throw new ExitError(1);
-  await cli.print(`${found.length === 0 ? "" : "\n"}Wherry can run on this host.`);
+  if (fix === true && (await applyFixes(cli, findings, yes === true)).length < findings.length)
+    findings = await check();
+  if (findings.some(({ severity }) => severity === "high")) throw new ExitError(1);
+  await cli.print(`${findings.length === 0 ? "" : "\n"}Wherry can run on this host.`);
 }
 
 /**
@@ -144,7 +146,9 @@ function allFindings(
     ...(typeof cluster === "string"
       ? [apiUnreachableFinding(cluster, hostInfo)]
       : clusterFindings({ ...cluster, certificates: [...localCertificates, ...cluster.certificates] })),
-    ...(hostInfo === undefined ? [] : hostFindings(hostInfo, typeof cluster === "string" ? [] : sharedPorts(cluster))),
+    ...(hostInfo === undefined
+      ? []
+      : hostFindings(hostInfo, typeof cluster === "string" ? [] : requestedHostPorts(cluster))),
   ];
 }
 
@@ -153,7 +157,7 @@ function withLegacyFieldNames(finding: Finding) {
   return { ...finding, gravity: finding.severity, mends: finding.autoFixable };
 }
 
-function bySeverity(found: readonly Finding[]): Finding[] {
+function sortBySeverity(found: readonly Finding[]): Finding[] {
   return severities.flatMap((severity) => found.filter((finding) => finding.severity === severity));
 }
 

@@ -23,22 +23,22 @@ export function define(cli: Cli) {
       // The member list is only used for the advice printed below. Ignore errors here, because the DELETE request
       // reports them too.
       const membership = await readMembers(api).catch(() => undefined);
-      const removed =
+      const target =
         (membership?.hasQuorum === false ? [] : await readAgents(api))
           .map(({ name }) => ({ name, role: "agent" }))
           .find(({ name }) => name === member) ??
         membership?.members.find(({ id, name }) => id === member || name === member);
       // List the node's volumes before removing it, because this command may be connected to the server being removed.
       const warning =
-        removed?.role === "witness" || membership?.hasQuorum === false
+        target?.role === "witness" || membership?.hasQuorum === false
           ? undefined
-          : await volumeWarning(cli, removed?.name ?? member);
+          : await volumeWarning(cli, target?.name ?? member);
       await api.json({ method: "DELETE", path: `/wherry/v1/members/${encodeURIComponent(member)}` });
       await cli.print(`member "${member}" removed`);
       if (warning !== undefined) await cli.warn(warning);
-      if (removed === undefined || removed.role === "witness") return;
+      if (target === undefined || target.role === "witness") return;
       await cli.print(
-        `Its ${warning?.includes(freezeNote) ? "other " : ""}pods keep running until you run wherry uninstall on that host.\nTo replace them on other nodes now, run: wherry delete node ${removed.name}`,
+        `Its ${warning?.includes(freezeNote) ? "other " : ""}pods keep running until you run wherry uninstall on that host.\nTo replace them on other nodes now, run: wherry delete node ${target.name}`,
       );
     });
 }

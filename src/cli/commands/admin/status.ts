@@ -28,7 +28,7 @@ import { alertsLine } from "../../status/alerts.ts";
 import { appCounts, appStatus, findingLines, readApps, readDiskFindings } from "../../status/apps.ts";
 import { cloneReports } from "../../status/clones.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
-import { leftOutLines, otherDataLines, otherDataReport } from "../../status/other_data.ts";
+import { backupNoteLines, otherDataLines, otherDataReport } from "../../status/other_data.ts";
 import { readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
 
 export function define(cli: Cli) {
@@ -54,10 +54,10 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         await watchStatus(cli, runOnce);
         return;
       }
-      const local = await agentWithoutKubeconfig(cli);
-      if (local !== undefined) {
-        await cli.print(alignTabs(localAgentLines(local).join("\n"), describeStops));
-        if (local.ready?.status !== "True") throw new ExitError(1);
+      const localAgent = await agentWithoutKubeconfig(cli);
+      if (localAgent !== undefined) {
+        await cli.print(alignTabs(localAgentLines(localAgent).join("\n"), describeStops));
+        if (localAgent.ready?.status !== "True") throw new ExitError(1);
         return;
       }
       const { api } = await cli.session();
@@ -86,11 +86,11 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         report.cluster = servers;
         healthy = healthy && servers.hasQuorum && servers.members.every(({ connected }) => connected);
         lines.push(`Cluster:\t${faultToleranceText(servers)}`);
-        const lost = unreachableMembersText(servers, cli.env.clock.now());
-        if (lost !== "") lines.push(`Unreachable:\t${lost}`);
-        const full = fullDisksText(servers);
-        if (full !== "") lines.push(`Disk full:\t${full}`);
-        healthy = healthy && full === "";
+        const unreachableText = unreachableMembersText(servers, cli.env.clock.now());
+        if (unreachableText !== "") lines.push(`Unreachable:\t${unreachableText}`);
+        const diskFullText = fullDisksText(servers);
+        if (diskFullText !== "") lines.push(`Disk full:\t${diskFullText}`);
+        healthy = healthy && diskFullText === "";
       }
       const agents = await readAgents(api);
       if (agents.length > 0) lines.push(`Agents:\t${agentsText(agents)}`);
@@ -103,7 +103,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         // Without quorum, a server cannot confirm that its data is current, so list requests would time out.
         const volumes = await readLastKnownVolumes(cli);
         const nowMs = cli.env.clock.now();
-        const frozen = volumeProblemsOf({
+        const frozenVolumes = volumeProblemsOf({
           nowMs,
           servers,
           volumes,
@@ -112,11 +112,11 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
           claims: [],
           backups: undefined,
         }).filter(({ id }) => id === "VolumeFrozen");
-        report.volumeProblems = frozen;
+        report.volumeProblems = frozenVolumes;
         lines.push(
-          frozen.length === 0
+          frozenVolumes.length === 0
             ? "Impact:\tpods keep running unless their volumes have automatic failover, but failed pods cannot be replaced"
-            : `Impact:\tthe pods that use ${frozen.map(({ about }) => about).join(", ")} are frozen (automatic failover);\n\tother pods keep running, but failed pods cannot be replaced`,
+            : `Impact:\tthe pods that use ${frozenVolumes.map(({ about }) => about).join(", ")} are frozen (automatic failover);\n\tother pods keep running, but failed pods cannot be replaced`,
         );
         lines.push(
           "Next step:\tstart the unreachable members or restore the network; the cluster then recovers automatically",
@@ -153,24 +153,28 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         healthy = healthy && isReady;
         const address = node.status.addresses?.find(({ type }) => type === "InternalIP")?.address ?? "no address";
         const runtime = node.status.nodeInfo?.containerRuntimeVersion ?? "no container runtime";
-        const wherry = versionInKubelet(node.status.nodeInfo?.kubeletVersion);
+        const wherryVersion = versionInKubelet(node.status.nodeInfo?.kubeletVersion);
         const state = isReady ? "Ready" : `NotReady (${ready?.message || "no status reported"})`;
         lines.push(
-          `Node ${node.metadata.name}:\t${state}, ${address}, ${runtime}, age ${ageOf(node.metadata.creationTimestamp, now)}${wherry === undefined ? "" : `, wherry ${wherry}`}`,
+          `Node ${node.metadata.name}:\t${state}, ${address}, ${runtime}, age ${ageOf(node.metadata.creationTimestamp, now)}${wherryVersion === undefined ? "" : `, wherry ${wherryVersion}`}`,
         );
         const condition = (type: string) => node.status.conditions?.find((candidate) => candidate.type === type);
-        const ports = condition("IngressReady");
-        const network = condition("NetworkProblem");
+        const ingressCondition = condition("IngressReady");
+        const networkCondition = condition("NetworkProblem");
         const { podCIDR } = node.spec;
-        const conflicting = nodes.find((other) => other !== node && podCIDR && other.spec.podCIDR === podCIDR);
+        const conflictingNode = nodes.find((other) => other !== node && podCIDR && other.spec.podCIDR === podCIDR);
         const problems = [
-          ...(conflicting === undefined
+          ...(conflictingNode === undefined
             ? []
             : [
-                `Pod CIDR of ${node.metadata.name}:\tnode ${conflicting.metadata.name} has ${podCIDR} too. Remove one of them, and join it again`,
+                `Pod CIDR of ${node.metadata.name}:\tnode ${conflictingNode.metadata.name} has ${podCIDR} too. Remove one of them, and join it again`,
               ]),
-          ...(network?.status === "True" ? [`Network of ${node.metadata.name}:\t${network.message}`] : []),
-          ...(ports?.reason === "PortTaken" ? [`Ingress on ${node.metadata.name}:\t${ports.message}`] : []),
+          ...(networkCondition?.status === "True"
+            ? [`Network of ${node.metadata.name}:\t${networkCondition.message}`]
+            : []),
+          ...(ingressCondition?.reason === "PortTaken"
+            ? [`Ingress on ${node.metadata.name}:\t${ingressCondition.message}`]
+            : []),
         ];
         healthy = healthy && problems.length === 0;
         lines.push(...problems);
@@ -191,7 +195,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         `Pods:\t${ready} ready, ${completed} completed, ${pods.length - ready - completed} not ready`,
         `Workloads:\t${pluralize(deployments.length, "deployment")}, ${pluralize(services.length, "service")}`,
       );
-      const [apps, disks, sources] = await Promise.all([
+      const [apps, diskFindings, sources] = await Promise.all([
         readClosedRoutes(cli).then((closedRoutes) => readApps(cli, { pods, services, closedRoutes }, probes)),
         readDiskFindings(cli),
         visibleSources(cli),
@@ -211,9 +215,9 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         lines.push(`Git sources:\t${sourceCounts(sources)}`, ...findingLines(findings));
         report.sourceProblems = findings;
       }
-      lines.push(...findingLines(disks));
-      report.diskProblems = disks;
-      healthy = healthy && !disks.some(({ severity }) => severity === "high");
+      lines.push(...findingLines(diskFindings));
+      report.diskProblems = diskFindings;
+      healthy = healthy && !diskFindings.some(({ severity }) => severity === "high");
       const backups = await findBackupState(api).catch(() => undefined);
       const problem = backups && backupProblem(backups, now);
       if (backups !== undefined) {
@@ -242,7 +246,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
       const protection = await readVolumesReport(cli, protectionInput);
       const otherData = otherDataReport(protectionInput);
       Object.assign(report, protection, otherData);
-      lines.push(...volumeLines(protection, otherDataLines(otherData)), ...leftOutLines(otherData));
+      lines.push(...volumeLines(protection, otherDataLines(otherData)), ...backupNoteLines(otherData));
       healthy = healthy && !protection.volumeProblems.some(({ severity }) => severity === "high");
       const alerts = await alertsLine(api).catch(() => undefined);
       if (alerts !== undefined) {
@@ -270,8 +274,8 @@ async function readinessProblems(cli: Cli): Promise<string[]> {
   };
   const failure = await check("/readyz");
   if (failure === undefined) return [];
-  const failed = [...failure.matchAll(/^\[-\]([\w./-]+)/gm)].map((match) => match[1] ?? "");
-  if (failed.length === 0) return [failure];
-  const texts = await Promise.all(failed.map(async (name) => [name, await check(`/readyz/${name}`)] as const));
+  const failedChecks = [...failure.matchAll(/^\[-\]([\w./-]+)/gm)].map((match) => match[1] ?? "");
+  if (failedChecks.length === 0) return [failure];
+  const texts = await Promise.all(failedChecks.map(async (name) => [name, await check(`/readyz/${name}`)] as const));
   return texts.map(([name, cause]) => cause?.replace(/^.*internal server error: /, "").trim() || name);
 }

@@ -5,7 +5,7 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 
 const TokenResponse = z.object({ token: z.string(), expiresAt: z.string() });
-const units: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400 };
+const secondsPerUnit: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400 };
 
 export function define(cli: Cli) {
   return new Command()
@@ -24,7 +24,7 @@ export function define(cli: Cli) {
     )
     .action(async ({ ttl, description, role }) => {
       const [, count, unit] = /^(\d+)([smhd])$/.exec(ttl) ?? [];
-      const ttlSeconds = Number(count) * (units[unit ?? ""] ?? Number.NaN);
+      const ttlSeconds = Number(count) * (secondsPerUnit[unit ?? ""] ?? Number.NaN);
       if (!(ttlSeconds >= 60 && ttlSeconds <= 31_536_000))
         throw new UsageError(
           `--ttl ${JSON.stringify(ttl)} must be between one minute and 365 days, such as 30m, 24h or 7d`,

@@ -4,7 +4,7 @@ import { findLocalNode } from "../../../additions/installation/local_node.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { absolutePath } from "../../path.ts";
-import { isConfirmed } from "../../volumes/replica_prompts.ts";
+import { askForConfirmation } from "../../volumes/replica_prompts.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -29,26 +29,26 @@ export function define(cli: Cli) {
       const { uninstall, environment, terminal, workingDirectory, disk } = cli.env;
       const requestedDataDir = dataDir ?? (environment.WHERRY_DATA_DIR || undefined);
       // Ignore a node that runs in the foreground, because it may not be the installed one.
-      const local = await findLocalNode(
+      const localNode = await findLocalNode(
         { disk, environment },
         { dataDir: requestedDataDir && absolutePath(workingDirectory, requestedDataDir), dockerHost },
       );
       if (requestedDataDir === "") throw new UsageError("--data-dir is empty: specify the node's data directory");
-      const directory = local.dataDir;
+      const directory = localNode.dataDir;
       const node = {
         dataDir: directory,
-        dockerHost: local.dockerHost,
+        dockerHost: localNode.dockerHost,
         program: !keepProgram && requestedDataDir === undefined,
       };
       const warning = await describeUnrecognizedEntries(disk, directory);
       if (warning !== undefined) await cli.warn(`Warning: ${warning}`);
-      const found = await uninstall.survey(node);
-      if (found.length === 0) return cli.print(`There is no node in ${directory}: nothing to remove.`);
+      const itemsToRemove = await uninstall.survey(node);
+      if (itemsToRemove.length === 0) return cli.print(`There is no node in ${directory}: nothing to remove.`);
       if (yes !== true) {
         if (!terminal.inputIsTerminal)
           throw new UsageError("cannot ask for confirmation because standard input is not a terminal: use --yes");
-        await cli.print(`This permanently removes:\n${found.map((line) => `  ${line}`).join("\n")}`);
-        if (!(await isConfirmed(cli))) return cli.print("Nothing was removed.");
+        await cli.print(`This permanently removes:\n${itemsToRemove.map((line) => `  ${line}`).join("\n")}`);
+        if (!(await askForConfirmation(cli))) return cli.print("Nothing was removed.");
       }
       await uninstall.remove(node, cli.print);
     });

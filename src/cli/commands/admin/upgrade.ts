@@ -99,9 +99,9 @@ async function verifiedArchives(cli: Cli, archivePaths: readonly string[], sha25
 async function startUpgrade(cli: Cli, archives: readonly LocalArchive[], settings: object): Promise<Upgrade> {
   const { api } = await cli.session();
   const node = await uploadArchives(cli, archives);
-  const [main, ...others] = archives.map(({ sha256, size }) => ({ sha256, size })).reverse();
+  const [mainArchive, ...others] = archives.map(({ sha256, size }) => ({ sha256, size })).reverse();
   const post = async (otherArchives: object[] | undefined): Promise<Upgrade> => {
-    const body = { ...settings, archive: main && { ...main, node }, otherArchives };
+    const body = { ...settings, archive: mainArchive && { ...mainArchive, node }, otherArchives };
     try {
       return Upgrade.parse(await api.json({ method: "POST", path: upgradePath, body }));
     } catch (error) {
@@ -120,11 +120,12 @@ async function rollBackHost(cli: Cli, dataDirFlag: string | undefined): Promise<
   const { env } = cli;
   if (env.rollBackLocally === undefined) throw new Error("--local is not available in this build");
   const flags = { dataDir: dataDirFlag === undefined ? undefined : absolutePath(env.workingDirectory, dataDirFlag) };
-  const found = [];
-  for (const kind of [nodeService, witnessService]) found.push({ kind, ...(await findLocalNode(env, flags, kind)) });
-  const node = found.find(({ record }) => record !== undefined) ?? found[0];
+  const localNodes = [];
+  for (const kind of [nodeService, witnessService])
+    localNodes.push({ kind, ...(await findLocalNode(env, flags, kind)) });
+  const node = localNodes.find(({ record }) => record !== undefined) ?? localNodes[0];
   const { executable, from, to } = await env.rollBackLocally(node?.dataDir ?? nodeService.defaultDataDir);
-  const units = found.filter(({ isService, record }) => isService && record?.executable === executable);
+  const units = localNodes.filter(({ isService, record }) => isService && record?.executable === executable);
   const restartHint =
     units.length === 0 ? "" : `:\n  systemctl restart ${units.map(({ kind }) => kind.unit).join(" ")}`;
   await cli.print(

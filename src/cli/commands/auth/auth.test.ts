@@ -3,7 +3,7 @@ import { splitHeaderValues } from "../../../env/http.ts";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 describe("auth can-i", () => {
-  const reviewResult =
+  const respondWithReview =
     (allowed: boolean, reason = ""): Responder =>
     ({ method }) =>
       method === "POST" ? { status: { allowed, reason } } : undefined;
@@ -19,7 +19,7 @@ describe("auth can-i", () => {
       "--as-group=a",
       "--as-group=b",
     ];
-    const { code, out, requests } = await wherry(args, { respond: reviewResult(true) });
+    const { code, out, requests } = await wherry(args, { respond: respondWithReview(true) });
     expect({ code, out }).toEqual({ code: 0, out: "yes\n" });
     expect(requests[0]?.body).toMatchObject({
       kind: "SelfSubjectAccessReview",
@@ -39,10 +39,14 @@ describe("auth can-i", () => {
   });
 
   test("prints the reason for a denial and exits with 1", async () => {
-    const no = await wherry(["auth", "can-i", "get", "/metrics"], { respond: reviewResult(false, "not yours") });
-    expect(no).toMatchObject({ code: 1, out: "no - not yours\n" });
-    expect(no.requests[0]?.body).toMatchObject({ spec: { nonResourceAttributes: { verb: "get", path: "/metrics" } } });
-    expect(await wherry(["auth", "can-i", "get", "pods", "-q"], { respond: reviewResult(false) })).toMatchObject({
+    const denied = await wherry(["auth", "can-i", "get", "/metrics"], {
+      respond: respondWithReview(false, "not yours"),
+    });
+    expect(denied).toMatchObject({ code: 1, out: "no - not yours\n" });
+    expect(denied.requests[0]?.body).toMatchObject({
+      spec: { nonResourceAttributes: { verb: "get", path: "/metrics" } },
+    });
+    expect(await wherry(["auth", "can-i", "get", "pods", "-q"], { respond: respondWithReview(false) })).toMatchObject({
       code: 1,
       out: "",
     });
@@ -50,7 +54,7 @@ describe("auth can-i", () => {
 
   test("warns about an unknown verb, an unknown type or a cluster-scoped resource", async () => {
     const stderrOf = async (...args: string[]) =>
-      (await wherry(["auth", "can-i", ...args], { respond: reviewResult(true) })).err.trim();
+      (await wherry(["auth", "can-i", ...args], { respond: respondWithReview(true) })).err.trim();
     expect(await stderrOf("sail", "pods")).toBe("Warning: verb 'sail' is not a known verb");
     expect(await stderrOf("get", "boats")).toBe("Warning: the server doesn't have a resource type 'boats'");
     expect(await stderrOf("get", "nodes")).toBe("Warning: resource 'nodes' is not namespace scoped");
@@ -98,11 +102,11 @@ describe("auth reconcile", () => {
     metadata: { name: "r", namespace: "shop" },
     rules,
   });
-  const binding = (to: string, ...names: string[]) => ({
+  const binding = (roleName: string, ...names: string[]) => ({
     apiVersion,
     kind: "ClusterRoleBinding",
     metadata: { name: "b" },
-    roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: to },
+    roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: roleName },
     subjects: names.map((name) => ({ apiGroup: "rbac.authorization.k8s.io", kind: "User", name })),
   });
   /** Runs `auth reconcile` with `desired` in a file, against a server that has `existing`. */
@@ -135,8 +139,8 @@ describe("auth reconcile", () => {
     expect(exact.body).toEqual(role(rule("get", "list")));
     expect(exact.err).toContain("\textra rules removed:\n\t\t{Verbs:[watch] ");
     expect(await runReconcile(role(rule("get")), role(rule("*")))).toMatchObject({ writes: [], err: "" });
-    const dry = await runReconcile(role(rule("get")), existing, "--dry-run=client");
-    expect([dry.out, dry.writes]).toEqual(["role.rbac.authorization.k8s.io/r reconciled (dry run)\n", []]);
+    const dryRun = await runReconcile(role(rule("get")), existing, "--dry-run=client");
+    expect([dryRun.out, dryRun.writes]).toEqual(["role.rbac.authorization.k8s.io/r reconciled (dry run)\n", []]);
   });
 
   test("merges a binding's subjects, and re-creates the binding if its roleRef changes", async () => {

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 
-const request = (conditions?: object[]) => ({
+const csr = (conditions?: object[]) => ({
   apiVersion: "certificates.k8s.io/v1",
   kind: "CertificateSigningRequest",
   metadata: { name: "joe", resourceVersion: "3" },
@@ -23,7 +23,7 @@ test("approves or denies a CSR through its approval subresource", async () => {
     ["approve", "Approved", "KubectlApprove"],
     ["deny", "Denied", "KubectlDeny"],
   ] as const) {
-    const { out, requests } = await run(subcommand, request());
+    const { out, requests } = await run(subcommand, csr());
     expect(out).toBe(`certificatesigningrequest.certificates.k8s.io/joe ${type.toLowerCase()}\n`);
     expect(requests[1]).toMatchObject({ method: "PUT", path: expect.stringMatching(/\/joe\/approval$/) });
     const now = "2026-11-23T12:00:00Z";
@@ -35,10 +35,10 @@ test("approves or denies a CSR through its approval subresource", async () => {
 });
 
 test("an approved CSR cannot be denied, and is updated again only with --force", async () => {
-  const approved = request([condition("Approved")]);
+  const approved = csr([condition("Approved")]);
   expect((await run("approve", approved)).requests).toHaveLength(1);
-  const again = await run("approve", approved, "--force");
-  expect(again.requests[1]?.body).toMatchObject({ status: { conditions: [condition("Approved")] } });
+  const forced = await run("approve", approved, "--force");
+  expect(forced.requests[1]?.body).toMatchObject({ status: { conditions: [condition("Approved")] } });
   const denied = await run("deny", approved);
   expect(denied).toMatchObject({ code: 1, err: 'error: certificate signing request "joe" is already Approved\n' });
   expect((await wherry(["certificate", "approve"])).code).toBe(2);

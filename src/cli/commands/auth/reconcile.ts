@@ -29,7 +29,7 @@ export function define(cli: Cli) {
       if (filename === undefined) throw new UsageError("must specify -f FILE (or - for standard input)");
       if (dryRun === "server") throw new UsageError("--dry-run=server for command reconcile is not supported yet");
       const { manifests, broken: manifestErrors } = await readManifestsAndErrors(cli, { filename, recursive });
-      const failed = [...manifestErrors];
+      const errors = [...manifestErrors];
       let isFirst = true;
       for (const manifest of manifests) {
         if (manifest.kind.group !== "rbac.authorization.k8s.io") continue;
@@ -49,11 +49,11 @@ export function define(cli: Cli) {
             : "";
           for (const line of [`\treconciliation required ${operation}${caveat}`, ...notes]) await cli.warn(line);
         } catch (error) {
-          failed.push(error);
+          errors.push(error);
         }
       }
-      for (const error of failed) await cli.warn(formatError(error));
-      if (failed.length > 0) throw new ExitError(1);
+      for (const error of errors) await cli.warn(formatError(error));
+      if (errors.length > 0) throw new ExitError(1);
     });
 }
 

@@ -5,7 +5,7 @@ import { ageOf } from "../../../lib/duration.ts";
 import { openDestination } from "../../backup/destination.ts";
 import { findBackupState, findSchedule } from "../../backup/schedule.ts";
 import { keptBackupsText } from "../../backup/schedule_report.ts";
-import { volumeAges } from "../../backup/volume_ages.ts";
+import { volumeAgeTable } from "../../backup/volume_ages.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
@@ -18,26 +18,26 @@ export function define(cli: Cli) {
     .option("--volumes", "List only the cluster's volumes, with the age of each one's last good backup")
     .addHelpText("after", "\nExample:\n  wherry backup list /mnt/backups")
     .action(async (destinationArgument, { volumes }) => {
-      const readVolumeAges = async () => volumeAges((await volumeCluster(cli)).client, cli.env.clock.now());
+      const readVolumeAges = async () => volumeAgeTable((await volumeCluster(cli)).client, cli.env.clock.now());
       if (volumes && destinationArgument !== undefined)
         throw new UsageError("--volumes lists the cluster's volumes, in any destination: omit the destination");
       if (volumes) return cli.print((await readVolumeAges()) ?? "The cluster has no volumes.");
       const schedule = destinationArgument === undefined ? await findSchedule((await cli.session()).api) : undefined;
-      const to = destinationArgument ?? schedule?.to;
-      if (to === undefined)
+      const location = destinationArgument ?? schedule?.to;
+      if (location === undefined)
         throw new UsageError(
           "no destination given, and the cluster has no backup schedule: use wherry backup list DIRECTORY",
         );
-      const destination = await openDestination(cli, to, schedule?.s3);
-      const found = await listBackups(destination);
-      if (found.length === 0) return cli.print(`There are no backups in ${destination.name}.`);
+      const destination = await openDestination(cli, location, schedule?.s3);
+      const backups = await listBackups(destination);
+      if (backups.length === 0) return cli.print(`There are no backups in ${destination.name}.`);
       const now = cli.env.clock.now();
-      const lines = found.map(
+      const lines = backups.map(
         ({ name, created, bytes }) => `${name}\t${formatFileSize(bytes)}\t${ageOf(created, now)}`,
       );
       await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), describeStops));
-      const kept = schedule && keptBackupsText(await findBackupState((await cli.session()).api));
-      if (kept !== undefined) await cli.warn(`\n${kept}`);
+      const keptBackupsNote = schedule && keptBackupsText(await findBackupState((await cli.session()).api));
+      if (keptBackupsNote !== undefined) await cli.warn(`\n${keptBackupsNote}`);
       // Show the volumes' backup ages only for the schedule's destination, because listing an explicit destination must
       // work without a cluster. Print them to stderr, because scripts parse stdout.
       const table = destinationArgument === undefined ? await readVolumeAges() : undefined;

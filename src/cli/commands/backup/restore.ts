@@ -121,10 +121,10 @@ export function define(cli: Cli) {
         );
       const origin = await readOrigin(context.client, backup);
       if (dump !== undefined) {
-        const chosen = data.dumpOf(namespace, dump);
-        await show(`${origin.text}\nThe dump is of ${chosen.time} (${chosen.backup})`);
-        for (const warning of chosen.warnings) await show(`WARNING: pod ${dump}: ${warning}`);
-        if (!flags.dryRun) for await (const chunk of await data.readDump(chosen)) await env.terminal.write(chunk);
+        const chosenDump = data.dumpOf(namespace, dump);
+        await show(`${origin.text}\nThe dump is of ${chosenDump.time} (${chosenDump.backup})`);
+        for (const warning of chosenDump.warnings) await show(`WARNING: pod ${dump}: ${warning}`);
+        if (!flags.dryRun) for await (const chunk of await data.readDump(chosenDump)) await env.terminal.write(chunk);
         return;
       }
       const plan = await planData(context, data, { ...flags, namespace, claim: volume }, origin.otherCluster).catch(
@@ -160,13 +160,13 @@ async function openData(
     source,
     parseNodeMap(mapNode, namesIn(source.backup, "nodes", revision)),
   );
-  const earlier = dump === undefined ? data?.earlierBackupFor(namespace, volume, revision) : undefined;
-  if (earlier === undefined) return { source, data };
+  const earlierBackup = dump === undefined ? data?.earlierBackupFor(namespace, volume, revision) : undefined;
+  if (earlierBackup === undefined) return { source, data };
   const item = volume?.startsWith("/") ? `path ${volume}` : `claim ${namespace}/${volume}`;
   const problem = `${baseName(source.path)} has no ${volume === undefined ? `namespace ${namespace}` : item}`;
-  await context.warn(`WARNING: ${problem}. The last backup with its data is ${earlier}`);
+  await context.warn(`WARNING: ${problem}. The last backup with its data is ${earlierBackup}`);
   if (source.openOther === undefined || revision !== undefined) return { source, data };
-  return openData(context, await source.openOther(earlier), namespace, flags);
+  return openData(context, await source.openOther(earlierBackup), namespace, flags);
 }
 
 type Flags = Readonly<Record<string, unknown>> & { readonly newName?: string };
@@ -202,12 +202,12 @@ function checkFlags(scope: Scope, flags: Flags): void {
           ? `${flag} cannot be used here: ${rule}`
           : `--${scope} and ${flag} cannot be used together: ${rule}`,
       );
-  const needsData =
+  const flagNeedingData =
     scope === "volume" || scope === "dump"
       ? `--${scope}`
       : (flags.inPlace && "--in-place") || (flags.recoverKey && "--recover-key");
-  if (flags.volumes === false && needsData)
-    throw new UsageError(`--no-volumes and ${needsData} cannot be used together`);
+  if (flags.volumes === false && flagNeedingData)
+    throw new UsageError(`--no-volumes and ${flagNeedingData} cannot be used together`);
   if (flags.fromOtherCluster && !flags.inPlace)
     throw new UsageError("--from-other-cluster requires --in-place: a restore that replaces nothing needs neither");
   const { newName } = flags;

@@ -5,7 +5,7 @@ import { type Responder, wherry } from "../../cluster.test_support.ts";
 const manualBackup = "wherry-20261101T030000Z.tar.gz.age";
 
 /** Creates a fake cluster that stores the schedule's Secret, and a fake S3 bucket that is empty. */
-function cluster(initial?: BackupSchedule) {
+function fakeCluster(initial?: BackupSchedule) {
   let stored = initial && JSON.stringify(initial);
   const respond: Responder = ({ server, method, path, body }) => {
     if (server !== "boat:6443") return new Response("<ListBucketResult></ListBucketResult>");
@@ -37,7 +37,7 @@ const legacySchedule: BackupSchedule = {
 };
 
 test("a schedule keeps its ID when changed, and gets a new ID after --off", async () => {
-  const { run, schedule } = cluster(legacySchedule);
+  const { run, schedule } = fakeCluster(legacySchedule);
   for (const keep of ["3", "2"]) await run(["schedule", "@hourly", "--to", "/backups", "--keep", keep]);
   expect(schedule()).toMatchObject({ id: legacySchedule.set, keep: 2 });
   await run(["schedule", "--off"]);
@@ -46,13 +46,13 @@ test("a schedule keeps its ID when changed, and gets a new ID after --off", asyn
 });
 
 test("--off warns that other flags have no effect", async () => {
-  const { run } = cluster(legacySchedule);
+  const { run } = fakeCluster(legacySchedule);
   expect((await run(["schedule", "--off", "--keep", "3"])).err).toContain("no effect with --off");
   expect((await run(["schedule", "--off"])).err).toBe("");
 });
 
 test("backup adopt is tied to the current cluster ID and backup destination", async () => {
-  const { run, schedule } = cluster({ ...legacySchedule, adopted: { incarnation: "c0", files: ["inherited"] } });
+  const { run, schedule } = fakeCluster({ ...legacySchedule, adopted: { incarnation: "c0", files: ["inherited"] } });
   expect((await run(["adopt", `/elsewhere/${manualBackup}`])).err).toContain("is not in the schedule's destination");
   expect((await run(["adopt", "notes.txt"])).err).toContain("is not the name of a backup");
   await run(["adopt", `/backups/${manualBackup}`]);
@@ -65,7 +65,7 @@ test("backup adopt is tied to the current cluster ID and backup destination", as
 });
 
 test("reads the S3 settings from the standard AWS environment variables", async () => {
-  const { run, schedule } = cluster();
+  const { run, schedule } = fakeCluster();
   const variables = {
     AWS_ENDPOINT_URL: "https://store.test",
     AWS_ACCESS_KEY_ID: "key",
@@ -85,7 +85,7 @@ test("reads the S3 settings from the standard AWS environment variables", async 
 });
 
 test("a schedule from an earlier release saves volumes only after --volumes is given", async () => {
-  const { run, schedule } = cluster(legacySchedule);
+  const { run, schedule } = fakeCluster(legacySchedule);
   const args = ["schedule", "@hourly", "--to", "/backups"];
   expect((await run(args)).err).toContain("does not save volume data");
   expect(schedule().volumes).toBeUndefined();
@@ -130,26 +130,26 @@ test.each<[string, object]>([
   ["--dump-limit 2Mi", { volumes: { ...volumes, dumpLimitBytes: 2 ** 21 } }],
   ["--recipient age1two", { seal: { recipients: ["age1two"] } }],
 ])("schedule %s leaves the other settings unchanged", async (args, changed) => {
-  const { run, schedule } = cluster(fullSchedule);
+  const { run, schedule } = fakeCluster(fullSchedule);
   expect(await run(["schedule", ...args.split(" ")])).toMatchObject({ code: 0, out: expect.stringContaining("kept") });
   expect(schedule()).toEqual({ ...fullSchedule, ...changed, set: expect.any(String) });
 });
 
 test("volume settings are preserved when volume backups are turned off and on again", async () => {
-  const { run, schedule } = cluster(fullSchedule);
+  const { run, schedule } = fakeCluster(fullSchedule);
   for (const flag of ["--no-volumes", "--keep=2", "--volumes"]) await run(["schedule", flag]);
   expect(schedule().volumes).toEqual(volumes);
 });
 
 test("new S3 credentials for the same endpoint keep the stored region and CA", async () => {
-  const { run, schedule } = cluster(fullSchedule);
+  const { run, schedule } = fakeCluster(fullSchedule);
   const keys = { AWS_ENDPOINT_URL: "https://store.test", AWS_ACCESS_KEY_ID: "new", AWS_SECRET_ACCESS_KEY: "t" };
   await run(["schedule", "--to", fullSchedule.to], keys);
   expect<unknown>(schedule().s3).toEqual({ ...fullSchedule.s3, accessKeyId: "new", secretAccessKey: "t" });
 });
 
 test("WHERRY_BACKUP_PASSPHRASE replaces the passphrase only if both the schedule and --to are given", async () => {
-  const { run, schedule } = cluster(legacySchedule);
+  const { run, schedule } = fakeCluster(legacySchedule);
   await run(["schedule", "--keep", "3"]);
   expect(schedule().seal).toEqual(legacySchedule.seal);
   expect((await run(["schedule", "@daily", "--to", "/backups"])).err).toContain("the key has changed");

@@ -9,8 +9,8 @@ import {
 import type { ScheduleChange } from "../../../additions/backup/schedule_change.ts";
 import {
   findBackupState,
-  findReplacedSchedule,
   findSchedule,
+  findScheduleToReplace,
   plannedSettings,
   removeSchedule,
   setSchedule,
@@ -95,7 +95,7 @@ export function define(cli: Cli) {
       }
       if (!hasSettings) return show(cli, client);
       checkValues(schedule, retention);
-      const previous = await findReplacedSchedule(client);
+      const previous = await findScheduleToReplace(client);
       if (previous === undefined && schedule === undefined)
         throw new UsageError("the cluster has no backup schedule: see wherry backup schedule --help");
       if (previous === undefined && flags.to === undefined)

@@ -24,16 +24,17 @@ export function define(cli: Cli) {
       if (volumes === false && memoryLimit !== undefined)
         throw new UsageError("--memory-limit has no effect with --no-volumes: remove one of them");
       const { manifest, decryption } = await readBackup(cli, file, flags, { versions: "check" });
-      const found = volumes === false ? undefined : await verifyVolumes(cli, file, manifest, decryption, memoryLimit);
-      const verdict = found?.isUnread ? "objects intact, volume data NOT VERIFIED" : "intact";
+      const volumeResult =
+        volumes === false ? undefined : await verifyVolumes(cli, file, manifest, decryption, memoryLimit);
+      const verdict = volumeResult?.isUnread ? "objects intact, volume data NOT VERIFIED" : "intact";
       const lines = [
-        `Backup:\t${found?.isComplete === false ? "INCOMPLETE" : verdict}`,
+        `Backup:\t${volumeResult?.isComplete === false ? "INCOMPLETE" : verdict}`,
         `Created:\t${manifest.created}, by Wherry ${manifest.wherry}`,
         `Cluster:\t${manifest.clusterUid}`,
         `Revisions:\t${manifest.oldestRevision} to ${manifest.revision}`,
       ];
       await cli.print(alignTabs(lines.join("\n"), describeStops));
-      for (const line of found?.lines ?? []) await cli.print(printable(line));
-      if (found?.isComplete === false || (found?.isUnread && volumes === true)) throw new ExitError(1);
+      for (const line of volumeResult?.lines ?? []) await cli.print(printable(line));
+      if (volumeResult?.isComplete === false || (volumeResult?.isUnread && volumes === true)) throw new ExitError(1);
     });
 }

@@ -63,14 +63,14 @@ export function define(cli: Cli) {
         if (flags.headers) lines.unshift([...headers, ...(format.wide ? ["VERBS", "CATEGORIES"] : [])]);
         if (lines.length > 0) await cli.print(alignTabs(lines.map((line) => line.join("\t")).join("\n"), tableStops));
       }
-      const stale = groups.flatMap(({ metadata, versions }) =>
+      const staleVersions = groups.flatMap(({ metadata, versions }) =>
         versions
           .filter(({ freshness }) => freshness === "Stale")
           .map(({ version }) => apiVersionOf(metadata.name, version)),
       );
-      if (stale.length > 0)
+      if (staleVersions.length > 0)
         throw new Error(
-          `unable to retrieve the complete list of server APIs: ${stale.map((each) => `${each}: stale GroupVersion discovery: ${each}`).join(", ")}`,
+          `unable to retrieve the complete list of server APIs: ${staleVersions.map((each) => `${each}: stale GroupVersion discovery: ${each}`).join(", ")}`,
         );
     });
 }

@@ -13,8 +13,8 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry cluster-info")
     .action(async () => {
       const { api } = await cli.session();
-      const select = { labelSelector: "kubernetes.io/cluster-service=true" };
-      const services = await readList(api, serviceKind, cli.flags.namespace ?? "kube-system", select);
+      const selector = { labelSelector: "kubernetes.io/cluster-service=true" };
+      const services = await readList(api, serviceKind, cli.flags.namespace ?? "kube-system", selector);
       await cli.print(`Kubernetes control plane is running at ${api.server}`);
       for (const service of services) {
         const name = service.metadata.labels?.["kubernetes.io/name"] || service.metadata.name;
@@ -31,10 +31,10 @@ function addressOf({ metadata, spec, status }: Observed<Service>, server: string
   if (ingress !== undefined)
     return ports.map(({ port }) => `http://${ingress.ip || ingress.hostname}:${port}`).join(" ");
   const [first] = ports;
-  const secure = first?.name === "https" || first?.port === 443;
-  const parts = [secure ? "https" : "", metadata.name, first?.name ?? ""];
+  const isHttps = first?.name === "https" || first?.port === 443;
+  const parts = [isHttps ? "https" : "", metadata.name, first?.name ?? ""];
   // The proxy URL names the Service as SCHEME:NAME:PORT. If there is a scheme, the last colon is required even if the
   // port has no name.
-  const proxyName = secure ? parts.join(":") : parts.filter((part) => part !== "").join(":");
+  const proxyName = isHttps ? parts.join(":") : parts.filter((part) => part !== "").join(":");
   return `${server}${resourcePath(serviceKind, metadata.namespace)}/${proxyName}/proxy`;
 }

@@ -43,10 +43,10 @@ interface ParsedLine {
   readonly pendingFlag: string | undefined;
 }
 
-async function candidates(cli: Cli, before: readonly string[], prefix: string): Promise<readonly string[]> {
-  const { entry, args, flags, pendingFlag } = await parseLine(cli, before);
+async function candidates(cli: Cli, precedingWords: readonly string[], prefix: string): Promise<readonly string[]> {
+  const { entry, args, flags, pendingFlag } = await parseLine(cli, precedingWords);
   if (pendingFlag === "--namespace") return objectNames(cli, cli.kinds.byName("namespaces"), flags);
-  if (pendingFlag === "--context") return contexts(cli, flags);
+  if (pendingFlag === "--context") return contextNames(cli, flags);
   if (pendingFlag === "--output")
     return ["json", "yaml", "name", "wide", "jsonpath=", "custom-columns=", "go-template="];
   if (pendingFlag !== undefined) return [];
@@ -56,23 +56,23 @@ async function candidates(cli: Cli, before: readonly string[], prefix: string): 
   const subcommandNames = args.length > 0 ? [] : (subcommands ?? []).map(({ name }) => name);
   if (entry === undefined) return args.length > 0 ? [] : [...subcommandNames, ...otherCommands.map(({ name }) => name)];
   const slash = prefix.indexOf("/");
-  const target = slash > 0 ? cli.kinds.byName(prefix.slice(0, slash)) : undefined;
+  const prefixKind = slash > 0 ? cli.kinds.byName(prefix.slice(0, slash)) : undefined;
   switch (entry.completes) {
     case "types":
-      return args.length === 0 ? types(cli) : [];
+      return args.length === 0 ? resourceTypes(cli) : [];
     case "contexts":
-      return args.length === 0 ? contexts(cli, flags) : [];
+      return args.length === 0 ? contextNames(cli, flags) : [];
     case "nodes":
       return objectNames(cli, nodeKind, flags);
     case "pods":
-      if (target !== undefined)
-        return (await objectNames(cli, target, flags)).map((name) => prefix.slice(0, slash + 1) + name);
+      if (prefixKind !== undefined)
+        return (await objectNames(cli, prefixKind, flags)).map((name) => prefix.slice(0, slash + 1) + name);
       return args.length === 0 ? objectNames(cli, podKind, flags) : [];
     case "objects": {
-      if (target !== undefined)
-        return (await objectNames(cli, target, flags)).map((name) => prefix.slice(0, slash + 1) + name);
+      if (prefixKind !== undefined)
+        return (await objectNames(cli, prefixKind, flags)).map((name) => prefix.slice(0, slash + 1) + name);
       const [first] = args;
-      if (first === undefined) return [...subcommandNames, ...types(cli)];
+      if (first === undefined) return [...subcommandNames, ...resourceTypes(cli)];
       return first.includes("/") ? [] : objectNames(cli, cli.kinds.byName(first), flags);
     }
     default:
@@ -80,12 +80,12 @@ async function candidates(cli: Cli, before: readonly string[], prefix: string): 
   }
 }
 
-async function contexts(cli: Cli, flags: ReadonlyMap<string, string>): Promise<string[]> {
+async function contextNames(cli: Cli, flags: ReadonlyMap<string, string>): Promise<string[]> {
   const { path, content } = await readKubeconfig(cli.env, { kubeconfig: flags.get("--kubeconfig") });
   return parseKubeconfig(path, content).contexts.map(({ name }) => name);
 }
 
-function types(cli: Cli): string[] {
+function resourceTypes(cli: Cli): string[] {
   return cli.kinds.kinds
     .filter(({ verbs }) => verbs === undefined || verbs.includes("list"))
     .map(({ plural }) => plural);

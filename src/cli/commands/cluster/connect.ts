@@ -32,17 +32,17 @@ export function define(cli: Cli) {
       const { path, content } = await readUserKubeconfig(cli);
       const merge = (address: ServerAddress) =>
         mergeRemoteKubeconfig(content, output, { name, target, path, ...address });
-      const { route: address, failure } = await chooseAddress(cli, addresses, (candidate) =>
+      const { address, failure } = await chooseAddress(cli, addresses, (candidate) =>
         connectionTo(cli, path, merge(candidate).file),
       );
-      const changed = merge(address);
+      const merged = merge(address);
       await cli.env.disk.makeDirectory(directoryOf(path));
-      const text = goYaml(sortedKubeconfig(changed.file));
+      const text = goYaml(sortedKubeconfig(merged.file));
       await cli.env.disk.writeFileAtomic(path, new TextEncoder().encode(text), { mode: 0o600 });
       await cli.print(`Switched to context "${name}", saved in ${path}.`);
       if (failure !== undefined)
         throw new Error(
-          `cannot reach ${changed.server} from this host: ${failure}\nIf a firewall blocks the port, open a tunnel with "ssh -N -L 6443:127.0.0.1:6443 ${target}" and use --server https://127.0.0.1:6443`,
+          `cannot reach ${merged.server} from this host: ${failure}\nIf a firewall blocks the port, open a tunnel with "ssh -N -L 6443:127.0.0.1:6443 ${target}" and use --server https://127.0.0.1:6443`,
         );
       await cli.print("The API server is reachable. Try: wherry get nodes");
     });
@@ -55,12 +55,13 @@ type ServerAddress = Pick<MergeOptions, "host" | "port" | "serverName">;
  * the server reports, because the SSH host may be an alias that only ssh can resolve.
  */
 function candidateAddresses(target: string, server: string | undefined): ServerAddress[] {
-  const bare = (host: string) => host.replace(/^\[|\]$/g, "").toLowerCase();
-  if (server === undefined) return [...[bare(hostOf(target))].filter(isCertificateName).map((host) => ({ host })), {}];
+  const normalizeHost = (host: string) => host.replace(/^\[|\]$/g, "").toLowerCase();
+  if (server === undefined)
+    return [...[normalizeHost(hostOf(target))].filter(isCertificateName).map((host) => ({ host })), {}];
   if (!server.startsWith("https://") || !URL.canParse(server))
     throw new UsageError(`--server "${server}" is not a valid URL: use the form https://api.example.com:6443`);
   const { hostname, port } = new URL(server);
-  return [{ host: bare(hostname), port: /:443\/?$/.test(server) ? "443" : port }];
+  return [{ host: normalizeHost(hostname), port: /:443\/?$/.test(server) ? "443" : port }];
 }
 
 async function connectionTo({ env }: Cli, path: string, content: Kubeconfig): Promise<ApiConnection> {
@@ -78,7 +79,7 @@ async function chooseAddress(
   cli: Cli,
   addresses: readonly ServerAddress[],
   connect: (address: ServerAddress) => Promise<ApiConnection>,
-): Promise<{ readonly route: ServerAddress; readonly failure?: string | undefined }> {
+): Promise<{ readonly address: ServerAddress; readonly failure?: string | undefined }> {
   const failureOf = (address: ServerAddress) =>
     connect(address)
       .then((api) => api.json({ method: "GET", path: "/version" }))
@@ -90,26 +91,26 @@ async function chooseAddress(
     const withKubernetesName = { ...address, serverName: "kubernetes" };
     const failures = await Promise.all([failureOf(address), failureOf(withKubernetesName)]);
     failure = failures[0];
-    if (failure === undefined) return { route: address };
+    if (failure === undefined) return { address };
     if (failures[1] !== undefined) continue;
-    const verified = await connect(withKubernetesName);
-    const host = new URL(verified.server).hostname.replace(/^\[|\]$/g, "");
+    const verifiedConnection = await connect(withKubernetesName);
+    const host = new URL(verifiedConnection.server).hostname.replace(/^\[|\]$/g, "");
     try {
-      await addCertificateName(verified, host);
+      await addCertificateName(verifiedConnection, host);
     } catch (error) {
       await cli.warn(`Warning: cannot add ${host} to the API server's certificate: ${describeError(error)}`);
-      return { route: withKubernetesName };
+      return { address: withKubernetesName };
     }
     for (let attempt = 0; attempt < 20; attempt++) {
       await sleep(cli.env.clock, 250);
       if ((await failureOf(address)) !== undefined) continue;
       await cli.print(`Added ${host} to the API server's certificate.`);
-      return { route: address };
+      return { address };
     }
     // The certificate did not change, as happens with older servers. Keep using "kubernetes" as the TLS server name.
-    return { route: withKubernetesName };
+    return { address: withKubernetesName };
   }
-  return { route: addresses.at(-1) ?? {}, failure };
+  return { address: addresses.at(-1) ?? {}, failure };
 }
 
 const timeoutMs = 10_000;

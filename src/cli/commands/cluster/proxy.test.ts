@@ -5,9 +5,9 @@ import { wherry } from "../../cluster.test_support.ts";
 /** Starts `wherry proxy`, passes its handler to `check`, and then stops the proxy. */
 async function withProxy(flags: readonly string[], check: (handler: HttpHandler) => Promise<void>) {
   const relayed: RelayedRequest[] = [];
-  const listens: ListenOptions[] = [];
+  const listenCalls: ListenOptions[] = [];
   // The command catches errors, including failed assertions in `check`, so this promise is awaited again below.
-  let checked = Promise.resolve();
+  let checkResult = Promise.resolve();
   await wherry(["proxy", ...flags], {
     httpRelay: {
       send: async (request) => {
@@ -18,15 +18,15 @@ async function withProxy(flags: readonly string[], check: (handler: HttpHandler)
     },
     httpServer: {
       listen: async (options, handler) => {
-        listens.push(options);
-        checked = check(handler);
-        await checked;
+        listenCalls.push(options);
+        checkResult = check(handler);
+        await checkResult;
         throw new Error("over");
       },
     },
   });
-  await checked;
-  return { relayed, listens };
+  await checkResult;
+  return { relayed, listens: listenCalls };
 }
 
 const peer = { address: "127.0.0.1" };

@@ -45,14 +45,14 @@ export function define(cli: Cli) {
 
 /** Builds a flag that takes comma-separated regular expressions. The help shows the default in that same syntax. */
 function patternsOption<Flag extends string>(flag: Flag, subject: string, defaults: RegExp[]) {
-  const shown = defaults.map(({ source }) => source.replaceAll("\\/", "/")).join(",");
+  const defaultText = defaults.map(({ source }) => source.replaceAll("\\/", "/")).join(",");
   return new Option(`${flag} <patterns>` as const, `Comma-separated regular expressions for the ${subject}`)
-    .argParser(patterns)
-    .default(defaults, shown);
+    .argParser(parsePatterns)
+    .default(defaults, defaultText);
 }
 
 /** Parses comma-separated regular expressions. */
-function patterns(text: string): RegExp[] {
+function parsePatterns(text: string): RegExp[] {
   return text.split(",").map((pattern) => {
     try {
       return new RegExp(pattern);

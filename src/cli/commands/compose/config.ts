@@ -11,7 +11,7 @@ import { composeCommand } from "../../compose/project_flags.ts";
 import { absolutePath } from "../../path.ts";
 
 const onlyResolvedReason = "Wherry prints only the resolved project";
-const unsupported = {
+const unsupportedFlags = {
   ...Object.fromEntries(
     ["no-interpolate", "no-normalize", "no-path-resolution", "no-env-resolution", "no-consistency", "variables"].map(
       (name) => [`--${name}`, onlyResolvedReason],
@@ -32,7 +32,10 @@ const stubDirectories: LocalDirectories = {
 };
 
 export function define(cli: Cli) {
-  return composeCommand("Check the Compose files, and print them merged and with their variables resolved", unsupported)
+  return composeCommand(
+    "Check the Compose files, and print them merged and with their variables resolved",
+    unsupportedFlags,
+  )
     .argument("[service...]", "Services to print, with their dependencies (default: all)")
     .addOption(new Option("--format <format>", "Output format").choices(["yaml", "json"]).default("yaml"))
     .option("-o, --output <file>", "Write to this file")

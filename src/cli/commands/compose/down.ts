@@ -4,12 +4,12 @@ import { composeCommand, stopTimeoutOption } from "../../compose/project_flags.t
 import { takeDown } from "../../compose/take_down.ts";
 import { findTarget } from "../../compose/target.ts";
 
-const unsupported = {
+const unsupportedFlags = {
   "--rmi <type>": "images are shared by the cluster. To remove unused ones, use wherry images prune",
 };
 
 export function define(cli: Cli) {
-  return composeCommand("Remove a project's services. Its volumes and its namespace stay", unsupported)
+  return composeCommand("Remove a project's services. Its volumes and its namespace stay", unsupportedFlags)
     .argument("[service...]", "Services to remove (default: all)")
     .option("-v, --volumes", "Also move the volumes to the trash, except external ones and those of bind mounts")
     .option(

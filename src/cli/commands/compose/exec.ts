@@ -69,13 +69,13 @@ export function define(cli: Cli) {
       throw new Error(
         `${dockerFlags[0].split("=")[0]} needs Docker, because the Kubernetes API has no such option. Run the command as root on the node ${container.pod.spec.nodeName}`,
       );
-    const wrapped = [
+    const wrappedCommand = [
       ...(flags.workdir === undefined ? [] : ["sh", "-c", 'cd -- "$0" && exec "$@"', flags.workdir]),
       ...(variables.length === 0 ? [] : ["env", "--", ...variables]),
       ...args,
     ];
     const containerFlags = { namespace: target.namespace, container: container.name, quiet: true } as const;
     const streams = { stdin: stdin || undefined, tty: tty || undefined };
-    await streamPod(cli, "exec", container.pod.metadata.name, { ...containerFlags, ...streams }, wrapped);
+    await streamPod(cli, "exec", container.pod.metadata.name, { ...containerFlags, ...streams }, wrappedCommand);
   });
 }

@@ -8,26 +8,26 @@ import { type DockerContainer, listProjectsHint, projectContainers } from "../..
 import { describePlan, importedServices, planImport } from "../../compose/import/plan.ts";
 import { type ImportRecord, RecordStore } from "../../compose/import/record.ts";
 import {
+  containersStartedSinceCopy,
   type ImportOptions,
   performImport,
   revertImport,
-  startedSince,
   startServices,
 } from "../../compose/import/steps.ts";
 import { importedClaims } from "../../compose/import/volume_copy.ts";
 import { composeCommand, type ProjectFlags, parseCount } from "../../compose/project_flags.ts";
 import {
   type DefinedTarget,
-  exists,
   findTarget,
   listObjects,
   locate,
+  projectExists,
   type Target,
   workloadKinds,
 } from "../../compose/target.ts";
 import { UsageError } from "../../errors.ts";
 import { absolutePath } from "../../path.ts";
-import { isConfirmed } from "../../volumes/replica_prompts.ts";
+import { askForConfirmation } from "../../volumes/replica_prompts.ts";
 
 export function define(cli: Cli) {
   return composeCommand(
@@ -64,7 +64,7 @@ export function define(cli: Cli) {
       const confirmPlan = async (lines: readonly string[]) => {
         for (const line of lines) await cli.print(line);
         if (flags.dryRun) return false;
-        if (flags.yes || (await isConfirmed(cli))) return true;
+        if (flags.yes || (await askForConfirmation(cli))) return true;
         throw new Error("the import was not confirmed, so nothing was changed");
       };
       if (flags.cancel) return cancelImport(cli, await findTarget(cli, { projectName: name }), confirmPlan);
@@ -81,7 +81,7 @@ export function define(cli: Cli) {
         earlier: record,
         allow: flags.allow,
       };
-      const isPresent = await exists(cli, target);
+      const existsInCluster = await projectExists(cli, target);
       if (record?.phase === "starting" && (await importedClaims(cli, target, record.claims)).length >= record.copies) {
         if (
           !(await confirmPlan([
@@ -93,7 +93,11 @@ export function define(cli: Cli) {
         await store.write({ ...record, phase: "done" });
         return printResult(cli, target, record);
       }
-      if (record?.phase === "done" && isPresent && (await startedSince(cli, target, record)).length === 0)
+      if (
+        record?.phase === "done" &&
+        existsInCluster &&
+        (await containersStartedSinceCopy(cli, target, record)).length === 0
+      )
         return cli.print(`the project ${name} is already imported into the namespace ${target.namespace}`);
       const isInterrupted = record?.phase === "copying" || record?.phase === "reverting";
       if (isInterrupted) {
@@ -105,7 +109,7 @@ export function define(cli: Cli) {
         )
           return;
         await revertImport(cli, store, target, record);
-      } else if (isPresent)
+      } else if (existsInCluster)
         throw new Error(
           `the project ${name} already exists in the namespace ${target.namespace}, and an import never overwrites data. To move its volumes to the trash first, run: wherry compose -p ${name} down -v`,
         );
@@ -132,15 +136,15 @@ async function findSource(
   containers: readonly DockerContainer[],
 ): Promise<DefinedTarget> {
   // Use the newest container's labels, because `docker compose up` does not update the labels of unchanged containers.
-  const latest = containers
+  const newestContainer = containers
     .filter(({ isOneOff }) => !isOneOff)
     .reduce<DockerContainer | undefined>((a, b) => (a && a.createdMs >= b.createdMs ? a : b), undefined);
-  if (latest === undefined && flags.file === undefined && (await findDefinition(cli, flags)) === undefined)
+  if (newestContainer === undefined && flags.file === undefined && (await findDefinition(cli, flags)) === undefined)
     throw new Error(`Docker has no containers of the project ${projectName}. ${await listProjectsHint(cli)}`);
-  const projectDirectory = flags.projectDirectory ?? latest?.directory;
-  const inProject = (path: string) => absolutePath(projectDirectory ?? cli.env.workingDirectory, path);
-  const file = flags.file ?? latest?.files?.map(inProject);
-  const envFile = flags.envFile ?? latest?.envFiles?.map(inProject);
+  const projectDirectory = flags.projectDirectory ?? newestContainer?.directory;
+  const resolvePath = (path: string) => absolutePath(projectDirectory ?? cli.env.workingDirectory, path);
+  const file = flags.file ?? newestContainer?.files?.map(resolvePath);
+  const envFile = flags.envFile ?? newestContainer?.envFiles?.map(resolvePath);
   const definition = await requireDefinition(cli, { ...flags, projectName, projectDirectory, file, envFile }).catch(
     (error: unknown) => {
       throw new Error(
@@ -162,15 +166,15 @@ async function finishImport(
   containers: readonly DockerContainer[],
   options: ImportOptions,
 ): Promise<void> {
-  const started = await startedSince(cli, target, record);
-  const toCancel = `To go back to Docker's data, run: wherry compose import --cancel ${target.name}`;
+  const started = await containersStartedSinceCopy(cli, target, record);
+  const cancelHint = `To go back to Docker's data, run: wherry compose import --cancel ${target.name}`;
   if (started.length > 0)
     throw new Error(
-      `${started.join(", ")} ran after the volumes were copied, so both sides may have newer data, and nothing was changed. To keep Wherry's data, stop the containers and run: wherry compose up -d. ${toCancel}`,
+      `${started.join(", ")} ran after the volumes were copied, so both sides may have newer data, and nothing was changed. To keep Wherry's data, stop the containers and run: wherry compose up -d. ${cancelHint}`,
     );
   const { deployment } = await importedServices(cli, target, containers);
   await startServices(cli, deployment, record, options).catch((error: unknown) => {
-    throw new Error(`${describeError(error)}. The project stays in Wherry. ${toCancel}`);
+    throw new Error(`${describeError(error)}. The project stays in Wherry. ${cancelHint}`);
   });
 }
 
@@ -189,11 +193,16 @@ async function cancelImport(cli: Cli, target: Target, confirmPlan: (lines: reado
   const store = new RecordStore(cli, target);
   const record = await store.read();
   if (record === undefined) throw new Error(`there is no import of ${target.name} to cancel`);
-  const present = await projectContainers(cli, target.name);
-  const isMissing = record.containers.some(({ id }) => !present.some((container) => container.id === id));
-  const isOnlyCopy =
-    record.phase === "done" ? isMissing || record.containers.length === 0 : isMissing && record.phase === "starting";
-  if (isOnlyCopy) throw new Error(`the original containers of ${target.name} no longer exist, so nothing was changed`);
+  const currentContainers = await projectContainers(cli, target.name);
+  const isOriginalMissing = record.containers.some(
+    ({ id }) => !currentContainers.some((container) => container.id === id),
+  );
+  const wherryHasOnlyCopy =
+    record.phase === "done"
+      ? isOriginalMissing || record.containers.length === 0
+      : isOriginalMissing && record.phase === "starting";
+  if (wherryHasOnlyCopy)
+    throw new Error(`the original containers of ${target.name} no longer exist, so nothing was changed`);
   const plan = `Remove ${target.name} from Wherry, move its volumes to the trash, and start the original containers. They have the data from before the import.`;
   if (await confirmPlan([plan])) await revertImport(cli, store, target, { ...record, phase: "reverting" });
 }

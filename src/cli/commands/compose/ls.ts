@@ -21,14 +21,14 @@ export function define(cli: Cli) {
       if (flags.filter?.startsWith("name=") === false)
         throw new UsageError(`--filter must be name=TEXT, not "${flags.filter}"`);
       const { api } = await cli.session();
-      const select = { labelSelector: projectLabel };
+      const listOptions = { labelSelector: projectLabel };
       const { namespace } = cli.flags;
-      const lists = await Promise.all(workloadKinds.map((kind) => readAnyList(api, kind, namespace, select)));
-      const pods = await readList(api, podKind, namespace, select);
+      const lists = await Promise.all(workloadKinds.map((kind) => readAnyList(api, kind, namespace, listOptions)));
+      const pods = await readList(api, podKind, namespace, listOptions);
       const keyOf = ({ metadata }: Pick<AnyObject, "metadata">) =>
         `${metadata?.labels?.[projectLabel]} ${metadata?.namespace}`;
       const keys = new Set(lists.flatMap(({ items }) => items.map(keyOf)).sort());
-      const listed = [...keys].map(async (key) => {
+      const pendingRows = [...keys].map(async (key) => {
         const [label = "", Namespace = ""] = key.split(" ");
         const Name = (await projectNameIn(api, Namespace, label)) ?? label;
         const states = containersOf(pods.filter(({ metadata }) => keyOf({ metadata: { ...metadata } }) === key))
@@ -40,7 +40,7 @@ export function define(cli: Cli) {
         const isListed = (flags.all || states.length > 0) && Name.includes(flags.filter?.slice("name=".length) ?? "");
         return isListed ? [{ Name, Status: counts.join(", ") || "stopped", Namespace }] : [];
       });
-      const rows = (await Promise.all(listed)).flat();
+      const rows = (await Promise.all(pendingRows)).flat();
       if (flags.quiet) for (const { Name } of rows) await cli.print(Name);
       else if (flags.format === "json") await cli.print(JSON.stringify(rows));
       else {

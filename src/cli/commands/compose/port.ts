@@ -20,10 +20,10 @@ export function define(cli: Cli) {
       const { api } = await cli.session();
       const labelSelector = projectSelector(target.name);
       const published = await readList(api, serviceKind, target.namespace, { labelSelector });
-      const all = publishersOf({ published }, container);
-      const found = all.find(({ TargetPort, Protocol }) => TargetPort === port && Protocol === flags.protocol);
+      const publishers = publishersOf({ published }, container);
+      const found = publishers.find(({ TargetPort, Protocol }) => TargetPort === port && Protocol === flags.protocol);
       if (found !== undefined) return cli.print(`${found.URL}:${found.PublishedPort}`);
-      const publishedPorts = all.map(({ TargetPort, Protocol }) => `${TargetPort}/${Protocol}`).join(", ");
+      const publishedPorts = publishers.map(({ TargetPort, Protocol }) => `${TargetPort}/${Protocol}`).join(", ");
       throw new Error(
         `no port ${port}/${flags.protocol} for container ${container.pod.metadata.name}: ${publishedPorts || "it publishes none"}`,
       );

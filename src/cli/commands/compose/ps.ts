@@ -3,7 +3,7 @@ import { objectName } from "../../../additions/compose/names.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Cli } from "../../cli.ts";
-import { containerRow, type Row, stoppedRows } from "../../compose/container_rows.ts";
+import { containerRow, type Row, rowsForServicesWithoutPods } from "../../compose/container_rows.ts";
 import { findServices, listContainers, listOneOffs } from "../../compose/containers.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { findTarget, projectSelector } from "../../compose/target.ts";
@@ -13,7 +13,8 @@ import { goTemplate } from "../../output/go_template.ts";
 import { alignTabs } from "../../output/tab_writer.ts";
 
 const states = ["paused", "restarting", "removing", "running", "dead", "created", "exited"];
-const table = "table {{.Name}}\t{{.Image}}\t{{.Command}}\t{{.Service}}\t{{.RunningFor}}\t{{.Status}}\t{{.Ports}}";
+const defaultTableFormat =
+  "table {{.Name}}\t{{.Image}}\t{{.Command}}\t{{.Service}}\t{{.RunningFor}}\t{{.Status}}\t{{.Ports}}";
 
 export function define(cli: Cli) {
   return composeCommand("List a project's containers, each under the name of its pod")
@@ -37,10 +38,10 @@ export function define(cli: Cli) {
         ...(flags.status ?? []),
         ...(flags.filter === undefined ? [] : [flags.filter.replace(/^status=/, "")]),
       ];
-      const invalid = filters.find((state) => !states.includes(state));
-      if (invalid !== undefined)
-        throw new UsageError(`"${invalid}" is not a container state: use ${states.join(", ")}`);
-      const format = flags.format === "table" ? table : flags.format.replaceAll("\\t", "\t");
+      const invalidState = filters.find((state) => !states.includes(state));
+      if (invalidState !== undefined)
+        throw new UsageError(`"${invalidState}" is not a container state: use ${states.join(", ")}`);
+      const format = flags.format === "table" ? defaultTableFormat : flags.format.replaceAll("\\t", "\t");
       if (format !== "json" && !format.includes("{{"))
         throw new UsageError(`--format must be table, json or a template such as {{.Name}}, not "${format}"`);
       const target = await findTarget(cli, flags);
@@ -54,7 +55,10 @@ export function define(cli: Cli) {
       const isListed = ({ State, Service }: Row) =>
         (services.selected.has(objectName(Service)) || (serviceArguments.length === 0 && flags.orphans)) &&
         (filters.length > 0 ? filters.includes(State) : flags.all || State !== "exited");
-      const rows = [...containers.map((container) => containerRow(view, container)), ...stoppedRows(view, containers)]
+      const rows = [
+        ...containers.map((container) => containerRow(view, container)),
+        ...rowsForServicesWithoutPods(view, containers),
+      ]
         .filter(isListed)
         .sort((a, b) => a.Service.localeCompare(b.Service));
       let lines: string[];

@@ -28,18 +28,19 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry compose pull && wherry compose up -d")
     .action(async (serviceArguments, flags) => {
       const project = await (await requireDefinition(cli, flags)).enabled(serviceArguments);
-      const chosen = serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services);
+      const serviceNames = serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services);
       const images: string[] = [];
-      const required = new Set<string>();
-      for (const name of flags.includeDeps ? withDependencies(project, chosen) : chosen) {
+      const unbuildableImages = new Set<string>();
+      for (const name of flags.includeDeps ? withDependencies(project, serviceNames) : serviceNames) {
         const { image, build, pull_policy: policy } = serviceSpec(project, name);
         const isLocal = policy === "never" || policy === "build" || (build !== undefined && flags.ignoreBuildable);
         if (image !== undefined && !isLocal) images.push(image);
         else if (!flags.quiet) await reportStep(cli, "Service", name, "Skipped: no image to be pulled");
-        if (image !== undefined && build === undefined) required.add(image);
+        if (image !== undefined && build === undefined) unbuildableImages.add(image);
       }
       const options = { isQuiet: flags.quiet === true, onlyMissing: flags.policy === "missing" };
-      const failed = await pullImages(cli, await nodeDockerHosts(cli, flags.to), images, options);
-      if (!flags.ignorePullFailures && failed.some((image) => required.has(image))) throw new ExitError(1);
+      const failedImages = await pullImages(cli, await nodeDockerHosts(cli, flags.to), images, options);
+      if (!flags.ignorePullFailures && failedImages.some((image) => unbuildableImages.has(image)))
+        throw new ExitError(1);
     });
 }

@@ -15,10 +15,10 @@ export function define(cli: Cli) {
     .addOption(stopTimeoutOption)
     .addOption(allowOption)
     .addHelpText("after", "\nExample:\n  wherry compose restart web")
-    .action(async (requested, flags) => {
+    .action(async (serviceNames, flags) => {
       const target = await findTarget(cli, flags);
       const toRestart =
-        flags.deps && target.definition ? withDependents(target.definition.fullProject, requested) : requested;
+        flags.deps && target.definition ? withDependents(target.definition.fullProject, serviceNames) : serviceNames;
       const services = await findServices(cli, target, toRestart, { isLimitedToFile: true });
       await noteSharedPods(cli, services);
       const { timeout: graceSeconds, allow } = flags;
@@ -28,8 +28,8 @@ export function define(cli: Cli) {
 }
 
 /** Returns the given services, plus all services that directly or indirectly depend on them with `restart: true`. */
-function withDependents({ services }: Project, requested: readonly string[]): string[] {
-  const found = new Set(requested);
+function withDependents({ services }: Project, serviceNames: readonly string[]): string[] {
+  const found = new Set(serviceNames);
   for (const name of found)
     for (const [other, service] of Object.entries(services))
       if (fieldOf(service, "depends_on", name, "restart") === true) found.add(other);

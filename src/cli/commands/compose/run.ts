@@ -3,7 +3,7 @@ import { parseEnvFile } from "../../../additions/compose/env_file.ts";
 import { objectName } from "../../../additions/compose/names.ts";
 import { resolvePath } from "../../../additions/compose/project.ts";
 import { readService } from "../../../additions/compose/service_spec.ts";
-import { longForm } from "../../../additions/compose/short_syntax.ts";
+import { toLongSyntax } from "../../../additions/compose/short_syntax.ts";
 import { nameSuffix } from "../../../env/random.ts";
 import { BrokenPipe } from "../../../env/terminal.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
@@ -28,7 +28,7 @@ import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import type { StreamOptions } from "../../streams/container_stream.ts";
 
-const unsupported = {
+const unsupportedFlags = {
   "--use-aliases": "a service's names lead only to its own pods. Use wherry compose up",
   "--quiet-build": "Docker prints the build's progress. Redirect standard error instead",
 };
@@ -40,7 +40,7 @@ function runCommand() {
   userOption.attributeName = () => "runAs";
   return composeCommand(
     "Start a service's dependencies, run a command in a new container of the service, and exit with its exit code",
-    unsupported,
+    unsupportedFlags,
     { hasOwnP: true },
   )
     .passThroughOptions()
@@ -85,8 +85,8 @@ export function define(cli: Cli) {
     const args = commandArgs[0] === "--" ? commandArgs.slice(1) : commandArgs;
     const resolve = (path: string) => resolvePath(workingDirectory, path, environment.HOME);
     const { entrypoint, env, label: labels, volume: volumes, publish: ports } = flags;
-    const tree = longForm({ entrypoint, environment: env, labels, volumes, ports }, "run", resolve);
-    const serviceFlags = readService(service, tree, () => undefined);
+    const serviceTree = toLongSyntax({ entrypoint, environment: env, labels, volumes, ports }, "run", resolve);
+    const serviceFlags = readService(service, serviceTree, () => undefined);
     const target = await findDefinedTarget(cli, flags);
     const project = await target.definition.enabled([service]);
     const spec = serviceSpec(project, service);
@@ -97,8 +97,8 @@ export function define(cli: Cli) {
       Object.assign(variables, parseEnvFile(text, path, project.environment));
     }
     // For `-e NAME` without a value, take the value from the user's environment.
-    for (const [name, specified] of Object.entries(serviceFlags.environment ?? {})) {
-      const value = specified ?? project.environment[name];
+    for (const [name, flagValue] of Object.entries(serviceFlags.environment ?? {})) {
+      const value = flagValue ?? project.environment[name];
       if (value !== undefined) variables[name] = value;
     }
     if (serviceFlags.ports?.some(({ published }) => !published))

@@ -21,12 +21,12 @@ export function define(cli: Cli) {
       });
       if (selectedWorkloads.length === 0)
         throw new Error(`the project ${target.name} has no container to start. Create them with: wherry compose up -d`);
-      const needed = new Set(selectedWorkloads);
-      for (const workload of needed)
-        for (const other of workloads) if (other.name in dependenciesOf(workload.object)) needed.add(other);
-      await changeServices(cli, target, { action: "start", workloads: [...needed], allow: flags.allow });
+      const workloadsToStart = new Set(selectedWorkloads);
+      for (const workload of workloadsToStart)
+        for (const other of workloads) if (other.name in dependenciesOf(workload.object)) workloadsToStart.add(other);
+      await changeServices(cli, target, { action: "start", workloads: [...workloadsToStart], allow: flags.allow });
       const timeoutMs = (flags.waitTimeout || Number.POSITIVE_INFINITY) * 1000;
-      const names = [...needed].map(({ name }) => name);
+      const names = [...workloadsToStart].map(({ name }) => name);
       if (flags.wait) await awaitWorkloads(cli, target, names, { level: "healthy", timeoutMs });
     });
 }

@@ -19,11 +19,11 @@ export function define(cli: Cli) {
       );
       const hosts = containers.length === 0 ? [] : await reachableHosts(cli);
       const lines: string[] = [];
-      const unreachable = new Set<string | undefined>();
+      const unreachableNodes = new Set<string | undefined>();
       for (const { name, index, id, pod } of containers) {
         const host = hosts.find((candidate) => candidate.name === pod.spec.nodeName);
         if (host === undefined) {
-          unreachable.add(pod.spec.nodeName);
+          unreachableNodes.add(pod.spec.nodeName);
           continue;
         }
         const text = await dockerOutput(cli, host.docker(["top", id]), `list the processes of ${name}`);
@@ -35,9 +35,9 @@ export function define(cli: Cli) {
       }
       const table = [["SERVICE", "#", ...columns].join("\t"), ...lines].join("\n");
       if (lines.length > 0) await cli.print(alignTabs(table, { minWidth: 4, padding: 2 }));
-      if (unreachable.size > 0)
+      if (unreachableNodes.size > 0)
         throw new Error(
-          `cannot list the processes on ${[...unreachable].join(", ")}, because Docker cannot be reached there. Run the command as root on that node, or use: wherry compose exec SERVICE ps`,
+          `cannot list the processes on ${[...unreachableNodes].join(", ")}, because Docker cannot be reached there. Run the command as root on that node, or use: wherry compose exec SERVICE ps`,
         );
     });
 }

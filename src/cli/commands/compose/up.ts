@@ -11,28 +11,28 @@ import { listContainers } from "../../compose/containers.ts";
 import { checkServices } from "../../compose/definition.ts";
 import {
   applyDeployment,
+  type ComposeDeployment,
   checkDeployment,
   checkHost,
   composeContext,
-  type Deployment,
   planDeployment,
   withReplicas,
 } from "../../compose/deployment.ts";
 import { allowOption } from "../../compose/hazards.ts";
-import { noteDockerProject } from "../../compose/import/docker_project.ts";
+import { warnOfDockerProject } from "../../compose/import/docker_project.ts";
 import { workloadOf } from "../../compose/lifecycle.ts";
 import { outdatedContainers, reachableHosts } from "../../compose/node_images.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { awaitWorkloads } from "../../compose/readiness.ts";
 import { changeServices, checkServiceChange } from "../../compose/stop_start.ts";
 import { checkRemoval, isClaim, remove } from "../../compose/take_down.ts";
-import { exists, findDefinedTarget, listObjects, workloadKinds } from "../../compose/target.ts";
+import { findDefinedTarget, listObjects, projectExists, workloadKinds } from "../../compose/target.ts";
 import { prepareImages, pullOption } from "../../compose/up_images.ts";
 import { serviceNamesIn } from "../../compose/workload_fields.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 
-const unsupported = {
+const unsupportedFlags = {
   "--no-start": "a pod starts as soon as it exists. To check the project, use --dry-run",
   "-t, --timeout <seconds>": "the cluster replaces the pods. Set stop_grace_period in the Compose file",
   "-w, --watch": "Wherry does not watch source files. Run up --build after a change",
@@ -60,7 +60,7 @@ noAttachOption.negate = false;
 function upCommand() {
   return composeCommand(
     "Create or update a project's services in the project's namespace, and print their logs",
-    unsupported,
+    unsupportedFlags,
   )
     .argument("[service...]", "Services to start, with their dependencies (default: all)")
     .option("-d, --detach", "Exit when the containers have started. Without it, Ctrl-C stops the services")
@@ -118,46 +118,50 @@ export function define(cli: Cli) {
     const unloggedServices = z.array(z.string()).default([]).parse(command.getOptionValue("noAttach"));
     if (flags.waitTimeout !== undefined && !flags.wait) throw new UsageError("--wait-timeout needs --wait");
     const target = await findDefinedTarget(cli, flags);
-    const enabled = await target.definition.enabled(serviceArguments);
-    const all = Object.keys(enabled.services);
-    const requestedServices = serviceArguments.length > 0 ? serviceArguments : all;
-    const services = flags.deps ? withDependencies(enabled, requestedServices) : requestedServices;
+    const enabledProject = await target.definition.enabled(serviceArguments);
+    const allServices = Object.keys(enabledProject.services);
+    const requestedServices = serviceArguments.length > 0 ? serviceArguments : allServices;
+    const services = flags.deps ? withDependencies(enabledProject, requestedServices) : requestedServices;
     const loggedServices = Array.isArray(flags.attach)
       ? flags.attach
       : flags.attachDependencies
         ? services
         : requestedServices;
-    checkServices([...(flags.scale?.keys() ?? []), ...unloggedServices], all);
+    checkServices([...(flags.scale?.keys() ?? []), ...unloggedServices], allServices);
     checkServices([...loggedServices, ...(flags.exitCodeFrom === undefined ? [] : [flags.exitCodeFrom])], services);
-    const project = withReplicas(enabled, flags.scale ?? new Map());
-    const planned = await planDeployment(cli, target, project, services);
+    const project = withReplicas(enabledProject, flags.scale ?? new Map());
+    const plan = await planDeployment(cli, target, project, services);
     const existingWorkloads = await listObjects(cli, target, workloadKinds);
-    const names = planned.workloads.map(({ name }) => name);
+    const workloadNames = plan.workloads.map(({ name }) => name);
     const isKept = (name: string) => !flags.recreate && existingWorkloads.some((workload) => workload.name === name);
-    const deployment: Deployment = { ...planned, workloads: planned.workloads.filter(({ name }) => !isKept(name)) };
-    const declared = Object.keys(target.definition.fullProject.services).map(objectName);
-    const orphans = existingWorkloads.filter(({ name }) => !declared.includes(name));
+    const deployment: ComposeDeployment = { ...plan, workloads: plan.workloads.filter(({ name }) => !isKept(name)) };
+    const declaredNames = Object.keys(target.definition.fullProject.services).map(objectName);
+    const orphans = existingWorkloads.filter(({ name }) => !declaredNames.includes(name));
     const removesOrphans = flags.removeOrphans ?? /^(1|true)$/i.test(environment.COMPOSE_REMOVE_ORPHANS ?? "");
 
     const options = {
       allow: flags.allow,
-      awaited: planned.workloads.filter(({ name }) => isKept(name)),
+      awaited: plan.workloads.filter(({ name }) => isKept(name)),
       prunes: removesOrphans,
     };
     const workloadsOf = (chosen: readonly string[]) =>
-      planned.workloads
+      plan.workloads
         .filter(({ object }) => chosen.some((service) => serviceNamesIn(object).includes(objectName(service))))
         .map(({ name }) => name);
-    const renewed = flags.renewAnonVolumes ? workloadsOf(flags.alwaysRecreateDeps ? services : requestedServices) : [];
+    const workloadsWithNewVolumes = flags.renewAnonVolumes
+      ? workloadsOf(flags.alwaysRecreateDeps ? services : requestedServices)
+      : [];
     const renewal =
-      renewed.length > 0 ? await planAnonymousVolumeRenewal(cli, deployment, renewed, flags.allow) : undefined;
+      workloadsWithNewVolumes.length > 0
+        ? await planAnonymousVolumeRenewal(cli, deployment, workloadsWithNewVolumes, flags.allow)
+        : undefined;
     const printNotes = async () => {
-      for (const note of planned.composed.notes) await cli.warn(`note: ${note}`);
-      if (cli.flags.namespace === undefined && target.namespace !== planned.composed.ownNamespace)
+      for (const note of plan.composed.notes) await cli.warn(`note: ${note}`);
+      if (cli.flags.namespace === undefined && target.namespace !== plan.composed.ownNamespace)
         await cli.warn(
           `note: the project ${target.name} stays in the namespace ${target.namespace}, which has its data`,
         );
-      if (!(await exists(cli, target))) await noteDockerProject(cli, target.name);
+      if (!(await projectExists(cli, target))) await warnOfDockerProject(cli, target.name);
       if (orphans.length > 0 && !removesOrphans)
         await cli.warn(
           `warning: found orphan services (${orphans.map(({ name }) => name).join(", ")}) that are no longer in the Compose file. To remove them, add --remove-orphans`,
@@ -167,7 +171,7 @@ export function define(cli: Cli) {
     // With --no-recreate, existing workloads are left out of the apply request, so stopped workloads would stay
     // stopped. Resume them separately.
     const stopped = existingWorkloads.filter(
-      ({ name, object }) => names.includes(name) && isKept(name) && isStopped(object),
+      ({ name, object }) => workloadNames.includes(name) && isKept(name) && isStopped(object),
     );
     const resumption = { action: "resume", workloads: stopped, allow: flags.allow } as const;
     await checkServiceChange(cli, target, resumption);
@@ -181,16 +185,16 @@ export function define(cli: Cli) {
       return;
     }
 
-    const forced = services.filter((name) =>
+    const servicesToRecreate = services.filter((name) =>
       requestedServices.includes(name) ? flags.forceRecreate : flags.alwaysRecreateDeps,
     );
-    const recreated = new Set([...workloadsOf(forced), ...renewed]);
+    const workloadsToRecreate = new Set([...workloadsOf(servicesToRecreate), ...workloadsWithNewVolumes]);
     const prepare = async () => {
       await printNotes();
       const hosts = await reachableHosts(cli);
       await prepareImages(cli, hosts, { project, services }, { ...flags, pullsMissing: renewal !== undefined });
       for (const { container } of await outdatedContainers(hosts, await listContainers(cli, target)))
-        recreated.add(workloadOf(container) ?? "");
+        workloadsToRecreate.add(workloadOf(container) ?? "");
     };
     const start = async (signal?: AbortSignal) => {
       if (renewal !== undefined) {
@@ -205,14 +209,14 @@ export function define(cli: Cli) {
         if (renewal === undefined) await prepare();
         await changeServices(cli, target, resumption, signal);
       };
-      const mustRecreate = ({ name }: Manifest) => recreated.has(name);
+      const mustRecreate = ({ name }: Manifest) => workloadsToRecreate.has(name);
       if (!(await applyDeployment(cli, deployment, { ...options, mustRecreate, onPreviewed, signal })))
         throw new ExitError(1);
     };
     if (flags.detach || flags.wait) {
       await start();
       const timeoutMs = (flags.waitTimeout || Number.POSITIVE_INFINITY) * 1000;
-      if (flags.wait) await awaitWorkloads(cli, target, names, { level: "healthy", timeoutMs });
+      if (flags.wait) await awaitWorkloads(cli, target, workloadNames, { level: "healthy", timeoutMs });
       return;
     }
     const abortsOnExit = flags.abortOnContainerExit || flags.exitCodeFrom !== undefined;
@@ -222,7 +226,7 @@ export function define(cli: Cli) {
       cli,
       target,
       {
-        services: names,
+        services: workloadNames,
         attached: [...loggedServices.filter(isShown), ...(flags.exitCodeFrom ? [flags.exitCodeFrom] : [])].map(
           objectName,
         ),

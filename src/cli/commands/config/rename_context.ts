@@ -10,16 +10,18 @@ export function define(cli: Cli) {
     .argument("<new-name>", "New name")
     .addHelpText("after", "\nExample:\n  wherry config rename-context wherry harbour")
     .action(async (name, newName) => {
-      const opened = await openKubeconfig(cli);
-      const { contexts, "current-context": current } = opened.file;
+      const kubeconfig = await openKubeconfig(cli);
+      const { contexts, "current-context": current } = kubeconfig.file;
       const names = contexts.map((context) => context.name);
       if (!names.includes(name))
-        throw new Error(`cannot rename the context "${name}", it's not in ${opened.path}${didYouMean(name, names)}`);
+        throw new Error(
+          `cannot rename the context "${name}", it's not in ${kubeconfig.path}${didYouMean(name, names)}`,
+        );
       if (names.includes(newName))
         throw new Error(
-          `cannot rename the context "${name}", the context "${newName}" already exists in ${opened.path}`,
+          `cannot rename the context "${name}", the context "${newName}" already exists in ${kubeconfig.path}`,
         );
-      await saveKubeconfig(cli, opened, {
+      await saveKubeconfig(cli, kubeconfig, {
         contexts: contexts.map((context) => (context.name === name ? { ...context, name: newName } : context)),
         "current-context": current === name ? newName : current,
       });

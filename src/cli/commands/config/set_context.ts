@@ -16,10 +16,10 @@ export function define(cli: Cli) {
         throw new UsageError("you cannot specify both a context name and --current");
       if (!nameArgument && current !== true)
         throw new UsageError("you must specify a non-empty context name or --current");
-      const opened = await openKubeconfig(cli);
-      const name = nameArgument || opened.file["current-context"];
+      const kubeconfig = await openKubeconfig(cli);
+      const name = nameArgument || kubeconfig.file["current-context"];
       if (name === "") throw new Error("no current context is set");
-      const before = opened.file.contexts.find((context) => context.name === name);
+      const before = kubeconfig.file.contexts.find((context) => context.name === name);
       const { namespace = before?.context.namespace } = cli.flags;
       const { namespace: _, ...otherFields } = before?.context ?? { cluster: "", user: "" };
       const after: NamedContext = {
@@ -32,8 +32,8 @@ export function define(cli: Cli) {
           ...(namespace ? { namespace } : {}),
         },
       };
-      await saveKubeconfig(cli, opened, {
-        contexts: [...opened.file.contexts.filter((context) => context !== before), after],
+      await saveKubeconfig(cli, kubeconfig, {
+        contexts: [...kubeconfig.file.contexts.filter((context) => context !== before), after],
       });
       await cli.print(`Context "${name}" ${before === undefined ? "created" : "modified"}.`);
     });

@@ -19,28 +19,28 @@ export function define(cli: Cli) {
       const opened = await openKubeconfig(cli);
       let { file } = opened;
       if (cli.flags.context !== undefined) file = { ...file, "current-context": cli.flags.context };
-      if (minify === true) file = minified(file);
-      if (flatten === true) file = await flattened({ ...opened, file });
+      if (minify === true) file = minifyKubeconfig(file);
+      if (flatten === true) file = await flattenKubeconfig({ ...opened, file });
       await cli.env.terminal.write(await format.text(sortedKubeconfig(raw === true ? file : withoutSecrets(file))));
     });
 }
 
-function minified(file: Kubeconfig): Kubeconfig {
+function minifyKubeconfig(file: Kubeconfig): Kubeconfig {
   const name = file["current-context"];
-  const chosen = file.contexts.find((context) => context.name === name);
-  if (chosen === undefined)
+  const currentContext = file.contexts.find((context) => context.name === name);
+  if (currentContext === undefined)
     throw new UsageError(
       name === "" ? "current-context must exist in order to minify" : `cannot locate context ${name}`,
     );
   return {
     ...file,
-    contexts: [chosen],
-    clusters: file.clusters.filter((cluster) => cluster.name === chosen.context.cluster),
-    users: file.users.filter((user) => user.name === chosen.context.user),
+    contexts: [currentContext],
+    clusters: file.clusters.filter((cluster) => cluster.name === currentContext.context.cluster),
+    users: file.users.filter((user) => user.name === currentContext.context.user),
   };
 }
 
-async function flattened({ file, readText }: OpenKubeconfig): Promise<Kubeconfig> {
+async function flattenKubeconfig({ file, readText }: OpenKubeconfig): Promise<Kubeconfig> {
   const embedFiles = async <T extends object>(entry: T, ...names: string[]): Promise<T> => {
     const fields = new Map(Object.entries(entry));
     for (const name of names) {

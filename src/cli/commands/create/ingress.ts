@@ -54,10 +54,10 @@ function parseRules(texts: readonly string[]): Pick<IngressSpec, "rules" | "tls"
   const tls = new Map<string, IngressTls>();
   const tlsHosts = new Set<string>();
   for (const text of texts) {
-    const found = /^([^/=,]*)(\/[^=,]*)=([^:=,/]+):([^:=,/]+)(?:,([^,]*))?$/.exec(text);
-    if (found === null)
+    const match = /^([^/=,]*)(\/[^=,]*)=([^:=,/]+):([^:=,/]+)(?:,([^,]*))?$/.exec(text);
+    if (match === null)
       throw new UsageError(`rule ${text} is invalid and should be in format host/path=svcname:svcport[,tls[=secret]]`);
-    const [, host = "", path = "", service, port, certificate] = found;
+    const [, host = "", path = "", service, port, tlsOption] = match;
     const rule = rules.get(host) ?? { ...(host === "" ? {} : { host }), http: { paths: [] } };
     rules.set(host, rule);
     rule.http?.paths.push({
@@ -66,9 +66,9 @@ function parseRules(texts: readonly string[]): Pick<IngressSpec, "rules" | "tls"
       backend: backendOf(service, port),
     });
     // The first rule that enables TLS for a host determines its Secret.
-    if (certificate === undefined || host === "" || tlsHosts.has(host)) continue;
+    if (tlsOption === undefined || host === "" || tlsHosts.has(host)) continue;
     tlsHosts.add(host);
-    const secretName = certificate.split("=")[1] ?? "";
+    const secretName = tlsOption.split("=")[1] ?? "";
     const tlsEntry = tls.get(secretName) ?? { hosts: [], ...(secretName === "" ? {} : { secretName }) };
     tls.set(secretName, tlsEntry);
     tlsEntry.hosts?.push(host);

@@ -20,10 +20,11 @@ export function define(cli: Cli) {
     .action(async (name, { selector, minAvailable, maxUnavailable, ...flags }) => {
       if ((minAvailable === undefined) === (maxUnavailable === undefined))
         throw new UsageError("one of min-available or max-unavailable must be specified");
-      const amount = (text: string | undefined) => (text !== undefined && /^\d+$/.test(text) ? Number(text) : text);
+      const intOrPercent = (text: string | undefined) =>
+        text !== undefined && /^\d+$/.test(text) ? Number(text) : text;
       const spec = {
-        ...(minAvailable === undefined ? {} : { minAvailable: amount(minAvailable) }),
-        ...(maxUnavailable === undefined ? {} : { maxUnavailable: amount(maxUnavailable) }),
+        ...(minAvailable === undefined ? {} : { minAvailable: intOrPercent(minAvailable) }),
+        ...(maxUnavailable === undefined ? {} : { maxUnavailable: intOrPercent(maxUnavailable) }),
         selector: selectorOf(selector),
       };
       await createObject(cli, podDisruptionBudgetKind, { metadata: { name }, spec }, flags);

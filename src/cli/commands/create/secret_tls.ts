@@ -19,14 +19,14 @@ export function define(cli: Cli) {
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create secret tls harbour --cert=harbour.crt --key=harbour.key")
     .action(async (name, { cert, key, ...flags }) => {
-      const pem = async (file: string, header: RegExp): Promise<string> => {
+      const readPemAsBase64 = async (file: string, header: RegExp): Promise<string> => {
         const bytes = await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file));
         if (header.test(new TextDecoder().decode(bytes))) return base64(bytes);
         throw new UsageError(`${file} is not in PEM format: no line matches ${header.source}`);
       };
       const data = {
-        "tls.crt": await pem(cert, /-----BEGIN CERTIFICATE-----/),
-        "tls.key": await pem(key, /-----BEGIN (?:[A-Z]+ )*PRIVATE KEY-----/),
+        "tls.crt": await readPemAsBase64(cert, /-----BEGIN CERTIFICATE-----/),
+        "tls.key": await readPemAsBase64(key, /-----BEGIN (?:[A-Z]+ )*PRIVATE KEY-----/),
       };
       await createObject(cli, secretKind, { metadata: { name }, type: "kubernetes.io/tls", data }, flags);
     });

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import type { CommandRunner } from "../../../env/command_runner.ts";
-import { blobOf, classicFiles, digestOf, ociFiles, tarOf } from "../../../lib/images/archive.test_support.ts";
+import { blobPathOf, classicFiles, digestOf, ociFiles, tarOf } from "../../../lib/images/archive.test_support.ts";
 import { readTar } from "../../../lib/tar.ts";
 import { type CliTestOptions, type Responder, wherry } from "../../cluster.test_support.ts";
 import { storedObjects } from "../../compose/stored_objects.test_support.ts";
-import { commonLayers } from "../../images/layers.ts";
+import { countCommonLayers } from "../../images/layers.ts";
 import { progressText } from "../../images/progress.ts";
 import { unusedImages } from "../../images/unused.ts";
 
@@ -93,16 +93,16 @@ const files = { "/home/me/.kube/config": userKubeconfig };
 
 test("connect adds a context with the server's SSH address, and keeps the existing contexts", async () => {
   const { programs } = fakeDockers();
-  const { saved: written, err } = await wherry(["connect", "root@boat"], { programs, environment, files });
-  const text = written["/home/me/.kube/config"] ?? "";
+  const { saved: savedFiles, err } = await wherry(["connect", "root@boat"], { programs, environment, files });
+  const text = savedFiles["/home/me/.kube/config"] ?? "";
   expect(text).toContain("current-context: boat\n");
-  for (const kept of ["server: https://work\n", "namespace: mine\n", "token: w\n"]) expect(text).toContain(kept);
+  for (const line of ["server: https://work\n", "namespace: mine\n", "token: w\n"]) expect(text).toContain(line);
   expect(text).toContain("server: https://192.0.2.11:6443\n");
   expect(text).toContain("target: root@boat\n");
   // The fake cluster returns 404 for /version, so the connection check fails.
   expect(err).toContain("cannot reach https://192.0.2.11:6443 from this host");
-  const taken = await wherry(["connect", "root@boat", "--name", "work"], { programs, environment, files });
-  expect(taken).toMatchObject({
+  const nameConflict = await wherry(["connect", "root@boat", "--name", "work"], { programs, environment, files });
+  expect(nameConflict).toMatchObject({
     code: 2,
     err: expect.stringContaining('already has a different cluster named "work"'),
   });
@@ -122,8 +122,8 @@ test("push sends a node only the layers that it lacks", async () => {
 });
 
 test.each([
-  ["has the omitted layer", `${blobOf("low")}\n${blobOf("top")}\n`, [false]],
-  ["has it only with another compression", `${blobOf("top")}\n`, [false, true]],
+  ["has the omitted layer", `${blobPathOf("low")}\n${blobPathOf("top")}\n`, [false]],
+  ["has it only with another compression", `${blobPathOf("top")}\n`, [false, true]],
 ])(
   "push resends an omitted layer only if needed: the node's containerd store %s",
   async (_, listing, sendsLowerLayer) => {
@@ -134,7 +134,7 @@ test.each([
     ]);
     expect(await wherry(["push", "shop:2", "--to", "root@boat"], { programs })).toMatchObject({ code: 0 });
     const loads = started.filter(({ line }) => line.includes("'load'"));
-    expect(loads.map(({ files }) => files.includes(blobOf("low")))).toEqual(sendsLowerLayer);
+    expect(loads.map(({ files }) => files.includes(blobPathOf("low")))).toEqual(sendsLowerLayer);
   },
 );
 
@@ -214,7 +214,7 @@ test("push copies to every ready node, using the SSH user saved by wherry connec
 
 test("a layer matches only if all layers below it match", () => {
   expect(
-    commonLayers(
+    countCommonLayers(
       ["a", "b", "c"],
       [
         ["a", "c"],
@@ -223,8 +223,8 @@ test("a layer matches only if all layers below it match", () => {
       ],
     ),
   ).toBe(2);
-  expect(commonLayers(["a"], [])).toBe(0);
-  expect(commonLayers(["a"], [["a", "b"]])).toBe(1);
+  expect(countCommonLayers(["a"], [])).toBe(0);
+  expect(countCommonLayers(["a"], [["a", "b"]])).toBe(1);
 });
 
 test("progress shows the amount sent, the rate and the remaining time", () => {

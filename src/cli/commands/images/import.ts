@@ -4,7 +4,7 @@ import { replacementManifest, scanArchive, verifiedArchive } from "../../../lib/
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
-import { decompressed } from "../../images/decompress.ts";
+import { decompress } from "../../images/decompress.ts";
 import { nodeDockerHosts } from "../../images/docker_hosts.ts";
 import { type Daemon, describeDaemon, destinationsOf, loadArchive } from "../../images/load_archive.ts";
 import { withProgress } from "../../images/progress.ts";
@@ -21,7 +21,7 @@ export function define(cli: Cli) {
       const path = absolutePath(workingDirectory, file);
       if ((await files.kindOf(path)) !== "file") throw new UsageError(`${file} does not exist or is not a file`);
       for await (const entry of files.walk(path)) {
-        const read = () => decompressed(programs, () => entry.read());
+        const read = () => decompress(programs, () => entry.read());
         const contents = await scanArchive(read()).catch((error: unknown) => {
           throw new Error(`cannot import ${file}: ${describeError(error)}`);
         });

@@ -31,7 +31,7 @@ export function define(cli: Cli) {
     .action(async ({ output }) => {
       const { api } = await cli.session();
       const [nodes, pods] = await Promise.all([readList(api, nodeKind, undefined), readList(api, podKind, undefined)]);
-      const used = pods.flatMap(({ spec }) =>
+      const usedImages = pods.flatMap(({ spec }) =>
         [...(spec.initContainers ?? []), ...spec.containers].map(({ image }) => image),
       );
       const rows = new Map<string, Row>();
@@ -42,7 +42,7 @@ export function define(cli: Cli) {
           const image = names.find((name) => !name.includes("@")) ?? names[0];
           if (image === undefined) continue;
           const nodesSoFar = rows.get(image)?.nodes ?? [];
-          const count = used.filter((usedImage) => usedImage !== undefined && sameImage(usedImage, image)).length;
+          const count = usedImages.filter((usedImage) => usedImage !== undefined && sameImage(usedImage, image)).length;
           rows.set(image, { image, sizeBytes: Number(sizeBytes), nodes: [...nodesSoFar, metadata.name], pods: count });
         }
       const sorted = [...rows.values()].sort((a, b) => (a.image < b.image ? -1 : 1));

@@ -30,22 +30,23 @@ export function define(cli: Cli) {
     .option("-y, --yes", "Do not ask for confirmation")
     .addHelpText("after", "\nExample:\n  wherry images prune")
     .action(async ({ to, yes }) => {
-      const names = await referencedImages(cli);
-      const found: { readonly host: DockerHost; readonly ids: ReadonlySet<string> }[] = [];
+      const referencedNames = await referencedImages(cli);
+      const unusedByHost: { readonly host: DockerHost; readonly ids: ReadonlySet<string> }[] = [];
       let hasFailed = false;
       for (const host of await nodeDockerHosts(cli, to))
         try {
-          const images = await findUnusedImages(cli, host, names);
+          const images = await findUnusedImages(cli, host, referencedNames);
           for (const image of images)
             await cli.print(`${host.name}: ${image.names[0] ?? image.id}, ${megabytes(image.sizeBytes)} MB`);
-          if (images.length > 0) found.push({ host, ids: new Set(images.map(({ id }) => id)) });
+          if (images.length > 0) unusedByHost.push({ host, ids: new Set(images.map(({ id }) => id)) });
         } catch (error) {
           hasFailed = true;
           await cli.warn(`error: all images on ${host.name} are kept: ${describeError(error)}`);
         }
-      if (found.length === 0 && !hasFailed) return cli.print("No unused images found.");
-      if (found.length > 0 && yes !== true && !(await isConfirmed(cli))) return cli.print("Nothing was removed.");
-      for (const { host, ids } of found) {
+      if (unusedByHost.length === 0 && !hasFailed) return cli.print("No unused images found.");
+      if (unusedByHost.length > 0 && yes !== true && !(await isConfirmed(cli)))
+        return cli.print("Nothing was removed.");
+      for (const { host, ids } of unusedByHost) {
         // Tags and workloads may have changed while the prompt was open.
         const images = (await findUnusedImages(cli, host, await referencedImages(cli))).filter(({ id }) => ids.has(id));
         let count = 0;
@@ -96,12 +97,12 @@ async function findUnusedImages(cli: Cli, host: DockerHost, names: readonly stri
   const lines = async (args: readonly string[]) =>
     (await readOutput(docker(args), `query Docker on ${name}`)).split("\n").filter((line) => line !== "");
   const containers = await lines(["container", "ls", "--all", "--quiet", "--no-trunc"]);
-  const ids = new Set(
+  const usedIds = new Set(
     containers.length === 0 ? [] : await lines(["container", "inspect", "--format", "{{.Image}}", ...containers]),
   );
   for (const reference of names.filter((imageName) => imageName.includes("sha256:")))
-    ids.add((await inspectImage(host, reference))?.Id ?? reference);
-  return unusedImages(images, { ids, names });
+    usedIds.add((await inspectImage(host, reference))?.Id ?? reference);
+  return unusedImages(images, { ids: usedIds, names });
 }
 
 const workloadKinds = [

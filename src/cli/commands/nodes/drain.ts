@@ -56,8 +56,8 @@ export function define(cli: Cli) {
         remainingMs: () => Math.max(0, deadlineMs - clock.monotonicMs()),
         timeout: durationText(flags.timeout),
       };
-      const suffix = { none: "", client: " (dry run)", server: " (server dry run)" }[flags.dryRun ?? "none"];
-      const pending: string[] = [];
+      const dryRunSuffix = { none: "", client: " (dry run)", server: " (server dry run)" }[flags.dryRun ?? "none"];
+      const pendingNodes: string[] = [];
       const failures: string[] = [];
       for (const { name } of await selectObjects(cli, targets, "drain", flags)) {
         const pods = await readList(api, podKind, undefined, {
@@ -69,22 +69,22 @@ export function define(cli: Cli) {
           ignoreDaemonSets: flags.ignoreDaemonsets === true,
           deleteEmptyDirData: flags.deleteEmptydirData === true,
         });
-        const shouldCheckVolumes = suffix === "" && plan.errors.length === 0 && flags.allowDowntime !== true;
-        const { errors, staying } = shouldCheckVolumes
+        const shouldCheckVolumes = dryRunSuffix === "" && plan.errors.length === 0 && flags.allowDowntime !== true;
+        const { errors, stayingVolumes } = shouldCheckVolumes
           ? await prepareVolumesToLeave(cli, name, plan.toEvict, options.remainingMs)
-          : { errors: plan.errors, staying: [] };
-        let reasons = await drainNode(cli, name, { ...plan, errors }, options, suffix);
-        if (reasons.length === 0 && suffix === "") {
-          const stuck = await waitForVolumesToLeave(cli, name, staying, options.remainingMs);
-          if (flags.allowDowntime !== true) reasons = stuck;
-          else for (const reason of stuck) await cli.warn(`Warning: ${reason}`);
+          : { errors: plan.errors, stayingVolumes: [] };
+        let reasons = await drainNode(cli, name, { ...plan, errors }, options, dryRunSuffix);
+        if (reasons.length === 0 && dryRunSuffix === "") {
+          const stuckVolumeReasons = await waitForVolumesToLeave(cli, name, stayingVolumes, options.remainingMs);
+          if (flags.allowDowntime !== true) reasons = stuckVolumeReasons;
+          else for (const reason of stuckVolumeReasons) await cli.warn(`Warning: ${reason}`);
         }
-        if (reasons.length === 0) await cli.print(`node/${name} drained${suffix}`);
-        else pending.push(name);
+        if (reasons.length === 0) await cli.print(`node/${name} drained${dryRunSuffix}`);
+        else pendingNodes.push(name);
         failures.push(...reasons);
       }
-      if (pending.length === 0) return;
-      const nodes = pending.map((name) => ` ${name}`);
+      if (pendingNodes.length === 0) return;
+      const nodes = pendingNodes.map((name) => ` ${name}`);
       await cli.warn(["There are pending nodes to be drained:", ...nodes, ...failures].join("\n"));
       throw new ExitError(1);
     });
@@ -137,11 +137,11 @@ async function drainNode(
     }),
   );
   if (failures.length === 0) return failures;
-  const pods = [
+  const messageLines = [
     `There are pending pods in node "${node}" when an error occurred: ${joinReasons(failures)}`,
     ...pendingPods,
   ];
-  await cli.warn(pods.join("\n"));
+  await cli.warn(messageLines.join("\n"));
   return fail(failures);
 }
 

@@ -38,9 +38,9 @@ describe("taint", () => {
       output: "node/boat modified\n",
       body: { spec: { taints: [{ key: "disk", value: "fast", effect: "NoSchedule" }] } },
     });
-    const none = { output: "node/boat untainted\n", body: { spec: { taints: [] } } };
-    expect(await taint("disk-")).toEqual(none);
-    expect(await taint("disk:NoSchedule-")).toEqual(none);
+    const expectedRemoval = { output: "node/boat untainted\n", body: { spec: { taints: [] } } };
+    expect(await taint("disk-")).toEqual(expectedRemoval);
+    expect(await taint("disk:NoSchedule-")).toEqual(expectedRemoval);
   });
 
   test("rejects invalid taint changes", async () => {
@@ -61,11 +61,11 @@ describe("drain", () => {
     spec: { containers: [], ...spec },
     status: { phase: "Running" },
   });
-  const scratch = { volumes: [{ name: "v", emptyDir: {} }] };
+  const emptyDirSpec = { volumes: [{ name: "v", emptyDir: {} }] };
   const pods = [
     pod("web", owner("ReplicaSet")),
     pod("agent", owner("DaemonSet")),
-    pod("cache", owner("ReplicaSet"), scratch),
+    pod("cache", owner("ReplicaSet"), emptyDirSpec),
     pod("alone"),
     pod("static", { annotations: { "kubernetes.io/config.mirror": "x" } }),
   ];

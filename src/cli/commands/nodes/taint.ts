@@ -4,7 +4,7 @@ import type { DeepReadonly } from "../../../kinds/schema.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { dryRunOption, outputOption, selectorOption } from "../../flags.ts";
-import { parseTaintChanges, taintChange } from "../../nodes/taints.ts";
+import { applyTaintChanges, parseTaintChanges } from "../../nodes/taints.ts";
 import { patchEach, splitChanges } from "../../objects/patch_each.ts";
 
 export function define(cli: Cli) {
@@ -27,7 +27,7 @@ export function define(cli: Cli) {
           throw new UsageError(`invalid resource type ${kind.plural}, only node types are supported`);
         // Safe cast: the server has validated the Node's spec.
         const spec = object.spec as DeepReadonly<NodeSpec> | undefined;
-        const { taints, operation } = taintChange(
+        const { taints, operation } = applyTaintChanges(
           object.metadata?.name ?? "",
           spec?.taints ?? [],
           taintChanges,

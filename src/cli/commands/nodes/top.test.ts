@@ -64,11 +64,11 @@ describe("top", () => {
     });
     const web = { namespace: "default", name: "web", ...usage(10.4, 64, 90), containers: [] };
     const dns = { namespace: "kube-system", name: "dns", ...usage(20, 32, 45), containers: [] };
-    const withHistory: Responder = (request) =>
+    const respondWithHistory: Responder = (request) =>
       request.path === "/api/v1/nodes/boat/proxy/wherry/v1/usage-history?minutes=120"
         ? { node: usage(500, 1024, 120), pods: [dns, web] }
         : respond(request);
-    const result = await wherry(["top", "--since", "2h"], { respond: withHistory });
+    const result = await wherry(["top", "--since", "2h"], { respond: respondWithHistory });
     expect(result.out.split("\n").map((line) => line.trimEnd())).toEqual([
       "NAME   CPU(average)   CPU(highest)   MEMORY(average)   MEMORY(highest)   SEEN",
       "boat   500m           1000m          1024Mi            2048Mi            2h",

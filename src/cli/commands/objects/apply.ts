@@ -3,7 +3,7 @@ import { type Applied, ApplyFailed, applyObject } from "../../../additions/deplo
 import { serverSideApply } from "../../../additions/deploy/patch/apply_on_server.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import type { Cli } from "../../cli.ts";
-import type { Deployment } from "../../compose/deployment.ts";
+import type { ComposeDeployment } from "../../compose/deployment.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { deployContext } from "../../deploy_context.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
@@ -66,11 +66,11 @@ export function define(cli: Cli) {
         error instanceof ApplyFailed ? formatError(error.cause, error.doing) : formatError(error);
       const isText = (await outputFormat(cli, { output })).type === "text";
       const objectsToPrint: AnyObject[] = [];
-      const converted = new Set<unknown>();
-      const onConverted = (object: unknown) => void converted.add(object);
-      let project: Deployment | undefined;
+      const convertedObjects = new Set<unknown>();
+      const onConverted = (object: unknown) => void convertedObjects.add(object);
+      let project: ComposeDeployment | undefined;
       const isOffline = dryRun === "client";
-      const onLocated = (deployment: Deployment) => {
+      const onLocated = (deployment: ComposeDeployment) => {
         project = deployment;
       };
       const manifestOnlyFlag = flags.prune ? "--prune" : undefined;
@@ -79,10 +79,10 @@ export function define(cli: Cli) {
         compose: { profiles: profile, manifestOnlyFlag, isOffline, onLocated, onConverted },
       });
       const composeFlags = { "--build": flags.build, "--profile": profile.length > 0, "--allow": flags.allow };
-      if (project === undefined && converted.size === 0 && manifestErrors.length === 0)
+      if (project === undefined && convertedObjects.size === 0 && manifestErrors.length === 0)
         for (const [flag, isGiven] of Object.entries(composeFlags))
           if (isGiven) await cli.warn(`Warning: ${flag} has no effect without a Compose file`);
-      const isConverted = ({ given }: Manifest) => converted.has(given);
+      const isConverted = ({ given }: Manifest) => convertedObjects.has(given);
       const write = async (manifest: Manifest): Promise<Applied> =>
         flags.serverSide === true
           ? applyServerSide(cli, manifest, writeOptions, flags.forceConflicts === true)
@@ -112,7 +112,7 @@ export function define(cli: Cli) {
           }
       };
       if (project === undefined) {
-        if (converted.size === 0) await cli.session();
+        if (convertedObjects.size === 0) await cli.session();
         await applyManifests();
       } else {
         const { applyProject } = await import("../../compose/apply.ts");
@@ -158,13 +158,13 @@ interface PruneFlags {
 function checkPruneFlags({ prune, all, selector, pruneAllowlist, cascade, gracePeriod, serverSide }: PruneFlags): void {
   if (all && selector) throw new UsageError("cannot set --all and --selector at the same time");
   if (!prune) {
-    const given = {
+    const pruneOnlyFlags = {
       "--all": all,
       "--prune-allowlist": pruneAllowlist,
       "--cascade": cascade,
       "--grace-period": gracePeriod,
     };
-    for (const [flag, value] of Object.entries(given))
+    for (const [flag, value] of Object.entries(pruneOnlyFlags))
       if (value !== undefined) throw new UsageError(`${flag} requires --prune`);
     return;
   }

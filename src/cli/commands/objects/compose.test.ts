@@ -65,16 +65,19 @@ test("apply does not take over objects of another project, or objects created ma
 test("delete removes orphaned objects, and removes volumes only after confirmation", async () => {
   const old = { metadata: { name: "old", labels: label } };
   const { respond, stored } = cluster({ "/apis/apps/v1/namespaces/default/deployments/old": old });
-  const applied = await wherry(["apply", "-f", "compose.yaml"], { files, respond });
-  expect(applied.err).toContain("wherry delete deployment.apps/old -n default");
-  const kept = await wherry(["delete", "-f", "compose.yaml"], { files, respond });
-  expect([kept.code, kept.err]).toEqual([0, "volumes were not deleted: data (use --volumes to delete them)\n"]);
+  const applyResult = await wherry(["apply", "-f", "compose.yaml"], { files, respond });
+  expect(applyResult.err).toContain("wherry delete deployment.apps/old -n default");
+  const deleteResult = await wherry(["delete", "-f", "compose.yaml"], { files, respond });
+  expect([deleteResult.code, deleteResult.err]).toEqual([
+    0,
+    "volumes were not deleted: data (use --volumes to delete them)\n",
+  ]);
   expect([...stored.keys()].filter((key) => !key.includes("/configmaps/wherry-"))).toEqual([
     "/api/v1/namespaces/default/persistentvolumeclaims/data",
     "/api/v1/namespaces/default/secrets/wherry-project.shop.release-1",
   ]);
-  const confirmed = { files, respond, terminal: true, input: "yes\n" };
-  expect((await wherry(["delete", "-f", "compose.yaml", "--no-wait"], confirmed)).out).toContain(
+  const optionsWithConfirmation = { files, respond, terminal: true, input: "yes\n" };
+  expect((await wherry(["delete", "-f", "compose.yaml", "--no-wait"], optionsWithConfirmation)).out).toContain(
     "Also delete the volumes and all their data (data)?",
   );
   expect(stored.size).toBe(0);
@@ -91,8 +94,11 @@ test("delete rejects -l with a Compose file, and deletes nothing", async () => {
 
 test("apply prints several objects in one list, as kubectl does", async () => {
   const manifest = (name: string) => `apiVersion: v1\nkind: ConfigMap\nmetadata: {name: ${name}}\n`;
-  const several = { "/home/me/a.yaml": `${manifest("a")}---\n${manifest("b")}` };
-  const { out } = await wherry(["apply", "-f", "a.yaml", "-o", "json"], { files: several, respond: cluster().respond });
+  const multiObjectFiles = { "/home/me/a.yaml": `${manifest("a")}---\n${manifest("b")}` };
+  const { out } = await wherry(["apply", "-f", "a.yaml", "-o", "json"], {
+    files: multiObjectFiles,
+    respond: cluster().respond,
+  });
   expect(JSON.parse(out)).toMatchObject({ kind: "List", metadata: {}, items: [{ kind: "ConfigMap" }, {}] });
   const singleManifest = { "/home/me/a.yaml": manifest("a") };
   const singleResult = await wherry(["apply", "-f", "a.yaml", "-o", "json"], {
@@ -103,8 +109,11 @@ test("apply prints several objects in one list, as kubectl does", async () => {
 });
 
 test("a client dry run of ordinary manifests still requires a kubeconfig", async () => {
-  const other = { "/home/me/a.yaml": "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n" };
-  const { code, err } = await wherry(["apply", "-f", "a.yaml", "--dry-run=client"], { files: other, environment: {} });
+  const manifestFiles = { "/home/me/a.yaml": "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n" };
+  const { code, err } = await wherry(["apply", "-f", "a.yaml", "--dry-run=client"], {
+    files: manifestFiles,
+    environment: {},
+  });
   expect([code, err]).toEqual([2, expect.stringContaining("error: no kubeconfig at ")]);
 });
 
@@ -173,16 +182,16 @@ test("COMPOSE_PROJECT_NAME does not take over a project deployed under another n
 test("a service keeps the Recreate strategy while it has volumes for its image's VOLUME paths", async () => {
   const record = { namespace: "default", project: "shop", service: "db", slot: "s", path: "/var/lib/db", node: "n1" };
   const annotations = { "compose.wherry.io/image-volume": JSON.stringify({ ...record, dockerVolume: "v" }) };
-  const { respond: stored } = cluster({
+  const { respond } = cluster({
     "/api/v1/namespaces/default/persistentvolumeclaims/db.x": {
       metadata: { name: "db.x", labels: label, annotations },
     },
   });
-  await wherry(["apply", "-f", "compose.yaml"], { files, respond: stored });
-  const changed = { "/home/me/compose.yaml": composeText.replace(', volumes: ["data:/data"]', "") };
+  await wherry(["apply", "-f", "compose.yaml"], { files, respond });
+  const filesWithoutVolume = { "/home/me/compose.yaml": composeText.replace(', volumes: ["data:/data"]', "") };
   const { requests, err } = await wherry(["apply", "-f", "compose.yaml", "--allow", "data:db:/data"], {
-    files: changed,
-    respond: stored,
+    files: filesWithoutVolume,
+    respond,
   });
   const patch = requests.find(({ method, path }) => method === "PATCH" && path.includes("deployments/db"));
   expect(patch?.body).toHaveProperty("spec.template");
@@ -225,16 +234,18 @@ test("a project with bind-mounted data keeps its namespace after down", async ()
 });
 
 test("up and apply reject a risky change until the suggested --allow flag is given", async () => {
-  const moved = { "/home/me/compose.yaml": composeText.replaceAll("data:", "other:") };
-  for (const [line, failure] of [
+  const filesWithOtherVolume = { "/home/me/compose.yaml": composeText.replaceAll("data:", "other:") };
+  for (const [line, exitCode] of [
     ["compose up -d", 1],
     ["apply -f compose.yaml", 2],
   ] as const) {
     const { respond } = cluster();
     await wherry(line.split(" "), { files, respond });
-    const { code, err } = await wherry(line.split(" "), { files: moved, respond });
-    expect([code, err]).toEqual([failure, expect.stringMatching(/add: --allow data:db:\/data\n$/)]);
-    expect((await wherry([...line.split(" "), "--allow", "data:db:/data"], { files: moved, respond })).code).toBe(0);
+    const { code, err } = await wherry(line.split(" "), { files: filesWithOtherVolume, respond });
+    expect([code, err]).toEqual([exitCode, expect.stringMatching(/add: --allow data:db:\/data\n$/)]);
+    expect(
+      (await wherry([...line.split(" "), "--allow", "data:db:/data"], { files: filesWithOtherVolume, respond })).code,
+    ).toBe(0);
   }
 });
 

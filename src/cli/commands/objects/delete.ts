@@ -2,7 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { waitForDeletion } from "../../client/wait_for_object.ts";
-import type { Deployment } from "../../compose/deployment.ts";
+import type { ComposeDeployment } from "../../compose/deployment.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import {
@@ -66,8 +66,8 @@ export function define(cli: Cli) {
         await cli.warn(
           "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated. The resource may continue to run on the cluster indefinitely.",
         );
-      let project: Deployment | undefined;
-      const onLocated = (deployment: Deployment) => {
+      let project: ComposeDeployment | undefined;
+      const onLocated = (deployment: ComposeDeployment) => {
         project = deployment;
       };
       const compose = { profiles: ["*"], isLenient: true, onLocated };

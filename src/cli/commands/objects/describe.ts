@@ -33,14 +33,14 @@ export function define(cli: Cli) {
       let first = true;
       for (const target of targets) {
         for (const subject of await resolveByNamePrefix(cli, target)) {
-          const byPrefix = subject.name !== target.name;
+          const isPrefixMatch = subject.name !== target.name;
           const describe = await describerOf(subject.kind);
           try {
             const lines = await describe({ api, ...subject, nowMs });
             const text = alignTabs(lines.join("\n"), describeStops);
             // Match kubectl's spacing: two blank lines between objects, but one blank line after each object found by
             // name prefix.
-            await cli.print(byPrefix ? `${text}\n` : first ? text : `\n\n${text}`);
+            await cli.print(isPrefixMatch ? `${text}\n` : first ? text : `\n\n${text}`);
             first = false;
           } catch (error) {
             failures.push(formatError(error));

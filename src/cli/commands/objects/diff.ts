@@ -64,7 +64,7 @@ async function compare(cli: Cli, filename: readonly string[], recursive: boolean
   const live = new Map<string, string>();
   const merged = new Map<string, string>();
   const filterManagedFields = flags.showManagedFields === true ? (object: AnyObject) => object : withoutManagedFields;
-  const text = ({ kind }: Target, object: AnyObject, other: AnyObject | undefined, side: "before" | "after") =>
+  const toDiffText = ({ kind }: Target, object: AnyObject, other: AnyObject | undefined, side: "before" | "after") =>
     goYaml(filterManagedFields(kind === secretKind ? maskSecret(object, other, side) : object));
   const { selector, prune } = flags;
   const compose = { profiles: [], manifestOnlyFlag: prune ? "--prune" : undefined };
@@ -73,13 +73,13 @@ async function compare(cli: Cli, filename: readonly string[], recursive: boolean
     const { kind } = manifest;
     const existing = await findObject(api, resourcePath(kind, manifest.namespace, manifest.name));
     const desired = await dryRunApply(api, manifest, existing, flags);
-    if (existing !== undefined) live.set(fileName(manifest), await text(manifest, existing, desired, "before"));
-    merged.set(fileName(manifest), await text(manifest, desired, existing, "after"));
+    if (existing !== undefined) live.set(fileName(manifest), await toDiffText(manifest, existing, desired, "before"));
+    merged.set(fileName(manifest), await toDiffText(manifest, desired, existing, "after"));
     applied.push({ ...manifest, object: existing ?? desired });
   }
   if (prune)
     for await (const pruned of objectsToPrune(cli, await kindsToPrune(cli, flags.pruneAllowlist), selector, applied))
-      live.set(fileName(pruned), await text(pruned, pruned.object, undefined, "before"));
+      live.set(fileName(pruned), await toDiffText(pruned, pruned.object, undefined, "before"));
   return cli.env.comparer.compare(cli.env.environment.KUBECTL_EXTERNAL_DIFF || "diff -u -N", live, merged);
 }
 

@@ -29,11 +29,11 @@ describe("edit", () => {
   });
 
   test("an unchanged or empty file cancels the edit", async () => {
-    const same = await wherry(["edit", "cm/settings"], { respond });
-    expect(same).toMatchObject({ code: 0, err: "Edit cancelled, no changes made.\n" });
+    const unchanged = await wherry(["edit", "cm/settings"], { respond });
+    expect(unchanged).toMatchObject({ code: 0, err: "Edit cancelled, no changes made.\n" });
     const empty = await wherry(["edit", "cm/settings"], { respond, edit: () => "# nothing\n" });
     expect(empty).toMatchObject({ code: 0, err: "Edit cancelled, saved file was empty.\n" });
-    expect([...same.requests, ...empty.requests].some(({ method }) => method === "PATCH")).toBe(false);
+    expect([...unchanged.requests, ...empty.requests].some(({ method }) => method === "PATCH")).toBe(false);
   });
 
   test("reopens the editor with the error after a syntax error or a rejected patch", async () => {

@@ -58,16 +58,16 @@ async function editObject(
   let text = goYaml(original);
   let failure: string | undefined;
   for (;;) {
-    const reason = failure === undefined ? "" : `${failure.replace(/^/gm, "# ")}\n#\n`;
-    const edited = await cli.env.editor.edit(KUBE_EDITOR || EDITOR || "vi", introduction + reason + text);
-    const content = edited.text.replace(/^#.*\n?/gm, "");
+    const failureComment = failure === undefined ? "" : `${failure.replace(/^/gm, "# ")}\n#\n`;
+    const editedFile = await cli.env.editor.edit(KUBE_EDITOR || EDITOR || "vi", introduction + failureComment + text);
+    const content = editedFile.text.replace(/^#.*\n?/gm, "");
     const abort = async (message: string): Promise<never> => {
-      await cli.warn(`A copy of your changes has been stored to "${edited.path}"\nerror: ${message}`);
+      await cli.warn(`A copy of your changes has been stored to "${editedFile.path}"\nerror: ${message}`);
       throw new ExitError(1);
     };
     if (content === text && failure !== undefined) return abort("Edit cancelled, no valid changes were saved.");
     if (content === text || content.trim() === "") {
-      await edited.remove();
+      await editedFile.remove();
       return cli.warn(`Edit cancelled, ${content === text ? "no changes made" : "saved file was empty"}.`);
     }
     text = content;
@@ -76,7 +76,7 @@ async function editObject(
       const problem = document !== undefined && "problem" in document ? document.problem : "it is not an object";
       failure = `The edited file had a syntax error: ${problem}`;
       await cli.warn(`error: ${failure}`);
-      await edited.remove();
+      await editedFile.remove();
       continue;
     }
     const desired = anyObject(document.value);
@@ -84,19 +84,19 @@ async function editObject(
       return abort("At least one of apiVersion, kind and name was changed");
     const patch = threeWayPatch(original, desired, original, kind.schema);
     if (patch === undefined) {
-      await edited.remove();
+      await editedFile.remove();
       return printChange(cli, original, "skipped", {});
     }
     try {
-      const changed = await api.json({
+      const patchedObject = await api.json({
         method: "PATCH",
         path,
         query: query(writeParams),
         contentType: patchType(kind),
         body: patch,
       });
-      await edited.remove();
-      return printChange(cli, anyObject(changed), "edited", {});
+      await editedFile.remove();
+      return printChange(cli, anyObject(patchedObject), "edited", {});
     } catch (error) {
       if (!(error instanceof StatusError)) return abort(String(error));
       const objectName = `${qualifiedResource(kind)} "${name}"`;
@@ -106,7 +106,7 @@ async function editObject(
           ? `${objectName} could not be patched: ${error.message}`
           : [`${objectName} was not valid:`, ...causes.map((c) => `* ${c.field}: ${c.message}`)].join("\n");
       await cli.warn(`error: ${causes.length === 0 ? failure : `${objectName} is invalid`}`);
-      await edited.remove();
+      await editedFile.remove();
     }
   }
 }

@@ -14,7 +14,7 @@ import { parseOne } from "../../objects/resource_args.ts";
 import { asList, outputFormat } from "../../output/formats.ts";
 import { alignTabs, tableStops } from "../../output/tab_writer.ts";
 
-const types = ["Normal", "Warning"];
+const eventTypes = ["Normal", "Warning"];
 
 export function define(cli: Cli) {
   return new Command()
@@ -33,7 +33,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExamples:\n  wherry events --for pod/web\n  wherry events -A --since 3d --types Warning")
     .action(async (flags) => {
       const wantedTypes = (flags.types ?? []).flatMap((text) => text.split(","));
-      if (wantedTypes.some((type) => !types.some((validType) => equalsIgnoreCase(validType, type))))
+      if (wantedTypes.some((type) => !eventTypes.some((validType) => equalsIgnoreCase(validType, type))))
         throw new UsageError("valid --types are Normal or Warning");
       if (flags.for !== undefined && !flags.for.includes("/"))
         throw new UsageError("--for must be in resource/name form");
@@ -59,7 +59,9 @@ export function define(cli: Cli) {
       const events = (items as unknown as readonly Observed<Event>[]).filter(
         (candidate) => matchesType(candidate) && matchesSubject(candidate),
       );
-      const found = [...events].sort((a, b) => (lastSeen(a) < lastSeen(b) ? -1 : lastSeen(a) > lastSeen(b) ? 1 : 0));
+      const sortedEvents = [...events].sort((a, b) =>
+        lastSeen(a) < lastSeen(b) ? -1 : lastSeen(a) > lastSeen(b) ? 1 : 0,
+      );
       const show = async (rows: readonly Observed<Event>[], isInitialList: boolean) => {
         const headers = isInitialList && flags.headers;
         if (format.type === "name")
@@ -71,7 +73,7 @@ export function define(cli: Cli) {
             eventTable(rows, { headers, withNamespace: listNamespace === undefined, nowMs: cli.env.clock.now() }),
           );
       };
-      if (found.length > 0) await show(found, true);
+      if (sortedEvents.length > 0) await show(sortedEvents, true);
       else if (flags.watch !== true)
         await cli.warn(
           listNamespace === undefined ? "No events found." : `No events found in ${listNamespace} namespace.`,

@@ -138,30 +138,30 @@ function useColour(cli: Cli): boolean {
   return cli.env.terminal.outputIsTerminal && !NO_COLOR && TERM !== "dumb";
 }
 
-function select(flags: Flags) {
+function selectorsOf(flags: Flags) {
   return { labelSelector: flags.selector, fieldSelector: flags.fieldSelector };
 }
 
 function apiRequest({ kind, name, namespace }: GetRequest, flags: Flags): ApiRequest {
   const subresourcePath = flags.subresource === undefined ? [] : [flags.subresource];
   if (name !== undefined) return { method: "GET", path: resourcePath(kind, namespace, name, ...subresourcePath) };
-  return { method: "GET", path: resourcePath(kind, namespace), query: query(select(flags)) };
+  return { method: "GET", path: resourcePath(kind, namespace), query: query(selectorsOf(flags)) };
 }
 
 async function readTables(cli: Cli, { api }: Session, request: GetRequest, flags: Flags): Promise<Table> {
   const base = apiRequest(request, flags);
   const age = (timestamp: string | undefined) => ageOf(timestamp, cli.env.clock.now());
-  const include = query({ includeObject: flags.sortBy === undefined ? undefined : "Object" });
+  const includeObjectQuery = query({ includeObject: flags.sortBy === undefined ? undefined : "Object" });
   if (request.name !== undefined)
-    return readTable(await api.json({ ...base, accept: tableAccept, query: include }), age);
+    return readTable(await api.json({ ...base, accept: tableAccept, query: includeObjectQuery }), age);
   let table: Table | undefined;
   let continueToken: string | undefined;
   do {
-    const page = query({ limit: flags.chunkSize, continue: continueToken });
+    const pageQuery = query({ limit: flags.chunkSize, continue: continueToken });
     const response = await api.json({
       ...base,
       accept: tableAccept,
-      query: [...(base.query ?? []), ...include, ...page],
+      query: [...(base.query ?? []), ...includeObjectQuery, ...pageQuery],
     });
     const next = readTable(response, age);
     table = table === undefined ? next : { ...table, rows: [...table.rows, ...next.rows], metadata: next.metadata };
@@ -242,7 +242,8 @@ async function printTables(
 }
 
 async function readObjects({ api }: Session, request: GetRequest, flags: Flags): Promise<readonly AnyObject[]> {
-  if (request.name === undefined) return (await readAnyList(api, request.kind, request.namespace, select(flags))).items;
+  if (request.name === undefined)
+    return (await readAnyList(api, request.kind, request.namespace, selectorsOf(flags))).items;
   return [anyObject(await api.json(apiRequest(request, flags)))];
 }
 
@@ -284,22 +285,24 @@ async function watch(
     withNamespace: baseOptions.withNamespace && request.kind.namespaced,
     prefix: baseOptions.prefix === "" ? "" : shortName(request.kind, ""),
   };
-  const printed: Table["rows"] = [];
+  const printedRows: Table["rows"] = [];
   let columns = table.columnDefinitions;
   /**
    * Formats new rows together with the earlier ones, so that columns keep their widths, and prints only the new rows.
    */
-  const show = async (rows: Table["rows"]) => {
-    const before =
-      printed.length === 0
+  const showRows = async (rows: Table["rows"]) => {
+    const printedLineCount =
+      printedRows.length === 0
         ? 0
-        : tableText({ columnDefinitions: columns, rows: printed }, tableOptions).split("\n").length - 1;
-    printed.push(...rows);
-    const text = tableText({ columnDefinitions: columns, rows: printed }, tableOptions).split("\n").slice(before);
+        : tableText({ columnDefinitions: columns, rows: printedRows }, tableOptions).split("\n").length - 1;
+    printedRows.push(...rows);
+    const text = tableText({ columnDefinitions: columns, rows: printedRows }, tableOptions)
+      .split("\n")
+      .slice(printedLineCount);
     await cli.env.terminal.write(text.join("\n"));
     // Drop old rows to limit memory use. The recent rows are enough to determine the column widths.
-    if (printed.length > 500) {
-      printed.splice(0, 250);
+    if (printedRows.length > 500) {
+      printedRows.splice(0, 250);
       tableOptions = { ...tableOptions, headers: false };
     }
   };
@@ -311,7 +314,7 @@ async function watch(
     await cli.env.terminal.write(await render(object));
   };
   if (flags.watchOnly !== true) {
-    if (format.type === "table") await show(table.rows);
+    if (format.type === "table") await showRows(table.rows);
     else {
       const objects = await readObjects(session, request, flags).catch((error: unknown) => {
         if (isNotFound(error)) return [];
@@ -322,7 +325,7 @@ async function watch(
     }
   }
   const selectors = {
-    ...select(flags),
+    ...selectorsOf(flags),
     ...(request.name === undefined ? {} : { fieldSelector: `metadata.name=${request.name}` }),
     resourceVersion:
       table.metadata.resourceVersion ?? String(rowObject(table.rows[0] ?? {}).metadata?.resourceVersion ?? ""),
@@ -339,7 +342,7 @@ async function watch(
     else {
       const change = readTable(object, (timestamp) => ageOf(timestamp, cli.env.clock.now()));
       if (change.columnDefinitions.length > 0) columns = change.columnDefinitions;
-      await show(change.rows);
+      await showRows(change.rows);
     }
   }
 }

@@ -60,10 +60,10 @@ describe("create", () => {
     });
     const spec = { template: { spec: { containers: [{ name: "backup", image: "busybox" }] } } };
     const source = { metadata: { name: "backup", uid: "u" }, spec: { schedule: "0 2 * * *", jobTemplate: { spec } } };
-    const now = await wherry(["create", "job", "now", "--from=cj/backup"], {
+    const fromCronJob = await wherry(["create", "job", "now", "--from=cj/backup"], {
       respond: (request) => (request.method === "GET" ? source : echo(request)),
     });
-    expect(now.requests[1]?.body).toMatchObject({
+    expect(fromCronJob.requests[1]?.body).toMatchObject({
       metadata: {
         name: "now",
         annotations: { "cronjob.kubernetes.io/instantiate": "manual" },
@@ -240,10 +240,16 @@ describe("run and expose", () => {
       const metadata = { name: "web", namespace: "default", resourceVersion: "7", annotations };
       const type = { apiVersion: "networking.k8s.io/v1", kind: "Ingress" };
       const ingress = { ...type, metadata, spec: { rules: [{ host: "a.test", http }], ...specOverrides } };
-      const exists = { kind: "Status", status: "Failure", reason: "AlreadyExists", code: 409, message: "exists" };
+      const alreadyExistsStatus = {
+        kind: "Status",
+        status: "Failure",
+        reason: "AlreadyExists",
+        code: 409,
+        message: "exists",
+      };
       const events = [{ reason: "CertificateWaits", message: "earlier", metadata: { name: "old" } }];
       const respond: Responder = ({ method, path }) => {
-        if (method === "POST") return Response.json(exists, { status: 409 });
+        if (method === "POST") return Response.json(alreadyExistsStatus, { status: 409 });
         if (method === "PATCH") events.push({ reason: "CertificateMade", message: "now", metadata: { name: "new" } });
         if (path.includes("/events")) return { items: events };
         return path.includes("/ingresses/") ? ingress : path.includes("/deployments/") ? deployment : service;
@@ -491,8 +497,8 @@ describe("create from flags", () => {
     expect(spec).toEqual({ hard: { cpu: "500m", memory: "1Gi", pods: "2" }, scopes: ["BestEffort"] });
     expect(await dryRunOutput("quota", "small", "--hard=cpu")).toContain("Invalid argument syntax cpu");
     expect(await dryRunOutput("quota", "small", "--hard=cpu=much")).toContain('"much" is not a valid quantity for cpu');
-    const plain = { preemptionPolicy: "PreemptLowerPriority", value: 5 };
-    expect(await dryRunOutput("pc", "high", "--value=5")).toMatchObject(plain);
+    const expectedDefaults = { preemptionPolicy: "PreemptLowerPriority", value: 5 };
+    expect(await dryRunOutput("pc", "high", "--value=5")).toMatchObject(expectedDefaults);
     const argv = ["--value=-1", "--global-default=true", "--description=all others", "--preemption-policy=Never"];
     const expected = { value: -1, globalDefault: true, description: "all others", preemptionPolicy: "Never" };
     expect(await dryRunOutput("priorityclass", "low", ...argv)).toMatchObject(expected);
@@ -527,8 +533,16 @@ describe("patch", () => {
     });
     expect(out).toBe("scale.autoscaling/web patched\n");
     expect(requests[1]?.path).toStartWith("/apis/apps/v1/namespaces/default/deployments/web/scale?");
-    const dry = ["patch", "cm/settings", "-p", '{"data":{"b":"2"}}', "--dry-run=client", "-o", "jsonpath={.data.b}"];
-    const dryRunOutput = await wherry(dry, { respond });
+    const dryRunArgs = [
+      "patch",
+      "cm/settings",
+      "-p",
+      '{"data":{"b":"2"}}',
+      "--dry-run=client",
+      "-o",
+      "jsonpath={.data.b}",
+    ];
+    const dryRunOutput = await wherry(dryRunArgs, { respond });
     expect(dryRunOutput.out).toBe("2");
     expect(dryRunOutput.requests[1]?.path).toContain("dryRun=All");
   });
@@ -536,7 +550,7 @@ describe("patch", () => {
   test("--local applies each patch type to a file without contacting the server", async () => {
     const containers = "spec: {containers: [{name: web, image: nginx}]}";
     const files = { "/home/me/pod.yaml": `{apiVersion: v1, kind: Pod, metadata: {name: web}, ${containers}}` };
-    const local = async (type: string, patch: string, ...argv: string[]) => {
+    const patchLocally = async (type: string, patch: string, ...argv: string[]) => {
       const { code, out, err, requests } = await wherry(
         ["patch", "--local", "-f", "pod.yaml", `--type=${type}`, "-p", patch, ...argv],
         { files },
@@ -546,13 +560,16 @@ describe("patch", () => {
     };
     const images = "-o=jsonpath={.metadata.namespace}{.spec.containers[*].image}";
     const sidecarPatch = '{"spec":{"containers":[{"name":"log","image":"busybox"}]}}';
-    expect(await local("strategic", sidecarPatch, images)).toEqual([0, "busybox nginx"]);
-    expect(await local("merge", sidecarPatch, images)).toEqual([0, "busybox"]);
+    expect(await patchLocally("strategic", sidecarPatch, images)).toEqual([0, "busybox nginx"]);
+    expect(await patchLocally("merge", sidecarPatch, images)).toEqual([0, "busybox"]);
     const replace = '[{"op":"replace","path":"/spec/containers/0/image","value":"nginx:2"}]';
-    expect(await local("json", replace, images)).toEqual([0, "nginx:2"]);
-    expect(await local("merge", '{"metadata":{"name":"web"}}')).toEqual([0, "pod/web patched (no change)\n"]);
-    expect(await local("merge", "{}", "--dry-run=server")).toMatchObject([2, expect.stringContaining("did you mean")]);
-    expect(await local("merge", "{}", "cm/x")).toMatchObject([
+    expect(await patchLocally("json", replace, images)).toEqual([0, "nginx:2"]);
+    expect(await patchLocally("merge", '{"metadata":{"name":"web"}}')).toEqual([0, "pod/web patched (no change)\n"]);
+    expect(await patchLocally("merge", "{}", "--dry-run=server")).toMatchObject([
+      2,
+      expect.stringContaining("did you mean"),
+    ]);
+    expect(await patchLocally("merge", "{}", "cm/x")).toMatchObject([
       2,
       expect.stringContaining("--local and server resources"),
     ]);

@@ -10,12 +10,12 @@ const configMap = (name: string, metadata: object = {}) => ({
   kind: "ConfigMap",
   metadata: { name, labels, ...metadata },
 });
-const configMaps = (namespace = "default") => `/api/v1/namespaces/${namespace}/configmaps`;
+const configMapsPath = (namespace = "default") => `/api/v1/namespaces/${namespace}/configmaps`;
 /** Builds a stored object, keyed by its API path, as an earlier `apply` would have written it. */
 const appliedObject = (collection: string, name: string, metadata: object = {}) => ({
   [`${collection}/${name}`]: { metadata: { name, labels, annotations, ...metadata } },
 });
-const staleObjects = appliedObject(configMaps(), "old");
+const staleObjects = appliedObject(configMapsPath(), "old");
 const yaml = (...objects: readonly object[]) => objects.map((object) => JSON.stringify(object)).join("\n---\n");
 
 async function apply(
@@ -47,31 +47,31 @@ describe("apply -l", () => {
 });
 
 describe("apply --prune", () => {
-  const mixed = {
+  const assortedObjects = {
     ...staleObjects,
-    ...appliedObject(configMaps(), "kept"),
-    ...appliedObject(configMaps(), "created", { annotations: {} }),
-    ...appliedObject(configMaps(), "unlabelled", { labels: {} }),
-    ...appliedObject(configMaps("other"), "elsewhere"),
+    ...appliedObject(configMapsPath(), "kept"),
+    ...appliedObject(configMapsPath(), "created", { annotations: {} }),
+    ...appliedObject(configMapsPath(), "unlabelled", { labels: {} }),
+    ...appliedObject(configMapsPath("other"), "elsewhere"),
     ...appliedObject("/api/v1/namespaces/default/serviceaccounts", "robot"),
   };
 
   test("deletes previously applied objects that match -l and are no longer in the files", async () => {
-    const { code, out, deletions } = await apply("--prune -l app=web", mixed);
+    const { code, out, deletions } = await apply("--prune -l app=web", assortedObjects);
     expect([code, out]).toEqual([0, "configmap/kept configured\nconfigmap/old pruned\n"]);
     expect(deletions.map(({ body }) => body)).toEqual([
-      { propagationPolicy: "Background", preconditions: { uid: `${configMaps()}/old` } },
+      { propagationPolicy: "Background", preconditions: { uid: `${configMapsPath()}/old` } },
     ]);
   });
 
   test("--all ignores labels", async () => {
-    expect((await apply("--prune --all", mixed)).deleted).toEqual(["old", "unlabelled"]);
+    expect((await apply("--prune --all", assortedObjects)).deleted).toEqual(["old", "unlabelled"]);
   });
 
   test("--prune-allowlist replaces the default kinds", async () => {
     const allowlistFlags = "--prune --all --prune-allowlist=core/v1/ServiceAccount";
-    expect((await apply(allowlistFlags, mixed)).deleted).toEqual(["robot"]);
-    expect((await apply(`${allowlistFlags} --prune-allowlist /v1/ConfigMap`, mixed)).deleted).toEqual([
+    expect((await apply(allowlistFlags, assortedObjects)).deleted).toEqual(["robot"]);
+    expect((await apply(`${allowlistFlags} --prune-allowlist /v1/ConfigMap`, assortedObjects)).deleted).toEqual([
       "robot",
       "old",
       "unlabelled",
@@ -79,12 +79,12 @@ describe("apply --prune", () => {
   });
 
   test("limits pruning to cluster-scoped objects, the applied objects' namespaces and the -n namespace", async () => {
-    const objects = { ...mixed, ...appliedObject("/api/v1/persistentvolumes", "disk") };
-    const inOther = yaml(configMap("kept", { namespace: "other" }));
-    expect((await apply("--prune --all", objects, inOther)).deleted).toEqual(["elsewhere", "disk"]);
-    const clusterScoped = yaml({ ...configMap("new"), kind: "Namespace" });
-    expect((await apply("--prune --all", objects, clusterScoped)).deleted).toEqual(["disk"]);
-    expect((await apply("--prune --all -n other", objects, clusterScoped)).deleted).toEqual(["elsewhere", "disk"]);
+    const objects = { ...assortedObjects, ...appliedObject("/api/v1/persistentvolumes", "disk") };
+    const otherNamespaceInput = yaml(configMap("kept", { namespace: "other" }));
+    expect((await apply("--prune --all", objects, otherNamespaceInput)).deleted).toEqual(["elsewhere", "disk"]);
+    const clusterScopedInput = yaml({ ...configMap("new"), kind: "Namespace" });
+    expect((await apply("--prune --all", objects, clusterScopedInput)).deleted).toEqual(["disk"]);
+    expect((await apply("--prune --all -n other", objects, clusterScopedInput)).deleted).toEqual(["elsewhere", "disk"]);
   });
 
   test("dry runs delete nothing", async () => {
@@ -103,8 +103,10 @@ describe("apply --prune", () => {
   });
 
   test("deletes nothing if a document or an object fails, or if the input is empty", async () => {
-    for (const broken of ["a: [", yaml({ ...configMap("x"), kind: "Unknown" })])
-      expect(await apply("--prune --all", staleObjects, `${yaml(configMap("kept"))}\n---\n${broken}`)).toMatchObject({
+    for (const brokenDocument of ["a: [", yaml({ ...configMap("x"), kind: "Unknown" })])
+      expect(
+        await apply("--prune --all", staleObjects, `${yaml(configMap("kept"))}\n---\n${brokenDocument}`),
+      ).toMatchObject({
         code: 1,
         deleted: [],
       });
@@ -136,8 +138,8 @@ describe("apply --prune", () => {
     ["the Git source or console deployment shop", { annotations: { ...annotations, "wherry.io/applied-by": "shop" } }],
   ])("does not prune objects that belong to %s, or their namespace", async (owner, metadata) => {
     const { code, err, deleted } = await apply("--prune --all", {
-      ...appliedObject(configMaps(), "owned", metadata),
-      ...appliedObject(configMaps("shop"), "owned", metadata),
+      ...appliedObject(configMapsPath(), "owned", metadata),
+      ...appliedObject(configMapsPath("shop"), "owned", metadata),
       ...appliedObject("/api/v1/namespaces", "shop"),
       ...appliedObject("/api/v1/namespaces", "empty"),
     });

@@ -67,7 +67,7 @@ export function define(cli: Cli) {
           await createObject(
             cli,
             manifest.kind,
-            withoutVersion(object),
+            withoutVersionAndUid(object),
             { output },
             { operation: "replaced", ...writeParams },
           );
@@ -121,7 +121,7 @@ async function deleteExisting(
 }
 
 /** Removes the resourceVersion and UID, because a create request must not set them. */
-function withoutVersion(object: AnyObject): AnyObject {
+function withoutVersionAndUid(object: AnyObject): AnyObject {
   const { resourceVersion: _, uid: __, ...metadata } = object.metadata ?? {};
   return { ...object, metadata };
 }

@@ -60,10 +60,12 @@ describe("rollout status", () => {
   });
 
   test("fails when the deadline is exceeded", async () => {
-    const late = deployment(0, 0, 2, {
+    const stalledDeployment = deployment(0, 0, 2, {
       conditions: [{ type: "Progressing", status: "False", reason: "ProgressDeadlineExceeded" }],
     });
-    const { code, err } = await wherry(["rollout", "status", "deployment", "web"], { respond: respond(late) });
+    const { code, err } = await wherry(["rollout", "status", "deployment", "web"], {
+      respond: respond(stalledDeployment),
+    });
     expect({ code, err }).toEqual({ code: 1, err: 'error: deployment "web" exceeded its progress deadline\n' });
   });
 
@@ -188,18 +190,18 @@ describe("rollout history and undo", () => {
       revision: number,
     });
     const items = [revision(3, "new"), revision(2, "old"), revision(4, "other", "other-owner")];
-    const sets: Responder = ({ path }) => (path.includes("/controllerrevisions") ? { items } : set);
-    expect((await wherry(["rollout", "history", "sts/db"], { respond: sets })).out).toBe(
+    const respondWithSet: Responder = ({ path }) => (path.includes("/controllerrevisions") ? { items } : set);
+    expect((await wherry(["rollout", "history", "sts/db"], { respond: respondWithSet })).out).toBe(
       "statefulset.apps/db \nREVISION  CHANGE-CAUSE\n2         <none>\n3         <none>\n\n",
     );
-    const { out, requests } = await wherry(["rollout", "undo", "sts/db"], { respond: sets });
+    const { out, requests } = await wherry(["rollout", "undo", "sts/db"], { respond: respondWithSet });
     expect(out).toBe("statefulset.apps/db rolled back\n");
     expect(requests.at(-1)?.headers.get("content-type")).toBe("application/strategic-merge-patch+json");
     expect(requests.at(-1)?.body).toEqual(revision(2, "old").data);
-    const dry = await wherry(["rollout", "undo", "sts/db", "--dry-run=client"], { respond: sets });
-    expect(dry.out).toStartWith("statefulset.apps/db will roll back to Pod Template:\n");
+    const dryRun = await wherry(["rollout", "undo", "sts/db", "--dry-run=client"], { respond: respondWithSet });
+    expect(dryRun.out).toStartWith("statefulset.apps/db will roll back to Pod Template:\n");
     items.splice(1, 1);
-    expect((await wherry(["rollout", "undo", "sts/db"], { respond: sets })).err).toBe(
+    expect((await wherry(["rollout", "undo", "sts/db"], { respond: respondWithSet })).err).toBe(
       "error: no last revision to roll back to\n",
     );
   });
@@ -211,7 +213,7 @@ describe("logs", () => {
     spec: { containers: containers.map((container) => ({ name: container })) },
     status: { phase: "Running" },
   });
-  const log: Responder = ({ path }) => {
+  const respondWithLogs: Responder = ({ path }) => {
     if (path.includes("/log?"))
       return new Response(`${/pods\/(\w+)\/log/.exec(path)?.[1]}: ${/container=(\w+)/.exec(path)?.[1]}\n`);
     if (path.includes("/pods?")) return { items: [pod("b", "2026-01-02T00:00:00Z"), pod("a", "2026-01-01T00:00:00Z")] };
@@ -221,31 +223,33 @@ describe("logs", () => {
 
   test("defaults to the first container of a multi-container pod", async () => {
     const { out, err, requests } = await wherry(["logs", "a", "--tail=3", "--since=2m", "--timestamps"], {
-      respond: log,
+      respond: respondWithLogs,
     });
     expect({ out, err }).toEqual({ out: "a: nginx\n", err: 'Defaulted container "nginx" out of: nginx, side\n' });
     expect(requests.at(-1)?.path).toEndWith("?container=nginx&timestamps=true&tailLines=3&sinceSeconds=120");
   });
 
   test("--all-containers prints the logs in sequence, and --prefix labels each line", async () => {
-    expect((await wherry(["logs", "a", "--all-containers"], { respond: log })).out).toBe("a: nginx\na: side\n");
-    expect((await wherry(["logs", "a", "-c", "side", "--prefix"], { respond: log })).out).toBe(
+    expect((await wherry(["logs", "a", "--all-containers"], { respond: respondWithLogs })).out).toBe(
+      "a: nginx\na: side\n",
+    );
+    expect((await wherry(["logs", "a", "-c", "side", "--prefix"], { respond: respondWithLogs })).out).toBe(
       "[pod/a/side] a: side\n",
     );
   });
 
   test("selects pods by Deployment or by label", async () => {
-    const { out, err } = await wherry(["logs", "deployment/web"], { respond: log });
+    const { out, err } = await wherry(["logs", "deployment/web"], { respond: respondWithLogs });
     expect({ out, err }).toEqual({ out: "a: nginx\n", err: "Found 2 pods, using pod/a\n" });
-    const labelled = await wherry(["logs", "-l", "app=web"], { respond: log });
+    const labelled = await wherry(["logs", "-l", "app=web"], { respond: respondWithLogs });
     expect(labelled.out).toBe("b: nginx\na: nginx\n");
     expect(labelled.requests.at(-1)?.path).toContain("tailLines=10");
-    const all = await wherry(["logs", "-l", "app=web", "--tail=-1"], { respond: log });
+    const all = await wherry(["logs", "-l", "app=web", "--tail=-1"], { respond: respondWithLogs });
     expect(all.requests.at(-1)?.path).not.toContain("tailLines");
   });
 
   test("--all-pods prefixes each line with its pod and container", async () => {
-    const { out, err } = await wherry(["logs", "deployment/web", "--all-pods"], { respond: log });
+    const { out, err } = await wherry(["logs", "deployment/web", "--all-pods"], { respond: respondWithLogs });
     expect({ out, err }).toEqual({ out: "[pod/a/nginx] a: nginx\n[pod/b/nginx] b: nginx\n", err: "" });
   });
 });
@@ -257,7 +261,7 @@ describe("wait", () => {
     metadata: { name: "web", namespace: "default", uid: "p", generation: 2, resourceVersion: "5" },
     status: { phase, conditions: [{ type: "Ready", status: ready, observedGeneration: 2, ...overrides }] },
   });
-  const changes =
+  const respondWithChanges =
     (first: object | undefined, ...events: readonly (readonly [type: string, object: object])[]): Responder =>
     ({ path }) =>
       path.includes("watch=true")
@@ -265,7 +269,7 @@ describe("wait", () => {
         : first;
 
   test("waits for a condition, ignoring the case of its name", async () => {
-    const respond = changes(pod("Pending", "False"), ["MODIFIED", pod("Running", "True")]);
+    const respond = respondWithChanges(pod("Pending", "False"), ["MODIFIED", pod("Running", "True")]);
     const { code, out, requests } = await wherry(["wait", "pod/web", "--for=condition=ready", "--timeout=-1s"], {
       respond,
     });
@@ -276,7 +280,7 @@ describe("wait", () => {
   });
 
   test("ignores a condition from an older generation", async () => {
-    const respond = changes(pod("Running", "True", { observedGeneration: 1 }));
+    const respond = respondWithChanges(pod("Running", "True", { observedGeneration: 1 }));
     expect(await wherry(["wait", "pod/web", "--for=condition=Ready", "--timeout=0"], { respond })).toMatchObject({
       code: 1,
       err: "error: condition not met for pods/web\n",
@@ -284,7 +288,7 @@ describe("wait", () => {
   });
 
   test("waits for a JSONPath to have a given value, or any value", async () => {
-    const respond = changes(pod("Running", "True"));
+    const respond = respondWithChanges(pod("Running", "True"));
     const exitCodeFor = async (condition: string) =>
       (await wherry(["wait", "pod/web", `--for=jsonpath=${condition}`, "--timeout=0"], { respond })).code;
     expect(await exitCodeFor("{.status.phase}=Running")).toBe(0);
@@ -297,11 +301,11 @@ describe("wait", () => {
   });
 
   test("waits for creation and deletion, and treats a missing object as deleted", async () => {
-    const creation = changes(undefined, ["ADDED", pod("Pending", "False")]);
+    const creation = respondWithChanges(undefined, ["ADDED", pod("Pending", "False")]);
     expect((await wherry(["wait", "pod/web", "--for=create", "--timeout=-1"], { respond: creation })).out).toBe(
       "pod/web condition met\n",
     );
-    const deletion = changes(pod("Running", "True"), ["DELETED", pod("Running", "True")]);
+    const deletion = respondWithChanges(pod("Running", "True"), ["DELETED", pod("Running", "True")]);
     expect((await wherry(["wait", "pod/web", "--for=delete", "--timeout=-1"], { respond: deletion })).out).toBe(
       "pod/web condition met\n",
     );
@@ -326,7 +330,7 @@ describe("wait", () => {
   });
 
   test("fails on a timeout, a missing object or an unknown condition", async () => {
-    const respond = changes(pod("Pending", "False"));
+    const respond = respondWithChanges(pod("Pending", "False"));
     expect(await wherry(["wait", "pod/web", "--for=condition=Ready", "--timeout=2s"], { respond })).toMatchObject({
       code: 1,
       err: "error: timed out waiting for the condition on pods/web\n",

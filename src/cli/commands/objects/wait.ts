@@ -90,24 +90,24 @@ async function waitFor(
   target: SelectedObject,
   condition: WaitCondition,
   timeoutMs: number,
-  once: boolean,
+  checkOnce: boolean,
 ): Promise<AnyObject | undefined> {
   const { kind, name } = target;
-  let last: AnyObject | undefined;
+  let lastSeen: AnyObject | undefined;
   const isMet = (object: AnyObject | undefined): boolean => {
-    const previous = last;
-    last = object ?? last;
+    const previous = lastSeen;
+    lastSeen = object ?? lastSeen;
     if (condition.type === "create") return object !== undefined;
     if (condition.type === "delete")
       return object === undefined || (previous !== undefined && object.metadata?.uid !== previous.metadata?.uid);
-    if (last === undefined) throw notFound(kind, name);
+    if (lastSeen === undefined) throw notFound(kind, name);
     return object !== undefined && condition.met(object);
   };
-  const met = await waitForObject(cli, target, once ? Number.POSITIVE_INFINITY : timeoutMs, (object) => {
+  const met = await waitForObject(cli, target, checkOnce ? Number.POSITIVE_INFINITY : timeoutMs, (object) => {
     const done = isMet(object);
-    if (!done && once) throw new Error(`condition not met for ${kind.plural}/${name}`);
+    if (!done && checkOnce) throw new Error(`condition not met for ${kind.plural}/${name}`);
     return done;
   });
   if (!met) throw new Error(`timed out waiting for the condition on ${kind.plural}/${name}`);
-  return last;
+  return lastSeen;
 }

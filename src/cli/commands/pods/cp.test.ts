@@ -92,7 +92,7 @@ async function archivePaths(chunks: readonly Uint8Array[]): Promise<string[]> {
   return paths;
 }
 
-const entry = (path: string, text: string) => [
+const tarEntry = (path: string, text: string) => [
   tarHeader({ path, type: "file", mode: 0o644, size: text.length }),
   bytes(text),
   tarPadding(text.length),
@@ -101,37 +101,45 @@ const entry = (path: string, text: string) => [
 describe("cp", () => {
   test("copies into the destination if it is a directory, and otherwise uses it as the new name", async () => {
     const { files: localFiles } = fakeFiles();
-    const existing = container(["/srv"]);
-    const kept = await wherry(["cp", "ship", "web:/srv"], { respond, localFiles, webSocket: existing.webSocket });
-    expect(kept).toMatchObject({ code: 0, out: "", err: "" });
-    expect(existing.commands).toEqual(["test -d /srv", "tar -xmf - -C /srv"]);
-    expect(await archivePaths(existing.stdin)).toEqual(["ship/", "ship/log", "ship/deck/rope"]);
-    const fresh = container([]);
-    await wherry(["cp", "ship", "web:/srv/boat", "--no-preserve"], { respond, localFiles, webSocket: fresh.webSocket });
-    expect(fresh.commands[1]).toBe("tar --no-same-permissions --no-same-owner -xmf - -C /srv");
-    expect(await archivePaths(fresh.stdin)).toEqual(["boat/", "boat/log", "boat/deck/rope"]);
+    const withDirectory = container(["/srv"]);
+    const result = await wherry(["cp", "ship", "web:/srv"], {
+      respond,
+      localFiles,
+      webSocket: withDirectory.webSocket,
+    });
+    expect(result).toMatchObject({ code: 0, out: "", err: "" });
+    expect(withDirectory.commands).toEqual(["test -d /srv", "tar -xmf - -C /srv"]);
+    expect(await archivePaths(withDirectory.stdin)).toEqual(["ship/", "ship/log", "ship/deck/rope"]);
+    const withoutDirectory = container([]);
+    await wherry(["cp", "ship", "web:/srv/boat", "--no-preserve"], {
+      respond,
+      localFiles,
+      webSocket: withoutDirectory.webSocket,
+    });
+    expect(withoutDirectory.commands[1]).toBe("tar --no-same-permissions --no-same-owner -xmf - -C /srv");
+    expect(await archivePaths(withoutDirectory.stdin)).toEqual(["boat/", "boat/log", "boat/deck/rope"]);
   });
 
   test("skips symlinks and rejects entries outside the requested path", async () => {
     const link = tarHeader({ path: "srv/ship/link", type: "symlink", mode: 0, size: 0, target: "/etc" });
-    const good = [...entry("srv/ship/log", "ahoy"), link, ...entry("srv/ship/deck/rope", "hemp"), tarEnd];
+    const archive = [...tarEntry("srv/ship/log", "ahoy"), link, ...tarEntry("srv/ship/deck/rope", "hemp"), tarEnd];
     const { files: localFiles, written } = fakeFiles();
-    const { webSocket, commands } = container([], good);
+    const { webSocket, commands } = container([], archive);
     const { code, err } = await wherry(["cp", "web:/srv/ship", "boat"], { respond, localFiles, webSocket });
     expect({ code, err }).toEqual({ code: 0, err: 'warning: skipping symlink: "boat/link" -> "/etc"\n' });
     expect(commands).toEqual(["tar cf - /srv/ship"]);
     expect(written).toMatchObject({ "/home/me/boat/log": "ahoy", "/home/me/boat/deck/rope": "hemp" });
 
     for (const path of ["srv/ship/../../etc/passwd", "etc/passwd"]) {
-      const evil = fakeFiles();
-      const bad = container([], [...entry(path, "root"), tarEnd]);
+      const localDisk = fakeFiles();
+      const maliciousContainer = container([], [...tarEntry(path, "root"), tarEnd]);
       const rejected = await wherry(["cp", "web:/srv/ship", "boat"], {
         respond,
-        localFiles: evil.files,
-        webSocket: bad.webSocket,
+        localFiles: localDisk.files,
+        webSocket: maliciousContainer.webSocket,
       });
       expect(rejected.err).toContain("tar contents corrupted");
-      expect(evil.written).toEqual({});
+      expect(localDisk.written).toEqual({});
     }
   });
 

@@ -104,8 +104,8 @@ export async function copyIn(
   }
   const directoryArgs = to.includes("/") ? ["-C", to.slice(0, Math.max(1, to.lastIndexOf("/")))] : [];
   const preserveArgs = flags.preserve ? [] : ["--no-same-permissions", "--no-same-owner"];
-  const unpack = ["tar", ...preserveArgs, "-xmf", "-", ...directoryArgs];
-  await runTar(cli, pod, { ...containerFlags, stdin: true }, unpack, { ...terminal, input: archive }).catch(
+  const tarCommand = ["tar", ...preserveArgs, "-xmf", "-", ...directoryArgs];
+  await runTar(cli, pod, { ...containerFlags, stdin: true }, tarCommand, { ...terminal, input: archive }).catch(
     (error: unknown) => {
       throw failure ?? error;
     },
@@ -197,12 +197,17 @@ export async function* entriesWithin(archive: AsyncIterable<Uint8Array>, path: s
     previousEntries.delete(parts.join("/"));
     let copied: CopiedEntry = { ...entry, relativeParts };
     if (entry.isHardLink) {
-      const first = previousEntries.get(partsOf(entry.target ?? "").join("/"));
-      if (first === undefined || first.type === "directory")
+      const linkedEntry = previousEntries.get(partsOf(entry.target ?? "").join("/"));
+      if (linkedEntry === undefined || linkedEntry.type === "directory")
         throw new Error(
           `tar contents corrupted: "${entry.path}" links to "${entry.target}", which is not a copied file`,
         );
-      copied = { ...copied, type: first.type, target: first.target ?? "", original: first.relativeParts };
+      copied = {
+        ...copied,
+        type: linkedEntry.type,
+        target: linkedEntry.target ?? "",
+        original: linkedEntry.relativeParts,
+      };
     }
     previousEntries.set(parts.join("/"), { type: copied.type, target: copied.target ?? "", relativeParts });
     yield copied;

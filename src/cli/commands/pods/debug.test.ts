@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { WebSocketClientConnection } from "../../../env/http.ts";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 
-const path = "/api/v1/namespaces/default/pods";
+const podsPath = "/api/v1/namespaces/default/pods";
 const pod = {
   metadata: { name: "web", namespace: "default" },
   spec: { containers: [{ name: "nginx" }], ephemeralContainers: [{ name: "debugger" }] },
@@ -10,9 +10,9 @@ const pod = {
 };
 const respond: Responder = ({ method, path: requestPath, body }) => {
   if (requestPath === "/api/v1/nodes/boat") return { metadata: { name: "boat" } };
-  if (method === "POST" && requestPath === path)
+  if (method === "POST" && requestPath === podsPath)
     return { ...(body as object), metadata: { name: "node-debugger-boat-x" } };
-  return requestPath.startsWith(`${path}/web`) ? pod : undefined;
+  return requestPath.startsWith(`${podsPath}/web`) ? pod : undefined;
 };
 
 describe("debug", () => {
@@ -21,8 +21,8 @@ describe("debug", () => {
     const { err, requests } = await wherry(args, { respond });
     expect(err).toBe("Defaulting debug container name to debugger-2.\n");
     const { method, path: requestPath, body } = requests.at(-1) ?? {};
-    expect([method, requestPath]).toEqual(["PATCH", `${path}/web/ephemeralcontainers`]);
-    const added = {
+    expect([method, requestPath]).toEqual(["PATCH", `${podsPath}/web/ephemeralcontainers`]);
+    const ephemeralContainer = {
       name: "debugger-2",
       image: "busybox",
       command: ["sh", "-c", "ps"],
@@ -30,7 +30,7 @@ describe("debug", () => {
       securityContext: { capabilities: { add: ["SYS_PTRACE"] } },
       targetContainerName: "nginx",
     };
-    expect(body).toEqual({ spec: { ephemeralContainers: [added] } });
+    expect(body).toEqual({ spec: { ephemeralContainers: [ephemeralContainer] } });
   });
 
   test("-i attaches to the container once it is running", async () => {

@@ -111,7 +111,7 @@ async function debugPod(
   let name = requestedName ?? "debugger";
   for (let number = 2; requestedName === undefined && usedNames.has(name); number++) name = `debugger-${number}`;
   if (requestedName === undefined) await report(`Defaulting debug container name to ${name}.`);
-  const added = {
+  const ephemeralContainer = {
     name,
     ...container,
     ...(targetContainer === undefined ? {} : { targetContainerName: targetContainer }),
@@ -122,7 +122,7 @@ async function debugPod(
     method: "PATCH",
     path: resourcePath(podKind, namespace, podName, "ephemeralcontainers"),
     contentType: "application/strategic-merge-patch+json",
-    body: { spec: { ephemeralContainers: [added] } },
+    body: { spec: { ephemeralContainers: [ephemeralContainer] } },
   });
   return { namespace, pod: podName, container: name };
 }

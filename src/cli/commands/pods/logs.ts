@@ -53,12 +53,12 @@ export function define(cli: Cli) {
           }),
         ),
       );
-      const all = sources.flat();
-      if (flags.follow === true && all.length > flags.maxLogRequests)
+      const allSources = sources.flat();
+      if (flags.follow === true && allSources.length > flags.maxLogRequests)
         throw new Error(
-          `you are attempting to follow ${all.length} log streams, but maximum allowed concurrency is ${flags.maxLogRequests}, use --max-log-requests to increase the limit`,
+          `you are attempting to follow ${allSources.length} log streams, but maximum allowed concurrency is ${flags.maxLogRequests}, use --max-log-requests to increase the limit`,
         );
-      const request = ({ pod, container: name }: Source): ApiRequest => ({
+      const requestFor = ({ pod, container: name }: Source): ApiRequest => ({
         method: "GET",
         path: resourcePath(podKind, pod.metadata.namespace, pod.metadata.name, "log"),
         accept: "*/*",
@@ -75,9 +75,9 @@ export function define(cli: Cli) {
         }),
       });
       const { api } = await cli.session();
-      const copy = async (source: Source) => {
-        const stream = await api.stream(request(source));
-        const isRaw = !prefixed && (all.length === 1 || flags.follow !== true);
+      const printLog = async (source: Source) => {
+        const stream = await api.stream(requestFor(source));
+        const isRaw = !prefixed && (allSources.length === 1 || flags.follow !== true);
         // Copy raw bytes, unless lines need a prefix or several streams could interleave within a line.
         if (isRaw) for await (const chunk of stream) await cli.env.terminal.write(chunk);
         else {
@@ -85,8 +85,8 @@ export function define(cli: Cli) {
           for await (const line of readLines(stream)) await cli.print(prefix + line);
         }
       };
-      if (flags.follow === true) await Promise.all(all.map(copy));
-      else for (const source of all) await copy(source);
+      if (flags.follow === true) await Promise.all(allSources.map(printLog));
+      else for (const source of allSources) await printLog(source);
     });
 }
 
@@ -120,8 +120,10 @@ async function sourcesOf(
   const { initContainers = [], containers } = pod.spec;
   if (allContainers) return [...initContainers, ...containers].map(({ name }) => ({ pod, container: name }));
   const container = chooseContainer(pod, containerName);
-  const all = [...containers, ...initContainers.map(({ name }) => ({ name: `${name} (init)` }))];
-  if (containerName === undefined && all.length > 1 && !quiet)
-    await cli.warn(`Defaulted container "${container}" out of: ${all.map(({ name }) => name).join(", ")}`);
+  const allContainerNames = [...containers, ...initContainers.map(({ name }) => ({ name: `${name} (init)` }))];
+  if (containerName === undefined && allContainerNames.length > 1 && !quiet)
+    await cli.warn(
+      `Defaulted container "${container}" out of: ${allContainerNames.map(({ name }) => name).join(", ")}`,
+    );
   return [{ pod, container }];
 }

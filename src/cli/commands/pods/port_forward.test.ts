@@ -79,12 +79,16 @@ function fakeNetwork(
 }
 
 /** Port 8000 in little-endian order. It is the first message on each channel. */
-const port = Uint8Array.of(0x40, 0x1f);
+const portBytes = Uint8Array.of(0x40, 0x1f);
 const frame = (channel: number, bytes: Uint8Array) => Uint8Array.of(channel, ...bytes);
 
 describe("port-forward", () => {
   test("forwards data in both directions until the pod is gone", async () => {
-    const { recorded, ...fakes } = fakeNetwork("ahoy", [frame(0, port), frame(1, port), frame(0, text("AHOY"))]);
+    const { recorded, ...fakes } = fakeNetwork("ahoy", [
+      frame(0, portBytes),
+      frame(1, portBytes),
+      frame(0, text("AHOY")),
+    ]);
     const { code, out, err } = await wherry(["port-forward", "web-1", "8080:http"], { respond, ...fakes });
     expect(recorded.toPod).toEqual(["0 ahoy", "255 \0"]);
     expect(recorded.toClient).toBe("AHOY");
@@ -96,7 +100,7 @@ describe("port-forward", () => {
   });
 
   test("closes the entire stream if the protocol does not support half-close", async () => {
-    const { recorded, ...fakes } = fakeNetwork("ahoy", [frame(0, port)], "v4.channel.k8s.io");
+    const { recorded, ...fakes } = fakeNetwork("ahoy", [frame(0, portBytes)], "v4.channel.k8s.io");
     await wherry(["port-forward", "web-1", "8000"], { respond, ...fakes });
     expect(recorded.toPod).toEqual(["0 ahoy", "closed"]);
   });
@@ -104,7 +108,7 @@ describe("port-forward", () => {
   test("closes the pod's side if the client disconnects", async () => {
     const { recorded, ...fakes } = fakeNetwork(
       "ahoy",
-      [frame(0, port), frame(0, text("AHOY"))],
+      [frame(0, portBytes), frame(0, text("AHOY"))],
       "v5.channel.k8s.io",
       true,
     );
@@ -121,8 +125,8 @@ describe("port-forward", () => {
   });
 
   test("reports a refused connection, and keeps accepting new ones", async () => {
-    const refused = [frame(0, port), frame(1, port), frame(1, text("connection refused"))];
-    const { recorded, ...fakes } = fakeNetwork("ahoy", refused);
+    const refusalFrames = [frame(0, portBytes), frame(1, portBytes), frame(1, text("connection refused"))];
+    const { recorded, ...fakes } = fakeNetwork("ahoy", refusalFrames);
     const { err } = await wherry(["port-forward", "web-1", "8000", "--address=192.0.2.1"], { respond, ...fakes });
     expect(err).toStartWith("error: an error occurred forwarding 8000 -> 8000: connection refused\n");
     expect(recorded.urls).toHaveLength(2);

@@ -11,7 +11,7 @@ import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import { findPod } from "../../objects/pod_owner.ts";
 import { parsePodOwner } from "../../objects/resource_args.ts";
-import { type ForwardedPort, forwardedPort } from "../../streams/forwarded_ports.ts";
+import { type ForwardedPort, parseForwardedPort } from "../../streams/forwarded_ports.ts";
 import { portProtocols, streamPort } from "../../streams/port_stream.ts";
 
 export function define(cli: Cli) {
@@ -29,7 +29,7 @@ export function define(cli: Cli) {
       const service =
         kind === serviceKind ? await readObject(session.api, serviceKind, session.namespace, name) : undefined;
       const pod = await findPod(cli.kinds, session, target, "port-forward");
-      const ports = portSpecs.map((spec) => forwardedPort(spec, pod, service));
+      const ports = portSpecs.map((spec) => parseForwardedPort(spec, pod, service));
       if (pod.status.phase !== "Running")
         throw new Error(`unable to forward port because pod is not running. Current status=${pod.status.phase}`);
       const path = resourcePath(podKind, pod.metadata.namespace, pod.metadata.name, "portforward");
@@ -62,19 +62,21 @@ async function listen(
       .flatMap((text) => text.split(","))
       .flatMap((host) => (host === "localhost" ? ["127.0.0.1", "::1"] : [host])),
   );
-  for (const requested of ports) {
-    let { local } = requested;
+  for (const requestedPort of ports) {
+    let { local } = requestedPort;
     const failures: string[] = [];
     for (const host of hosts) {
       try {
-        const accept = (connection: RawConnection) => void forward(connection, { ...requested, local });
+        const accept = (connection: RawConnection) => void forward(connection, { ...requestedPort, local });
         ({ port: local } = await cli.env.tcpServer.listen(host, local, accept));
-        await cli.print(`Forwarding from ${host.includes(":") ? `[${host}]` : host}:${local} -> ${requested.remote}`);
+        await cli.print(
+          `Forwarding from ${host.includes(":") ? `[${host}]` : host}:${local} -> ${requestedPort.remote}`,
+        );
       } catch (error) {
         failures.push(describeError(error));
       }
     }
     if (failures.length === hosts.size)
-      throw new Error(`unable to listen on port ${requested.local}: ${failures.join("; ")}`);
+      throw new Error(`unable to listen on port ${requestedPort.local}: ${failures.join("; ")}`);
   }
 }

@@ -67,8 +67,8 @@ export function define(cli: Cli) {
       await noteOrphans(context, result.preview);
       if (!result.isOk) throw new ExitError(1);
       if (flags.timeout !== 0) await awaitPods(context, rollback, result.release, flags.timeout ?? 300_000);
-      const as = result.release === undefined ? "" : `, as release ${result.release}`;
-      await cli.print(`${app} was rolled back to release ${rollback.release.number}${as}`);
+      const newReleaseSuffix = result.release === undefined ? "" : `, as release ${result.release}`;
+      await cli.print(`${app} was rolled back to release ${rollback.release.number}${newReleaseSuffix}`);
       await cli.print("Data in volumes and databases was left as it is.");
     });
 }

@@ -20,7 +20,7 @@ export function define(cli: Cli) {
     )
     .addHelpText("after", "\nExample:\n  wherry rollout status deployment/web --timeout=60s")
     .action(async (args, flags) => {
-      let last = "";
+      let lastText = "";
       /** Prints the state if it has changed. Returns true when the rollout is complete. */
       const report = async (workload: Workload): Promise<boolean> => {
         const { metadata } = workload.object;
@@ -28,8 +28,8 @@ export function define(cli: Cli) {
         if (workload.type === "Deployment" && flags.revision > 0 && revision !== flags.revision)
           throw new Error(`desired revision (${flags.revision}) is different from the running revision (${revision})`);
         const state = rolloutState(workload);
-        if (state.text !== last) await cli.print(state.text);
-        last = state.text;
+        if (state.text !== lastText) await cli.print(state.text);
+        lastText = state.text;
         return state.done;
       };
       const workload = await workloadOf(cli, args, "status");

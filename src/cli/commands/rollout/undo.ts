@@ -30,7 +30,7 @@ export function define(cli: Cli) {
           "cannot rollback a paused deployment; resume it first with 'wherry rollout resume' and try again",
         );
       const session = await cli.session();
-      const target = chosenRevision(workload, await rolloutHistory(session, workload), toRevision);
+      const target = selectRevision(workload, await rolloutHistory(session, workload), toRevision);
       if (goJson(target.workloadTemplate) === goJson(object.spec.template)) {
         const operation = `skipped rollback (current template already matches revision ${target.number})`;
         return printChange(cli, anyObject(object), operation, { output, dryRun });
@@ -43,8 +43,8 @@ export function define(cli: Cli) {
           `warning: the secrets, configs or mounted files of ${object.metadata.name} have changed since revision ${target.number}, and are not rolled back. To get the earlier contents, restore those files and deploy the project again`,
         );
       if (dryRun === "client") {
-        const pods = ["Pod Template:", ...podTemplateLines(target.template, "  "), ""].join("\n");
-        const operation = type === "Deployment" ? pods : `will roll back to ${pods}`;
+        const templateText = ["Pod Template:", ...podTemplateLines(target.template, "  "), ""].join("\n");
+        const operation = type === "Deployment" ? templateText : `will roll back to ${templateText}`;
         return printChange(cli, anyObject(object), operation, { output, dryRun });
       }
       const { contentType, body } = target.undo;
@@ -59,7 +59,7 @@ export function define(cli: Cli) {
     });
 }
 
-function chosenRevision(
+function selectRevision(
   { type, object }: Workload,
   revisions: readonly RolloutRevision[],
   toRevision: number,

@@ -68,18 +68,18 @@ export function define(cli: Cli) {
           }
           return { ...containersPatch(object, kind, [], ""), notes, warnings };
         }
-        const changed = containers.map((container) => {
+        const updatedContainers = containers.map((container) => {
           const { env = [] } = container;
           const existing = env.find((entry) => newVariables.some((other) => other.name === entry.name));
           if (overwrite === false && existing !== undefined)
             throw new Error(
               `${kind.plural}/${name} '${existing.name}' already has a value (${existing.value ?? ""}), and --overwrite is false`,
             );
-          const kept = env.map((entry) => newVariables.find((other) => other.name === entry.name) ?? entry);
-          const added = newVariables.filter((entry) => !env.some((other) => other.name === entry.name));
-          return { ...container, env: [...kept, ...added].filter((entry) => !remove.has(entry.name)) };
+          const updatedEntries = env.map((entry) => newVariables.find((other) => other.name === entry.name) ?? entry);
+          const addedEntries = newVariables.filter((entry) => !env.some((other) => other.name === entry.name));
+          return { ...container, env: [...updatedEntries, ...addedEntries].filter((entry) => !remove.has(entry.name)) };
         });
-        return { ...containersPatch(object, kind, changed, "env updated"), notes };
+        return { ...containersPatch(object, kind, updatedContainers, "env updated"), notes };
       });
     });
 }

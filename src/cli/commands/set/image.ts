@@ -34,13 +34,15 @@ export function define(cli: Cli) {
         const names = [...(spec.containers ?? []), ...(spec.initContainers ?? [])].map(({ name }) => name);
         for (const name of images.keys())
           if (name !== "*" && !names.includes(name)) throw new Error(`unable to find container named "${name}"`);
-        const changed = (containers: readonly { readonly name: string; readonly image?: string | undefined }[] = []) =>
+        const imageUpdates = (
+          containers: readonly { readonly name: string; readonly image?: string | undefined }[] = [],
+        ) =>
           containers.flatMap(({ name, image }) => {
             const newImage = images.get(name) ?? images.get("*");
             return newImage === undefined || newImage === image ? [] : [{ name, image: newImage }];
           });
-        const containers = changed(spec.containers);
-        const initContainers = changed(spec.initContainers);
+        const containers = imageUpdates(spec.containers);
+        const initContainers = imageUpdates(spec.initContainers);
         const podSpec = {
           ...(containers.length > 0 ? { containers } : {}),
           ...(initContainers.length > 0 ? { initContainers } : {}),

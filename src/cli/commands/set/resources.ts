@@ -21,13 +21,13 @@ export function define(cli: Cli) {
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry set resources deployment/web --limits=memory=256Mi")
     .action(async (args, flags) => {
-      const [limits, requests] = [amounts(flags.limits), amounts(flags.requests)];
+      const [limits, requests] = [parseAmounts(flags.limits), parseAmounts(flags.requests)];
       if (limits === undefined && requests === undefined)
         throw new UsageError("you must specify an update to requests or limits (in the form of --requests/--limits)");
       await patchEach(cli, args, "set resources", flags, "kubectl-set", (object, kind) => {
         const containers = selectContainers(object, kind, flags.containers);
         if (containers.length === 0) throw new Error(`unable to find container named ${flags.containers}`);
-        const changed = containers.map((container) => {
+        const updatedContainers = containers.map((container) => {
           const { resources } = container;
           return {
             ...container,
@@ -38,12 +38,12 @@ export function define(cli: Cli) {
             },
           };
         });
-        return containersPatch(object, kind, changed, "resource requirements updated");
+        return containersPatch(object, kind, updatedContainers, "resource requirements updated");
       });
     });
 }
 
-function amounts(text: string | undefined): Record<string, string> | undefined {
+function parseAmounts(text: string | undefined): Record<string, string> | undefined {
   if (text === undefined) return undefined;
   const pairs = text.split(",").map((pair) => {
     const [resource = "", amount, ...more] = pair.split("=");

@@ -5,7 +5,7 @@ import { humanDuration } from "../../../lib/duration.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { alignTabs, tableStops } from "../../output/tab_writer.ts";
-import { isConfirmed, volumeNameOf } from "../../volumes/replica_prompts.ts";
+import { askForConfirmation, volumeNameOf } from "../../volumes/replica_prompts.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
@@ -30,19 +30,19 @@ export function define(cli: Cli) {
           await cli.warn(`warning: node ${node} no longer holds volume ${volume}, but ${problem}`);
       if (output === "json")
         return cli.print(JSON.stringify({ copies, unreachableNodes: [...unreachable.keys()] }, null, 4));
-      if (snapshot === undefined) return cli.print(copies.length === 0 ? "No copies found." : table(copies));
+      if (snapshot === undefined) return cli.print(copies.length === 0 ? "No copies found." : formatTable(copies));
 
-      const [row, other] = copies.filter((each) => each.snapshot === snapshot);
+      const [row, secondMatch] = copies.filter((each) => each.snapshot === snapshot);
       if (row === undefined) throw new Error(`found no snapshot "${snapshot}"; see "wherry volume copies ${claim}"`);
-      if (other !== undefined) throw new UsageError(`several nodes have "${snapshot}": choose one with --node`);
-      if (!yes) await cli.print(`This permanently deletes:\n${table([row])}`);
-      if (!yes && !(await isConfirmed(cli))) return cli.print("Nothing was deleted.");
+      if (secondMatch !== undefined) throw new UsageError(`several nodes have "${snapshot}": choose one with --node`);
+      if (!yes) await cli.print(`This permanently deletes:\n${formatTable([row])}`);
+      if (!yes && !(await askForConfirmation(cli))) return cli.print("Nothing was deleted.");
       await cluster.caller.call(row.node, deleteCopy, { volume: row.volume, snapshot });
       await cli.print(`${snapshot} deleted from ${row.node}`);
     });
 }
 
-function table(copies: readonly CopyRow[]): string {
+function formatTable(copies: readonly CopyRow[]): string {
   const rows = copies.map(({ volume, node, kind, epoch = "-", snapshot = "-", ageMs, path = "-" }) =>
     [volume, node, kind, epoch, ageMs === undefined ? "-" : humanDuration(ageMs), snapshot, path].join("\t"),
   );

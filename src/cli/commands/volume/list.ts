@@ -20,10 +20,12 @@ export function define(cli: Cli) {
       const namespace = allNamespaces ? undefined : (await cli.session()).namespace;
       const namespaceHint = namespace === undefined ? "" : ` in namespace ${namespace} (-A lists all namespaces)`;
       if (trash) {
-        const all = await listDeletions(cluster, true);
-        const deletions = all.deletions.filter((each) => namespace === undefined || each.namespace === namespace);
-        await warnOfUnreachable(cli, all);
-        if (output === "json") return cli.print(trashJson({ ...all, deletions }));
+        const trashListing = await listDeletions(cluster, true);
+        const deletions = trashListing.deletions.filter(
+          (each) => namespace === undefined || each.namespace === namespace,
+        );
+        await warnOfUnreachable(cli, trashListing);
+        if (output === "json") return cli.print(trashJson({ ...trashListing, deletions }));
         if (deletions.length === 0) return cli.warn(`Nothing found in the trash${namespaceHint}.`);
         return printTrashTable(cli, deletions);
       }

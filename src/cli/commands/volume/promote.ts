@@ -11,7 +11,7 @@ import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { isConfirmed, volumeNameOf } from "../../volumes/replica_prompts.ts";
+import { askForConfirmation, volumeNameOf } from "../../volumes/replica_prompts.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
@@ -35,7 +35,7 @@ export function define(cli: Cli) {
       if (holder !== undefined) return cli.print(`persistentvolume/${name} was already promoted on ${holder}`);
       const promotion = await preparePromotion(cluster, volume, { to, snapshot, allowMixed });
       await cli.print(describeConsequences(promotion, cluster.clock.now()).join("\n"));
-      if (!yes && !(await isConfirmed(cli))) return cli.print("Nothing was changed.");
+      if (!yes && !(await askForConfirmation(cli))) return cli.print("Nothing was changed.");
       await promote(cluster, promotion, { onProgress: (message) => void cli.print(message) });
       for (const member of promotion.members)
         await cli.print(`persistentvolume/${member.name} promoted on ${promotion.node}`);
@@ -55,7 +55,7 @@ function describeConsequences(
   nowMs: number,
 ): string[] {
   const { holder, armed, state, reason } = record;
-  const otherVolumes = members.slice(1).map(titleOf).join(", ");
+  const otherVolumeTitles = members.slice(1).map(titleOf).join(", ");
   const lines = [
     ...(mixing === undefined
       ? members.slice(0, 1).map((member) => describeSource(member, node, nowMs))
@@ -64,8 +64,8 @@ function describeConsequences(
     "Pods that use the replaced data are deleted.",
   ];
   if (mixing !== undefined) lines.push(`Warning: ${mixing}. Check the application's data afterwards.`);
-  else if (otherVolumes !== "")
-    lines.push(`Also promoting ${otherVolumes} from the same instant, which the same workload uses.`);
+  else if (otherVolumeTitles !== "")
+    lines.push(`Also promoting ${otherVolumeTitles} from the same instant, which the same workload uses.`);
   if (node !== holder && members.some((member) => holdOf(member.volume)?.operation === "rollback"))
     lines.push("The unfinished rollback is cancelled.");
   if (state === "Behind" && reason !== undefined) lines.push(`The volume is Behind: ${reason}`);

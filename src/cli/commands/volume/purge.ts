@@ -24,7 +24,7 @@ export function define(cli: Cli) {
       const namespace = subject?.namespace ?? cli.flags.namespace;
       const cluster = await volumeCluster(cli);
       const trash = await listDeletions(cluster, true);
-      const chosen = trash.deletions.filter(
+      const matchingDeletions = trash.deletions.filter(
         (each) =>
           (id === undefined || each.id === id) &&
           (namespace === undefined || each.namespace === namespace) &&
@@ -33,17 +33,17 @@ export function define(cli: Cli) {
             (each.kind === subject.kind && each.name === subject.name)),
       );
       await warnOfUnreachable(cli, trash);
-      if (chosen.length === 0 && !all)
+      if (matchingDeletions.length === 0 && !all)
         throw new Error("nothing in the trash matches. To see what is there: wherry undelete --list");
-      if (chosen.length === 0) await cli.print("There is nothing to purge.");
-      else if (!yes && !(await confirm(cli, trashTable(chosen, cli.env.clock.now()))))
+      if (matchingDeletions.length === 0) await cli.print("There is nothing to purge.");
+      else if (!yes && !(await confirm(cli, trashTable(matchingDeletions, cli.env.clock.now()))))
         return cli.print("Nothing was purged.");
-      for (const deletion of chosen) {
+      for (const deletion of matchingDeletions) {
         await purgeDeletion(cluster, deletion);
         await cli.print(`${deletion.kind}/${deletion.name} purged (${deletion.id})`);
       }
-      const mayRemain = all || chosen.some(lacksData);
-      if (trash.unreachable.size > 0 && mayRemain)
+      const dataMayRemain = all || matchingDeletions.some(lacksData);
+      if (trash.unreachable.size > 0 && dataMayRemain)
         throw new Error(
           `data may remain on ${[...trash.unreachable.keys()].join(", ")}. When it is reachable again, see: wherry undelete --list`,
         );

@@ -12,9 +12,14 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry volume snapshot delete data-db-0 before-upgrade -n shop")
     .action(async (name, snapshot, { node }) => {
       const { namespace } = await cli.session();
-      const remaining = await deleteSnapshot(await volumeCluster(cli), { namespace, name }, snapshot, node);
+      const otherClaimsWithSnapshot = await deleteSnapshot(
+        await volumeCluster(cli),
+        { namespace, name },
+        snapshot,
+        node,
+      );
       await cli.print(`snapshot "${snapshot}" of claim "${name}" deleted`);
-      for (const other of remaining)
+      for (const other of otherClaimsWithSnapshot)
         await cli.warn(
           `Claim "${other}" still has its part. To delete it: wherry volume snapshot delete ${other} ${snapshot} -n ${namespace}`,
         );

@@ -24,12 +24,12 @@ export function define(cli: Cli) {
       "\nExamples:\n  wherry undelete --list\n  wherry undelete namespace shop\n  wherry undelete pvc data-db-0 -n shop --replace",
     )
     .action(async (type, name, { list, output, id, replace, partial, allowMixed, ...namespaceOnlyFlags }) => {
-      const flag = namespaceOnlyFlags.allowNewUsers
+      const namespaceOnlyFlag = namespaceOnlyFlags.allowNewUsers
         ? "--allow-new-users"
         : namespaceOnlyFlags.allowSecondWriter && "--allow-second-writer";
-      const namespaceOnlyError = new UsageError(`${flag} can be used only with "namespace NAME"`);
+      const namespaceOnlyError = new UsageError(`${namespaceOnlyFlag} can be used only with "namespace NAME"`);
       if (list) {
-        if (flag) throw namespaceOnlyError;
+        if (namespaceOnlyFlag) throw namespaceOnlyError;
         if (type !== undefined || id !== undefined || replace || partial || allowMixed)
           throw new UsageError("--list cannot be combined with a name, --id, --replace, --partial or --allow-mixed");
         return printTrash(cli, output === "json");
@@ -37,7 +37,7 @@ export function define(cli: Cli) {
       if (type === undefined) throw new UsageError('give "namespace NAME" or "pvc NAME", or use --list');
       if (output !== undefined) throw new UsageError("--output can be used only with --list");
       const subject = await parseSubject(cli, type, name);
-      if (flag && subject.kind !== "namespace") throw namespaceOnlyError;
+      if (namespaceOnlyFlag && subject.kind !== "namespace") throw namespaceOnlyError;
       const context = { ...(await volumeCluster(cli)), print: cli.print, warn: cli.warn };
       if (!(await undelete(context, { ...subject, id, replace, partial, allowMixed, ...namespaceOnlyFlags })))
         throw new ExitError(1);

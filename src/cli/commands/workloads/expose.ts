@@ -10,7 +10,7 @@ import { UsageError } from "../../errors.ts";
 import { dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { parseLabels } from "../../key_value_args.ts";
 import { createObject } from "../../objects/create.ts";
-import { exposeHost, httpPort, imagePortsBehind, resolveExposeTarget } from "../../objects/expose_host.ts";
+import { composeImagePorts, exposeHost, httpPort, resolveExposeTarget } from "../../objects/expose_host.ts";
 import { podSpecOf, selectorOf } from "../../objects/pod_owner.ts";
 import { parseOne } from "../../objects/resource_args.ts";
 import { portOrName } from "../../objects/service_ports.ts";
@@ -73,7 +73,7 @@ Examples:
           `couldn't retrieve selectors via --selector flag or introspection: the ${kind.singular} has no labels and cannot be exposed`,
         );
       const declared = exposedPorts(object, flags.port, flags.protocol);
-      const ports = declared.length > 0 ? declared : await imagePortsBehind(cli, object);
+      const ports = declared.length > 0 ? declared : await composeImagePorts(cli, object);
       if (ports.length === 0) throw new UsageError("couldn't find port via --port flag or introspection: give --port");
       // Validate the port before creating anything.
       if (flags.host !== undefined) httpPort(`${kind.kind} ${name}`, ports, flags.port);

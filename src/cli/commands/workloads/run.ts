@@ -50,8 +50,8 @@ export function define(cli: Cli) {
       "\nExample:\n  wherry run web --image=nginx --port=80\n  wherry run -it --rm shell --image=busybox -- sh",
     )
     .action(async (name, args, flags) => {
-      const attached = flags.attach === true || flags.stdin === true;
-      if (flags.rm === true && !attached) throw new UsageError("--rm should only be used for attached containers");
+      const wantsAttach = flags.attach === true || flags.stdin === true;
+      if (flags.rm === true && !wantsAttach) throw new UsageError("--rm should only be used for attached containers");
       if (flags.expose === true && flags.port === undefined)
         throw new UsageError("--port must be set when exposing a service");
       if (!/^\S+$/.test(flags.image))
@@ -78,7 +78,7 @@ export function define(cli: Cli) {
       const pod = anyObject(mergePatch({ metadata, spec }, flags.overrides ?? {}));
       if (pod.metadata?.name !== name || pod.metadata.namespace !== undefined)
         throw new UsageError("--overrides cannot change the pod's name or namespace: use NAME and -n");
-      const quiet = attached && flags.dryRun === undefined && flags.output === undefined;
+      const willAttach = wantsAttach && flags.dryRun === undefined && flags.output === undefined;
       if (flags.expose === true) {
         const ports = [{ port: flags.port, protocol: "TCP", targetPort: flags.port }];
         const service = { metadata: { name }, spec: { ports, selector: labels } };
@@ -86,7 +86,7 @@ export function define(cli: Cli) {
         if (flags.output === "yaml") await cli.print("---");
       }
       const { api, namespace } = await cli.session();
-      if (!quiet) {
+      if (!willAttach) {
         await createObject(cli, podKind, pod, flags, { fieldManager: "kubectl-run" });
         return;
       }
@@ -139,6 +139,6 @@ async function attach(
   const hasTerminated = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
   const target = { ...names, hasTerminated };
   await attachWhenRunning(cli, target, options);
-  const last = await waitForPod(cli, target, (pod) => hasTerminated(pod) || pod.spec.restartPolicy === "Always");
-  return hasTerminated(last) ? (containerState(last, names.container)?.terminated?.exitCode ?? 0) : 0;
+  const finalPod = await waitForPod(cli, target, (pod) => hasTerminated(pod) || pod.spec.restartPolicy === "Always");
+  return hasTerminated(finalPod) ? (containerState(finalPod, names.container)?.terminated?.exitCode ?? 0) : 0;
 }

@@ -109,10 +109,10 @@ test("why finds a pod by name prefix, and supports -o json", async () => {
 });
 
 test("why -o json also emits timeline and lastLogLines under their legacy names", async () => {
-  const found = JSON.parse((await wherry(["why", "shop", "-o", "json"], { respond })).out);
-  expect(found.timeline).not.toBeEmpty();
-  expect(found.lastLogLines).not.toBeEmpty();
-  expect([found.story, found.lastWords]).toEqual([found.timeline, found.lastLogLines]);
+  const report = JSON.parse((await wherry(["why", "shop", "-o", "json"], { respond })).out);
+  expect(report.timeline).not.toBeEmpty();
+  expect(report.lastLogLines).not.toBeEmpty();
+  expect([report.story, report.lastWords]).toEqual([report.timeline, report.lastLogLines]);
 });
 
 test("why rejects a missing, unknown or unsupported target", async () => {
@@ -148,12 +148,12 @@ test("why takes a rollback's time from the Deployment, not from the reused Repli
     { time, fieldsV1: { "f:spec": { "f:template": {} } } },
     { time: "2026-11-23T11:55:00Z", fieldsV1: { "f:status": {} } },
   ];
-  const rolledBack: Responder = (request) =>
+  const respondAfterRollback: Responder = (request) =>
     request.path.endsWith("/deployments/shop")
       ? { ...deployment, metadata: metadata("shop", { managedFields }) }
       : request.path.includes("/replicasets?")
         ? { items: [replicaSet(2, "2026-11-23T11:10:00Z"), replicaSet(3, "2026-11-23T11:00:00Z")] }
         : respond(request);
-  const { timeline } = JSON.parse((await wherry(["why", "shop", "-o", "json"], { respond: rolledBack })).out);
+  const { timeline } = JSON.parse((await wherry(["why", "shop", "-o", "json"], { respond: respondAfterRollback })).out);
   expect(timeline).toContainEqual({ atMs: Date.parse(time), text: expect.stringContaining("revision 3"), count: 1 });
 });

@@ -28,11 +28,11 @@ export function define(cli: Cli) {
           const name = args.at(-1)?.split("/").at(-1) ?? "";
           const nowMs = cli.env.clock.now();
           const volumes = await readList(api, persistentVolumeKind, undefined).catch(() => []);
-          const deleted =
+          const deletedTargetDiagnosis =
             diagnoseSavedPod(name, namespace, volumes) ??
             diagnoseDeleted(name, namespace, await pastEvents(api, namespace, nowMs), nowMs);
-          if (deleted === undefined) throw error;
-          return deleted;
+          if (deletedTargetDiagnosis === undefined) throw error;
+          return deletedTargetDiagnosis;
         },
       );
       // Also emit `timeline` and `lastLogLines` under their legacy names, which existing scripts still read.

@@ -56,8 +56,8 @@ describe("set env", () => {
   });
 
   test("sends and prints nothing if the value is unchanged", async () => {
-    const same = await set("env", "deploy/web", "COLOUR=blue", "-c", "nginx");
-    expect(same).toEqual({ code: 0, output: "", containers: undefined });
+    const result = await set("env", "deploy/web", "COLOUR=blue", "-c", "nginx");
+    expect(result).toEqual({ code: 0, output: "", containers: undefined });
   });
 
   test("--from adds references to a ConfigMap's keys, with valid variable names", async () => {
@@ -206,15 +206,15 @@ describe("autoscale", () => {
 });
 
 test("rollout restart and pause accept only the supported kinds", async () => {
-  const set = { apiVersion: "apps/v1", kind: "StatefulSet", metadata: { name: "db" }, spec: {} };
-  const { out, requests } = await wherry(["rollout", "restart", "sts/db"], { respond: () => set });
+  const statefulSet = { apiVersion: "apps/v1", kind: "StatefulSet", metadata: { name: "db" }, spec: {} };
+  const { out, requests } = await wherry(["rollout", "restart", "sts/db"], { respond: () => statefulSet });
   expect(out).toBe("statefulset.apps/db restarted\n");
   expect(JSON.stringify(requests[1]?.body)).toContain("kubectl.kubernetes.io/restartedAt");
   expect(await wherry(["rollout", "restart", "cm/other"], { respond })).toMatchObject({
     code: 1,
     err: 'error: configmaps "other" restarting is not supported\n',
   });
-  expect((await wherry(["rollout", "pause", "sts/db"], { respond: () => set })).err).toBe(
+  expect((await wherry(["rollout", "pause", "sts/db"], { respond: () => statefulSet })).err).toBe(
     'error: statefulsets.apps "db" pausing is not supported\n',
   );
 });
@@ -235,9 +235,9 @@ test("set subject adds subjects to a binding without duplicates", async () => {
     metadata: { name: "crew", namespace: "default" },
     subjects: [joe],
   };
-  const bound: Responder = ({ path }) => (path.includes("/rolebindings/crew") ? binding : undefined);
+  const respondWithBinding: Responder = ({ path }) => (path.includes("/rolebindings/crew") ? binding : undefined);
   const add = (...subjectFlags: string[]) =>
-    wherry(["set", "subject", "rolebinding", "crew", ...subjectFlags], { respond: bound });
+    wherry(["set", "subject", "rolebinding", "crew", ...subjectFlags], { respond: respondWithBinding });
   const { out, requests } = await add("--user=joe", "--serviceaccount=default:robot");
   expect(out).toBe("rolebinding.rbac.authorization.k8s.io/crew subjects updated\n");
   const robot = { kind: "ServiceAccount", name: "robot", namespace: "default" };

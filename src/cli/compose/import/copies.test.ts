@@ -6,7 +6,7 @@ import { planCopies } from "./copies.ts";
 
 const files = { readText: async () => undefined };
 const directories = { read: async () => ({ kind: "directory", files: [] }) as const, node: async () => "boat" };
-const [first, second] = ["a".repeat(64), "b".repeat(64)];
+const [firstVolumeId, secondVolumeId] = ["a".repeat(64), "b".repeat(64)];
 
 /**
  * Plans the volume copies for the Compose file `text`. Each of `lines` describes an existing container and its mount as
@@ -40,7 +40,7 @@ test("copies a shared volume once, and does not copy a bind mount", async () => 
 
 test("copies each replica's image volume, even if the service runs in another service's pod", async () => {
   const text = "services: {my_db: {image: x}, side: {image: x, network_mode: 'service:my_db'}}";
-  const { copies } = await plan(text, `my_db 2 ${first} /db`, `side 2 ${second} /db`);
+  const { copies } = await plan(text, `my_db 2 ${firstVolumeId} /db`, `side 2 ${secondVolumeId} /db`);
   expect(copies.map(({ to }) => to)).toEqual([
     { workload: "my-db", path: "/db", replica: 2 },
     { workload: "my-db", path: "side:/db", replica: 2 },
@@ -50,11 +50,16 @@ test("copies each replica's image volume, even if the service runs in another se
 test.each([
   ["a named volume that the file no longer mounts", "{image: x}", ["a 1 shop_d /d"], "has the volume shop_d at /d"],
   ["a bind mount from another directory", "{image: x, volumes: ['./new:/d']}", ["a 1 /old /d"], "has /old at /d"],
-  ["a volume that became a bind mount", "{image: x, volumes: ['./d:/d']}", [`a 1 ${first} /d`], "has the volume"],
+  [
+    "a volume that became a bind mount",
+    "{image: x, volumes: ['./d:/d']}",
+    [`a 1 ${firstVolumeId} /d`],
+    "has the volume",
+  ],
   [
     "replicas that would share a claim",
     "{image: x, volumes: [/d]}",
-    [`a 1 ${first} /d`, `a 2 ${second} /d`],
+    [`a 1 ${firstVolumeId} /d`, `a 2 ${secondVolumeId} /d`],
     "one volume",
   ],
 ])("reports a problem for %s, because data would be lost", async (_, service, containers, text) => {

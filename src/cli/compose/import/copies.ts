@@ -36,9 +36,9 @@ const normalizePath = (path: string) =>
 export function planCopies(
   containers: readonly Pick<DockerContainer, "name" | "service" | "number" | "mounts">[],
   workloads: readonly AnyObject[],
-  declared: readonly Copy[],
+  declaredCopies: readonly Copy[],
 ): Copies {
-  const copies = [...declared];
+  const copies = [...declaredCopies];
   const shared = new Set<string>();
   const problems: string[] = [];
   for (const { name, service, number, mounts } of containers) {
@@ -55,12 +55,12 @@ export function planCopies(
       const podVolume = podSpecOf(workload)?.volumes?.find((candidate) => candidate.name === mount?.name);
       const claim = podVolume?.persistentVolumeClaim?.claimName;
       const isAnonymous = /^[\da-f]{64}$/.test(volume);
-      const mismatch = (description: string) =>
+      const reportMismatch = (description: string) =>
         problems.push(`${name} has ${description} at ${path}, but the Compose file does not`);
       if (type === "bind") {
         if (podVolume?.hostPath !== undefined && normalizePath(podVolume.hostPath.path) === normalizePath(source))
           shared.add(source);
-        else if (podVolume?.configMap === undefined && podVolume?.secret === undefined) mismatch(source);
+        else if (podVolume?.configMap === undefined && podVolume?.secret === undefined) reportMismatch(source);
       } else if (type !== "volume") continue;
       else if (claim !== undefined) copies.push({ volume, to: { claim } });
       else if (mount === undefined && isAnonymous)
@@ -73,7 +73,7 @@ export function planCopies(
           },
         });
       else if (!isAnonymous && (podVolume?.hostPath ?? podVolume?.nfs) !== undefined) shared.add(volume);
-      else mismatch(`the volume ${volume}`);
+      else reportMismatch(`the volume ${volume}`);
     }
   }
   const unique = [...new Map(copies.map((copy) => [JSON.stringify(copy), copy])).values()];

@@ -7,10 +7,10 @@ import { readOutput } from "../../ssh.ts";
 import { dockerOutput } from "../node_images.ts";
 import { Config, HostConfig } from "./settings.ts";
 
-const label = (key: string) => `com.docker.compose.${key}`;
+const composeLabel = (key: string) => `com.docker.compose.${key}`;
 const StringMap = z.record(z.string(), z.string());
 
-const Inspected = z.object({
+const ContainerInspection = z.object({
   Id: z.string(),
   Name: z.string(),
   Created: z.string(),
@@ -45,8 +45,8 @@ function containerOf({
   HostConfig,
   Mounts,
   NetworkSettings,
-}: z.infer<typeof Inspected>) {
-  const labelValue = (key: string) => Config.Labels?.[label(key)] || undefined;
+}: z.infer<typeof ContainerInspection>) {
+  const labelValue = (key: string) => Config.Labels?.[composeLabel(key)] || undefined;
   const { Name: policy, MaximumRetryCount: retries } = HostConfig.RestartPolicy;
   return {
     id: Id,
@@ -89,8 +89,8 @@ export type DockerVolume = z.infer<typeof Volume>;
  */
 export async function run(cli: Cli, action: string, program: string, ...args: readonly string[]): Promise<string> {
   if (program !== "docker") return readOutput(cli.env.programs.start(program, args), action);
-  const running = (await localDockerHost(cli)).docker(args);
-  return dockerOutput(cli, running, action, args[0] === "stop" ? stopTimeoutMs : undefined);
+  const command = (await localDockerHost(cli)).docker(args);
+  return dockerOutput(cli, command, action, args[0] === "stop" ? stopTimeoutMs : undefined);
 }
 
 const stopTimeoutMs = 3_600_000;
@@ -105,7 +105,7 @@ export async function dockerContainers(cli: Cli, filter: string, host?: DockerHo
   if (ids.length === 0) return [];
   const text = await dockerOutput(cli, docker(["container", "inspect", ...ids]), "inspect Docker's containers");
   return z
-    .array(Inspected)
+    .array(ContainerInspection)
     .parse(JSON.parse(text))
     .map(containerOf)
     .sort((a, b) => a.service.localeCompare(b.service) || a.number - b.number);
@@ -116,7 +116,7 @@ export async function dockerContainers(cli: Cli, filter: string, host?: DockerHo
  * label is not enough, because any container inherits it from an image that Compose built.
  */
 export const projectContainers = async (cli: Cli, project: string, host?: DockerHost) =>
-  (await dockerContainers(cli, `label=${label("container-number")}`, host)).filter(
+  (await dockerContainers(cli, `label=${composeLabel("container-number")}`, host)).filter(
     (container) => container.project === project,
   );
 
@@ -125,9 +125,9 @@ export const listProjectsHint = async (cli: Cli) =>
 
 export async function dockerVolumes(cli: Cli, names: readonly string[]): Promise<DockerVolume[]> {
   const allNames = lines(await run(cli, "list Docker's volumes", "docker", "volume", "ls", "--quiet"));
-  const present = allNames.filter((name) => names.includes(name));
-  if (present.length === 0) return [];
-  const text = await run(cli, "inspect Docker's volumes", "docker", "volume", "inspect", "--", ...present);
+  const existingNames = allNames.filter((name) => names.includes(name));
+  if (existingNames.length === 0) return [];
+  const text = await run(cli, "inspect Docker's volumes", "docker", "volume", "inspect", "--", ...existingNames);
   return z.array(Volume).parse(JSON.parse(text));
 }
 
@@ -140,7 +140,7 @@ export const projectVolumeNames = async (cli: Cli, project: string) =>
       "volume",
       "ls",
       "-q",
-      `--filter=label=${label("project")}=${project}`,
+      `--filter=label=${composeLabel("project")}=${project}`,
     ),
   );
 
@@ -148,7 +148,7 @@ export const projectVolumeNames = async (cli: Cli, project: string) =>
  * Warns if Docker Compose has a project of the same name on this host. Called on the first `wherry compose up`, which
  * starts with new volumes, so the existing data would appear to be lost.
  */
-export async function noteDockerProject(cli: Cli, project: string): Promise<void> {
+export async function warnOfDockerProject(cli: Cli, project: string): Promise<void> {
   if ((await cli.env.runningNode()) === undefined) return;
   const volumes = await projectVolumeNames(cli, project).catch(() => []);
   const containers = await projectContainers(cli, project).catch(() => []);
@@ -172,10 +172,10 @@ export async function checkNotWrittenByDocker(
   const hosts = [await localDockerHost(cli), shellDockerHost(cli)];
   const lists = await Promise.all(hosts.map((host) => projectContainers(cli, project, host).catch(() => [])));
   for (const { name, isRunning, mounts } of lists.flat()) {
-    const shared = mounts.find(({ RW, Source }) => RW && directories.includes(Source));
-    if (isRunning && shared !== undefined)
+    const sharedMount = mounts.find(({ RW, Source }) => RW && directories.includes(Source));
+    if (isRunning && sharedMount !== undefined)
       throw new Error(
-        `nothing was changed, because ${name} runs under Docker Compose and writes to ${shared.Source}. Run "docker compose down" first, or use "wherry compose import"`,
+        `nothing was changed, because ${name} runs under Docker Compose and writes to ${sharedMount.Source}. Run "docker compose down" first, or use "wherry compose import"`,
       );
   }
 }

@@ -22,7 +22,7 @@ import type { Cli } from "../../cli.ts";
 import { inspectImage, localDockerHost } from "../../images/docker_hosts.ts";
 import { readOutput } from "../../ssh.ts";
 import { dockerName, environmentOf, serviceSpec } from "../canonical_form.ts";
-import { checkDeployment, type Deployment, planDeployment, withReplicas } from "../deployment.ts";
+import { type ComposeDeployment, checkDeployment, planDeployment, withReplicas } from "../deployment.ts";
 import { projectFiles } from "../files.ts";
 import { allowHint, unconfirmedHazards } from "../hazards.ts";
 import type { DefinedTarget } from "../target.ts";
@@ -60,7 +60,7 @@ export interface SizedCopy extends Copy {
 }
 
 export interface ImportPlan {
-  readonly deployment: Deployment;
+  readonly deployment: ComposeDeployment;
   /** The Docker containers, in start order. */
   readonly containers: readonly DockerContainer[];
   readonly copies: readonly SizedCopy[];
@@ -77,40 +77,51 @@ export interface ImportPlan {
  * Selects the services that have containers, with their actual replica counts. After `docker compose down`, selects all
  * enabled services.
  */
-export async function importedServices(cli: Cli, target: DefinedTarget, all: readonly DockerContainer[]) {
+export async function importedServices(cli: Cli, target: DefinedTarget, projectContainers: readonly DockerContainer[]) {
   const { fullProject, enabled } = target.definition;
-  const ownContainers = all.filter(({ service, isOneOff }) => !isOneOff && service in fullProject.services);
+  const ownContainers = projectContainers.filter(
+    ({ service, isOneOff }) => !isOneOff && service in fullProject.services,
+  );
   // Skip stopped services of optional profiles: such a service may be a one-time task, like a database reset, that must
   // not run again.
   const defaultServices = (await enabled()).services;
-  const active = ownContainers.filter(
+  const activeContainers = ownContainers.filter(
     ({ service }) =>
       service in defaultServices || ownContainers.some((item) => item.service === service && item.isRunning),
   );
-  const byService = Map.groupBy(active, ({ service }) => service);
+  const byService = Map.groupBy(activeContainers, ({ service }) => service);
   const enabledProject = await enabled([...byService.keys()]);
-  const counts = [...byService].flatMap(([name, { length }]) => {
+  const replicaOverrides = [...byService].flatMap(([name, { length }]) => {
     const { deploy, scale } = serviceSpec(enabledProject, name);
     return length === (deploy?.replicas ?? scale ?? 1) ? [] : [[name, length] as const];
   });
-  const project = withReplicas(enabledProject, new Map(counts));
-  const services = withDependencies(project, active.length > 0 ? [...byService.keys()] : Object.keys(project.services));
+  const project = withReplicas(enabledProject, new Map(replicaOverrides));
+  const services = withDependencies(
+    project,
+    activeContainers.length > 0 ? [...byService.keys()] : Object.keys(project.services),
+  );
   const containers = services.flatMap((name) => ownContainers.filter(({ service }) => service === name));
-  return { project, services, containers, counts, deployment: await planDeployment(cli, target, project, services) };
+  return {
+    project,
+    services,
+    containers,
+    counts: replicaOverrides,
+    deployment: await planDeployment(cli, target, project, services),
+  };
 }
 
 /** Plans the import. If there are problems, throws one error that lists them all. */
 export async function planImport(
   cli: Cli,
   target: DefinedTarget,
-  all: readonly DockerContainer[],
+  projectContainers: readonly DockerContainer[],
   { host, allow, earlier }: PlanOptions,
 ): Promise<ImportPlan> {
-  const { project, services, containers, counts, deployment } = await importedServices(cli, target, all);
+  const { project, services, containers, counts, deployment } = await importedServices(cli, target, projectContainers);
   const workloads = deployment.workloads.map(({ object }) => object);
   const findings: Findings = { problems: [], hazards: [], notes: [...deployment.composed.notes] };
   const { problems, notes } = findings;
-  for (const { name, isOneOff } of all.filter((item) => item.isRunning && !containers.includes(item)))
+  for (const { name, isOneOff } of projectContainers.filter((item) => item.isRunning && !containers.includes(item)))
     problems.push(
       `${name} runs, but is ${isOneOff ? "a one-off container" : "not in the Compose file"}. Stop it first`,
     );
@@ -118,7 +129,7 @@ export async function planImport(
     (item) => !containers.some(({ service, isRunning }) => service === item && isRunning),
   ))
     notes.push(`${name} does not run now, and is started, as by docker compose up`);
-  const skipped = all.filter((item) => !item.isRunning && !containers.includes(item));
+  const skipped = projectContainers.filter((item) => !item.isRunning && !containers.includes(item));
   for (const { name } of skipped)
     notes.push(`${name} is stopped and not enabled, so it and its anonymous volumes are not imported`);
   for (const [name, count] of counts)
@@ -127,31 +138,33 @@ export async function planImport(
   await checkSettings(cli, project, containers, earlier !== undefined, findings);
   await checkNetworks(cli, project, containers, findings);
 
-  const named = namedVolumes(target.definition.fullProject);
-  const present = (
+  const composeVolumes = namedVolumes(target.definition.fullProject);
+  const existingVolumes = (
     await dockerVolumes(
       cli,
-      named.map(({ volume }) => volume),
+      composeVolumes.map(({ volume }) => volume),
     )
   ).filter(({ Options }) => !Options?.device);
-  const declared = named
-    .filter(({ volume }) => present.some(({ Name }) => Name === volume))
+  const declaredCopies = composeVolumes
+    .filter(({ volume }) => existingVolumes.some(({ Name }) => Name === volume))
     .map(({ volume, to }) => ({ volume, to }));
-  const planned = planCopies(containers, workloads, declared);
-  problems.push(...planned.problems);
-  if (all.length + planned.copies.length === 0)
+  const copyPlan = planCopies(containers, workloads, declaredCopies);
+  problems.push(...copyPlan.problems);
+  if (projectContainers.length + copyPlan.copies.length === 0)
     throw new Error(
       `Docker has no containers or volumes of the project ${target.name}. ${await listProjectsHint(cli)}`,
     );
-  if (all.length === 0)
+  if (projectContainers.length === 0)
     notes.push("the containers were removed, so their anonymous volumes cannot be found, and start empty");
-  if (planned.shared.length > 0)
-    notes.push(`${planned.shared.join(", ")}: used in place and not copied, so going back does not undo changes there`);
+  if (copyPlan.shared.length > 0)
+    notes.push(
+      `${copyPlan.shared.join(", ")}: used in place and not copied, so going back does not undo changes there`,
+    );
   for (const name of await projectVolumeNames(cli, target.name))
-    if (![...planned.copies, ...named].some(({ volume }) => volume === name))
+    if (![...copyPlan.copies, ...composeVolumes].some(({ volume }) => volume === name))
       notes.push(`the volume ${name} is not copied, because it is not in the Compose file`);
-  const copies = await checkVolumes(cli, planned.copies, all, host, findings);
-  const claims = await checkClaims(cli, deployment, copies, named, findings);
+  const copies = await checkVolumes(cli, copyPlan.copies, projectContainers, host, findings);
+  const claims = await checkClaims(cli, deployment, copies, composeVolumes, findings);
   await checkSharedVolumes(cli, target, copies, findings);
   const remainingHazards = unconfirmedHazards(
     [...new Map(findings.hazards.map((item) => [item.id, item])).values()],
@@ -164,7 +177,7 @@ export async function planImport(
     );
   // The PVCs for external volumes do not exist yet, so checkDeployment reports a risk of data loss. Allow that hazard,
   // because the import creates these PVCs.
-  const toBeCopied = deployment.composed.services.flatMap(({ name, mounts }) =>
+  const allowedHazardIds = deployment.composed.services.flatMap(({ name, mounts }) =>
     mounts
       .filter(
         ({ backing }) =>
@@ -174,7 +187,7 @@ export async function planImport(
       )
       .map(({ path }) => `data:${name}:${path}`),
   );
-  await checkDeployment(cli, deployment, { allow: [...(allow ?? []), ...toBeCopied] });
+  await checkDeployment(cli, deployment, { allow: [...(allow ?? []), ...allowedHazardIds] });
 
   const isHealthy = (name: string) => {
     const ownContainers = containers.filter(({ service }) => objectName(service) === name);
@@ -225,11 +238,11 @@ async function checkImages(
     const image = imageOf({ project }, service, spec);
     const id = (await inspectImage(await localDockerHost(cli), image))?.Id;
     const ownContainers = containers.filter((item) => item.service === service);
-    const other = ownContainers.find(({ imageId }) => imageId !== id);
+    const mismatchedContainer = ownContainers.find(({ imageId }) => imageId !== id);
     if (id === undefined && ownContainers[0] !== undefined && spec.build !== undefined)
       tags.set(image, ownContainers[0].imageId);
-    else if (other !== undefined)
-      problems.push(`${other.name} runs another image than ${image} is now. ${updateFirstHint}`);
+    else if (mismatchedContainer !== undefined)
+      problems.push(`${mismatchedContainer.name} runs another image than ${image} is now. ${updateFirstHint}`);
     else if (id === undefined) problems.push(`the image ${image} of ${service} is missing. Pull or build it first`);
   }
   return [...tags].map(([image, imageId]) => ({ image, imageId }));
@@ -250,7 +263,7 @@ async function checkSettings(
   for (const container of containers) {
     const { name, service, variables, imageId } = container;
     const spec = serviceSpec(project, service);
-    const wanted = Object.entries(await environmentOf(project, projectFiles(cli), spec));
+    const fileVariables = Object.entries(await environmentOf(project, projectFiles(cli), spec));
     const text = await run(
       cli,
       `inspect the image of ${name}`,
@@ -271,7 +284,7 @@ async function checkSettings(
           text: `${name} differs from the files in ${key}${values ? ` (it has ${values.running}, and the files give ${values.file})` : ""}. ${remedy}`,
         });
     const imageVariables = image.Env ?? [];
-    const entries = wanted.flatMap(([key, value]) => (value === null ? [] : `${key}=${value}`));
+    const entries = fileVariables.flatMap(([key, value]) => (value === null ? [] : `${key}=${value}`));
     // Ignore variables that come from the image, and the proxy settings that the Docker CLI adds.
     const isIgnored = (item: string) =>
       !item.includes("=") || imageVariables.includes(item) || /^\w+_proxy=/i.test(item);
@@ -356,7 +369,7 @@ async function checkVolumes(
     cli,
     copies.map(({ volume }) => volume),
   );
-  const sized: SizedCopy[] = [];
+  const sizedCopies: SizedCopy[] = [];
   for (const copy of copies) {
     const volume = volumes.find(({ Name }) => Name === copy.volume);
     if (volume?.Driver !== "local" || volume.Options?.device) {
@@ -371,18 +384,18 @@ async function checkVolumes(
         `${name} also uses the volume ${copy.volume}, and would not see the copy. Stop it first, or use a bind mount`,
       );
     // Ignore the exit code of du: it fails if a file disappears during the scan, but still prints the total.
-    const counting = cli.env.programs.start("du", ["--summarize", "--block-size=1", "--", volume.Mountpoint]);
-    const output = await readOutput({ ...counting, ended: counting.ended.then(() => ({ code: 0, errors: "" })) }, "");
-    const { errors } = await counting.ended;
+    const duProcess = cli.env.programs.start("du", ["--summarize", "--block-size=1", "--", volume.Mountpoint]);
+    const output = await readOutput({ ...duProcess, ended: duProcess.ended.then(() => ({ code: 0, errors: "" })) }, "");
+    const { errors } = await duProcess.ended;
     if (output === "" || errors.includes("Permission denied"))
       problems.push(`cannot read ${volume.Mountpoint}. Run the command as root, on the host of this Docker daemon`);
-    sized.push({ ...copy, directory: volume.Mountpoint, bytes: Number.parseInt(output, 10) || 0 });
+    sizedCopies.push({ ...copy, directory: volume.Mountpoint, bytes: Number.parseInt(output, 10) || 0 });
   }
-  if (problems.length > 0) return sized;
+  if (problems.length > 0) return sizedCopies;
   // Sum the required space per file system. Claims are stored in the data directory, and copies of image volumes stay
   // on Docker's file system.
   const spaceByMount = new Map<string, { bytes: number; free: number }>();
-  for (const { to, directory, bytes: size } of sized) {
+  for (const { to, directory, bytes: size } of sizedCopies) {
     const text = await run(
       cli,
       "read the free space",
@@ -400,14 +413,14 @@ async function checkVolumes(
       problems.push(
         `the copies need ${formatBytes(need.bytes)} and a reserve on ${mount}, which has ${formatBytes(need.free)} free. Free some space first`,
       );
-  return sized;
+  return sizedCopies;
 }
 
 async function checkClaims(
   cli: Cli,
-  { target, composed }: Deployment,
+  { target, composed }: ComposeDeployment,
   copies: readonly SizedCopy[],
-  named: ReturnType<typeof namedVolumes>,
+  composeVolumes: ReturnType<typeof namedVolumes>,
   { problems }: Findings,
 ): Promise<AnyObject[]> {
   const { api } = await cli.session();
@@ -417,7 +430,7 @@ async function checkClaims(
   const claims: AnyObject[] = [];
   for (const { to } of copies) {
     if (!("claim" in to)) continue;
-    const { isExternal, size = "10g" } = named.find((item) => item.to.claim === to.claim) ?? {};
+    const { isExternal, size = "10g" } = composeVolumes.find((item) => item.to.claim === to.claim) ?? {};
     // Omit the project label on an external volume, so that `down -v` does not delete it.
     const labels = isExternal ? {} : { [projectLabel]: composed.project };
     const claim = composed.objects.find(

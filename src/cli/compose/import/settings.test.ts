@@ -4,7 +4,7 @@ import { serviceSpec } from "../canonical_form.ts";
 import { type ContainerSettings, differencesOf } from "./settings.ts";
 
 const image = { Cmd: ["sh"], Labels: { vendor: "x" } };
-const running: ContainerSettings = {
+const runningContainer: ContainerSettings = {
   config: { Cmd: ["sh"], Hostname: "0123456789ab", Labels: { vendor: "x", "com.docker.compose.project": "shop" } },
   hostConfig: {
     NetworkMode: "shop_default",
@@ -26,7 +26,7 @@ async function differences(changes: object) {
   });
   const files = { readText: async () => undefined };
   const project = await readProject([{ path: "/shop/compose.yaml", text }], { environment: {}, profiles: [], files });
-  return differencesOf(project, serviceSpec(project, "web"), running, image);
+  return differencesOf(project, serviceSpec(project, "web"), runningContainer, image);
 }
 
 test("reports no differences for an unchanged Compose file", async () => {

@@ -50,30 +50,30 @@ export interface Difference {
 }
 
 type Maybe<T> = T | null | undefined;
-const setOf = (list: Maybe<readonly string[]>) => [...new Set(list ?? [])].sort();
+const sortedUnique = (list: Maybe<readonly string[]>) => [...new Set(list ?? [])].sort();
 const pairsOf = (values: Maybe<Readonly<Record<string, string | null>>>) =>
-  setOf(Object.entries(values ?? {}).map(([key, value]) => `${key}=${value ?? ""}`));
+  sortedUnique(Object.entries(values ?? {}).map(([key, value]) => `${key}=${value ?? ""}`));
 const capabilities = (list: Maybe<readonly string[]>) =>
-  setOf(list?.map((entry) => entry.toUpperCase().replace("CAP_", "")));
-const pathOf = (path: string) => path.replaceAll(/\/+/g, "/").replace(/(?<=.)\/$/, "");
+  sortedUnique(list?.map((entry) => entry.toUpperCase().replace("CAP_", "")));
+const normalizePath = (path: string) => path.replaceAll(/\/+/g, "/").replace(/(?<=.)\/$/, "");
 /**
  * Normalizes a network, PID or IPC mode for comparison. Docker stores a container ID where the file has "service:NAME",
  * and its own default where the file has no value.
  */
-const modeOf = (mode: Maybe<string>) =>
+const normalizeMode = (mode: Maybe<string>) =>
   /^(service|container):/.test(mode ?? "") ? "shared" : mode === "host" ? mode : "";
 /**
  * Formats a port mapping for comparison. Only the first port of a range is used, because the file's parsed long form
  * has only the first port.
  */
-const portOf = (ip: Maybe<string>, published: Maybe<string | number>, target: string) =>
+const formatPort = (ip: Maybe<string>, published: Maybe<string | number>, target: string) =>
   `${ip || "0.0.0.0"}:${Number.parseInt(String(published), 10) || "any"}->${target}`;
 /**
  * Normalizes security options for comparison: unifies their syntax, and drops "label=disable", which Docker adds to
  * privileged containers.
  */
 const securityOptions = (list: Maybe<readonly string[]>) =>
-  setOf(
+  sortedUnique(
     list
       ?.map((entry) => entry.replace(":", "=").replace(/=true$/, ""))
       .filter((entry) => !/^label=disable$/.test(entry)),
@@ -89,56 +89,66 @@ export function differencesOf(
   const { config, hostConfig: host } = running;
   const limits = spec.deploy?.resources?.limits;
   const { test, disable } = spec.healthcheck ?? {};
-  const check = disable ? ["NONE"] : typeof test === "string" ? ["CMD-SHELL", test] : test;
-  const ownLabels = (labels: Maybe<Readonly<Record<string, string | null>>>) =>
+  const healthcheckTest = disable ? ["NONE"] : typeof test === "string" ? ["CMD-SHELL", test] : test;
+  const userLabels = (labels: Maybe<Readonly<Record<string, string | null>>>) =>
     pairsOf(labels).filter((entry) => !/^(com\.docker\.|desktop\.docker\.io\/)/.test(entry));
-  const keys = Object.keys(spec.networks ?? {});
-  const networks = (keys.length > 0 ? keys : ["default"]).map((key) =>
+  const networkKeys = Object.keys(spec.networks ?? {});
+  const networks = (networkKeys.length > 0 ? networkKeys : ["default"]).map((key) =>
     dockerName(project, key, project.networks[key] ?? {}),
   );
   const volumes = (spec.volumes ?? []).filter(({ type }) => type !== "tmpfs");
-  const mountOf = (path: string, isWritable: boolean) => `${pathOf(path)}:${isWritable ? "rw" : "ro"}`;
+  const mountOf = (path: string, isWritable: boolean) => `${normalizePath(path)}:${isWritable ? "rw" : "ro"}`;
   const declaredMounts = running.mounts.filter((entry) =>
-    volumes.some(({ target }) => pathOf(target) === pathOf(entry.Destination)),
+    volumes.some(({ target }) => normalizePath(target) === normalizePath(entry.Destination)),
   );
   const { Name: policy, MaximumRetryCount: retries } = host.RestartPolicy;
   const argsOf = (list: Maybe<readonly string[]>) => (list?.join("") ? list : []);
   // For each Compose key, the two values to compare, or false to skip the key.
-  const compared: Record<string, readonly [running: unknown, file: unknown] | false> = {
+  const valuePairs: Record<string, readonly [running: unknown, file: unknown] | false> = {
     ports: [
-      setOf(
+      sortedUnique(
         Object.entries(host.PortBindings ?? {}).flatMap(([target, bindings]) =>
-          (bindings ?? []).map(({ HostIp, HostPort }) => portOf(HostIp, HostPort, target)),
+          (bindings ?? []).map(({ HostIp, HostPort }) => formatPort(HostIp, HostPort, target)),
         ),
       ),
-      setOf(spec.ports?.map((entry) => portOf(entry.host_ip, entry.published, `${entry.target}/${entry.protocol}`))),
+      sortedUnique(
+        spec.ports?.map((entry) => formatPort(entry.host_ip, entry.published, `${entry.target}/${entry.protocol}`)),
+      ),
     ],
     entrypoint: [argsOf(config.Entrypoint), argsOf(spec.entrypoint ?? image.Entrypoint)],
     command: [
       argsOf(config.Cmd),
       argsOf(spec.command?.length ? spec.command : spec.entrypoint?.length ? [] : image.Cmd),
     ],
-    healthcheck: [config.Healthcheck?.Test ?? [], check?.length ? check : (image.Healthcheck?.Test ?? [])],
-    labels: !spec.label_file && [ownLabels(config.Labels), ownLabels({ ...image.Labels, ...spec.labels })],
+    healthcheck: [
+      config.Healthcheck?.Test ?? [],
+      healthcheckTest?.length ? healthcheckTest : (image.Healthcheck?.Test ?? []),
+    ],
+    labels: !spec.label_file && [userLabels(config.Labels), userLabels({ ...image.Labels, ...spec.labels })],
     user: [config.User ?? "", spec.user || (image.User ?? "")],
-    working_dir: [pathOf(config.WorkingDir || "/"), pathOf(spec.working_dir || image.WorkingDir || "/")],
+    working_dir: [normalizePath(config.WorkingDir || "/"), normalizePath(spec.working_dir || image.WorkingDir || "/")],
     hostname: !spec.network_mode && [config.Hostname?.replace(/^[\da-f]{12}$/, "") ?? "", spec.hostname ?? ""],
     network_mode: [
-      host.NetworkMode === "none" ? "none" : modeOf(host.NetworkMode),
-      spec.network_mode === "none" ? "none" : modeOf(spec.network_mode),
+      host.NetworkMode === "none" ? "none" : normalizeMode(host.NetworkMode),
+      spec.network_mode === "none" ? "none" : normalizeMode(spec.network_mode),
     ],
-    networks: !spec.network_mode && [setOf(running.networks), setOf(networks)],
+    networks: !spec.network_mode && [sortedUnique(running.networks), sortedUnique(networks)],
     volumes: [
-      setOf(declaredMounts.map(({ Destination, RW }) => mountOf(Destination, RW !== false))),
-      setOf(volumes.map(({ target, read_only: isReadOnly }) => mountOf(target, !isReadOnly))),
+      sortedUnique(declaredMounts.map(({ Destination, RW }) => mountOf(Destination, RW !== false))),
+      sortedUnique(volumes.map(({ target, read_only: isReadOnly }) => mountOf(target, !isReadOnly))),
     ],
     ...Object.fromEntries(
       (["secrets", "configs"] as const).map((kind) => {
-        const files = setOf(spec[kind]?.flatMap(({ source }) => String(project[kind][source]?.file ?? "") || []));
+        const files = sortedUnique(
+          spec[kind]?.flatMap(({ source }) => String(project[kind][source]?.file ?? "") || []),
+        );
         return [kind, [files.filter((file) => running.mounts.some(({ Source }) => Source === file)), files] as const];
       }),
     ),
-    tmpfs: [setOf(Object.keys(host.Tmpfs ?? {})), setOf(spec.tmpfs?.map((entry) => entry.split(":")[0] ?? ""))],
+    tmpfs: [
+      sortedUnique(Object.keys(host.Tmpfs ?? {})),
+      sortedUnique(spec.tmpfs?.map((entry) => entry.split(":")[0] ?? "")),
+    ],
     restart: !spec.deploy?.restart_policy && [
       retries > 0 ? `${policy}:${retries}` : policy || "no",
       spec.restart?.replace("false", "no").replace(/:0$/, "") || "no",
@@ -146,32 +156,32 @@ export function differencesOf(
     privileged: [host.Privileged === true, spec.privileged === true],
     read_only: [host.ReadonlyRootfs === true, spec.read_only === true],
     init: [host.Init === true, spec.init === true],
-    pid: [modeOf(host.PidMode), modeOf(spec.pid)],
-    ipc: [modeOf(host.IpcMode), modeOf(spec.ipc)],
+    pid: [normalizeMode(host.PidMode), normalizeMode(spec.pid)],
+    ipc: [normalizeMode(host.IpcMode), normalizeMode(spec.ipc)],
     cap_add: [capabilities(host.CapAdd), capabilities(spec.cap_add)],
     cap_drop: [capabilities(host.CapDrop), capabilities(spec.cap_drop)],
-    group_add: [setOf(host.GroupAdd), setOf(spec.group_add)],
+    group_add: [sortedUnique(host.GroupAdd), sortedUnique(spec.group_add)],
     security_opt: [securityOptions(host.SecurityOpt), securityOptions(spec.security_opt)],
     sysctls: [pairsOf(host.Sysctls), pairsOf(spec.sysctls)],
     devices: [
-      setOf(host.Devices?.map(({ PathOnHost }) => PathOnHost)),
-      setOf(spec.devices?.map(({ source }) => source).filter((source) => source.startsWith("/"))),
+      sortedUnique(host.Devices?.map(({ PathOnHost }) => PathOnHost)),
+      sortedUnique(spec.devices?.map(({ source }) => source).filter((source) => source.startsWith("/"))),
     ],
-    dns: [setOf(host.Dns), setOf(spec.dns)],
-    dns_search: [setOf(host.DnsSearch), setOf(spec.dns_search)],
-    extra_hosts: [setOf(host.ExtraHosts?.map((entry) => entry.replace(/[:=]/, "="))), pairsOf(spec.extra_hosts)],
+    dns: [sortedUnique(host.Dns), sortedUnique(spec.dns)],
+    dns_search: [sortedUnique(host.DnsSearch), sortedUnique(spec.dns_search)],
+    extra_hosts: [sortedUnique(host.ExtraHosts?.map((entry) => entry.replace(/[:=]/, "="))), pairsOf(spec.extra_hosts)],
     mem_limit: [host.Memory ?? 0, byteCount(limits?.memory ?? spec.mem_limit ?? 0, "mem_limit")],
     cpus: [Math.round((host.NanoCpus ?? 0) / 1e6) / 1000, Number(Number(limits?.cpus ?? spec.cpus ?? 0).toFixed(3))],
     pids_limit: [Math.max(0, host.PidsLimit ?? 0), Math.max(0, limits?.pids ?? spec.pids_limit ?? 0)],
     // Compare shm_size and ulimits only if the file sets them, because the daemon's defaults apply otherwise.
     shm_size: spec.shm_size !== undefined && [host.ShmSize, byteCount(spec.shm_size, "shm_size")],
     ulimits: spec.ulimits !== undefined && [
-      setOf(
+      sortedUnique(
         host.Ulimits?.filter(({ Name }) => spec.ulimits?.[Name] !== undefined).map(
           (entry) => `${entry.Name}=${entry.Soft}:${entry.Hard}`,
         ),
       ),
-      setOf(
+      sortedUnique(
         Object.entries(spec.ulimits).map(([name, entry]) =>
           typeof entry === "number" ? `${name}=${entry}:${entry}` : `${name}=${entry.soft}:${entry.hard}`,
         ),
@@ -184,7 +194,7 @@ export function differencesOf(
     ],
   };
   const show = (value: unknown) => [value].flat().join(", ") || "none";
-  return Object.entries(compared).flatMap(([key, pair]) =>
+  return Object.entries(valuePairs).flatMap(([key, pair]) =>
     pair === false || canonicalJson(pair[0]) === canonicalJson(pair[1])
       ? []
       : [{ key, values: sensitiveKeys.includes(key) ? undefined : { running: show(pair[0]), file: show(pair[1]) } }],

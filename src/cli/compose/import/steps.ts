@@ -6,7 +6,7 @@ import { describeError } from "../../../env/log.ts";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices, listOneOffs } from "../containers.ts";
-import { applyDeployment, composeContext, type Deployment, ensureNamespace } from "../deployment.ts";
+import { applyDeployment, type ComposeDeployment, composeContext, ensureNamespace } from "../deployment.ts";
 import { reportStep } from "../lifecycle.ts";
 import { LogPrinter } from "../log_lines.ts";
 import { awaitWorkloads, startTimeoutMs } from "../readiness.ts";
@@ -63,8 +63,8 @@ export async function performImport(originalCli: Cli, store: RecordStore, plan: 
       );
       await reportStep(cli, "Container", name, "Stopped");
     }
-    const stopped = await projectContainers(cli, target.name);
-    for (const { id, name } of stopped.filter(({ exitCode }) => exitCode === 137))
+    const stoppedContainers = await projectContainers(cli, target.name);
+    for (const { id, name } of stoppedContainers.filter(({ exitCode }) => exitCode === 137))
       if (containers.some((candidate) => candidate.id === id && candidate.isRunning))
         await cli.warn(`note: ${name} did not shut down in time and was killed, so its data is as after a crash`);
     for (const volume of volumes) {
@@ -74,16 +74,16 @@ export async function performImport(originalCli: Cli, store: RecordStore, plan: 
     }
     // Disable restarts only now, so that Docker still restarts the containers after a power failure during the copy.
     for (const { id, name } of containers) await run(cli, `update ${name}`, "docker", "update", "--restart=no", id);
-    const startedAt = (id: string) => stopped.find((candidate) => candidate.id === id)?.startedAt ?? "";
-    const copied = {
+    const startedAt = (id: string) => stoppedContainers.find((candidate) => candidate.id === id)?.startedAt ?? "";
+    const recordAfterCopy = {
       ...record,
       containers: record.containers.map((candidate) => ({ ...candidate, startedAt: startedAt(candidate.id) })),
     };
-    const started = await startedSince(cli, target, copied);
-    if (started.length > 0) throw new Error(`${started.join(", ")} started during the copy`);
+    const restartedNames = await containersStartedSinceCopy(cli, target, recordAfterCopy);
+    if (restartedNames.length > 0) throw new Error(`${restartedNames.join(", ")} started during the copy`);
     signal.throwIfAborted();
-    await store.write({ ...copied, phase: "starting" });
-    record = { ...copied, phase: "starting" };
+    await store.write({ ...recordAfterCopy, phase: "starting" });
+    record = { ...recordAfterCopy, phase: "starting" };
     await startServices(cli, deployment, record, options);
     for (const { dockerVolume, copy } of volumes)
       if (dockerVolume !== undefined && (await dockerContainers(cli, `volume=${dockerVolume}`)).length === 0)
@@ -98,9 +98,9 @@ export async function performImport(originalCli: Cli, store: RecordStore, plan: 
         `cannot undo the import: ${describeError(cause)}. To try again, run: wherry compose import --cancel ${target.name}`,
       );
     });
-    const trash =
+    const trashHint =
       record.phase === "starting" ? ". What was written under Wherry is in the trash: see wherry undelete --list" : "";
-    throw new Error(`the import failed, and ${target.name} is back under Docker Compose${trash}`);
+    throw new Error(`the import failed, and ${target.name} is back under Docker Compose${trashHint}`);
   }
   await store.write({ ...record, phase: "done" });
 }
@@ -114,19 +114,19 @@ async function printLastLines(cli: Cli, target: Target): Promise<void> {
 }
 
 /** Returns the names of the original containers that have run since their volumes were copied. */
-export async function startedSince(cli: Cli, target: Target, record: ImportRecord): Promise<string[]> {
+export async function containersStartedSinceCopy(cli: Cli, target: Target, record: ImportRecord): Promise<string[]> {
   const isUnchanged = (id: string, startedAt: string) =>
     record.containers.some((candidate) => candidate.id === id && candidate.startedAt === startedAt);
-  const services = (await projectContainers(cli, target.name)).filter(
+  const startedContainers = (await projectContainers(cli, target.name)).filter(
     ({ id, isRunning, startedAt }) =>
       isRunning || (record.containers.some((candidate) => candidate.id === id) && !isUnchanged(id, startedAt)),
   );
-  return services.map(({ name }) => name);
+  return startedContainers.map(({ name }) => name);
 }
 
 export async function startServices(
   cli: Cli,
-  deployment: Deployment,
+  deployment: ComposeDeployment,
   { expected }: ImportRecord,
   { signal, allow, waitMs = startTimeoutMs }: ImportOptions,
 ): Promise<void> {
@@ -153,9 +153,11 @@ export async function revertImport(cli: Cli, store: RecordStore, target: Target,
   // volumes.
   if (hasPods) await removeOneOffs(cli, await listOneOffs(cli, target));
   if (hasPods) await remove(await composeContext(cli), { namespace: target.namespace, project: target.name });
-  const present = await projectContainers(cli, target.name);
+  const existingContainers = await projectContainers(cli, target.name);
   const failures: unknown[] = [];
-  for (const container of record.containers.filter(({ id }) => present.some((candidate) => candidate.id === id)))
+  for (const container of record.containers.filter(({ id }) =>
+    existingContainers.some((candidate) => candidate.id === id),
+  ))
     try {
       const { id, name, restart, isRunning } = container;
       await run(cli, `update ${name}`, "docker", "update", `--restart=${restart}`, id);

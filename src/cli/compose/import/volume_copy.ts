@@ -114,22 +114,22 @@ export async function fillVolume(cli: Cli, { copy, directory }: EmptyVolume): Pr
  * Lists the existing PVCs that the import created: those in `claimNames`, and every PVC with the project's label. All
  * labelled PVCs come from the import, because the project did not exist in Wherry before.
  */
-export async function importedClaims(cli: Cli, target: Target, named: readonly string[]): Promise<string[]> {
-  const labelled = await listObjects(cli, target, [persistentVolumeClaimKind]);
-  const present = await readList((await cli.session()).api, persistentVolumeClaimKind, target.namespace);
-  return present
+export async function importedClaims(cli: Cli, target: Target, claimNames: readonly string[]): Promise<string[]> {
+  const labelledClaims = await listObjects(cli, target, [persistentVolumeClaimKind]);
+  const allClaims = await readList((await cli.session()).api, persistentVolumeClaimKind, target.namespace);
+  return allClaims
     .map(({ metadata }) => metadata.name)
-    .filter((name) => named.includes(name) || labelled.some((claim) => claim.name === name));
+    .filter((name) => claimNames.includes(name) || labelledClaims.some((claim) => claim.name === name));
 }
 
 /** Moves the import's volumes to the trash. */
-export async function discardVolumes(cli: Cli, target: Target, named: readonly string[]): Promise<void> {
+export async function discardVolumes(cli: Cli, target: Target, claimNames: readonly string[]): Promise<void> {
   const { namespace } = target;
   const { api } = await cli.session();
   const context = await composeContext(cli);
   await remove(context, { namespace, project: target.name, volumes: true });
   // `remove` skips external volumes. Delete them here, because they are only copies that this import created.
-  for (const name of await importedClaims(cli, target, named)) {
+  for (const name of await importedClaims(cli, target, claimNames)) {
     await removeAndWait(context, { kind: persistentVolumeClaimKind, namespace, name });
     await reportStep(cli, "Volume", name, "Removed");
   }
@@ -139,7 +139,7 @@ export async function discardVolumes(cli: Cli, target: Target, named: readonly s
     labelSelector: projectSelector(target.name),
   })) {
     if (imageVolumeOf(volume)?.namespace !== namespace || volume.spec.claimRef?.uid) continue;
-    const unclaimed = { kind: persistentVolumeKind, namespace: undefined, name: volume.metadata.name };
-    await deleteObject(cli, unclaimed, { grace: -1, cascade: "background", dryRun: "none" });
+    const volumeRef = { kind: persistentVolumeKind, namespace: undefined, name: volume.metadata.name };
+    await deleteObject(cli, volumeRef, { grace: -1, cascade: "background", dryRun: "none" });
   }
 }

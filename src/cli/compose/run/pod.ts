@@ -52,10 +52,10 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
   if (template === undefined || serviceContainer === undefined)
     throw new Error(`the service ${service} has no container`);
   const metadata = fieldOf(workload, "spec", "template", "metadata");
-  const stored = composeSettingsOf(isRecord(metadata) ? { metadata } : {});
+  const storedSettings = composeSettingsOf(isRecord(metadata) ? { metadata } : {});
   // Drop `ownHosts` (hostnames that resolve to the pod itself), because the service's hostnames must still resolve to
   // the service.
-  const { ownHosts: _ownHosts, containers: containerSettings = {}, ...hosts } = stored ?? {};
+  const { ownHosts: _ownHosts, containers: containerSettings = {}, ...podSettings } = storedSettings ?? {};
   const { staysExited: _stays, imageHealthCheck: _check, ...serviceSettings } = containerSettings[service] ?? {};
   const { readinessProbe: _ready, startupProbe: _startup, restartPolicy: _sidecar, ...container } = serviceContainer;
   const { runAsUser, runAsGroup, capabilities, ...security } = container.securityContext ?? {};
@@ -69,10 +69,10 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
   const runsServiceCommand =
     !isOverridden ||
     equalJson([invocation.command ?? [], invocation.args ?? []], [container.command ?? [], container.args ?? []]);
-  const extra = overrides.mounts.map((mount, index) => ({ ...mount, name: `run${index}` }));
+  const extraMounts = overrides.mounts.map((mount, index) => ({ ...mount, name: `run${index}` }));
   const volumeMounts = [
-    ...(container.volumeMounts ?? []).filter(({ mountPath }) => !extra.some(({ path }) => path === mountPath)),
-    ...extra.map(({ name, path, isReadOnly }) => ({ name, mountPath: path, readOnly: isReadOnly })),
+    ...(container.volumeMounts ?? []).filter(({ mountPath }) => !extraMounts.some(({ path }) => path === mountPath)),
+    ...extraMounts.map(({ name, path, isReadOnly }) => ({ name, mountPath: path, readOnly: isReadOnly })),
   ];
   // Drop the PVC volumes that the container does not mount. Keep unmounted hostPath volumes, so that Pod Security
   // admission still checks them.
@@ -84,16 +84,19 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
     ...(isOverridden ? { noEntrypoint: lacksEntrypoint && command.length === 0 } : {}),
     ...(overrides.user === undefined ? {} : { user: overrides.user }),
     fill: [
-      ...(serviceSettings.fill ?? []).filter((path) => !extra.some((item) => item.path === path)),
-      ...extra.filter(({ source }) => !source.hostPath).map(({ path }) => path),
+      ...(serviceSettings.fill ?? []).filter((path) => !extraMounts.some((item) => item.path === path)),
+      ...extraMounts.filter(({ source }) => !source.hostPath).map(({ path }) => path),
     ],
     awaitsAttach: overrides.attach !== undefined,
   };
   const { [composeServiceLabel]: _name, ...labels } = template.labels;
   const annotations = fieldOf(metadata, "annotations");
   const { initContainers: _sidecars, ...spec } = template.spec;
-  const capability = (name: string) => name.toUpperCase().replace(/^CAP_/, "");
-  const [added, dropped] = [overrides.capAdd.map(capability), overrides.capDrop.map(capability)];
+  const normalizeCapability = (name: string) => name.toUpperCase().replace(/^CAP_/, "");
+  const [addedCapabilities, droppedCapabilities] = [
+    overrides.capAdd.map(normalizeCapability),
+    overrides.capDrop.map(normalizeCapability),
+  ];
   return {
     apiVersion: "v1",
     kind: "Pod",
@@ -108,7 +111,7 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
       annotations: {
         ...(isRecord(annotations) ? annotations : {}),
         ...overrides.labels,
-        [composeSettingsAnnotation]: JSON.stringify({ ...hosts, containers: { [service]: settings } }),
+        [composeSettingsAnnotation]: JSON.stringify({ ...podSettings, containers: { [service]: settings } }),
       },
     },
     spec: {
@@ -118,7 +121,7 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
         ...spec.nodeSelector,
         ...(overrides.node === undefined ? {} : { "kubernetes.io/hostname": overrides.node }),
       },
-      volumes: [...volumes, ...extra.map(({ name, source }) => ({ name, ...source }))],
+      volumes: [...volumes, ...extraMounts.map(({ name, source }) => ({ name, ...source }))],
       containers: [
         {
           ...container,
@@ -140,8 +143,14 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
             ...security,
             ...(overrides.user === undefined ? { runAsUser, runAsGroup } : {}),
             capabilities: {
-              add: [...(capabilities?.add ?? []).filter((item) => !dropped.includes(item)), ...added],
-              drop: [...(capabilities?.drop ?? []).filter((item) => !added.includes(item)), ...dropped],
+              add: [
+                ...(capabilities?.add ?? []).filter((item) => !droppedCapabilities.includes(item)),
+                ...addedCapabilities,
+              ],
+              drop: [
+                ...(capabilities?.drop ?? []).filter((item) => !addedCapabilities.includes(item)),
+                ...droppedCapabilities,
+              ],
             },
           },
           stdin: overrides.attach?.stdin,
@@ -159,7 +168,7 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
  */
 export function oneOffPolicy(policy: AnyObject, { name, ports }: Pick<Overrides, "name" | "ports">): AnyObject {
   const rules = [fieldOf(policy, "spec", "ingress") ?? []].flat().filter((rule) => fieldOf(rule, "from"));
-  const open = ports.map(({ target, protocol }) => ({ port: target, protocol: protocol.toUpperCase() }));
+  const publishedPorts = ports.map(({ target, protocol }) => ({ port: target, protocol: protocol.toUpperCase() }));
   return {
     apiVersion: "networking.k8s.io/v1",
     kind: "NetworkPolicy",
@@ -167,7 +176,7 @@ export function oneOffPolicy(policy: AnyObject, { name, ports }: Pick<Overrides,
     spec: {
       ...(isRecord(policy.spec) ? policy.spec : {}),
       podSelector: { matchLabels: { [runLabel]: name } },
-      ingress: [...rules, ...(open.length === 0 ? [] : [{ ports: open }])],
+      ingress: [...rules, ...(publishedPorts.length === 0 ? [] : [{ ports: publishedPorts }])],
     },
   };
 }

@@ -55,9 +55,9 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   const { api } = await cli.session();
   const observed = await observe(api, fullDeployment.bundle, options);
   const plan = planDeploy(observed, fullDeployment.bundle, options);
-  const planned = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
+  const plannedManifests = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
   const serviceWorkload = fullDeployment.workloads.find((item) => item.name === name);
-  const workload = planned.find((item) => item.name === name && item.kind === serviceWorkload?.kind);
+  const workload = plannedManifests.find((item) => item.name === name && item.kind === serviceWorkload?.kind);
   const hazards = plan.hazards.filter(
     ({ kind, id }) => kind !== "restriction" && (request.isCopy || id !== `writer:${name}:run`),
   );
@@ -95,16 +95,16 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
     ...(plan.record?.services ?? []),
   ].flatMap((item): readonly RecordedMount[] => item.mounts);
   const requestedMounts = request.volumes.map((volume) => extraMount(project, knownMounts, node, volume));
-  const declared = fullDeployment.composed.services.flatMap((item) => item.mounts);
-  const extraClaims = request.volumes.flatMap((volume) => claimOf(project, declared, volume) ?? []);
+  const declaredMounts = fullDeployment.composed.services.flatMap((item) => item.mounts);
+  const extraClaims = request.volumes.flatMap((volume) => claimOf(project, declaredMounts, volume) ?? []);
 
   const workloads = fullDeployment.workloads.filter((item) => item !== serviceWorkload);
-  const unused = mounts.flatMap(({ path, backing }) =>
+  const anonymousClaimNames = mounts.flatMap(({ path, backing }) =>
     backing.type === "claim" && emptyMounts.some((item) => item.path === path) ? backing.name : [],
   );
   const isNeeded = ({ kind, name, object }: Manifest) =>
     kind.kind === "PersistentVolumeClaim"
-      ? extraClaims.includes(name) || (uses(serviceWorkload.object, object) && !unused.includes(name))
+      ? extraClaims.includes(name) || (uses(serviceWorkload.object, object) && !anonymousClaimNames.includes(name))
       : uses(serviceWorkload.object, object);
   const deployment = { ...fullDeployment, workloads, alsoApplies: isNeeded };
   const onPreviewed = async () => prepareImages(cli, await reachableHosts(cli), { project, services }, request);
@@ -135,8 +135,8 @@ const secondWriterHazard = (service: string, path: string): Hazard => ({
 
 function claimOf(project: Project, mounts: readonly RecordedMount[], { source = "" }: VolumeSpec): string | undefined {
   const entry = project.volumes[source];
-  const wanted = entry === undefined ? source : dockerName(project, source, entry);
-  const { backing } = mounts.find(({ identity }) => identity?.type === "volume" && identity.name === wanted) ?? {};
+  const volumeName = entry === undefined ? source : dockerName(project, source, entry);
+  const { backing } = mounts.find(({ identity }) => identity?.type === "volume" && identity.name === volumeName) ?? {};
   return backing?.type === "claim" ? backing.name : undefined;
 }
 

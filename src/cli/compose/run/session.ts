@@ -22,7 +22,7 @@ export interface OneOff extends Target {
 /** Thrown if the container could not be started. */
 export class StartError extends Error {}
 
-const [pollMs, confirmMs, transientMs, startTimeoutMs] = [150, 2000, 30_000, 30 * 60_000];
+const [pollMs, attachErrorWaitMs, transientErrorTimeoutMs, startTimeoutMs] = [150, 2000, 30_000, 30 * 60_000];
 const statusChannel = 3;
 
 /**
@@ -77,7 +77,7 @@ async function untilStarted<T>(
         terminated?.reason ?? reason,
       ) ||
       (pod.status.phase === "Failed" && terminated === undefined) ||
-      waitedMs > (/^(Unschedulable|CreateContainer)/.test(reason) ? transientMs : startTimeoutMs);
+      waitedMs > (/^(Unschedulable|CreateContainer)/.test(reason) ? transientErrorTimeoutMs : startTimeoutMs);
     if (isStuck) {
       const unschedulable = pod.status.conditions?.find((condition) => condition.reason === "Unschedulable")?.message;
       const cause =
@@ -108,22 +108,22 @@ async function tryAttach(cli: Cli, { namespace, name, container }: OneOff, optio
     });
   if (connection === undefined) return undefined;
   const messages = connection.messages[Symbol.asyncIterator]();
-  const [first, confirmed] = [messages.next(), new AbortController()];
-  const firstMessage = await Promise.race([first, sleep(cli.env.clock, confirmMs, confirmed.signal)]);
-  confirmed.abort();
+  const [firstRead, stopTimer] = [messages.next(), new AbortController()];
+  const firstMessage = await Promise.race([firstRead, sleep(cli.env.clock, attachErrorWaitMs, stopTimer.signal)]);
+  stopTimer.abort();
   if (firstMessage !== undefined && (firstMessage.done || firstMessage.value[0] === statusChannel))
     return void connection.close(1000);
   async function* allMessages() {
-    for (let next = await first; !next.done; next = await messages.next()) yield next.value;
+    for (let next = await firstRead; !next.done; next = await messages.next()) yield next.value;
   }
-  const attached: WebSocketClientConnection = {
+  const attachedConnection: WebSocketClientConnection = {
     protocol: connection.protocol,
     closed: connection.closed,
     messages: allMessages(),
     send: (frame) => connection.send(frame),
     close: (code, reason) => connection.close(code, reason),
   };
-  return attached;
+  return attachedConnection;
 }
 
 /**

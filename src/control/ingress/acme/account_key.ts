@@ -32,7 +32,7 @@ export class AccountKey {
    * Signs a request body. If `payload` is undefined, the request is a POST-as-GET. If `account` is undefined, the JWK
    * identifies the signer.
    */
-  signed(url: string, nonce: string, account: string | undefined, payload: object | undefined): string {
+  signRequest(url: string, nonce: string, account: string | undefined, payload: object | undefined): string {
     const identity = account === undefined ? { jwk: this.#jwk } : { kid: account };
     const head = base64url(JSON.stringify({ alg: "ES256", ...identity, nonce, url }));
     const body = payload === undefined ? "" : base64url(JSON.stringify(payload));

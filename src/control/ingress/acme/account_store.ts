@@ -51,8 +51,8 @@ export function nextBackoff(
   const { firstMs, maxMs } = delays[kind];
   const delayMs = Math.max(backoffDelayMs(count - 1, firstMs, maxMs), Math.min(retryAfterMs, maxRetryAfterMs));
   // Retain the retry tokens of other Ingresses, which may share the host.
-  const others = (before?.retryTokens ?? []).filter((token) => !retryTokens.includes(token)).slice(-20);
-  return { kind, message, count, notBeforeMs: nowMs + delayMs, retryTokens: [...others, ...retryTokens] };
+  const otherTokens = (before?.retryTokens ?? []).filter((token) => !retryTokens.includes(token)).slice(-20);
+  return { kind, message, count, notBeforeMs: nowMs + delayMs, retryTokens: [...otherTokens, ...retryTokens] };
 }
 
 export function isWaiting(backoff: Backoff, retryTokens: readonly string[], nowMs: number): boolean {

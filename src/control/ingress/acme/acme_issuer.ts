@@ -23,7 +23,7 @@ import {
   type SecretState,
   uncoveredHosts,
 } from "../certificate_plan.ts";
-import { recordDirectory, storeCertificate } from "../certificate_secrets.ts";
+import { recordAcmeDirectory, storeCertificate } from "../certificate_secrets.ts";
 import { AccountStore, type Backoff, type Failure, isWaiting, nextBackoff } from "./account_store.ts";
 import { AcmeError } from "./acme_messages.ts";
 import { orderCertificate } from "./acme_order.ts";
@@ -91,7 +91,7 @@ export class AcmeIssuer {
   /** Orders a certificate if the Secret needs one. Returns the time until the next reconcile. */
   async sync(spec: CertificateSpec, secret: Observed<Secret> | undefined, state: WritableState): Promise<number> {
     const { clock } = this.#context;
-    const { renewAtMs, nextCheckMs } = await this.#schedule(secret, state);
+    const { renewAtMs, nextCheckMs } = await this.#renewalSchedule(secret, state);
     const isDue = renewAtMs <= clock.now();
     if (!isDue && uncoveredHosts(state.current, spec.hosts).length === 0)
       return Math.min(renewAtMs, nextCheckMs) - clock.now();
@@ -114,7 +114,7 @@ export class AcmeIssuer {
    * Returns when to renew the certificate and when to query the CA again. The CA's renewal information (ARI) can bring
    * a renewal forward, but cannot postpone it.
    */
-  async #schedule(secret: Observed<Secret> | undefined, { current, renewAtMs }: WritableState) {
+  async #renewalSchedule(secret: Observed<Secret> | undefined, { current, renewAtMs }: WritableState) {
     const { client, clock } = this.#context;
     const { directoryUrl } = this.#options;
     if (current === undefined || secret?.metadata.labels?.[managedLabel] !== "auto" || renewAtMs <= clock.now())
@@ -125,7 +125,7 @@ export class AcmeIssuer {
       const isStaging = /\(STAGING\)/.test(new X509Certificate(current.certificate).issuer);
       if (advice.result === "unknown" || (isStaging && !directoryUrl.includes("staging")))
         return { renewAtMs: 0, nextCheckMs: 0 };
-      if (advice.result !== "failed") await recordDirectory(client, secret, directoryUrl);
+      if (advice.result !== "failed") await recordAcmeDirectory(client, secret, directoryUrl);
     }
     return { renewAtMs: Math.min(renewAtMs, advice.renewAtMs), nextCheckMs: advice.nextCheckMs };
   }
@@ -165,8 +165,8 @@ export class AcmeIssuer {
     for (const host of records.keys())
       if (isBackingOff(this.#hostKey(host))) problems.push({ host, isUnreachable: false });
     const hosts = hostsToOrder(spec.hosts, problems, current, isDue, clock.now());
-    const untilPartialMs = current === undefined ? 0 : partialRenewalTimeMs(current) - clock.now();
-    if (hosts.length === 0) return untilPartialMs > 0 ? Math.min(waitMs, untilPartialMs) : waitMs;
+    const untilPartialRenewalMs = current === undefined ? 0 : partialRenewalTimeMs(current) - clock.now();
+    if (hosts.length === 0) return untilPartialRenewalMs > 0 ? Math.min(waitMs, untilPartialRenewalMs) : waitMs;
     if (isBackingOff(this.#orderKey(hosts))) return waitMs;
 
     const replaces = isSameCa && current !== undefined ? certificateId(current.certificate) : undefined;
@@ -174,11 +174,11 @@ export class AcmeIssuer {
     const keys =
       failures.size > 0 ? [...failures.keys()] : [this.#orderKey(hosts), ...hosts.map((host) => this.#hostKey(host))];
     await this.#store.update((before) => {
-      const entry = (key: string) => {
+      const backoffFor = (key: string) => {
         const failure = failures.get(key);
         return failure && nextBackoff(before[key], failure, retryTokens(spec), clock.now());
       };
-      return Object.fromEntries(keys.map((key) => [key, entry(key)]));
+      return Object.fromEntries(keys.map((key) => [key, backoffFor(key)]));
     });
     // The next reconcile reports any back-off, and orders the remaining hosts.
     return 0;
@@ -193,13 +193,14 @@ export class AcmeIssuer {
     const records = new Map<string, readonly string[]>();
     const problems: HostProblem[] = [];
     const check = async (host: string) => {
-      const found = host.startsWith("*.") ? [] : await this.#options.addressesOf(host).catch(describeError);
-      const message = typeof found === "string" ? found : dnsProblem(host, found, nodeAddresses);
+      const addressesOrError = host.startsWith("*.") ? [] : await this.#options.addressesOf(host).catch(describeError);
+      const message =
+        typeof addressesOrError === "string" ? addressesOrError : dnsProblem(host, addressesOrError, nodeAddresses);
       if (message !== undefined) {
         // A host that resolves elsewhere may still reach the cluster through a proxy.
-        problems.push({ host, isUnreachable: typeof found !== "string" && found.length === 0 });
+        problems.push({ host, isUnreachable: typeof addressesOrError !== "string" && addressesOrError.length === 0 });
         this.#events.reportState(spec, "Warning", "CertificateWaits", message);
-      } else if (typeof found !== "string") records.set(host, found);
+      } else if (typeof addressesOrError !== "string") records.set(host, addressesOrError);
     };
     await Promise.all(spec.hosts.map(check));
     return { records, problems };
@@ -214,11 +215,11 @@ export class AcmeIssuer {
     const { client, clock } = this.#context;
     const hosts = [...records.keys()].sort();
     try {
-      const ipv6 = await ipv6Problems(this.#challenges, records);
-      const certainProblems = ipv6.filter(({ isCertain }) => isCertain);
+      const ipv6Issues = await ipv6Problems(this.#challenges, records);
+      const certainProblems = ipv6Issues.filter(({ isCertain }) => isCertain);
       if (certainProblems.length > 0)
         return new Map(certainProblems.map(({ host, message }) => [this.#hostKey(host), { kind: "failed", message }]));
-      for (const { message } of ipv6) this.#events.reportState(spec, "Warning", "CertificateCheckAAAA", message);
+      for (const { message } of ipv6Issues) this.#events.reportState(spec, "Warning", "CertificateCheckAAAA", message);
       const { requestPem, privateKeyPem } = await this.#options.pki.createRequest(hosts);
       const certificatePem = await orderCertificate({
         session: this.#session,
@@ -255,12 +256,12 @@ export class AcmeIssuer {
   }
 
   #failuresOf(error: unknown, hosts: readonly string[]): Failures {
-    const acme = error instanceof AcmeError ? error : undefined;
-    const kind = acme === undefined || acme.isTransient ? "failed" : "refused";
-    const retryAfterMs = acme?.retryAfterMs;
-    if (acme !== undefined && kind === "refused" && acme.hostErrors.size > 0)
+    const acmeError = error instanceof AcmeError ? error : undefined;
+    const kind = acmeError === undefined || acmeError.isTransient ? "failed" : "refused";
+    const retryAfterMs = acmeError?.retryAfterMs;
+    if (acmeError !== undefined && kind === "refused" && acmeError.hostErrors.size > 0)
       return new Map(
-        [...acme.hostErrors].map(([host, message]) => [this.#hostKey(host), { kind, message, retryAfterMs }]),
+        [...acmeError.hostErrors].map(([host, message]) => [this.#hostKey(host), { kind, message, retryAfterMs }]),
       );
     this.#session.reset();
     const message = `no certificate for ${hosts.join(", ")}: ${describeError(error)}`;

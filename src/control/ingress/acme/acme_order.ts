@@ -25,16 +25,21 @@ const pollTimeoutMs = 300_000;
 
 /** Orders a certificate and returns its chain in PEM. Throws AcmeError if the CA rejects the order. */
 export async function orderCertificate(options: OrderOptions): Promise<string> {
-  const { session, hosts, requestPem } = options;
-  const created = await createOrder(options);
-  const { authorizations, finalize } = parseResponse(Order, created);
+  const { session, hosts, requestPem: csrPem } = options;
+  const orderResponse = await createOrder(options);
+  const { authorizations, finalize } = parseResponse(Order, orderResponse);
   await authorize(options, authorizations);
-  let order = await poll(options, created.location, Order, ({ status }) => status !== "pending");
+  let order = await poll(options, orderResponse.location, Order, ({ status }) => status !== "pending");
   if (order.status === "ready") {
-    const csr = Buffer.from(requestPem.replace(/-----[^-]+-----|\s/g, ""), "base64").toString("base64url");
+    const csr = Buffer.from(csrPem.replace(/-----[^-]+-----|\s/g, ""), "base64").toString("base64url");
     await session.post(finalize, { csr }, hosts);
   }
-  order = await poll(options, created.location, Order, ({ status }) => status === "valid" || status === "invalid");
+  order = await poll(
+    options,
+    orderResponse.location,
+    Order,
+    ({ status }) => status === "valid" || status === "invalid",
+  );
   if (order.certificate) return (await session.post(order.certificate)).body;
   const problem = order.error ?? { type: "malformed" };
   const hostErrors = hostErrorsOf(problem, hosts);
@@ -82,7 +87,7 @@ async function authorize(options: OrderOptions, urls: readonly string[]): Promis
       pending.push({ host, token, keyAuthorization: key.keyAuthorization(token), url, triggerUrl });
     }
   }
-  let type = "unauthorized";
+  let errorType = "unauthorized";
   if (pending.length > 0)
     await options.serve(pending, async () => {
       for (const { triggerUrl } of pending) if (triggerUrl !== undefined) await session.post(triggerUrl, {});
@@ -95,11 +100,11 @@ async function authorize(options: OrderOptions, urls: readonly string[]): Promis
         );
         if (status === "valid") continue;
         const error = challenges.find((candidate) => candidate.error)?.error;
-        if (hostErrors.size === 0) type = error?.type || type;
+        if (hostErrors.size === 0) errorType = error?.type || errorType;
         hostErrors.set(host, `validation of ${host} failed: ${error?.detail?.slice(0, 600) ?? status}`);
       }
     });
-  if (hostErrors.size > 0) throw new AcmeError([...hostErrors.values()].join("; "), type, { hostErrors });
+  if (hostErrors.size > 0) throw new AcmeError([...hostErrors.values()].join("; "), errorType, { hostErrors });
 }
 
 async function poll<T>(

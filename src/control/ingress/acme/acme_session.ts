@@ -43,8 +43,8 @@ interface Signer {
 }
 
 const limits = { maxBytes: 1 << 20, attempts: 2, totalMs: 60_000 };
-const nonceAttempts = 10;
-const transientAttempts = 3;
+const maxNonceAttempts = 10;
+const maxTransientAttempts = 3;
 const maxRetryDelayMs = 30_000;
 
 export function parseResponse<T>(schema: z.ZodType<T>, { body }: AcmeResponse): T {
@@ -157,25 +157,25 @@ export class AcmeSession {
     const { clock, signal } = this.#options;
     const headers = { "content-type": "application/jose+json" };
     for (let badNonces = 0, failures = 0; ; ) {
-      const body = signer.key.signed(url, await this.#takeNonce(), signer.url, payload);
+      const body = signer.key.signRequest(url, await this.#takeNonce(), signer.url, payload);
       try {
         const response = await this.#send(url, { method: "POST", headers, body, redirect: "manual" });
         this.#nonce = response.headers.get("replay-nonce") ?? this.#nonce;
         return await this.#read(response, hosts);
       } catch (error) {
-        if (error instanceof AcmeError && error.type === "badNonce" && ++badNonces < nonceAttempts) continue;
+        if (error instanceof AcmeError && error.type === "badNonce" && ++badNonces < maxNonceAttempts) continue;
         const delayMs = (error instanceof AcmeError ? error.retryAfterMs : undefined) ?? backoffDelayMs(failures, 1000);
         const canRetry = isRetryable(error, payload === undefined) && delayMs <= maxRetryDelayMs;
-        if (!canRetry || ++failures >= transientAttempts) throw error;
+        if (!canRetry || ++failures >= maxTransientAttempts) throw error;
         await sleep(clock, delayMs, signal);
       }
     }
   }
 
   async #takeNonce(): Promise<string> {
-    const stored = this.#nonce;
+    const savedNonce = this.#nonce;
     this.#nonce = undefined;
-    if (stored !== undefined) return stored;
+    if (savedNonce !== undefined) return savedNonce;
     const response = await this.#send((await this.directory()).newNonce, { method: "HEAD" });
     await this.#read(response, []);
     const nonce = response.headers.get("replay-nonce");

@@ -46,7 +46,7 @@ export async function startTestCa(
   const accounts = new Map<string, JsonWebKey>();
   const orders: { hosts: string[]; state: Record<string, string>; certificate?: string }[] = [];
   let counter = 0;
-  let base = "";
+  let baseUrl = "";
 
   const thumbprint = async ({ crv, kty, x, y }: JsonWebKey) => {
     const text = new TextEncoder().encode(JSON.stringify({ crv, kty, x, y }));
@@ -58,9 +58,9 @@ export async function startTestCa(
     const status = order?.certificate ? "valid" : states.every((state) => state === "valid") ? "ready" : "pending";
     return {
       status: states.includes("invalid") ? "invalid" : status,
-      authorizations: order?.hosts.map((_, index) => `${base}/authorization/${number}/${index}`),
-      finalize: `${base}/finalize/${number}`,
-      ...(order?.certificate ? { certificate: `${base}/certificate/${number}` } : {}),
+      authorizations: order?.hosts.map((_, index) => `${baseUrl}/authorization/${number}/${index}`),
+      finalize: `${baseUrl}/finalize/${number}`,
+      ...(order?.certificate ? { certificate: `${baseUrl}/certificate/${number}` } : {}),
     };
   };
 
@@ -73,7 +73,7 @@ export async function startTestCa(
       response.writeHead(status, headers);
       response.end(typeof body === "string" ? body : JSON.stringify(body));
     };
-    const problem = (type: string, detail: string, retryAfter?: string) =>
+    const respondWithProblem = (type: string, detail: string, retryAfter?: string) =>
       respond(
         400,
         { type: `urn:ietf:params:acme:error:${type}`, detail },
@@ -81,10 +81,10 @@ export async function startTestCa(
       );
     if (endpoint === "directory")
       return respond(200, {
-        newNonce: `${base}/newNonce`,
-        newAccount: `${base}/newAccount`,
-        newOrder: `${base}/newOrder`,
-        renewalInfo: `${base}/renewalInfo`,
+        newNonce: `${baseUrl}/newNonce`,
+        newAccount: `${baseUrl}/newAccount`,
+        newOrder: `${baseUrl}/newOrder`,
+        renewalInfo: `${baseUrl}/renewalInfo`,
       });
     if (endpoint === "renewalInfo") {
       const start = ca.renewalInfo(number);
@@ -96,22 +96,24 @@ export async function startTestCa(
     let text = "";
     for await (const chunk of request) text += chunk;
     const jws: Record<"protected" | "payload" | "signature", string> = JSON.parse(text);
-    const head: JwsHeader = JSON.parse(Buffer.from(jws.protected, "base64url").toString());
-    const key = head.jwk ?? accounts.get(head.kid ?? "");
-    if (key === undefined) return problem("accountDoesNotExist", "nobody is known by that name");
+    const header: JwsHeader = JSON.parse(Buffer.from(jws.protected, "base64url").toString());
+    const key = header.jwk ?? accounts.get(header.kid ?? "");
+    if (key === undefined) return respondWithProblem("accountDoesNotExist", "nobody is known by that name");
     const isSigned = verify(
       "sha256",
       Buffer.from(`${jws.protected}.${jws.payload}`),
       { key: createPublicKey({ key: { ...key }, format: "jwk" }), dsaEncoding: "ieee-p1363" },
       Buffer.from(jws.signature, "base64url"),
     );
-    if (!isSigned || head.url !== `${base}${request.url}`) return problem("malformed", "the signature is wrong");
-    if (!nonces.delete(head.nonce) || ca.staleNonces-- > 0) return problem("badNonce", "that nonce is old");
+    if (!isSigned || header.url !== `${baseUrl}${request.url}`)
+      return respondWithProblem("malformed", "the signature is wrong");
+    if (!nonces.delete(header.nonce) || ca.staleNonces-- > 0)
+      return respondWithProblem("badNonce", "that nonce is old");
     const payload = jws.payload === "" ? undefined : JSON.parse(Buffer.from(jws.payload, "base64url").toString());
 
     if (endpoint === "newAccount") {
       const keyThumbprint = await thumbprint(key);
-      const url = `${base}/account/${keyThumbprint}`;
+      const url = `${baseUrl}/account/${keyThumbprint}`;
       const status = accounts.has(url) ? 200 : 201;
       accounts.set(url, key);
       ca.calls.push(`newAccount ${status}`);
@@ -122,12 +124,12 @@ export async function startTestCa(
       ca.calls.push(`newOrder ${hosts.join()}${payload.replaces ? ` replaces ${payload.replaces}` : ""}`);
       if (hosts.some((host: string) => ca.stalledHosts.has(host))) return;
       if (ca.busyOrders-- > 0) return respond(503, "busy", { "retry-after": "0" });
-      if (ca.rejectWith) return problem(ca.rejectWith.type, ca.rejectWith.detail, ca.rejectWith.retryAfter);
+      if (ca.rejectWith) return respondWithProblem(ca.rejectWith.type, ca.rejectWith.detail, ca.rejectWith.retryAfter);
       orders.push({ hosts, state: Object.fromEntries(hosts.map((host: string) => [host, "pending"])) });
-      return respond(201, orderBody(orders.length - 1), { location: `${base}/order/${orders.length - 1}` });
+      return respond(201, orderBody(orders.length - 1), { location: `${baseUrl}/order/${orders.length - 1}` });
     }
     const order = orders[Number(number)];
-    if (order === undefined) return problem("malformed", "there is no such order");
+    if (order === undefined) return respondWithProblem("malformed", "there is no such order");
     if (endpoint === "order") return respond(200, orderBody(Number(number)));
     if (endpoint === "authorization" || endpoint === "challenge") {
       const host = order.hosts[Number(index)] ?? "";
@@ -138,7 +140,7 @@ export async function startTestCa(
       }
       const error = { type: "urn:ietf:params:acme:error:unauthorized", detail: `${host} answered something else` };
       const status = order.state[host];
-      const url = `${base}/challenge/${number}/${index}`;
+      const url = `${baseUrl}/challenge/${number}/${index}`;
       const challenge = { type: "http-01", url, token, status, ...(status === "invalid" ? { error } : {}) };
       const dnsChallenge = { type: "dns-01", url: `${url}/dns`, token: "other", status };
       return respond(200, { status, identifier: { type: "dns", value: host }, challenges: [dnsChallenge, challenge] });
@@ -147,7 +149,7 @@ export async function startTestCa(
       const der = Buffer.from(payload.csr, "base64url").toString("base64");
       const pem = `-----BEGIN CERTIFICATE REQUEST-----\n${der}\n-----END CERTIFICATE REQUEST-----\n`;
       const { dnsNames } = await pki.readRequest(pem);
-      if (dnsNames.join() !== order.hosts.join()) return problem("badCSR", "the request is for other names");
+      if (dnsNames.join() !== order.hosts.join()) return respondWithProblem("badCSR", "the request is for other names");
       const signingOptions = { usages: ["server"], keyEncipherment: false, validSeconds: days * 86_400 } as const;
       order.certificate = (await pki.certify(root, pem, signingOptions)) + root.certificatePem;
       return respond(200, orderBody(Number(number)));
@@ -159,9 +161,9 @@ export async function startTestCa(
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   // Safe cast: the server listens on a TCP port.
-  base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  baseUrl = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const ca: TestCa = {
-    directoryUrl: `${base}/directory`,
+    directoryUrl: `${baseUrl}/directory`,
     caPem: root.certificatePem,
     calls: [],
     rejectWith: undefined,

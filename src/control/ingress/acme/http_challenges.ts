@@ -20,8 +20,9 @@ export interface ChallengeNode {
 export function challengeNodes(nodes: readonly Observed<Node>[]): ChallengeNode[] {
   return nodes.flatMap(({ status: { conditions = [], addresses = [] } }) => {
     const isTrue = (type: string) => conditions.some((entry) => entry.type === type && entry.status === "True");
-    const ofType = (type: string) => addresses.filter((entry) => entry.type === type).map(({ address }) => address);
-    const allAddresses = [...ofType("InternalIP"), ...ofType("ExternalIP")];
+    const addressesOfType = (type: string) =>
+      addresses.filter((entry) => entry.type === type).map(({ address }) => address);
+    const allAddresses = [...addressesOfType("InternalIP"), ...addressesOfType("ExternalIP")];
     const [address] = allAddresses;
     return isTrue("Ready") && isTrue(ingressReady) && address !== undefined ? [{ address, allAddresses }] : [];
   });
@@ -61,7 +62,7 @@ export async function whileServing<T>(
   try {
     // All challenges are published in a single write, so it is enough to probe the first.
     const [first] = challenges;
-    if (first !== undefined) await untilServed(options, first);
+    if (first !== undefined) await waitUntilServed(options, first);
     return await use();
   } finally {
     await write(() => null).catch(() => undefined);
@@ -72,7 +73,7 @@ export async function whileServing<T>(
  * Waits until the nodes serve the challenge. Throws if nodes respond but none serves it. Unreachable nodes are ignored,
  * because the CA may still be able to reach them.
  */
-async function untilServed(options: ChallengeOptions, challenge: Challenge): Promise<void> {
+async function waitUntilServed(options: ChallengeOptions, challenge: Challenge): Promise<void> {
   const { clock, signal } = options;
   const deadlineMs = clock.monotonicMs() + propagationTimeoutMs;
   const results = await Promise.all(
@@ -85,10 +86,10 @@ async function untilServed(options: ChallengeOptions, challenge: Challenge): Pro
     }),
   );
   signal.throwIfAborted();
-  const wrong = results.find(({ result }) => typeof result === "number");
-  if (wrong !== undefined && !results.some(({ result }) => result === "served"))
+  const wrongResponse = results.find(({ result }) => typeof result === "number");
+  if (wrongResponse !== undefined && !results.some(({ result }) => result === "served"))
     throw new Error(
-      `port 80 of ${wrong.address} does not serve the ACME challenge (HTTP status ${wrong.result}): check whether another process or a LoadBalancer Service uses the port`,
+      `port 80 of ${wrongResponse.address} does not serve the ACME challenge (HTTP status ${wrongResponse.result}): check whether another process or a LoadBalancer Service uses the port`,
     );
 }
 

@@ -32,7 +32,7 @@ async function freeAddress(): Promise<string> {
 
 async function startPebble(cluster: CertificateCluster, config: object = {}) {
   const directory = mkdtempSync(join(tmpdir(), "wherry-pebble-"));
-  const node = createServer(({ headers, url = "" }, response) =>
+  const challengeServer = createServer(({ headers, url = "" }, response) =>
     response.end(cluster.responseTo(headers.host?.split(":")[0] ?? "", url)),
   );
   const [listenAddress, managementListenAddress, dns] = [await freeAddress(), await freeAddress(), await freeAddress()];
@@ -52,7 +52,7 @@ async function startPebble(cluster: CertificateCluster, config: object = {}) {
     managementListenAddress,
     certificate: file("tls.crt", serverPair.certificatePem),
     privateKey: file("tls.key", serverPair.privateKeyPem),
-    httpPort: await listen(node),
+    httpPort: await listen(challengeServer),
     retryAfter: { authz: 1, order: 1 },
     domainBlocklist: ["blocked.example.com"],
     ...config,
@@ -85,7 +85,7 @@ async function startPebble(cluster: CertificateCluster, config: object = {}) {
       }),
     [Symbol.dispose]() {
       for (const child of [server, dnsServer]) child.kill();
-      node.close();
+      challengeServer.close();
       rmSync(directory, { recursive: true });
     },
   };
@@ -98,22 +98,22 @@ pebbleTest("issues and renews certificates, and moves them to another CA (needs 
   cluster.startLeader(first.settings);
   await cluster.addIngress("web", ["a.example.com", "b.example.com", "blocked.example.com"]);
   await cluster.addIngress("long", [`${"l".repeat(60)}.example.com`]);
-  const issued = await cluster.issued("web");
+  const issued = await cluster.waitForCertificate("web");
   expect([...issued.names].sort()).toEqual(["a.example.com", "b.example.com"]);
   expect(await cluster.event("web CertificateRefused")).toContain("blocked.example.com");
-  const long = await cluster.issued("long");
+  const long = await cluster.waitForCertificate("long");
 
   const suggestedWindow = { start: "2020-01-01T00:00:00Z", end: "2020-01-02T00:00:00Z" };
-  const advice = { Certificate: issued.pem, ARIResponse: JSON.stringify({ suggestedWindow }) };
-  expect((await first.manage("/set-renewal-info/", advice)).status).toBe(200);
+  const renewalInfo = { Certificate: issued.pem, ARIResponse: JSON.stringify({ suggestedWindow }) };
+  expect((await first.manage("/set-renewal-info/", renewalInfo)).status).toBe(200);
   cluster.startLeader(first.settings);
-  const renewed = await cluster.issued("web", issued.pem);
+  const renewed = await cluster.waitForCertificate("web", issued.pem);
   expect(first.log()).toContain("is a replacement of");
-  expect((await cluster.issued("long")).pem).toBe(long.pem);
+  expect((await cluster.waitForCertificate("long")).pem).toBe(long.pem);
 
   using second = await startPebble(cluster);
   cluster.startLeader(second.settings);
-  const moved = await cluster.issued("web", renewed.pem);
+  const moved = await cluster.waitForCertificate("web", renewed.pem);
   expect(new X509Certificate(moved.pem).issuer).not.toBe(new X509Certificate(renewed.pem).issuer);
 });
 
@@ -130,9 +130,9 @@ pebbleTest("renews a short-lived certificate using external account binding (nee
   await cluster.addIngress("web", ["shop.example.com"]);
   expect(await cluster.event("web CertificateRefused")).toContain("--acme-eab-kid");
   cluster.startLeader({ ...pebble.settings, email: "ops@example.com", externalAccount: { keyId: "kid-1", hmacKey } });
-  const issued = await cluster.issued("web");
+  const issued = await cluster.waitForCertificate("web");
   cluster.startLeader({ ...pebble.settings, email: "new@example.com", externalAccount: { keyId: "kid-1", hmacKey } });
-  const renewed = await cluster.issued("web", issued.pem);
+  const renewed = await cluster.waitForCertificate("web", issued.pem);
   const [before, after] = [await pki.inspect(issued.pem), await pki.inspect(renewed.pem)];
   expect(after.notBefore).toBeLessThan(before.notAfter);
 });

@@ -98,9 +98,10 @@ const childrenOf = (element: DerElement | undefined) => (element === undefined ?
 function derElements(der: Buffer): DerElement[] {
   const elements: DerElement[] = [];
   for (let at = 0; at + 2 <= der.length; ) {
-    const first = der.readUInt8(at + 1);
-    const start = at + 2 + (first < 0x80 ? 0 : first & 0x7f);
-    const length = first < 0x80 ? first : der.subarray(at + 2, start).reduce((sum, byte) => sum * 256 + byte, 0);
+    const lengthByte = der.readUInt8(at + 1);
+    const start = at + 2 + (lengthByte < 0x80 ? 0 : lengthByte & 0x7f);
+    const length =
+      lengthByte < 0x80 ? lengthByte : der.subarray(at + 2, start).reduce((sum, byte) => sum * 256 + byte, 0);
     elements.push({ tag: der.readUInt8(at), content: der.subarray(start, start + length) });
     at = start + length;
   }

@@ -8,12 +8,12 @@ import { flakyLeader, type TestCluster, testCluster } from "../../cluster.test_s
 import { isFinished } from "../job/conditions.ts";
 import { runCronJobController } from "./controller.ts";
 
-const name = { namespace: "default", name: "nightly" };
+const cronJobRef = { namespace: "default", name: "nightly" };
 const minuteMs = 60_000;
 const startMs = Date.UTC(2026, 0, 1);
 
 const cronJobOf = (spec: Partial<CronJobSpec> = {}) => ({
-  metadata: name,
+  metadata: cronJobRef,
   spec: {
     schedule: "* * * * *",
     concurrencyPolicy: "Allow",
@@ -55,7 +55,7 @@ function simulateJobs(
 
 const jobNames = ({ api }: TestCluster) => api.stored(jobKind).map(({ metadata }) => metadata.name);
 const reasons = ({ api }: TestCluster) => new Set(api.stored(eventKind).map(({ reason }) => reason));
-const nameAt = (minute: number) => `nightly-${startMs / minuteMs + minute}`;
+const jobNameAt = (minute: number) => `nightly-${startMs / minuteMs + minute}`;
 
 async function withCronJob(
   spec: Partial<CronJobSpec>,
@@ -76,7 +76,7 @@ describe("a CronJob", () => {
   test("starts a Job every minute and retains the last three", async () => {
     await withCronJob({}, 5000, async (cluster) => {
       await cluster.clock.advance(5 * minuteMs + 10_000);
-      expect(jobNames(cluster)).toEqual([nameAt(3), nameAt(4), nameAt(5)]);
+      expect(jobNames(cluster)).toEqual([jobNameAt(3), jobNameAt(4), jobNameAt(5)]);
       const [job] = cluster.api.stored(jobKind);
       expect(job?.metadata).toMatchObject({
         labels: { team: "a" },
@@ -94,7 +94,7 @@ describe("a CronJob", () => {
   test("retains one failed Job", async () => {
     const check = async (cluster: TestCluster) => {
       await cluster.clock.advance(3 * minuteMs + 10_000);
-      expect(jobNames(cluster)).toEqual([nameAt(3)]);
+      expect(jobNames(cluster)).toEqual([jobNameAt(3)]);
     };
     await withCronJob({}, 5000, check, "Failed");
   });
@@ -108,7 +108,7 @@ describe("a CronJob", () => {
     test(`with ${concurrencyPolicy} has ${minutes.length} active Jobs after three runs that never finish`, async () => {
       await withCronJob({ concurrencyPolicy }, undefined, async (cluster) => {
         await cluster.clock.advance(3 * minuteMs + 10_000);
-        expect(jobNames(cluster)).toEqual(minutes.map(nameAt));
+        expect(jobNames(cluster)).toEqual(minutes.map(jobNameAt));
         expect(cluster.api.stored(cronJobKind)[0]?.status.active).toHaveLength(active);
       });
     });
@@ -116,7 +116,7 @@ describe("a CronJob", () => {
   test("with Forbid starts a missed run after the previous one finishes", async () => {
     await withCronJob({ concurrencyPolicy: "Forbid" }, 70_000, async (cluster) => {
       await cluster.clock.advance(2 * minuteMs + 20_000);
-      expect(jobNames(cluster)).toEqual([nameAt(1), nameAt(2)]);
+      expect(jobNames(cluster)).toEqual([jobNameAt(1), jobNameAt(2)]);
     });
   });
 
@@ -127,7 +127,7 @@ describe("a CronJob", () => {
       await cluster.clock.advance(500 * minuteMs + 1000);
       cluster.run(runCronJobController);
       await cluster.clock.advance(1000);
-      expect(jobNames(cluster)).toEqual([nameAt(500)]);
+      expect(jobNames(cluster)).toEqual([jobNameAt(500)]);
       expect(reasons(cluster)).toEqual(new Set(["TooManyMissedTimes", "SuccessfulCreate"]));
     });
   });
@@ -142,7 +142,7 @@ describe("a CronJob", () => {
       await cluster.clock.advance(30 * minuteMs);
       expect(jobNames(cluster)).toEqual([]);
       await cluster.clock.advance(30 * minuteMs);
-      expect(jobNames(cluster)).toEqual([nameAt(120)]);
+      expect(jobNames(cluster)).toEqual([jobNameAt(120)]);
     });
   });
 
@@ -190,7 +190,7 @@ test("every minute has exactly one run, despite lost requests, lost responses an
       };
       startLeader();
       await clock.advance(15 * minuteMs + 30_000);
-      const names = Array.from({ length: 15 }, (_, minute) => nameAt(minute + 1));
+      const names = Array.from({ length: 15 }, (_, minute) => jobNameAt(minute + 1));
       expect({ seed, names: [...created.values()] }).toEqual({ seed, names });
     });
   }

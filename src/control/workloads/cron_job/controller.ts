@@ -9,7 +9,7 @@ import { isAlreadyExists, isNamespaceTerminating, isNotFound } from "../../../ki
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { byControllerUid, controllerOf, controllerUids } from "../../ownership.ts";
 import { same } from "../../same.ts";
-import { planCronJob, withStarted } from "./plan.ts";
+import { planCronJob, withStartedJob } from "./plan.ts";
 
 /** Starts Jobs on schedule, and deletes old ones. The decisions are in plan.ts. */
 export function runCronJobController(context: ControlContext, signal: AbortSignal): Promise<void> {
@@ -32,27 +32,27 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
     const { namespace, name } = splitKey(key);
     const cached = cronJobs.get(namespace, name);
     if (cached === undefined) return;
-    const owned = jobs.byIndex(byControllerUid, cached.metadata.uid);
+    const ownedJobs = jobs.byIndex(byControllerUid, cached.metadata.uid);
     const cronJob = await client.get(cronJobKind, { namespace, name });
     if (cronJob.metadata.uid !== cached.metadata.uid) return;
     const plan = planCronJob({
       cronJob,
-      jobs: [...owned, ...(await fetchUncachedJobs(cronJob, owned))],
+      jobs: [...ownedJobs, ...(await fetchUncachedJobs(cronJob, ownedJobs))],
       nowMs: clock.now(),
       timeZone: clock.timeZone ?? "UTC",
     });
     for (const { type, reason, message } of plan.events) events.report(cronJob, type, reason, message);
-    const removed = new Set<string | undefined>();
+    const removedUids = new Set<string | undefined>();
     for (const job of plan.remove) {
       await remove(cronJob, job);
-      removed.add(job.metadata.uid);
+      removedUids.add(job.metadata.uid);
     }
-    const { active: before = [], ...otherStatus } = plan.status;
-    const active = before.filter(({ uid }) => !removed.has(uid));
+    const { active: plannedActive = [], ...otherStatus } = plan.status;
+    const active = plannedActive.filter(({ uid }) => !removedUids.has(uid));
     let status = active.length > 0 ? { ...otherStatus, active } : otherStatus;
     if (plan.start !== undefined) {
-      const started = await start(cronJob, plan.start.job);
-      if (started !== undefined) status = withStarted(status, started, plan.start.atMs);
+      const startedJob = await start(cronJob, plan.start.job);
+      if (startedJob !== undefined) status = withStartedJob(status, startedJob, plan.start.atMs);
     }
     if (!same(status, cronJob.status)) {
       const copy = editable(cronJob);

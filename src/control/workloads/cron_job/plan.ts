@@ -49,24 +49,24 @@ export function planCronJob(view: CronJobView): CronJobPlan {
   const report = (type: CronEvent["type"], reason: string, message: string) => events.push({ type, reason, message });
   const status = syncJobStatus(cronJob, jobs, report);
   const expired = jobsOverHistoryLimit(cronJob, jobs);
-  const idle = (requeueAfterMs?: number): CronJobPlan => ({
+  const planWithoutStart = (requeueAfterMs?: number): CronJobPlan => ({
     remove: expired,
     status,
     events,
     ...(requeueAfterMs === undefined ? {} : { requeueAfterMs: Math.min(requeueAfterMs, maxWaitMs) }),
   });
-  if (cronJob.metadata.deletionTimestamp !== undefined || cronJob.spec.suspend === true) return idle();
+  if (cronJob.metadata.deletionTimestamp !== undefined || cronJob.spec.suspend === true) return planWithoutStart();
 
   const { schedule: text, concurrencyPolicy } = cronJob.spec;
   const schedule = parseSchedule(text);
   if (typeof schedule === "string") {
     report("Warning", "UnparseableSchedule", `unparseable schedule: ${JSON.stringify(text)} : ${schedule}`);
-    return idle();
+    return planWithoutStart();
   }
   const timeZone = schedule.timeZone ?? cronJob.spec.timeZone ?? view.timeZone;
   if (!isTimeZone(timeZone)) {
     report("Warning", "UnknownTimeZone", `invalid timeZone: "${timeZone}": unknown time zone ${timeZone}`);
-    return idle();
+    return planWithoutStart();
   }
   if (schedule.timeZone !== undefined)
     report(
@@ -74,35 +74,35 @@ export function planCronJob(view: CronJobView): CronJobPlan {
       "UnsupportedSchedule",
       `CRON_TZ or TZ used in schedule ${JSON.stringify(text)} is not officially supported, see https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/ for more details`,
     );
-  const next = nextTime(schedule.times, nowMs, timeZone);
-  if (next === undefined) {
+  const nextRunMs = nextTime(schedule.times, nowMs, timeZone);
+  if (nextRunMs === undefined) {
     report(
       "Warning",
       "InvalidSchedule",
       `invalid schedule: ${text} : time difference between two schedules is less than 1 second`,
     );
-    return idle();
+    return planWithoutStart();
   }
-  const untilNextMs = next + startDelayMs - nowMs;
-  const due = lastTime(schedule.times, missedSinceMs(cronJob, nowMs), nowMs, timeZone);
-  if (due === undefined) return idle(untilNextMs);
-  if (due.many)
+  const untilNextMs = nextRunMs + startDelayMs - nowMs;
+  const dueRun = lastTime(schedule.times, missedSinceMs(cronJob, nowMs), nowMs, timeZone);
+  if (dueRun === undefined) return planWithoutStart(untilNextMs);
+  if (dueRun.many)
     report(
       "Warning",
       "TooManyMissedTimes",
       "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew",
     );
-  const job = jobAt(cronJob, due.atMs);
+  const job = jobAt(cronJob, dueRun.atMs);
   const running = status.active ?? [];
-  if (running.some(({ name }) => name === job.metadata?.name)) return idle(untilNextMs);
+  if (running.some(({ name }) => name === job.metadata?.name)) return planWithoutStart(untilNextMs);
   if (concurrencyPolicy === "Forbid" && running.length > 0) {
     const message = "Not starting job because prior execution is running and concurrency policy is Forbid";
     report("Normal", "JobAlreadyActive", message);
-    return idle(untilNextMs);
+    return planWithoutStart(untilNextMs);
   }
   const isReplaced = ({ metadata }: Observed<Job>) => running.some(({ uid }) => uid === metadata.uid);
   const replaced = concurrencyPolicy === "Replace" ? jobs.filter(isReplaced) : [];
-  return { ...idle(untilNextMs), remove: [...expired, ...replaced], start: { job, atMs: due.atMs } };
+  return { ...planWithoutStart(untilNextMs), remove: [...expired, ...replaced], start: { job, atMs: dueRun.atMs } };
 }
 
 /**
@@ -118,12 +118,12 @@ function missedSinceMs({ metadata, spec, status }: Observed<CronJob>, nowMs: num
 
 /** Updates the active list and `lastSuccessfulTime` from the current state of the Jobs. */
 function syncJobStatus(
-  { status: before }: Observed<CronJob>,
+  { status: oldStatus }: Observed<CronJob>,
   jobs: readonly Observed<Job>[],
   report: (type: CronEvent["type"], reason: string, message: string) => void,
 ): CronJobStatus {
   const jobsByUid = new Map(jobs.map((job) => [job.metadata.uid, job]));
-  const active = (before.active ?? []).filter(({ uid = "", name }) => {
+  const active = (oldStatus.active ?? []).filter(({ uid = "", name }) => {
     const job = jobsByUid.get(uid);
     if (job === undefined) report("Normal", "MissingJob", `Active job went missing: ${name}`);
     else if (isFinished(job)) {
@@ -142,8 +142,8 @@ function syncJobStatus(
   const completionTimes = jobs.flatMap((job) =>
     trueCondition(job, "Complete") === undefined ? [] : (job.status.completionTime ?? []),
   );
-  const lastSuccessfulTime = [...completionTimes, before.lastSuccessfulTime ?? ""].sort().at(-1);
-  const { lastScheduleTime } = before;
+  const lastSuccessfulTime = [...completionTimes, oldStatus.lastSuccessfulTime ?? ""].sort().at(-1);
+  const { lastScheduleTime } = oldStatus;
   return {
     ...(active.length > 0 ? { active: editable(active) } : {}),
     ...(lastScheduleTime === undefined ? {} : { lastScheduleTime }),
@@ -152,7 +152,7 @@ function syncJobStatus(
 }
 
 /** Adds a started Job to the status. The Job may already have finished, if an earlier status update failed. */
-export function withStarted(status: CronJobStatus, job: Observed<Job>, atMs: number): CronJobStatus {
+export function withStartedJob(status: CronJobStatus, job: Observed<Job>, atMs: number): CronJobStatus {
   const { namespace, name, uid, resourceVersion } = job.metadata;
   const { apiVersion, kind } = job;
   const reference = { apiVersion, kind, ...(namespace === undefined ? {} : { namespace }), name, uid, resourceVersion };

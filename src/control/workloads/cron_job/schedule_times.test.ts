@@ -48,7 +48,7 @@ describe("the next time of a schedule", () => {
 });
 
 describe("in a time zone", () => {
-  const newYork: [name: string, schedule: string, after: string, next: string][] = [
+  const newYorkCases: [name: string, schedule: string, after: string, next: string][] = [
     ["the schedule is in local time", "0 2 * * *", "2026-07-09T12:00:00Z", "2026-07-10T06:00Z"],
     ["a time that is skipped in spring does not run", "30 2 * * *", "2026-03-07T12:00:00Z", "2026-03-09T06:30Z"],
     ["an hourly schedule continues across the skipped hour", "0 * * * *", "2026-03-08T06:00:00Z", "2026-03-08T07:00Z"],
@@ -56,7 +56,7 @@ describe("in a time zone", () => {
     ["... and once more", "0 1 * * *", "2026-11-01T05:00:00Z", "2026-11-01T06:00Z"],
     ["... and then on the next day", "0 1 * * *", "2026-11-01T06:00:00Z", "2026-11-02T06:00Z"],
   ];
-  for (const [name, schedule, after, expected] of newYork)
+  for (const [name, schedule, after, expected] of newYorkCases)
     test(name, () => expect(next(schedule, after, "America/New_York")).toBe(expected));
 
   test("quarter-hour offsets and zones beyond the date line are handled", () => {

@@ -10,14 +10,14 @@ const dayMs = 24 * 60 * minuteMs;
  */
 export function nextTime(times: Schedule["times"], afterMs: number, timeZone: string): number | undefined {
   if ("everyMs" in times) return Math.floor(afterMs / 1000) * 1000 + times.everyMs;
-  const offsetAt = offsetsOf(timeZone);
+  const offsetAt = offsetLookup(timeZone);
   const wallMs = afterMs + offsetAt(afterMs);
   const lastYear = new Date(wallMs).getUTCFullYear() + 5;
   // Start a day early, because a daylight saving change at midnight can move the clock back into the previous day.
   for (let midnight = Math.floor(wallMs / dayMs) * dayMs - dayMs; ; midnight += dayMs) {
     const date = new Date(midnight);
     if (date.getUTCFullYear() > lastYear) return undefined;
-    const found = isDue(times, date) ? firstOn(times, midnight, afterMs, offsetAt) : undefined;
+    const found = isScheduledDay(times, date) ? firstTimeOnDay(times, midnight, afterMs, offsetAt) : undefined;
     if (found !== undefined) return found;
   }
 }
@@ -31,8 +31,8 @@ export function lastTime(
 ): { readonly atMs: number; readonly many: boolean } | undefined {
   if ("everyMs" in times) {
     const startMs = Math.floor(afterMs / 1000) * 1000;
-    const passed = Math.floor((untilMs - startMs) / times.everyMs);
-    return passed < 1 ? undefined : { atMs: startMs + passed * times.everyMs, many: passed > 100 };
+    const intervalCount = Math.floor((untilMs - startMs) / times.everyMs);
+    return intervalCount < 1 ? undefined : { atMs: startMs + intervalCount * times.everyMs, many: intervalCount > 100 };
   }
   const isPast = (atMs: number | undefined): atMs is number => atMs !== undefined && atMs <= untilMs;
   let last: number | undefined;
@@ -47,9 +47,9 @@ export function lastTime(
 
 /** Finds the latest scheduled time by doubling the search window backwards, then scanning forwards. */
 function latestBefore(times: CalendarSchedule, untilMs: number, timeZone: string): number | undefined {
-  for (let backMs = minuteMs; backMs < 6 * 366 * dayMs; backMs *= 2) {
+  for (let windowMs = minuteMs; windowMs < 6 * 366 * dayMs; windowMs *= 2) {
     let last: number | undefined;
-    let next = nextTime(times, untilMs - backMs, timeZone);
+    let next = nextTime(times, untilMs - windowMs, timeZone);
     while (next !== undefined && next <= untilMs) {
       last = next;
       next = nextTime(times, next, timeZone);
@@ -59,7 +59,7 @@ function latestBefore(times: CalendarSchedule, untilMs: number, timeZone: string
   return undefined;
 }
 
-function isDue({ days, months, weekdays, anyDay }: CalendarSchedule, date: Date): boolean {
+function isScheduledDay({ days, months, weekdays, anyDay }: CalendarSchedule, date: Date): boolean {
   if (!months.has(date.getUTCMonth() + 1)) return false;
   const [day, weekday] = [days.has(date.getUTCDate()), weekdays.has(date.getUTCDay())];
   // As in cron, if both the day of the month and the weekday are restricted, either one may match.
@@ -70,22 +70,22 @@ function isDue({ days, months, weekdays, anyDay }: CalendarSchedule, date: Date)
  * Returns the first scheduled time after `afterMs` on the given day. `midnight` is the day's local midnight, expressed
  * as if it were UTC.
  */
-function firstOn(
+function firstTimeOnDay(
   { hours, minutes }: CalendarSchedule,
   midnight: number,
   afterMs: number,
   offsetAt: (epochMs: number) => number,
 ): number | undefined {
-  const found: number[] = [];
+  const candidates: number[] = [];
   // A day with a daylight saving change has two UTC offsets.
   for (const offset of new Set([offsetAt(midnight - dayMs), offsetAt(midnight + 2 * dayMs)])) {
     const first = minutesOf(hours, minutes).find((minute) => {
       const atMs = midnight + minute * minuteMs - offset;
       return atMs > afterMs && offsetAt(atMs) === offset;
     });
-    if (first !== undefined) found.push(midnight + first * minuteMs - offset);
+    if (first !== undefined) candidates.push(midnight + first * minuteMs - offset);
   }
-  return found.length > 0 ? Math.min(...found) : undefined;
+  return candidates.length > 0 ? Math.min(...candidates) : undefined;
 }
 
 function minutesOf(hours: ReadonlySet<number>, minutes: ReadonlySet<number>): number[] {
@@ -93,7 +93,7 @@ function minutesOf(hours: ReadonlySet<number>, minutes: ReadonlySet<number>): nu
 }
 
 /** Returns a function that gives the zone's UTC offset at a given time, in milliseconds. */
-function offsetsOf(timeZone: string): (epochMs: number) => number {
+function offsetLookup(timeZone: string): (epochMs: number) => number {
   if (timeZone === "UTC") return () => 0;
   const format = new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
   return (epochMs) => {
@@ -105,7 +105,7 @@ function offsetsOf(timeZone: string): (epochMs: number) => number {
 
 /** Formats a time as RFC 3339 with the zone's offset, such as "2026-07-01T02:00:00+02:00". */
 export function zonedTime(epochMs: number, timeZone: string): string {
-  const offsetMs = offsetsOf(timeZone)(epochMs);
+  const offsetMs = offsetLookup(timeZone)(epochMs);
   const wall = new Date(epochMs + offsetMs).toISOString().slice(0, 19);
   if (offsetMs === 0) return `${wall}Z`;
   const minutes = Math.abs(offsetMs) / minuteMs;

@@ -50,9 +50,13 @@ async function startCluster(sim: Simulation, nodeNames: readonly string[], optio
       const { generation } = (await client.get(daemonSetKind, agent)).metadata;
       await clock.runUntil(
         () => {
-          const now = status();
-          if (now === undefined || now.observedGeneration !== generation) return false;
-          const { desiredNumberScheduled: desired, updatedNumberScheduled: updated = 0, numberAvailable = 0 } = now;
+          const currentStatus = status();
+          if (currentStatus === undefined || currentStatus.observedGeneration !== generation) return false;
+          const {
+            desiredNumberScheduled: desired,
+            updatedNumberScheduled: updated = 0,
+            numberAvailable = 0,
+          } = currentStatus;
           return updated >= desired && numberAvailable >= desired;
         },
         limitMs,
@@ -182,17 +186,19 @@ test("with OnDelete, a pod is updated only after it is deleted", () =>
 test("a pod that keeps failing is replaced with exponential back-off", () =>
   simulate(5, async (sim) => {
     const { client, clock, pods } = await startCluster(sim, ["a"], { readyAfterMs: () => undefined });
-    const failedMs: number[] = [];
+    const failureTimesMs: number[] = [];
     pods.on({
       update: async (pod) => {
         if (!pod.spec.nodeName || pod.status.phase === "Failed") return;
-        failedMs.push(clock.monotonicMs());
+        failureTimesMs.push(clock.monotonicMs());
         await client.updateStatus(podKind, { ...editable(pod), status: { phase: "Failed" } });
       },
     });
     await client.create(daemonSetKind, daemonSetOf("agent"));
     await clock.advance(60_000);
-    const delays = failedMs.slice(1).map((atMs, index) => Math.floor((atMs - (failedMs[index] ?? 0)) / 1000));
+    const delays = failureTimesMs
+      .slice(1)
+      .map((atMs, index) => Math.floor((atMs - (failureTimesMs[index] ?? 0)) / 1000));
     expect(delays).toEqual([0, 1, 2, 4, 8, 16]);
     const { items } = await client.list(eventKind);
     expect(items.map(({ reason }) => reason)).toContain("FailedDaemonPod");
@@ -226,8 +232,8 @@ test("an update stays within maxUnavailable and maxSurge, despite failures", asy
       const violations: string[] = [];
       api.afterCommit = () => {
         const active = api.stored(podKind).filter(isPodActive);
-        const working = new Set(active.filter(isPodReady).map(({ spec }) => spec.nodeName)).size;
-        if (working < minPods) violations.push(`${working} work of ${names.length}`);
+        const readyNodeCount = new Set(active.filter(isPodReady).map(({ spec }) => spec.nodeName)).size;
+        if (readyNodeCount < minPods) violations.push(`${readyNodeCount} work of ${names.length}`);
         if (active.length > maxPods) violations.push(`${active.length} for ${names.length} nodes`);
       };
       await change(setImageTag(2));

@@ -10,7 +10,7 @@ import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { Expectations } from "../../expectations.ts";
 import { enqueueOwners } from "../../owner_events.ts";
-import { claim, claimable, enforceClaims } from "../../ownership.ts";
+import { claim, enforceClaims, indexClaimCandidates } from "../../ownership.ts";
 import { PodControl } from "../../pod_control.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import { same } from "../../same.ts";
@@ -26,12 +26,12 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
   const pods = informers.of(podKind);
   const nodes = informers.of(nodeKind);
   const revisions = informers.of(controllerRevisionKind);
-  const [podsFor, revisionsFor] = [claimable(pods), claimable(revisions)];
+  const [podsFor, revisionsFor] = [indexClaimCandidates(pods), indexClaimCandidates(revisions)];
   const events = eventRecorder(context, "daemonset-controller");
   const queue = new WorkQueue(clock);
-  const pending = new Expectations(pods);
-  const control = new PodControl(context, events, pending);
-  const failures = new BackOff(1000, 15 * 60_000);
+  const expectations = new Expectations(pods);
+  const control = new PodControl(context, events, expectations);
+  const replacementBackOff = new BackOff(1000, 15 * 60_000);
 
   enqueueOwners({
     queue,
@@ -62,29 +62,30 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
     // A newly created pod that is not in the cache yet would be mistaken for a missing one.
     const settled = await control.isSettled(key);
     const { selector, template } = set.spec;
-    const members = claim(set, selector, podsFor(set));
-    const history = claim(set, selector, revisionsFor(set));
-    const claimedPods = await enforceClaims(client, daemonSetKind, set, podKind, members);
-    const claimedHistory = await enforceClaims(client, daemonSetKind, set, controllerRevisionKind, history);
-    if (claimedPods || claimedHistory) return;
+    const podClaims = claim(set, selector, podsFor(set));
+    const revisionClaims = claim(set, selector, revisionsFor(set));
+    const didChangePods = await enforceClaims(client, daemonSetKind, set, podKind, podClaims);
+    const didChangeRevisions = await enforceClaims(client, daemonSetKind, set, controllerRevisionKind, revisionClaims);
+    if (didChangePods || didChangeRevisions) return;
     if (!settled) return { requeueAfterMs: 1000 };
     const { revision, collisionCount } = await applyRevisionStep(
       client,
       { set, template, hashLabel: revisionHashLabel, collisionCount: set.status.collisionCount ?? 0 },
-      planRevision(template, history.owned),
+      planRevision(template, revisionClaims.owned),
     );
     const hash = revision.metadata.labels?.[revisionHashLabel] ?? revision.metadata.name;
     const plan = planDaemonSet({
       set,
       nodes: nodes.list(),
-      pods: members.owned,
+      pods: podClaims.owned,
       hash,
       collisionCount,
-      isTerminating: ({ metadata }) => metadata.deletionTimestamp !== undefined || pending.isBeingDeleted(metadata.uid),
+      isTerminating: ({ metadata }) =>
+        metadata.deletionTimestamp !== undefined || expectations.isBeingDeleted(metadata.uid),
       nowMs: clock.now(),
     });
     const waitMs = await execute(set, plan, hash);
-    await trimHistory(set, revision, history.owned, members.owned);
+    await trimHistory(set, revision, revisionClaims.owned, podClaims.owned);
     const waits = [waitMs, plan.requeueAfterMs].filter((ms) => ms !== undefined);
     return { requeueAfterMs: waits.length > 0 ? Math.min(...waits) : undefined };
   };
@@ -99,12 +100,12 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
       const terminated: ObservedPod[] = [];
       for (const { pod, nodeName } of plan.replace) {
         const backoffKey = `${set.metadata.uid}/${set.metadata.generation}/${nodeName}`;
-        const delayMs = failures.waitMs(backoffKey, clock.monotonicMs());
+        const delayMs = replacementBackOff.waitMs(backoffKey, clock.monotonicMs());
         if (delayMs > 0) {
           waitMs = Math.min(waitMs ?? delayMs, delayMs);
           continue;
         }
-        failures.record(backoffKey, clock.monotonicMs());
+        replacementBackOff.record(backoffKey, clock.monotonicMs());
         reportTerminated(set, pod, nodeName);
         terminated.push(pod);
       }
@@ -130,12 +131,12 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
     set: ObservedDaemonSet,
     currentRevision: Revision,
     history: readonly Revision[],
-    members: readonly ObservedPod[],
+    ownedPods: readonly ObservedPod[],
   ) => {
-    const live = new Set(members.map(({ metadata }) => metadata.labels?.[revisionHashLabel]));
-    const past = history.filter(({ metadata }) => metadata.uid !== currentRevision.metadata.uid);
-    const isLive = ({ metadata }: Revision) => live.has(metadata.labels?.[revisionHashLabel]);
-    for (const { metadata } of excessRevisions(past, set.spec.revisionHistoryLimit, isLive))
+    const liveHashes = new Set(ownedPods.map(({ metadata }) => metadata.labels?.[revisionHashLabel]));
+    const oldRevisions = history.filter(({ metadata }) => metadata.uid !== currentRevision.metadata.uid);
+    const isLive = ({ metadata }: Revision) => liveHashes.has(metadata.labels?.[revisionHashLabel]);
+    for (const { metadata } of excessRevisions(oldRevisions, set.spec.revisionHistoryLimit, isLive))
       await client.delete(controllerRevisionKind, metadata, { preconditions: { uid: metadata.uid } });
   };
 

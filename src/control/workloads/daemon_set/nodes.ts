@@ -17,7 +17,7 @@ import { revisionHashLabel } from "../revisions.ts";
 export type ObservedDaemonSet = Observed<DaemonSet>;
 
 /** The annotation that counts the versions of the template. The API server maintains it. */
-export const templateGeneration = "deprecated.daemonset.template.generation";
+export const templateGenerationAnnotation = "deprecated.daemonset.template.generation";
 
 const toleratedConditions: readonly (readonly [condition: string, effect: string])[] = [
   ["not-ready", "NoExecute"],
@@ -31,7 +31,7 @@ const toleratedConditions: readonly (readonly [condition: string, effect: string
 /** The template's tolerations, plus the automatic ones that let DaemonSet pods tolerate node conditions. */
 function tolerationsOf({ spec }: ObservedDaemonSet): DeepReadonly<Toleration>[] {
   const template = spec.template.spec;
-  const automatic = [
+  const automaticTolerations = [
     ...toleratedConditions,
     ...(template?.hostNetwork ? [["network-unavailable", "NoSchedule"] as const] : []),
   ].map(([condition, effect]) => ({ key: `node.kubernetes.io/${condition}`, operator: "Exists", effect }));
@@ -39,9 +39,9 @@ function tolerationsOf({ spec }: ObservedDaemonSet): DeepReadonly<Toleration>[] 
   const isEquivalent = (a: DeepReadonly<Toleration>, b: DeepReadonly<Toleration>) =>
     a.key === b.key && a.operator === b.operator && a.effect === b.effect && !a.value;
   const fromTemplate = (template?.tolerations ?? []).map(
-    (each) => automatic.find((other) => isEquivalent(each, other)) ?? each,
+    (each) => automaticTolerations.find((other) => isEquivalent(each, other)) ?? each,
   );
-  return [...fromTemplate, ...automatic.filter((each) => !fromTemplate.includes(each))];
+  return [...fromTemplate, ...automaticTolerations.filter((each) => !fromTemplate.includes(each))];
 }
 
 export interface Suitability {
@@ -77,7 +77,7 @@ export function targetNode({ spec }: ObservedPod): string | undefined {
 
 export function daemonPod(set: ObservedDaemonSet, hash: string, nodeName: string): Pod {
   const { metadata, spec } = podFromTemplate(set, set.spec.template);
-  const generation = set.metadata.annotations?.[templateGeneration];
+  const generation = set.metadata.annotations?.[templateGenerationAnnotation];
   // It is safe to replace the template's node selector terms, because this node is already known to satisfy them.
   const terms = [{ matchFields: [{ key: "metadata.name", operator: "In", values: [nodeName] }] }];
   const nodeAffinity = {

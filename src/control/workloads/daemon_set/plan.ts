@@ -5,7 +5,7 @@ import { isPodReady, isPodTerminal, type ObservedPod, untilAvailableMs } from ".
 import { resolveIntOrPercent } from "../deployment/rollout.ts";
 import { nonZero } from "../deployment/status.ts";
 import { revisionHashLabel } from "../revisions.ts";
-import { type ObservedDaemonSet, suitabilityOf, targetNode, templateGeneration } from "./nodes.ts";
+import { type ObservedDaemonSet, suitabilityOf, targetNode, templateGenerationAnnotation } from "./nodes.ts";
 
 export interface DaemonSetView {
   readonly set: ObservedDaemonSet;
@@ -59,11 +59,11 @@ export function planDaemonSet(view: DaemonSetView): DaemonSetPlan {
       else updateInPlace(view, nodeStates, bounds.maxUnavailable, steps);
     }
   }
-  const waits = pods.flatMap((pod) => untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, nowMs) || []);
+  const availabilityDelaysMs = pods.flatMap((pod) => untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, nowMs) || []);
   return {
     ...steps,
     status: daemonSetStatus(view, nodeStates),
-    ...(waits.length > 0 ? { requeueAfterMs: Math.min(...waits) } : {}),
+    ...(availabilityDelaysMs.length > 0 ? { requeueAfterMs: Math.min(...availabilityDelaysMs) } : {}),
   };
 }
 
@@ -106,7 +106,7 @@ function boundsOf(set: ObservedDaemonSet, desired: number): { maxSurge: number; 
  * Ensures one pod on an eligible node and none on other nodes. With surge, a new pod runs alongside the old one until
  * the new pod is available.
  */
-function planNode(view: DaemonSetView, nodeState: NodeState, surges: boolean, steps: Steps): void {
+function planNode(view: DaemonSetView, nodeState: NodeState, usesSurge: boolean, steps: Steps): void {
   const { name, shouldRun, mayStay, pods, live } = nodeState;
   if (!mayStay) {
     steps.remove.push(...pods.filter((pod) => !view.isTerminating(pod)));
@@ -115,8 +115,8 @@ function planNode(view: DaemonSetView, nodeState: NodeState, surges: boolean, st
   for (const pod of pods)
     if (isPodTerminal(pod) && !view.isTerminating(pod)) steps.replace.push({ pod, nodeName: name });
   // Without surge, the replacement is created only after the previous pod is gone.
-  if (shouldRun && (surges ? live : pods).length === 0) steps.create.push(name);
-  if (!surges) {
+  if (shouldRun && (usesSurge ? live : pods).length === 0) steps.create.push(name);
+  if (!usesSurge) {
     steps.remove.push(...live.slice(1));
     return;
   }
@@ -134,7 +134,7 @@ function podsOfMissingNodes({ nodes, pods, isTerminating }: DaemonSetView): Obse
 }
 
 function isUpdated({ set, hash }: DaemonSetView, { metadata }: ObservedPod): boolean {
-  const generation = set.metadata.annotations?.[templateGeneration];
+  const generation = set.metadata.annotations?.[templateGenerationAnnotation];
   return (
     metadata.labels?.[revisionHashLabel] === hash ||
     (generation !== undefined && metadata.labels?.["pod-template-generation"] === generation)
@@ -174,11 +174,11 @@ function updateInPlace(
  * immediately.
  */
 function updateWithSurge(view: DaemonSetView, nodeStates: readonly NodeState[], maxSurge: number, steps: Steps): void {
-  const surging = nodeStates.filter(
+  const surgingNodes = nodeStates.filter(
     ({ live }) =>
       live.some((pod) => !isUpdated(view, pod)) && live.some((pod) => isUpdated(view, pod) && !isAvailable(view, pod)),
   );
-  let budget = maxSurge - surging.length;
+  let budget = maxSurge - surgingNodes.length;
   for (const { name, shouldRun, live } of nodeStates) {
     const [old] = live;
     if (!shouldRun || old === undefined || live.some((pod) => isUpdated(view, pod))) continue;
@@ -192,17 +192,17 @@ function updateWithSurge(view: DaemonSetView, nodeStates: readonly NodeState[], 
 
 function daemonSetStatus(view: DaemonSetView, nodeStates: readonly NodeState[]): DaemonSetStatus {
   const eligibleNodes = nodeStates.filter(({ shouldRun }) => shouldRun);
-  const oldest = eligibleNodes.flatMap(({ pods }) => pods.slice(0, 1));
-  const ready = oldest.filter(isPodReady);
+  const oldestPodPerNode = eligibleNodes.flatMap(({ pods }) => pods.slice(0, 1));
+  const ready = oldestPodPerNode.filter(isPodReady);
   const available = ready.filter((pod) => isAvailable(view, pod)).length;
   return {
-    currentNumberScheduled: oldest.length,
+    currentNumberScheduled: oldestPodPerNode.length,
     numberMisscheduled: nodeStates.filter(({ shouldRun, pods }) => !shouldRun && pods.length > 0).length,
     desiredNumberScheduled: eligibleNodes.length,
     numberReady: ready.length,
     observedGeneration: view.set.metadata.generation,
     ...nonZero({
-      updatedNumberScheduled: oldest.filter((pod) => isUpdated(view, pod)).length,
+      updatedNumberScheduled: oldestPodPerNode.filter((pod) => isUpdated(view, pod)).length,
       numberAvailable: available,
       numberUnavailable: eligibleNodes.length - available,
       collisionCount: view.collisionCount,

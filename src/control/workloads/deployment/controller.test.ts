@@ -11,7 +11,7 @@ import { deploymentOf, runFakeNode, testCluster } from "../../cluster.test_suppo
 import { isPodActive, isPodReady } from "../../pod_state.ts";
 import { runReplicaSetController } from "../replica_set/controller.ts";
 import { runDeploymentController } from "./controller.ts";
-import { fenceposts } from "./rollout.ts";
+import { rollingUpdateLimits } from "./rollout.ts";
 import { templateHash } from "./template_hash.ts";
 
 const web = { namespace: "default", name: "web" };
@@ -41,12 +41,12 @@ function startCluster(sim: Simulation, readyAfterMs: () => number | undefined = 
       const { metadata, spec } = await client.get(deploymentKind, web);
       await clock.runUntil(
         () => {
-          const now = status();
+          const current = status();
           return (
-            (now?.observedGeneration ?? 0) >= (metadata.generation ?? 0) &&
-            now?.updatedReplicas === spec.replicas &&
-            now?.replicas === spec.replicas &&
-            now?.availableReplicas === spec.replicas
+            (current?.observedGeneration ?? 0) >= (metadata.generation ?? 0) &&
+            current?.updatedReplicas === spec.replicas &&
+            current?.replicas === spec.replicas &&
+            current?.availableReplicas === spec.replicas
           );
         },
         limitMs,
@@ -108,12 +108,12 @@ test("revisions are numbered and trimmed correctly across rollouts and a rollbac
     const { client, clock, rolledOut, change, replicaSets, deployments } = startCluster(sim);
     await client.create(deploymentKind, deploymentOf("web", { revisionHistoryLimit: 2 }));
     await rolledOut();
-    const images = (tag: number) =>
+    const setImageTag = (tag: number) =>
       change((spec) => {
         for (const container of spec.template.spec?.containers ?? []) container.image = `nginx:${tag}`;
       });
     for (const tag of [2, 3, 4, 5]) {
-      await images(tag);
+      await setImageTag(tag);
       await rolledOut();
     }
     await clock.advance(5000);
@@ -123,7 +123,7 @@ test("revisions are numbered and trimmed correctly across rollouts and a rollbac
         .map((each) => `${each.metadata.annotations?.["deployment.kubernetes.io/revision"]}:${each.spec.replicas}`)
         .sort();
     expect(revisions()).toEqual(["3:0", "4:0", "5:3"]);
-    await images(4);
+    await setImageTag(4);
     await rolledOut();
     await clock.advance(5000);
     expect(revisions()).toEqual(["3:0", "5:0", "6:3"]);
@@ -165,7 +165,7 @@ test("a rolling update stays within maxUnavailable and maxSurge, however long po
       const strategy = { type: "RollingUpdate", rollingUpdate: { maxSurge, maxUnavailable } };
       await client.create(deploymentKind, deploymentOf("web", { replicas, strategy, minReadySeconds }));
       await rolledOut();
-      const bounds = fenceposts(await client.get(deploymentKind, web));
+      const bounds = rollingUpdateLimits(await client.get(deploymentKind, web));
       let [minReady, maxPods] = [replicas, replicas];
       const sample = () => {
         const active = pods.list().filter(isPodActive);
@@ -192,18 +192,18 @@ test("Recreate removes all old pods before it creates a new one", () =>
     const { client, rolledOut, change, pods } = startCluster(sim);
     await client.create(deploymentKind, deploymentOf("web", { strategy: { type: "Recreate" } }));
     await rolledOut();
-    const mixed: string[] = [];
+    const podsCreatedTooEarly: string[] = [];
     pods.on({
       add: (pod) => {
         const images = new Set(pods.list().map(({ spec }) => spec.containers[0]?.image));
-        if (images.size > 1) mixed.push(pod.metadata.name);
+        if (images.size > 1) podsCreatedTooEarly.push(pod.metadata.name);
       },
     });
     await change((spec) => {
       for (const container of spec.template.spec?.containers ?? []) container.image = "nginx:2";
     });
     await rolledOut();
-    expect(mixed).toEqual([]);
+    expect(podsCreatedTooEarly).toEqual([]);
     expect(pods.list().map(({ spec }) => spec.containers[0]?.image)).toEqual(["nginx:2", "nginx:2", "nginx:2"]);
   }));
 

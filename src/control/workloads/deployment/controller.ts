@@ -9,7 +9,14 @@ import { editable, type Observed } from "../../../kinds/kind.ts";
 import { isAlreadyExists } from "../../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { enqueueOwners } from "../../owner_events.ts";
-import { byControllerUid, claim, claimable, controllerOf, controllerUids, enforceClaims } from "../../ownership.ts";
+import {
+  byControllerUid,
+  claim,
+  controllerOf,
+  controllerUids,
+  enforceClaims,
+  indexClaimCandidates,
+} from "../../ownership.ts";
 import { same } from "../../same.ts";
 import { type DeploymentPlan, planDeployment, revisionAnnotation } from "./plan.ts";
 import { hasProgressDeadline, setCondition } from "./status.ts";
@@ -24,7 +31,7 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
   const deployments = informers.of(deploymentKind);
   const replicaSets = informers.of(replicaSetKind);
   const pods = informers.of(podKind);
-  const replicaSetsFor = claimable(replicaSets);
+  const replicaSetsFor = indexClaimCandidates(replicaSets);
   pods.addIndex(byControllerUid, controllerUids);
   const events = eventRecorder(context, "deployment-controller");
   const queue = new WorkQueue(clock);

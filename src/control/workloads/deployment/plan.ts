@@ -8,17 +8,17 @@ import {
   type Draft,
   desiredReplicasAnnotation,
   desiredReplicasOf,
-  fenceposts,
-  growNew,
   isRollingUpdate,
   maxReplicasAnnotation,
   newReplicaSetSize,
+  rollingUpdateLimits,
+  scaleDownOldReplicaSets,
   scaleInProportion,
-  shrinkOld,
+  scaleUpNewReplicaSet,
   totalReplicas,
 } from "./rollout.ts";
 import {
-  countStatus,
+  computeStatus,
   getCondition,
   hasProgressDeadline,
   isComplete,
@@ -72,39 +72,43 @@ export function planDeployment({ deployment, replicaSets, pods, nowMs }: Deploym
     .map((observed) => ({ observed, replicas: observed.spec.replicas ?? 1 }))
     .sort(byCreation);
   const newDraft = drafts.find(({ observed }) => sameTemplate(deployment.spec.template, observed.spec.template ?? {}));
-  const old = drafts.filter((draft) => draft !== newDraft);
+  const oldDrafts = drafts.filter((draft) => draft !== newDraft);
 
-  const deleting = deployment.metadata.deletionTimestamp !== undefined;
+  const isDeleting = deployment.metadata.deletionTimestamp !== undefined;
   const paused = deployment.spec.paused === true;
-  const scaling = drafts.some(({ observed, replicas }) => {
+  const isScaling = drafts.some(({ observed, replicas }) => {
     const annotatedReplicas = observed.metadata.annotations?.[desiredReplicasAnnotation];
     return (
       replicas > 0 && annotatedReplicas !== undefined && Number(annotatedReplicas) !== desiredReplicasOf(deployment)
     );
   });
-  const rollout = !deleting && !paused && !scaling;
+  const mayRollOut = !isDeleting && !paused && !isScaling;
 
   let create: ReplicaSet | undefined;
-  let mayTrimHistory = paused && !deleting;
-  if (!deleting && (paused || scaling)) scaleInProportion(deployment, newDraft, old);
-  else if (rollout && isRollingUpdate(deployment)) {
+  let mayTrimHistory = paused && !isDeleting;
+  if (!isDeleting && (paused || isScaling)) scaleInProportion(deployment, newDraft, oldDrafts);
+  else if (mayRollOut && isRollingUpdate(deployment)) {
     if (newDraft === undefined)
-      create = newReplicaSet(deployment, newReplicaSetSize(deployment, 0, totalReplicas(old)), old);
-    else if (!growNew(deployment, newDraft, drafts) && !shrinkOld(deployment, newDraft, old)) mayTrimHistory = true;
-  } else if (rollout) {
-    const shrinks = totalReplicas(old) > 0;
-    for (const draft of old) draft.replicas = 0;
-    if (!shrinks && !anyOldPodRuns(old, newDraft, pods)) {
-      if (newDraft === undefined) create = newReplicaSet(deployment, desiredReplicasOf(deployment), old);
+      create = newReplicaSet(deployment, newReplicaSetSize(deployment, 0, totalReplicas(oldDrafts)), oldDrafts);
+    else if (
+      !scaleUpNewReplicaSet(deployment, newDraft, drafts) &&
+      !scaleDownOldReplicaSets(deployment, newDraft, oldDrafts)
+    )
+      mayTrimHistory = true;
+  } else if (mayRollOut) {
+    const hasOldReplicas = totalReplicas(oldDrafts) > 0;
+    for (const draft of oldDrafts) draft.replicas = 0;
+    if (!hasOldReplicas && !anyOldPodRuns(oldDrafts, newDraft, pods)) {
+      if (newDraft === undefined) create = newReplicaSet(deployment, desiredReplicasOf(deployment), oldDrafts);
       else if (newDraft.replicas !== desiredReplicasOf(deployment)) newDraft.replicas = desiredReplicasOf(deployment);
       else mayTrimHistory = true;
     }
   }
 
-  const revision = newDraft === undefined ? undefined : revisionOf(newDraft, old);
-  const status = countStatus(deployment, drafts, newDraft, nowMs);
-  if (!deleting) updatePausedCondition(deployment, status, nowMs);
-  if (rollout) {
+  const revision = newDraft === undefined ? undefined : revisionOf(newDraft, oldDrafts);
+  const status = computeStatus(deployment, drafts, newDraft, nowMs);
+  if (!isDeleting) updatePausedCondition(deployment, status, nowMs);
+  if (mayRollOut) {
     if (hasProgressDeadline(deployment)) {
       const name = create?.metadata?.name ?? newDraft?.observed.metadata.name;
       if (create !== undefined)
@@ -115,12 +119,14 @@ export function planDeployment({ deployment, replicaSets, pods, nowMs }: Deploym
     if (create === undefined) updateProgress(deployment, status, drafts, newDraft, nowMs);
   }
   const trimsHistory = mayTrimHistory && (paused || isComplete(deployment, status));
-  const requeueAfterMs = rollout ? untilDeadlineMs(deployment, status, nowMs) : undefined;
+  const requeueAfterMs = mayRollOut ? untilDeadlineMs(deployment, status, nowMs) : undefined;
   const deploymentRevision = create === undefined ? revision : create.metadata?.annotations?.[revisionAnnotation];
   return {
     ...(create === undefined ? {} : { create }),
-    updates: drafts.flatMap((draft) => updateOf(deployment, draft, draft === newDraft ? revision : undefined, scaling)),
-    remove: trimsHistory ? replicaSetsOverHistoryLimit(deployment, old) : [],
+    updates: drafts.flatMap((draft) =>
+      updateOf(deployment, draft, draft === newDraft ? revision : undefined, isScaling),
+    ),
+    remove: trimsHistory ? replicaSetsOverHistoryLimit(deployment, oldDrafts) : [],
     ...(deploymentRevision === undefined || deploymentRevision === deployment.metadata.annotations?.[revisionAnnotation]
       ? {}
       : { revision: deploymentRevision }),
@@ -183,7 +189,7 @@ function sizeAnnotations(deployment: Observed<Deployment>): Record<string, strin
   const desired = desiredReplicasOf(deployment);
   return {
     [desiredReplicasAnnotation]: String(desired),
-    [maxReplicasAnnotation]: String(desired + fenceposts(deployment).maxSurge),
+    [maxReplicasAnnotation]: String(desired + rollingUpdateLimits(deployment).maxSurge),
   };
 }
 
@@ -198,28 +204,30 @@ function updateOf(
   deployment: Observed<Deployment>,
   draft: Draft,
   revision: string | undefined,
-  scaling: boolean,
+  isScaling: boolean,
 ): DeploymentPlan["updates"] {
   const { observed } = draft;
   const from = observed.spec.replicas ?? 1;
   const before = observed.metadata.annotations ?? {};
   const annotations: Record<string, string> = { ...before };
-  if (scaling || draft.replicas !== from) Object.assign(annotations, sizeAnnotations(deployment));
+  if (isScaling || draft.replicas !== from) Object.assign(annotations, sizeAnnotations(deployment));
   if (revision !== undefined) {
     Object.assign(annotations, inheritedAnnotations(deployment));
-    const last = before[revisionAnnotation];
-    if (last !== undefined && last !== revision)
-      annotations[revisionHistoryAnnotation] = [before[revisionHistoryAnnotation], last].filter(Boolean).join(",");
+    const previousRevision = before[revisionAnnotation];
+    if (previousRevision !== undefined && previousRevision !== revision)
+      annotations[revisionHistoryAnnotation] = [before[revisionHistoryAnnotation], previousRevision]
+        .filter(Boolean)
+        .join(",");
     annotations[revisionAnnotation] = revision;
   }
   const minReadySeconds = deployment.spec.minReadySeconds ?? 0;
-  const readinessDiffers = revision !== undefined && (observed.spec.minReadySeconds ?? 0) !== minReadySeconds;
+  const minReadySecondsChanged = revision !== undefined && (observed.spec.minReadySeconds ?? 0) !== minReadySeconds;
   const isUnchanged = Object.keys(annotations).every((key) => annotations[key] === before[key]);
-  if (isUnchanged && draft.replicas === from && !readinessDiffers) return [];
+  if (isUnchanged && draft.replicas === from && !minReadySecondsChanged) return [];
   const copy = editable(observed);
   copy.metadata.annotations = annotations;
   copy.spec.replicas = draft.replicas;
-  if (readinessDiffers) copy.spec.minReadySeconds = minReadySeconds;
+  if (minReadySecondsChanged) copy.spec.minReadySeconds = minReadySeconds;
   return [{ replicaSet: copy, from, to: draft.replicas }];
 }
 
@@ -254,11 +262,11 @@ function newReplicaSet(deployment: Observed<Deployment>, replicas: number, old: 
  */
 function replicaSetsOverHistoryLimit(deployment: Observed<Deployment>, old: readonly Draft[]): Observed<ReplicaSet>[] {
   const limit = deployment.spec.revisionHistoryLimit;
-  const alive = old.filter(({ observed }) => observed.metadata.deletionTimestamp === undefined);
-  if (limit === undefined || alive.length <= limit) return [];
-  return alive
+  const notTerminating = old.filter(({ observed }) => observed.metadata.deletionTimestamp === undefined);
+  if (limit === undefined || notTerminating.length <= limit) return [];
+  return notTerminating
     .sort((a, b) => Number(revisionNumber(a) - revisionNumber(b)) || byCreation(a, b))
-    .slice(0, alive.length - limit)
+    .slice(0, notTerminating.length - limit)
     .filter(
       ({ observed, replicas }) =>
         replicas === 0 &&

@@ -41,7 +41,7 @@ export function resolveIntOrPercent(
 /**
  * Resolves maxSurge and maxUnavailable. They are never both 0, because a rolling update could then make no progress.
  */
-export function fenceposts(deployment: Observed<Deployment>): {
+export function rollingUpdateLimits(deployment: Observed<Deployment>): {
   readonly maxSurge: number;
   readonly maxUnavailable: number;
 } {
@@ -75,13 +75,13 @@ export function byCreation(a: Draft, b: Draft): number {
 export function newReplicaSetSize(deployment: Observed<Deployment>, currentSize: number, total: number): number {
   const desiredCount = desiredReplicasOf(deployment);
   if (!isRollingUpdate(deployment)) return desiredCount;
-  const maxTotal = desiredCount + fenceposts(deployment).maxSurge;
+  const maxTotal = desiredCount + rollingUpdateLimits(deployment).maxSurge;
   if (total >= maxTotal) return currentSize;
   return currentSize + Math.min(maxTotal - total, desiredCount - currentSize);
 }
 
 /** Scales the new ReplicaSet towards the desired size. Returns true if its size changed. */
-export function growNew(deployment: Observed<Deployment>, newDraft: Draft, drafts: Drafts): boolean {
+export function scaleUpNewReplicaSet(deployment: Observed<Deployment>, newDraft: Draft, drafts: Drafts): boolean {
   const desiredCount = desiredReplicasOf(deployment);
   const before = newDraft.replicas;
   newDraft.replicas =
@@ -93,35 +93,39 @@ export function growNew(deployment: Observed<Deployment>, newDraft: Draft, draft
  * Scales down old ReplicaSets: first their unavailable replicas, then available ones as long as at least (replicas -
  * maxUnavailable) remain. Returns true if a size changed.
  */
-export function shrinkOld(deployment: Observed<Deployment>, newDraft: Draft | undefined, old: Drafts): boolean {
+export function scaleDownOldReplicaSets(
+  deployment: Observed<Deployment>,
+  newDraft: Draft | undefined,
+  old: Drafts,
+): boolean {
   if (totalReplicas(old) === 0) return false;
   const all = newDraft === undefined ? old : [...old, newDraft];
-  const minAvailable = desiredReplicasOf(deployment) - fenceposts(deployment).maxUnavailable;
+  const minAvailable = desiredReplicasOf(deployment) - rollingUpdateLimits(deployment).maxUnavailable;
   const newUnavailable = newDraft === undefined ? 0 : newDraft.replicas - availableOf(newDraft);
   const maxScaledDown = totalReplicas(all) - minAvailable - newUnavailable;
   if (maxScaledDown <= 0) return false;
 
   const sorted = [...old].sort(byCreation);
-  let cleaned = 0;
+  let removedUnavailable = 0;
   for (const draft of sorted) {
-    if (cleaned >= maxScaledDown) break;
+    if (removedUnavailable >= maxScaledDown) break;
     const unavailable = draft.replicas - availableOf(draft);
     if (draft.replicas === 0 || unavailable <= 0) continue;
-    const count = Math.min(maxScaledDown - cleaned, unavailable);
+    const count = Math.min(maxScaledDown - removedUnavailable, unavailable);
     draft.replicas -= count;
-    cleaned += count;
+    removedUnavailable += count;
   }
 
-  let spare = Math.min(totalAvailable(all) - minAvailable, maxScaledDown - cleaned);
-  let removed = 0;
+  let removableCount = Math.min(totalAvailable(all) - minAvailable, maxScaledDown - removedUnavailable);
+  let removedAvailable = 0;
   for (const draft of sorted) {
-    if (spare <= 0) break;
-    const count = Math.min(draft.replicas, spare);
+    if (removableCount <= 0) break;
+    const count = Math.min(draft.replicas, removableCount);
     draft.replicas -= count;
-    spare -= count;
-    removed += count;
+    removableCount -= count;
+    removedAvailable += count;
   }
-  return cleaned + removed > 0;
+  return removedUnavailable + removedAvailable > 0;
 }
 
 /** Distributes a change of `spec.replicas` proportionally over the ReplicaSets, as when you scale during a rollout. */
@@ -139,15 +143,15 @@ export function scaleInProportion(deployment: Observed<Deployment>, newDraft: Dr
     return;
   }
   if (!isRollingUpdate(deployment)) return;
-  const allowed = desiredCount > 0 ? desiredCount + fenceposts(deployment).maxSurge : 0;
-  const toAdd = allowed - totalReplicas(active);
+  const maxTotal = desiredCount > 0 ? desiredCount + rollingUpdateLimits(deployment).maxSurge : 0;
+  const toAdd = maxTotal - totalReplicas(active);
   // Largest first. Ties go to the newer ReplicaSet when scaling up, and to the older one when scaling down.
   const ordered = [...active].sort(
     (a, b) => b.replicas - a.replicas || (toAdd > 0 ? -byCreation(a, b) : byCreation(a, b)),
   );
   let added = 0;
   for (const draft of ordered) {
-    const share = proportion(deployment, draft, toAdd, added, allowed);
+    const share = proportionalChange(deployment, draft, toAdd, added, maxTotal);
     draft.replicas += share;
     added += share;
   }
@@ -155,25 +159,27 @@ export function scaleInProportion(deployment: Observed<Deployment>, newDraft: Dr
   if (first !== undefined) first.replicas = Math.max(0, first.replicas + toAdd - added);
 }
 
-function proportion(
+function proportionalChange(
   deployment: Observed<Deployment>,
   draft: Draft,
   toAdd: number,
   added: number,
-  allowed: number,
+  maxTotal: number,
 ): number {
   if (toAdd === 0 || toAdd === added) return 0;
   if (desiredReplicasOf(deployment) === 0) return -draft.replicas;
   const annotatedMax = Number(draft.observed.metadata.annotations?.[maxReplicasAnnotation] ?? Number.NaN);
-  const before = annotatedMax > 0 ? annotatedMax : (deployment.status.replicas ?? 0);
-  if (before === 0) return 0;
-  const fraction = Math.round((draft.replicas * allowed) / before) - draft.replicas;
-  return toAdd > 0 ? Math.min(fraction, toAdd - added) : Math.max(fraction, toAdd - added);
+  const previousMaxTotal = annotatedMax > 0 ? annotatedMax : (deployment.status.replicas ?? 0);
+  if (previousMaxTotal === 0) return 0;
+  const share = Math.round((draft.replicas * maxTotal) / previousMaxTotal) - draft.replicas;
+  return toAdd > 0 ? Math.min(share, toAdd - added) : Math.max(share, toAdd - added);
 }
 
 /** Whether the new ReplicaSet has the Deployment's desired size, and all of its pods are available. */
 function isSaturated(deployment: Observed<Deployment>, draft: Draft): boolean {
-  const desired = Number(draft.observed.metadata.annotations?.[desiredReplicasAnnotation] ?? Number.NaN);
+  const annotatedDesiredCount = Number(draft.observed.metadata.annotations?.[desiredReplicasAnnotation] ?? Number.NaN);
   const desiredCount = desiredReplicasOf(deployment);
-  return draft.replicas === desiredCount && desired === desiredCount && availableOf(draft) === desiredCount;
+  return (
+    draft.replicas === desiredCount && annotatedDesiredCount === desiredCount && availableOf(draft) === desiredCount
+  );
 }

@@ -2,7 +2,7 @@ import { rfc3339 } from "../../../env/clock.ts";
 import type { Deployment, DeploymentCondition, DeploymentStatus } from "../../../kinds/apps/deployment.ts";
 import { editable, type Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
-import { type Draft, type Drafts, desiredReplicasOf, fenceposts, totalReplicas } from "./rollout.ts";
+import { type Draft, type Drafts, desiredReplicasOf, rollingUpdateLimits, totalReplicas } from "./rollout.ts";
 
 /** This value of progressDeadlineSeconds means that there is no deadline. */
 const noDeadline = 2 ** 31 - 1;
@@ -15,7 +15,7 @@ export function hasProgressDeadline(deployment: Observed<Deployment>): boolean {
 /**
  * Computes the replica counts from the ReplicaSets and updates the Available condition. Other conditions are copied.
  */
-export function countStatus(
+export function computeStatus(
   deployment: Observed<Deployment>,
   drafts: Drafts,
   newDraft: Draft | undefined,
@@ -37,7 +37,7 @@ export function countStatus(
     ...(collisionCount === undefined ? {} : { collisionCount }),
     conditions: editable(conditions),
   };
-  const isAvailable = available >= desiredReplicasOf(deployment) - fenceposts(deployment).maxUnavailable;
+  const isAvailable = available >= desiredReplicasOf(deployment) - rollingUpdateLimits(deployment).maxUnavailable;
   setCondition(
     status,
     isAvailable
@@ -105,11 +105,13 @@ export function isComplete(deployment: Observed<Deployment>, status: DeploymentS
 }
 
 function hasProgressed(before: Observed<Deployment>["status"], status: DeploymentStatus): boolean {
-  const old = (counts: { readonly replicas?: number | undefined; readonly updatedReplicas?: number | undefined }) =>
-    (counts.replicas ?? 0) - (counts.updatedReplicas ?? 0);
+  const oldReplicas = (counts: {
+    readonly replicas?: number | undefined;
+    readonly updatedReplicas?: number | undefined;
+  }) => (counts.replicas ?? 0) - (counts.updatedReplicas ?? 0);
   return (
     (status.updatedReplicas ?? 0) > (before.updatedReplicas ?? 0) ||
-    old(status) < old(before) ||
+    oldReplicas(status) < oldReplicas(before) ||
     (status.readyReplicas ?? 0) > (before.readyReplicas ?? 0) ||
     (status.availableReplicas ?? 0) > (before.availableReplicas ?? 0)
   );
@@ -136,26 +138,28 @@ export function updateProgress(
     newDraft === undefined
       ? `Deployment "${deployment.metadata.name}"`
       : `ReplicaSet "${newDraft.observed.metadata.name}"`;
-  const set = (value: string, reason: string, text: string, refresh = false) =>
+  const setProgressing = (value: string, reason: string, text: string, refresh = false) =>
     setCondition(status, { type: "Progressing", status: value, reason, message: `${subject} ${text}` }, nowMs, refresh);
   const current = getCondition(status, "Progressing");
-  const done = status.replicas === status.updatedReplicas && current?.reason === "NewReplicaSetAvailable";
+  const wasComplete = status.replicas === status.updatedReplicas && current?.reason === "NewReplicaSetAvailable";
   if (!hasProgressDeadline(deployment)) removeCondition(status, "Progressing");
-  else if (!done) {
+  else if (!wasComplete) {
     const deadline = deadlineMs(deployment, status);
-    if (isComplete(deployment, status)) set("True", "NewReplicaSetAvailable", "has successfully progressed.");
-    else if (hasProgressed(deployment.status, status)) set("True", "ReplicaSetUpdated", "is progressing.", true);
+    if (isComplete(deployment, status))
+      setProgressing("True", "NewReplicaSetAvailable", "has successfully progressed.");
+    else if (hasProgressed(deployment.status, status))
+      setProgressing("True", "ReplicaSetUpdated", "is progressing.", true);
     else if (current?.reason === "ProgressDeadlineExceeded" || (deadline !== undefined && deadline < nowMs))
-      set("False", "ProgressDeadlineExceeded", "has timed out progressing.");
+      setProgressing("False", "ProgressDeadlineExceeded", "has timed out progressing.");
   }
 
-  const failing = [...(newDraft === undefined ? [] : [newDraft]), ...drafts]
+  const replicaFailure = [...(newDraft === undefined ? [] : [newDraft]), ...drafts]
     .flatMap(({ observed }) => observed.status.conditions ?? [])
     .find(({ type }) => type === "ReplicaFailure");
-  if (failing === undefined) removeCondition(status, "ReplicaFailure");
+  if (replicaFailure === undefined) removeCondition(status, "ReplicaFailure");
   else {
-    const { type, reason = "", message = "" } = failing;
-    setCondition(status, { type, status: failing.status, reason, message }, nowMs);
+    const { type, reason = "", message = "" } = replicaFailure;
+    setCondition(status, { type, status: replicaFailure.status, reason, message }, nowMs);
   }
 }
 

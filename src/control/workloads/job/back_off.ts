@@ -21,12 +21,12 @@ export interface PodFailure {
  */
 export function consecutiveFailures(
   job: Observed<Job>,
-  before: readonly PodFailure[],
+  previous: readonly PodFailure[],
   pods: readonly ObservedPod[],
 ): readonly PodFailure[] {
   const succeeded = pods.filter(({ status }) => status.phase === "Succeeded");
-  const successMs = Math.max(0, ...succeeded.map(finishedAtMs));
-  const failures = new Map(before.map((failure) => [failure.uid, failure]));
+  const lastSuccessMs = Math.max(0, ...succeeded.map(finishedAtMs));
+  const failures = new Map(previous.map((failure) => [failure.uid, failure]));
   for (const pod of pods) {
     const { uid, deletionTimestamp } = pod.metadata;
     // A pod that the Job deleted itself, on suspension or scale-down, has no tracking finalizer and is not a failure.
@@ -35,7 +35,7 @@ export function consecutiveFailures(
       failures.set(uid, { uid, atMs: finishedAtMs(pod) });
   }
   return [...failures.values()]
-    .filter(({ atMs }) => atMs > successMs)
+    .filter(({ atMs }) => atMs > lastSuccessMs)
     .sort((a, b) => a.atMs - b.atMs)
     .slice(-maxCountedFailures);
 }
@@ -44,7 +44,7 @@ export function consecutiveFailures(
  * Returns the remaining back-off after `failures` consecutive failures, of which the last was at `lastMs`. The delay is
  * 10 s, 20 s, 40 s ... up to ten minutes.
  */
-export function untilRetryMs(failures: number, lastMs: number, nowMs: number): number {
+export function remainingBackoffMs(failures: number, lastMs: number, nowMs: number): number {
   if (failures === 0) return 0;
   return Math.max(
     0,

@@ -17,13 +17,13 @@ import { runJobController } from "./controller.ts";
 import { runJobOrphans } from "./orphans.ts";
 import { runTtlAfterFinished } from "./ttl_after_finished.ts";
 
-const name = { namespace: "default", name: "work" };
+const jobKey = { namespace: "default", name: "work" };
 const labels = { "batch.kubernetes.io/controller-uid": "u" };
 
 /** Builds a Job with the API server's defaults. */
 function jobOf(spec: Partial<JobSpec> = {}): Job {
   return {
-    metadata: name,
+    metadata: jobKey,
     spec: {
       parallelism: 1,
       completions: 1,
@@ -40,7 +40,7 @@ function jobOf(spec: Partial<JobSpec> = {}): Job {
   };
 }
 
-const indexed = (completions: number, spec: Partial<JobSpec> = {}) =>
+const indexedJob = (completions: number, spec: Partial<JobSpec> = {}) =>
   jobOf({ completionMode: "Indexed", completions, parallelism: completions, ...spec });
 const indexOf = ({ metadata }: ObservedPod) =>
   Number(metadata.annotations?.["batch.kubernetes.io/job-completion-index"]);
@@ -116,7 +116,7 @@ describe("a Job", () => {
 
   test("in Indexed mode creates one pod per index, and passes the index to it", async () => {
     await withJob(
-      indexed(3, { parallelism: 2 }),
+      indexedJob(3, { parallelism: 2 }),
       exitWith(() => 0),
       async ({ api }, until) => {
         await until("complete", isFinished);
@@ -133,7 +133,7 @@ describe("a Job", () => {
 
   test("with backoffLimitPerIndex reports its completed and failed indexes", async () => {
     await withJob(
-      indexed(4, { backoffLimitPerIndex: 1, backoffLimit: 2 ** 31 - 1 }),
+      indexedJob(4, { backoffLimitPerIndex: 1, backoffLimit: 2 ** 31 - 1 }),
       exitWith((pod) => indexOf(pod) % 2),
       async ({ api }, until) => {
         await until("failed", isFinished);
@@ -154,7 +154,7 @@ describe("a Job", () => {
     await withJob(jobOf({ backoffLimit: 0 }), undefined, async ({ api, client }, until) => {
       await until("running", ({ status }) => status.ready === 1);
       const suspend = (value: boolean) =>
-        client.patch(jobKind, name, "application/merge-patch+json", { spec: { suspend: value } });
+        client.patch(jobKind, jobKey, "application/merge-patch+json", { spec: { suspend: value } });
       await suspend(true);
       await until(
         "suspended",
@@ -172,7 +172,7 @@ describe("a Job", () => {
   test("does not list the indexes of deleted pods as failed after maxFailedIndexes is exceeded", async () => {
     const exit = (pod: ObservedPod) => (indexOf(pod) === 0 ? { afterMs: 1000, code: 1 } : undefined);
     const limits = { backoffLimitPerIndex: 0, maxFailedIndexes: 0, backoffLimit: 2 ** 31 - 1 };
-    await withJob(indexed(3, limits), exit, async ({ api }, until) => {
+    await withJob(indexedJob(3, limits), exit, async ({ api }, until) => {
       await until("failed", isFinished);
       const [job] = api.stored(jobKind);
       expect(job && conditions(job)).toContain("Failed True MaxFailedIndexesExceeded");
@@ -183,7 +183,7 @@ describe("a Job", () => {
   test("deletes its remaining pods without counting them as failures when the success policy is met", async () => {
     const successPolicy = { rules: [{ succeededIndexes: "1" }] };
     const exit = (pod: ObservedPod) => (indexOf(pod) === 1 ? { afterMs: 1000, code: 0 } : undefined);
-    await withJob(indexed(3, { successPolicy, backoffLimit: 0 }), exit, async ({ api }, until) => {
+    await withJob(indexedJob(3, { successPolicy, backoffLimit: 0 }), exit, async ({ api }, until) => {
       await until("complete", isFinished);
       const [job] = api.stored(jobKind);
       expect(job && conditions(job)).toEqual(["SuccessCriteriaMet True SuccessPolicy", "Complete True SuccessPolicy"]);
@@ -225,7 +225,7 @@ describe("a Job", () => {
         runFakeNode(cluster, { readyAfterMs: () => 500, exit });
         cluster.informers.start(sim.signal);
         const successPolicy = { rules: [{ succeededIndexes: "1" }] };
-        await client.create(jobKind, indexed(4, { successPolicy, backoffLimit: 0 }));
+        await client.create(jobKind, indexedJob(4, { successPolicy, backoffLimit: 0 }));
         for (let terms = 0; !api.stored(jobKind).some(isFinished); terms++) {
           const resign = flakyLeader(cluster, runJobController, runJobOrphans);
           await clock.advance(terms === 0 ? 1500 : sim.random.between(50, 700));
@@ -269,7 +269,7 @@ test("every pod is counted exactly once despite failed requests, dropped watches
       };
       const isIndexed = seed % 2 === 0;
       const spec = { completions: 12, parallelism: 5, backoffLimit: 1000 };
-      await client.create(jobKind, isIndexed ? indexed(12, spec) : jobOf(spec));
+      await client.create(jobKind, isIndexed ? indexedJob(12, spec) : jobOf(spec));
 
       const startLeader = () => flakyLeader(cluster, runJobController, runJobOrphans);
       let resign = startLeader();

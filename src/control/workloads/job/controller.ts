@@ -10,7 +10,7 @@ import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { Expectations } from "../../expectations.ts";
 import { enqueueOwners } from "../../owner_events.ts";
-import { claim, claimable, enforceClaims } from "../../ownership.ts";
+import { claim, enforceClaims, indexClaimCandidates } from "../../ownership.ts";
 import { PodControl } from "../../pod_control.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import { same } from "../../same.ts";
@@ -30,20 +30,20 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   const { client, informers, clock } = context;
   const jobs = informers.of(jobKind);
   const pods = informers.of(podKind);
-  const podsFor = claimable(pods);
+  const claimablePodsOf = indexClaimCandidates(pods);
   const events = eventRecorder(context, "job-controller");
   const queue = new WorkQueue(clock);
-  const pending = new Expectations(pods);
-  const control = new PodControl(context, events, pending);
+  const expectations = new Expectations(pods);
+  const control = new PodControl(context, events, expectations);
   /** The UIDs of released pods: this controller has removed their tracking finalizer, but the cache still shows it. */
-  const untracked = new Set<string>();
+  const releasedUids = new Set<string>();
   const failures = new Map<string, readonly PodFailure[]>();
 
   pods.on({
     update: (pod) => {
-      if (!isTracked(pod)) untracked.delete(pod.metadata.uid);
+      if (!isTracked(pod)) releasedUids.delete(pod.metadata.uid);
     },
-    delete: (pod) => untracked.delete(pod.metadata.uid),
+    delete: (pod) => releasedUids.delete(pod.metadata.uid),
   });
   enqueueOwners({
     queue,
@@ -56,31 +56,31 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const { namespace, name } = splitKey(key);
-    const cached = jobs.get(namespace, name);
-    if (cached === undefined || isFinished(cached) || !isManagedByJobController(cached)) {
+    const cachedJob = jobs.get(namespace, name);
+    if (cachedJob === undefined || isFinished(cachedJob) || !isManagedByJobController(cachedJob)) {
       control.forget(key);
       failures.delete(key);
       return;
     }
     const isSettled = await control.isSettled(key);
-    const claims = claim(cached, cached.spec.selector, podsFor(cached));
-    if (await enforceClaims(client, jobKind, cached, podKind, claims, trackingFinalizer)) return;
+    const ownership = claim(cachedJob, cachedJob.spec.selector, claimablePodsOf(cachedJob));
+    if (await enforceClaims(client, jobKind, cachedJob, podKind, ownership, trackingFinalizer)) return;
     // Read the Job from the API after reading the pods. A stale status could omit an index whose pod was already
     // counted and deleted, and that index would run again.
     const job = await client.get(jobKind, { namespace, name });
-    if (job.metadata.uid !== cached.metadata.uid || isFinished(job) || !isManagedByJobController(job)) return;
-    const before = claims.owned.map(withPendingWrites);
-    const recentFailures = consecutiveFailures(job, failures.get(key) ?? [], before);
+    if (job.metadata.uid !== cachedJob.metadata.uid || isFinished(job) || !isManagedByJobController(job)) return;
+    const podsBefore = ownership.owned.map(withPendingWrites);
+    const recentFailures = consecutiveFailures(job, failures.get(key) ?? [], podsBefore);
     failures.set(key, recentFailures);
-    const plan = planJob({ job, pods: before, isSettled, failures: recentFailures, nowMs: clock.now() });
+    const plan = planJob({ job, pods: podsBefore, isSettled, failures: recentFailures, nowMs: clock.now() });
     const { created, error } = await execute(job, plan);
 
     const { verdict } = plan;
-    const after = claims.owned.flatMap(({ metadata }) => {
+    const podsAfter = ownership.owned.flatMap(({ metadata }) => {
       const pod = pods.get(namespace, metadata.name);
       return pod?.metadata.uid === metadata.uid ? [withPendingWrites(pod)] : [];
     });
-    const record = recordJob({ job, pods: after, created, verdict, isSettled, nowMs: clock.now() });
+    const record = recordJob({ job, pods: podsAfter, created, verdict, isSettled, nowMs: clock.now() });
     if (!same(record.status, job.status)) {
       const copy = editable(job);
       copy.status = record.status;
@@ -95,22 +95,22 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   /** Applies this controller's pending deletions and finalizer removals to a cached pod. */
   const withPendingWrites = (pod: ObservedPod): ObservedPod => {
     const { uid, deletionTimestamp, finalizers = [] } = pod.metadata;
-    const isDeleted = deletionTimestamp === undefined && pending.isBeingDeleted(uid);
-    if (!isDeleted && !untracked.has(uid)) return pod;
+    const isDeleted = deletionTimestamp === undefined && expectations.isBeingDeleted(uid);
+    if (!isDeleted && !releasedUids.has(uid)) return pod;
     const metadata = {
       ...pod.metadata,
       ...(isDeleted ? { deletionTimestamp: rfc3339(clock.now()) } : {}),
-      finalizers: untracked.has(uid) ? finalizers.filter((each) => each !== trackingFinalizer) : finalizers,
+      finalizers: releasedUids.has(uid) ? finalizers.filter((each) => each !== trackingFinalizer) : finalizers,
     };
     return { ...pod, metadata };
   };
 
   const release = async (pod: ObservedPod) => {
-    untracked.add(pod.metadata.uid);
+    releasedUids.add(pod.metadata.uid);
     try {
       await untrack(client, pod);
     } catch (error) {
-      untracked.delete(pod.metadata.uid);
+      releasedUids.delete(pod.metadata.uid);
       if (!isNotFound(error)) throw error;
     }
   };

@@ -5,10 +5,10 @@ import type { ObservedPod } from "../../pod_state.ts";
 /** The effect of a failed pod on its Job, according to the Job's `podFailurePolicy`. */
 export interface FailureVerdict {
   /** Whether the failure counts towards `backoffLimit` and `backoffLimitPerIndex`. */
-  readonly counts: boolean;
+  readonly countsTowardsLimit: boolean;
   readonly failsIndex: boolean;
   /** If set, the failure fails the whole Job with this message. */
-  readonly failsJob?: string;
+  readonly failJobMessage?: string;
 }
 
 /** Applies the first rule that matches the failed pod. */
@@ -27,12 +27,12 @@ export function matchFailurePolicy(
       ? `Container ${exit.name} for pod ${namespace}/${name} failed with exit code ${exit.code}`
       : `Pod ${namespace}/${name} has condition ${condition?.type}`;
     return {
-      counts: action !== "Ignore",
+      countsTowardsLimit: action !== "Ignore",
       failsIndex: action === "FailIndex",
-      ...(action === "FailJob" ? { failsJob: `${cause} matching FailJob rule at index ${index}` } : {}),
+      ...(action === "FailJob" ? { failJobMessage: `${cause} matching FailJob rule at index ${index}` } : {}),
     };
   }
-  return { counts: true, failsIndex: false };
+  return { countsTowardsLimit: true, failsIndex: false };
 }
 
 function failedContainer(

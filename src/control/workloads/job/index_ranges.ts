@@ -62,8 +62,8 @@ export function freeIndexes(taken: IndexRanges, completions: number, count: numb
 function mergeRanges(ranges: readonly (readonly [number, number])[]): IndexRanges {
   const result: [number, number][] = [];
   for (const [first, last] of [...ranges].sort(([a], [b]) => a - b)) {
-    const before = result.at(-1);
-    if (before !== undefined && first <= before[1] + 1) before[1] = Math.max(before[1], last);
+    const previous = result.at(-1);
+    if (previous !== undefined && first <= previous[1] + 1) previous[1] = Math.max(previous[1], last);
     else result.push([first, last]);
   }
   return result;

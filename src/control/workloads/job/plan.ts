@@ -3,7 +3,7 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isPodTerminal, type ObservedPod } from "../../pod_state.ts";
 import { burstReplicas, deletionOrder } from "../replica_set/plan.ts";
-import { consecutiveFailures, type PodFailure, untilRetryMs } from "./back_off.ts";
+import { consecutiveFailures, type PodFailure, remainingBackoffMs } from "./back_off.ts";
 import { recordedVerdict, type Verdict } from "./conditions.ts";
 import { freeIndexes, union, withIndexes } from "./index_ranges.ts";
 import {
@@ -16,7 +16,7 @@ import {
   replacesOnlyFailed,
 } from "./pod.ts";
 import { type JobTally, tallyJob } from "./tally.ts";
-import { jobVerdict, untilDeadlineMs } from "./verdict.ts";
+import { jobVerdict, msUntilDeadline } from "./verdict.ts";
 
 export interface JobView {
   /** The Job. It must be read after the pods, so that its counts include every pod whose finalizer has been removed. */
@@ -65,39 +65,42 @@ export function planJob({ job, pods, isSettled, failures, nowMs }: JobView): Job
   const verdict = jobVerdict(job, pods, tally, nowMs);
   if (verdict !== undefined) return { ...emptyPlan, verdict };
 
-  const wanted = job.spec.suspend === true ? 0 : wantedPods(job, tally);
-  const dismiss = surplusPods(job, active, wanted).slice(0, burstReplicas);
+  const wantedCount = job.spec.suspend === true ? 0 : wantedPods(job, tally);
+  const dismiss = surplusPods(job, active, wantedCount).slice(0, burstReplicas);
   const track = active.filter((pod) => !isTracked(pod) && !dismiss.includes(pod));
-  const untilDeadline = untilDeadlineMs(job, nowMs);
-  const waiting = replacesOnlyFailed(job) ? pods.filter(isTerminating) : [];
-  const missing = Math.min(wanted - active.length - waiting.length, burstReplicas);
-  if (dismiss.length > 0 || missing <= 0) return { ...emptyPlan, dismiss, track, ...earliestRequeue(untilDeadline) };
+  const deadlineDelayMs = msUntilDeadline(job, nowMs);
+  const terminatingPods = replacesOnlyFailed(job) ? pods.filter(isTerminating) : [];
+  const missingCount = Math.min(wantedCount - active.length - terminatingPods.length, burstReplicas);
+  if (dismiss.length > 0 || missingCount <= 0)
+    return { ...emptyPlan, dismiss, track, ...earliestRequeue(deadlineDelayMs) };
 
   const hasPerIndexLimit = job.spec.backoffLimitPerIndex !== undefined;
   const recentFailures = consecutiveFailures(job, failures, pods);
-  const delayMs = hasPerIndexLimit ? 0 : untilRetryMs(recentFailures.length, recentFailures.at(-1)?.atMs ?? 0, nowMs);
-  if (delayMs > 0) return { ...emptyPlan, track, ...earliestRequeue(untilDeadline, delayMs) };
+  const delayMs = hasPerIndexLimit
+    ? 0
+    : remainingBackoffMs(recentFailures.length, recentFailures.at(-1)?.atMs ?? 0, nowMs);
+  if (delayMs > 0) return { ...emptyPlan, track, ...earliestRequeue(deadlineDelayMs, delayMs) };
   if (!isIndexed(job))
     return {
       ...emptyPlan,
       track,
-      create: Array.from({ length: missing }, () => jobPod(job)),
-      ...earliestRequeue(untilDeadline),
+      create: Array.from({ length: missingCount }, () => jobPod(job)),
+      ...earliestRequeue(deadlineDelayMs),
     };
 
-  const indexes = missingIndexes(job, tally, waiting, missing);
+  const indexes = missingIndexes(job, tally, terminatingPods, missingCount);
   const delays = indexes.map((index) => {
     const failed = tally.toReplace.get(index);
     if (failed === undefined) return 0;
     const { counted, ignored } = earlierFailures(failed);
-    return untilRetryMs(counted + ignored + 1, finishedAtMs(failed), nowMs);
+    return remainingBackoffMs(counted + ignored + 1, finishedAtMs(failed), nowMs);
   });
-  const due = indexes.filter((_, at) => delays[at] === 0);
+  const dueIndexes = indexes.filter((_, at) => delays[at] === 0);
   return {
     ...emptyPlan,
     track,
-    create: due.map((index) => jobPod(job, index, tally.toReplace.get(index))),
-    ...earliestRequeue(untilDeadline, ...delays.filter((delay) => delay > 0)),
+    create: dueIndexes.map((index) => jobPod(job, index, tally.toReplace.get(index))),
+    ...earliestRequeue(deadlineDelayMs, ...delays.filter((delay) => delay > 0)),
   };
 }
 
@@ -115,26 +118,26 @@ function wantedPods({ spec }: Observed<Job>, { succeeded, active }: JobTally): n
 /** The pods to delete: first those with an invalid or duplicate index, then the excess in deletion order. */
 function surplusPods(job: Observed<Job>, active: readonly ObservedPod[], wanted: number): readonly ObservedPod[] {
   const ranked = [...active].sort((a, b) => deletionOrder(a, b, new Map()));
-  const misplaced = new Set<ObservedPod>();
+  const badIndexPods = new Set<ObservedPod>();
   if (isIndexed(job)) {
     const taken = new Set<number>();
     for (const pod of [...ranked].reverse()) {
       const index = completionIndex(job, pod);
-      if (index === undefined || taken.has(index)) misplaced.add(pod);
+      if (index === undefined || taken.has(index)) badIndexPods.add(pod);
       else taken.add(index);
     }
   }
-  const others = ranked.filter((pod) => !misplaced.has(pod));
-  return [...misplaced, ...others.slice(0, Math.max(0, others.length - wanted))];
+  const others = ranked.filter((pod) => !badIndexPods.has(pod));
+  return [...badIndexPods, ...others.slice(0, Math.max(0, others.length - wanted))];
 }
 
 function missingIndexes(
   job: Observed<Job>,
   { active, completedIndexes, failedIndexes }: JobTally,
-  waiting: readonly ObservedPod[],
+  terminatingPods: readonly ObservedPod[],
   count: number,
 ): number[] {
-  const occupiedIndexes = [...active, ...waiting].flatMap((pod) => completionIndex(job, pod) ?? []);
+  const occupiedIndexes = [...active, ...terminatingPods].flatMap((pod) => completionIndex(job, pod) ?? []);
   const taken = withIndexes(union(completedIndexes, failedIndexes ?? []), occupiedIndexes);
   return freeIndexes(taken, job.spec.completions ?? 0, count);
 }

@@ -102,10 +102,10 @@ function failureAnnotations(job: Observed<Job>, replaced: ObservedPod | undefine
   if (job.spec.backoffLimitPerIndex === undefined) return {};
   if (replaced === undefined) return { [failuresKey]: "0" };
   const { counted, ignored } = earlierFailures(replaced);
-  const counts = matchFailurePolicy(job.spec.podFailurePolicy, replaced).counts;
-  const ignoredNow = ignored + (counts ? 0 : 1);
+  const isCounted = matchFailurePolicy(job.spec.podFailurePolicy, replaced).countsTowardsLimit;
+  const ignoredNow = ignored + (isCounted ? 0 : 1);
   return {
-    [failuresKey]: String(counted + (counts ? 1 : 0)),
+    [failuresKey]: String(counted + (isCounted ? 1 : 0)),
     ...(ignoredNow > 0 ? { [ignoredFailuresKey]: String(ignoredNow) } : {}),
   };
 }

@@ -50,55 +50,55 @@ export interface JobRecord {
  * The Job finishes when no pod is uncounted, active or terminating.
  */
 export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: ReconciledJob): JobRecord {
-  const { spec, status: before, metadata } = job;
+  const { spec, status: oldStatus, metadata } = job;
   const tally = tallyJob(job, pods);
   const trackedUids = new Set(pods.filter(isTracked).map((pod) => pod.metadata.uid));
   const stillTracked = (uids: readonly string[] = []) => uids.filter((uid) => trackedUids.has(uid));
   const uncounted = {
-    succeeded: stillTracked(before.uncountedTerminatedPods?.succeeded),
-    failed: stillTracked(before.uncountedTerminatedPods?.failed),
+    succeeded: stillTracked(oldStatus.uncountedTerminatedPods?.succeeded),
+    failed: stillTracked(oldStatus.uncountedTerminatedPods?.failed),
   };
   const newlyCounted = (part: "succeeded" | "failed") =>
-    (before.uncountedTerminatedPods?.[part]?.length ?? 0) - uncounted[part].length;
-  const succeeded = isIndexed(job) ? tally.succeeded : (before.succeeded ?? 0) + newlyCounted("succeeded");
-  const failed = (before.failed ?? 0) + newlyCounted("failed");
+    (oldStatus.uncountedTerminatedPods?.[part]?.length ?? 0) - uncounted[part].length;
+  const succeeded = isIndexed(job) ? tally.succeeded : (oldStatus.succeeded ?? 0) + newlyCounted("succeeded");
+  const failed = (oldStatus.failed ?? 0) + newlyCounted("failed");
 
-  const recorded = recordedVerdict(job);
+  const recordedOutcome = recordedVerdict(job);
   const isDeleted = metadata.deletionTimestamp !== undefined;
-  const release: ObservedPod[] = [];
+  const podsToRelease: ObservedPod[] = [];
   for (const pod of pods) {
-    if (release.length >= maxUncountedPods) break;
+    if (podsToRelease.length >= maxUncountedPods) break;
     const { uid } = pod.metadata;
     const { phase } = pod.status;
     const index = completionIndex(job, pod);
-    const isDone = phase === "Succeeded" || hasFailed(job, pod) || (recorded !== undefined && !isPodActive(pod));
+    const isDone = phase === "Succeeded" || hasFailed(job, pod) || (recordedOutcome !== undefined && !isPodActive(pod));
     if (!isTracked(pod) || !(isDone || isDeleted)) continue;
-    if (recorded === undefined && index !== undefined && tally.toReplace.get(index) === pod) continue;
-    release.push(pod);
+    if (recordedOutcome === undefined && index !== undefined && tally.toReplace.get(index) === pod) continue;
+    podsToRelease.push(pod);
     if (uncounted.succeeded.includes(uid) || uncounted.failed.includes(uid)) continue;
     if (isIndexed(job) && index === undefined) continue;
     if (phase === "Succeeded") {
       if (!isIndexed(job)) uncounted.succeeded.push(uid);
       // Pods that the Job deletes after its outcome is decided count as failures, unless the Job has succeeded.
-    } else if (recorded?.succeeded === true ? phase === "Failed" : isDone) {
-      if (matchFailurePolicy(spec.podFailurePolicy, pod).counts) uncounted.failed.push(uid);
+    } else if (recordedOutcome?.succeeded === true ? phase === "Failed" : isDone) {
+      if (matchFailurePolicy(spec.podFailurePolicy, pod).countsTowardsLimit) uncounted.failed.push(uid);
     }
   }
 
   const active = pods.filter(isPodActive);
   const terminating = pods.filter(isTerminating).length;
-  const conditions = editable(before.conditions ?? []);
+  const conditions = editable(oldStatus.conditions ?? []);
   const events: JobRecord["events"][number][] = [];
-  let { startTime, completionTime } = before;
+  let { startTime, completionTime } = oldStatus;
   if (startTime === undefined && spec.suspend !== true) startTime = rfc3339(nowMs);
   if (verdict !== undefined)
     setCondition(conditions, verdict.succeeded ? "SuccessCriteriaMet" : "FailureTarget", "True", verdict, nowMs);
-  else if (recorded !== undefined) {
+  else if (recordedOutcome !== undefined) {
     const uncountedCount = uncounted.succeeded.length + uncounted.failed.length;
-    if (isSettled && active.length + terminating + release.length + uncountedCount === 0) {
-      setCondition(conditions, recorded.succeeded ? "Complete" : "Failed", "True", recorded, nowMs);
-      if (recorded.succeeded) completionTime = rfc3339(nowMs);
-      events.push(...finalEvents(recorded, succeeded > (spec.completions ?? Number.POSITIVE_INFINITY)));
+    if (isSettled && active.length + terminating + podsToRelease.length + uncountedCount === 0) {
+      setCondition(conditions, recordedOutcome.succeeded ? "Complete" : "Failed", "True", recordedOutcome, nowMs);
+      if (recordedOutcome.succeeded) completionTime = rfc3339(nowMs);
+      events.push(...finalEvents(recordedOutcome, succeeded > (spec.completions ?? Number.POSITIVE_INFINITY)));
     }
   } else if (isSettled && !isDeleted) {
     const suspended = spec.suspend === true;
@@ -128,16 +128,18 @@ export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: Rec
       ready: active.filter(isPodReady).length,
       terminating,
     },
-    release,
+    release: podsToRelease,
     events,
   };
 }
 
-function finalEvents({ succeeded, reason, message }: Verdict, tooMany: boolean): JobRecord["events"] {
+function finalEvents({ succeeded, reason, message }: Verdict, hasTooManySuccesses: boolean): JobRecord["events"] {
   if (!succeeded) return [{ type: "Warning", reason, message }];
-  const surplus = "Too many succeeded pods running after completion count reached";
+  const tooManyMessage = "Too many succeeded pods running after completion count reached";
   return [
-    ...(tooMany ? [{ type: "Warning", reason: "TooManySucceededPods", message: surplus } as const] : []),
+    ...(hasTooManySuccesses
+      ? [{ type: "Warning", reason: "TooManySucceededPods", message: tooManyMessage } as const]
+      : []),
     { type: "Normal", reason: "Completed", message: "Job completed" },
   ];
 }

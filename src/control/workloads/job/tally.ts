@@ -36,7 +36,9 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
   );
   const newlySucceeded = unrecordedPods.filter(({ status: { phase } }) => phase === "Succeeded");
   const newlyFailed = unrecordedPods.filter((pod) => hasFailed(job, pod));
-  const countedFailures = newlyFailed.filter((pod) => matchFailurePolicy(spec.podFailurePolicy, pod).counts);
+  const countedFailures = newlyFailed.filter(
+    (pod) => matchFailurePolicy(spec.podFailurePolicy, pod).countsTowardsLimit,
+  );
   const active = pods.filter(isPodActive);
 
   const completions = spec.completions ?? 0;
@@ -58,8 +60,8 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
               // Once the outcome is decided, the Job controller deletes the remaining pods. These deletions do not mark
               // the pods' indexes as failed.
               if (isDecided && pod.metadata.deletionTimestamp !== undefined) return false;
-              const { counts, failsIndex } = matchFailurePolicy(spec.podFailurePolicy, pod);
-              return failsIndex || (counts && earlierFailures(pod).counted >= limit);
+              const { countsTowardsLimit, failsIndex } = matchFailurePolicy(spec.podFailurePolicy, pod);
+              return failsIndex || (countsTowardsLimit && earlierFailures(pod).counted >= limit);
             })
             .flatMap((pod) => indexOf(pod) ?? []),
         );
@@ -74,7 +76,7 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
       const index = indexOf(pod);
       if (index === undefined || hasIndex(indexesWithoutRetry, index)) continue;
       const other = toReplace.get(index);
-      if (other === undefined || isLater(pod, other)) toReplace.set(index, pod);
+      if (other === undefined || isLaterAttempt(pod, other)) toReplace.set(index, pod);
     }
   }
   return {
@@ -89,7 +91,7 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
   };
 }
 
-function isLater(pod: ObservedPod, other: ObservedPod): boolean {
+function isLaterAttempt(pod: ObservedPod, other: ObservedPod): boolean {
   const failures = (each: ObservedPod) => earlierFailures(each).counted + earlierFailures(each).ignored;
   return (
     failures(pod) - failures(other) > 0 ||

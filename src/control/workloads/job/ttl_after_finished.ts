@@ -13,17 +13,17 @@ export function runTtlAfterFinished(context: ControlContext, signal: AbortSignal
   const jobs = informers.of(jobKind);
   const queue = new WorkQueue(clock);
   const enqueue = (job: Observed<Job>) => {
-    if (untilExpiredMs(job, clock.now()) !== undefined) queue.add(keyOf(job));
+    if (msUntilExpiry(job, clock.now()) !== undefined) queue.add(keyOf(job));
   };
   jobs.on({ add: enqueue, update: enqueue });
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const cached = jobs.byKey(key);
-    const waitMs = cached && untilExpiredMs(cached, clock.now());
+    const waitMs = cached && msUntilExpiry(cached, clock.now());
     if (waitMs === undefined || waitMs > 0) return { requeueAfterMs: waitMs };
     // Read the Job from the API, because its TTL may just have been extended.
     const job = await client.get(jobKind, splitKey(key));
-    const leftMs = untilExpiredMs(job, clock.now());
+    const leftMs = msUntilExpiry(job, clock.now());
     if (leftMs === undefined || leftMs > 0) return { requeueAfterMs: leftMs };
     const { uid, resourceVersion } = job.metadata;
     await client.delete(jobKind, job.metadata, {
@@ -36,11 +36,11 @@ export function runTtlAfterFinished(context: ControlContext, signal: AbortSignal
 }
 
 /** Milliseconds until the TTL expires. Undefined if the Job has no TTL, has not finished, or is being deleted. */
-export function untilExpiredMs(job: Observed<Job>, nowMs: number): number | undefined {
+export function msUntilExpiry(job: Observed<Job>, nowMs: number): number | undefined {
   const { ttlSecondsAfterFinished } = job.spec;
-  const end = trueCondition(job, "Complete") ?? trueCondition(job, "Failed");
-  const endMs = timeMs(end?.lastTransitionTime);
-  if (ttlSecondsAfterFinished === undefined || endMs === undefined) return undefined;
+  const finishCondition = trueCondition(job, "Complete") ?? trueCondition(job, "Failed");
+  const finishedAtMs = timeMs(finishCondition?.lastTransitionTime);
+  if (ttlSecondsAfterFinished === undefined || finishedAtMs === undefined) return undefined;
   if (job.metadata.deletionTimestamp !== undefined) return undefined;
-  return Math.max(0, endMs + ttlSecondsAfterFinished * 1000 - nowMs);
+  return Math.max(0, finishedAtMs + ttlSecondsAfterFinished * 1000 - nowMs);
 }

@@ -21,23 +21,24 @@ export function jobVerdict(
   const { spec } = job;
   const failure = (reason: string, message: string): Verdict => ({ succeeded: false, reason, message });
   for (const pod of spec.podFailurePolicy === undefined ? [] : pods) {
-    const message = hasFailed(job, pod) ? matchFailurePolicy(spec.podFailurePolicy, pod).failsJob : undefined;
+    const message = hasFailed(job, pod) ? matchFailurePolicy(spec.podFailurePolicy, pod).failJobMessage : undefined;
     if (message !== undefined) return failure("PodFailurePolicy", message);
   }
   if (tally.failed > backoffLimit(job) || restartsTooOften(job, pods))
     return failure("BackoffLimitExceeded", "Job has reached the specified backoff limit");
-  if ((untilDeadlineMs(job, nowMs) ?? 1) <= 0)
+  if ((msUntilDeadline(job, nowMs) ?? 1) <= 0)
     return failure("DeadlineExceeded", "Job was active longer than specified deadline");
 
   const completions = spec.completions ?? 0;
-  const failedIndexes = countIndexes(tally.failedIndexes ?? []);
-  if (failedIndexes > (spec.maxFailedIndexes ?? Number.POSITIVE_INFINITY))
+  const failedIndexCount = countIndexes(tally.failedIndexes ?? []);
+  if (failedIndexCount > (spec.maxFailedIndexes ?? Number.POSITIVE_INFINITY))
     return failure("MaxFailedIndexesExceeded", "Job has exceeded the specified maximal number of failed indexes");
-  if (failedIndexes > 0 && failedIndexes + tally.succeeded >= completions)
+  if (failedIndexCount > 0 && failedIndexCount + tally.succeeded >= completions)
     return failure("FailedIndexes", "Job has failed indexes");
 
-  const rule = matchingSuccessRule(job, tally);
-  if (rule >= 0) return { succeeded: true, reason: "SuccessPolicy", message: `Matched rules at index ${rule}` };
+  const ruleIndex = matchingSuccessRule(job, tally);
+  if (ruleIndex >= 0)
+    return { succeeded: true, reason: "SuccessPolicy", message: `Matched rules at index ${ruleIndex}` };
   // If `completions` is not set, one success means that the work is done, but the other pods are allowed to finish.
   const isDone =
     spec.completions === undefined
@@ -52,7 +53,7 @@ export function jobVerdict(
  * Milliseconds until `activeDeadlineSeconds` expires; negative if it has expired. Undefined if the Job has no deadline
  * or is suspended.
  */
-export function untilDeadlineMs({ spec, status }: Observed<Job>, nowMs: number): number | undefined {
+export function msUntilDeadline({ spec, status }: Observed<Job>, nowMs: number): number | undefined {
   if (spec.activeDeadlineSeconds === undefined || spec.suspend === true) return undefined;
   return (timeMs(status.startTime) ?? nowMs) + Number(spec.activeDeadlineSeconds) * 1000 - nowMs;
 }

@@ -107,15 +107,15 @@ export function replicaSetStatus(
   const active = pods.filter(isReplica);
   const minReadySeconds = replicaSet.spec.minReadySeconds ?? 0;
   const templateLabels = replicaSet.spec.template?.metadata?.labels;
-  const others = editable(replicaSet.status.conditions ?? []).filter(({ type }) => type !== "ReplicaFailure");
-  const before = replicaSet.status.conditions?.find(({ type }) => type === "ReplicaFailure");
-  const conditions = [...others];
+  const otherConditions = editable(replicaSet.status.conditions ?? []).filter(({ type }) => type !== "ReplicaFailure");
+  const previousFailure = replicaSet.status.conditions?.find(({ type }) => type === "ReplicaFailure");
+  const conditions = [...otherConditions];
   // Keep the first message. Each attempt's message names a different pod, and a status that changed every time would
   // trigger immediate retries.
   if (failure !== undefined)
     conditions.push(
-      before?.reason === failure.reason
-        ? editable(before)
+      previousFailure?.reason === failure.reason
+        ? editable(previousFailure)
         : { type: "ReplicaFailure", status: "True", lastTransitionTime: rfc3339(nowMs), ...failure },
     );
   return {

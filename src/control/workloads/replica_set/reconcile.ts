@@ -12,7 +12,14 @@ import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { Expectations } from "../../expectations.ts";
 import { enqueueOwners } from "../../owner_events.ts";
-import { byControllerUid, claim, claimable, controllerOf, controllerUids, enforceClaims } from "../../ownership.ts";
+import {
+  byControllerUid,
+  claim,
+  controllerOf,
+  controllerUids,
+  enforceClaims,
+  indexClaimCandidates,
+} from "../../ownership.ts";
 import { PodControl, podFromTemplate } from "../../pod_control.ts";
 import { isPodActive } from "../../pod_state.ts";
 import { same } from "../../same.ts";
@@ -43,11 +50,11 @@ export function reconcileReplicas<T extends KubeObject>(
   const volumes = informers.of(persistentVolumeKind);
   owners.addIndex(byControllerUid, (owner) => controllerUids(anyObserved<T>(owner)));
   pods.addIndex(byControllerUid, controllerUids);
-  const podsFor = claimable(pods);
+  const podsFor = indexClaimCandidates(pods);
   const events = eventRecorder(context, adapter.component);
   const queue = new WorkQueue(clock);
-  const pending = new Expectations(pods);
-  const control = new PodControl(context, events, pending);
+  const expectations = new Expectations(pods);
+  const podControl = new PodControl(context, events, expectations);
 
   enqueueOwners({
     queue,
@@ -61,33 +68,33 @@ export function reconcileReplicas<T extends KubeObject>(
     const { namespace, name } = splitKey(key);
     const object = owners.get(namespace, name);
     if (object === undefined) {
-      control.forget(key);
+      podControl.forget(key);
       return;
     }
-    const settled = await control.isSettled(key);
+    const settled = await podControl.isSettled(key);
     const replicaSet = adapter.view(object);
     const claims = claim(replicaSet, replicaSet.spec.selector, podsFor(replicaSet));
     if (await enforceClaims(client, adapter.kind, replicaSet, podKind, claims)) return;
     let failure: Failure | undefined;
     let cause: unknown;
-    const delayMs = rejectionDelayMs(claims.owned, clock.now());
+    const createDelayMs = rejectionDelayMs(claims.owned, clock.now());
     if (settled) {
       const plan = planReplicaSet({
         replicaSet,
-        pods: claims.owned.filter(({ metadata }) => !pending.isBeingDeleted(metadata.uid)),
+        pods: claims.owned.filter(({ metadata }) => !expectations.isBeingDeleted(metadata.uid)),
         relatedOnNode: () => relatedOnNode(replicaSet),
         slots: () => slotsByPod(volumes.list()),
       });
       try {
         failure = { reason: "FailedCreate", message: "" };
         const { template } = replicaSet.spec;
-        const wanted = Array.from({ length: delayMs > 0 ? 0 : plan.create }, () =>
+        const podsToCreate = Array.from({ length: createDelayMs > 0 ? 0 : plan.create }, () =>
           podFromTemplate(replicaSet, template),
         );
-        const { error } = await control.create(replicaSet, wanted);
+        const { error } = await podControl.create(replicaSet, podsToCreate);
         if (error !== undefined) throw error;
         failure = { reason: "FailedDelete", message: "" };
-        await control.deleteAll(replicaSet, plan.remove);
+        await podControl.deleteAll(replicaSet, plan.remove);
         failure = undefined;
       } catch (error) {
         cause = error;
@@ -100,8 +107,11 @@ export function reconcileReplicas<T extends KubeObject>(
     // The cache does not show the new pods yet. Their watch events trigger another reconcile, so this requeue is only a
     // fallback.
     if (!settled) return { requeueAfterMs: 1000 };
-    const availableMs = untilNextAvailableMs(replicaSet, claims.owned, clock.now());
-    return { requeueAfterMs: delayMs > 0 ? Math.min(delayMs, availableMs ?? delayMs) : availableMs };
+    const nextAvailableInMs = untilNextAvailableMs(replicaSet, claims.owned, clock.now());
+    return {
+      requeueAfterMs:
+        createDelayMs > 0 ? Math.min(createDelayMs, nextAvailableInMs ?? createDelayMs) : nextAvailableInMs,
+    };
   };
 
   const relatedOnNode = (replicaSet: Observed<ReplicaSet>): ReadonlyMap<string, number> => {
@@ -124,7 +134,10 @@ export function reconcileReplicas<T extends KubeObject>(
 
 /** The failure recorded in the status. It is preserved until the next attempt. */
 function failureOf(replicaSet: Observed<ReplicaSet>): Failure | undefined {
-  const before = replicaSet.status.conditions?.find(({ type }) => type === "ReplicaFailure");
-  if (before === undefined) return undefined;
-  return { reason: before.reason === "FailedDelete" ? "FailedDelete" : "FailedCreate", message: before.message ?? "" };
+  const condition = replicaSet.status.conditions?.find(({ type }) => type === "ReplicaFailure");
+  if (condition === undefined) return undefined;
+  return {
+    reason: condition.reason === "FailedDelete" ? "FailedDelete" : "FailedCreate",
+    message: condition.message ?? "",
+  };
 }

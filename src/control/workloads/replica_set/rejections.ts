@@ -24,7 +24,10 @@ function isRejected(pod: ObservedPod): boolean {
 /** How long to wait before creating pods. Pods that were created in the same second count as one attempt. */
 export function rejectionDelayMs(pods: readonly ObservedPod[], nowMs: number): number {
   const times = pods.filter(isRejected).map(({ metadata }) => timeMs(metadata.creationTimestamp) ?? 0);
-  const attempts = new Set(times.filter((atMs) => nowMs - atMs < windowMs && atMs <= nowMs + firstDelayMs));
-  if (attempts.size === 0) return 0;
-  return Math.max(0, Math.max(...attempts) + backoffDelayMs(attempts.size - 1, firstDelayMs, maxDelayMs) - nowMs);
+  const attemptTimes = new Set(times.filter((atMs) => nowMs - atMs < windowMs && atMs <= nowMs + firstDelayMs));
+  if (attemptTimes.size === 0) return 0;
+  return Math.max(
+    0,
+    Math.max(...attemptTimes) + backoffDelayMs(attemptTimes.size - 1, firstDelayMs, maxDelayMs) - nowMs,
+  );
 }

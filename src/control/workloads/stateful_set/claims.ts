@@ -37,9 +37,9 @@ export function claimsOf(
   });
 }
 
-const isSet = (owner: DeepReadonly<OwnerReference>, set: ObservedSet) =>
+const refersToSet = (owner: DeepReadonly<OwnerReference>, set: ObservedSet) =>
   owner.kind === "StatefulSet" && owner.apiVersion.startsWith("apps/") && owner.name === set.metadata.name;
-const isPod = (owner: DeepReadonly<OwnerReference>, podName: string) =>
+const refersToPod = (owner: DeepReadonly<OwnerReference>, podName: string) =>
   owner.kind === "Pod" && owner.apiVersion === "v1" && owner.name === podName;
 
 /**
@@ -54,18 +54,18 @@ export function claimOwners(
   isCondemned: boolean,
 ): readonly DeepReadonly<OwnerReference>[] | undefined {
   const { whenDeleted, whenScaled } = set.spec.persistentVolumeClaimRetentionPolicy ?? {};
-  const before = claim.metadata.ownerReferences ?? [];
-  const others = before.filter((owner) => !isSet(owner, set) && !isPod(owner, pod.metadata.name));
+  const currentOwners = claim.metadata.ownerReferences ?? [];
+  const others = currentOwners.filter((owner) => !refersToSet(owner, set) && !refersToPod(owner, pod.metadata.name));
   if (others.some(({ controller }) => controller === true)) return undefined;
   const owner = isCondemned && whenScaled === "Delete" ? pod : whenDeleted === "Delete" ? set : undefined;
-  const wanted = owner === undefined ? others : [...others, controllerReference(owner)];
-  return same(wanted, before) ? undefined : wanted;
+  const desiredOwners = owner === undefined ? others : [...others, controllerReference(owner)];
+  return same(desiredOwners, currentOwners) ? undefined : desiredOwners;
 }
 
 /**
  * Whether the claim is owned by an earlier pod with the same name, and so is about to be garbage-collected. The new pod
  * must not be created until the claim is gone.
  */
-export function isLeftOver(claim: Observed<PersistentVolumeClaim>, podName: string): boolean {
-  return claim.metadata.ownerReferences?.some((owner) => isPod(owner, podName)) ?? false;
+export function isOwnedByEarlierPod(claim: Observed<PersistentVolumeClaim>, podName: string): boolean {
+  return claim.metadata.ownerReferences?.some((owner) => refersToPod(owner, podName)) ?? false;
 }

@@ -51,13 +51,13 @@ function startCluster(sim: Simulation, options: Partial<FakeNodeOptions> = {}) {
       const { metadata, spec } = await client.get(statefulSetKind, db);
       await clock.runUntil(
         () => {
-          const now = status();
+          const current = status();
           return (
-            now?.observedGeneration === metadata.generation &&
-            now?.currentRevision === now?.updateRevision &&
-            (now?.updatedReplicas ?? 0) === spec.replicas &&
-            (now?.availableReplicas ?? 0) === spec.replicas &&
-            now?.replicas === spec.replicas
+            current?.observedGeneration === metadata.generation &&
+            current?.currentRevision === current?.updateRevision &&
+            (current?.updatedReplicas ?? 0) === spec.replicas &&
+            (current?.availableReplicas ?? 0) === spec.replicas &&
+            current?.replicas === spec.replicas
           );
         },
         limitMs,
@@ -74,17 +74,17 @@ const setImageTag = (tag: number) => (spec: NonNullable<StatefulSet["spec"]>) =>
 test("pods are created in order, with the same names, labels, claims, events and status as in Kubernetes", () =>
   simulate(1, async (sim) => {
     const { client, clock, pods, rolledOut, status, api } = startCluster(sim);
-    const tooEarly: string[] = [];
+    const podsCreatedTooEarly: string[] = [];
     pods.on({
       add: ({ metadata }) => {
         const others = pods.list().filter((pod) => pod.metadata.name !== metadata.name);
-        if (!others.every(isPodReady)) tooEarly.push(metadata.name);
+        if (!others.every(isPodReady)) podsCreatedTooEarly.push(metadata.name);
       },
     });
     await client.create(statefulSetKind, statefulSetOf("db", { volumeClaimTemplates: claimTemplates }));
     await rolledOut();
     await clock.advance(2000);
-    expect(tooEarly).toEqual([]);
+    expect(podsCreatedTooEarly).toEqual([]);
     const second = pods.get("default", "db-1");
     const [revision] = api.stored(controllerRevisionKind);
     expect(second?.metadata.labels).toEqual({
@@ -270,11 +270,11 @@ test("a terminated pod is replaced under both pod management policies", async ()
 
 test("a pod on an unreachable node is not replaced until it is force-deleted", () =>
   simulate(9, async (sim) => {
-    const silent = new Set<string>();
-    const { client, clock, rolledOut, pods } = startCluster(sim, { silent });
+    const unresponsiveNodes = new Set<string>();
+    const { client, clock, rolledOut, pods } = startCluster(sim, { unresponsiveNodes });
     await client.create(statefulSetKind, statefulSetOf("db", { podManagementPolicy: "Parallel" }));
     await rolledOut();
-    silent.add("node-1");
+    unresponsiveNodes.add("node-1");
     const name = { namespace: "default", name: "db-1" };
     const { uid } = (await client.get(podKind, name)).metadata;
     await client.delete(podKind, name);
@@ -326,8 +326,8 @@ test("an update never exceeds maxUnavailable and eventually completes, despite f
       const allowed = maxUnavailable === "50%" ? Math.max(1, Math.floor(replicas / 2)) : Number(maxUnavailable ?? 1);
       let minReadyPods = replicas;
       api.afterCommit = () => {
-        const working = api.stored(podKind).filter((pod) => isPodActive(pod) && isPodReady(pod));
-        minReadyPods = Math.min(minReadyPods, working.length);
+        const readyPods = api.stored(podKind).filter((pod) => isPodActive(pod) && isPodReady(pod));
+        minReadyPods = Math.min(minReadyPods, readyPods.length);
       };
       await change(setImageTag(2));
       const stopFaultsAgain = injectFaults(fixture);

@@ -12,12 +12,19 @@ import { isAlreadyExists, isNotFound } from "../../../kinds/meta/status_error.ts
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { Expectations } from "../../expectations.ts";
 import { enqueueOwners } from "../../owner_events.ts";
-import { byControllerUid, claim, claimable, controllerUids, enforceClaims, setOwners } from "../../ownership.ts";
+import {
+  byControllerUid,
+  claim,
+  controllerUids,
+  enforceClaims,
+  indexClaimCandidates,
+  setOwners,
+} from "../../ownership.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import { same } from "../../same.ts";
 import { applyRevisionStep, excessRevisions, planRevision, type Revision, revisionHashLabel } from "../revisions.ts";
 import { waitForAll } from "../wait_for_all.ts";
-import { claimOwners, claimsOf, isLeftOver, type ObservedSet } from "./claims.ts";
+import { claimOwners, claimsOf, isOwnedByEarlierPod, type ObservedSet } from "./claims.ts";
 import { planStatefulSet, type StatefulSetPlan } from "./plan.ts";
 import { ordinalOf, statefulSetPod } from "./pod.ts";
 
@@ -27,12 +34,12 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
   const sets = informers.of(statefulSetKind);
   const pods = informers.of(podKind);
   const revisions = informers.of(controllerRevisionKind);
-  const claims = informers.of(persistentVolumeClaimKind);
+  const pvcs = informers.of(persistentVolumeClaimKind);
   pods.addIndex(byControllerUid, controllerUids);
-  const [podsFor, revisionsFor] = [claimable(pods), claimable(revisions)];
+  const [podsFor, revisionsFor] = [indexClaimCandidates(pods), indexClaimCandidates(revisions)];
   const events = eventRecorder(context, "statefulset-controller");
   const queue = new WorkQueue(clock);
-  const pending = new Expectations(pods);
+  const expectations = new Expectations(pods);
 
   enqueueOwners({
     queue,
@@ -47,24 +54,30 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     const { namespace, name } = splitKey(key);
     const set = sets.get(namespace, name);
     if (set === undefined) {
-      pending.forget(key);
+      expectations.forget(key);
       return;
     }
     const { selector } = set.spec;
     // Adopt or release pods and revisions. Here "claim" refers to controller ownership, not to a PVC.
-    const members = claim(
+    const podOwnership = claim(
       set,
       selector,
       podsFor(set).filter((pod) => ordinalOf(set, pod) !== undefined),
     );
-    const history = claim(set, selector, revisionsFor(set));
-    const claimedPods = await enforceClaims(client, statefulSetKind, set, podKind, members);
-    const claimedHistory = await enforceClaims(client, statefulSetKind, set, controllerRevisionKind, history);
-    if (claimedPods || claimedHistory) return;
+    const revisionOwnership = claim(set, selector, revisionsFor(set));
+    const podOwnersChanged = await enforceClaims(client, statefulSetKind, set, podKind, podOwnership);
+    const revisionOwnersChanged = await enforceClaims(
+      client,
+      statefulSetKind,
+      set,
+      controllerRevisionKind,
+      revisionOwnership,
+    );
+    if (podOwnersChanged || revisionOwnersChanged) return;
     // Wait until the cache shows the newly created pods, which would otherwise be mistaken for missing ones.
-    if (!pending.isSettled(key)) return { requeueAfterMs: 1000 };
+    if (!expectations.isSettled(key)) return { requeueAfterMs: 1000 };
     const { template } = set.spec;
-    const { revision: update, collisionCount } = await applyRevisionStep(
+    const { revision: updateRevision, collisionCount } = await applyRevisionStep(
       client,
       {
         set,
@@ -72,20 +85,26 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
         hashLabel: "controller.kubernetes.io/hash",
         collisionCount: set.status.collisionCount ?? 0,
       },
-      planRevision(template, history.owned),
+      planRevision(template, revisionOwnership.owned),
     );
-    const current = history.owned.find(({ metadata }) => metadata.name === set.status.currentRevision) ?? update;
+    const currentRevision =
+      revisionOwnership.owned.find(({ metadata }) => metadata.name === set.status.currentRevision) ?? updateRevision;
     const plan = planStatefulSet({
       set,
-      pods: members.owned,
-      current,
-      update,
+      pods: podOwnership.owned,
+      current: currentRevision,
+      update: updateRevision,
       collisionCount,
-      isTerminating: ({ metadata }) => metadata.deletionTimestamp !== undefined || pending.isBeingDeleted(metadata.uid),
+      isTerminating: ({ metadata }) =>
+        metadata.deletionTimestamp !== undefined || expectations.isBeingDeleted(metadata.uid),
       nowMs: clock.now(),
     });
     const isWaitingForClaim = await execute(key, set, plan);
-    await trimHistory(set, history.owned, new Set([current, update].map(({ metadata }) => metadata.name)));
+    await trimHistory(
+      set,
+      revisionOwnership.owned,
+      new Set([currentRevision, updateRevision].map(({ metadata }) => metadata.name)),
+    );
     return { requeueAfterMs: isWaitingForClaim ? 1000 : plan.requeueAfterMs };
   };
 
@@ -127,14 +146,14 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
    * garbage-collected yet.
    */
   const createPod = async (key: string, set: ObservedSet, ordinal: number, revision: Revision): Promise<boolean> => {
-    const wanted = statefulSetPod(set, ordinal, revision);
-    const name = wanted.metadata?.name ?? "";
+    const newPod = statefulSetPod(set, ordinal, revision);
+    const name = newPod.metadata?.name ?? "";
     const { namespace } = set.metadata;
-    const present = claimsOf(set, ordinal).map(({ metadata }) => claims.get(namespace, metadata.name));
-    if (present.some((each) => each !== undefined && isLeftOver(each, name))) return false;
+    const existingPvcs = claimsOf(set, ordinal).map(({ metadata }) => pvcs.get(namespace, metadata.name));
+    if (existingPvcs.some((each) => each !== undefined && isOwnedByEarlierPod(each, name))) return false;
     try {
       await createClaims(set, ordinal, name);
-      pending.created(key, await client.create(podKind, wanted));
+      expectations.created(key, await client.create(podKind, newPod));
     } catch (error) {
       // The cache is stale, so this is not reported as a failure. The pod's watch event triggers another reconcile.
       if (isAlreadyExists(error)) throw error;
@@ -146,14 +165,14 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
   };
 
   const createClaims = async (set: ObservedSet, ordinal: number, podName: string) => {
-    for (const wanted of claimsOf(set, ordinal)) {
-      const { name } = wanted.metadata;
-      const present = claims.get(set.metadata.namespace, name);
-      if (present?.metadata.deletionTimestamp !== undefined) throw new Error(`pvc ${name} is being deleted`);
-      if (present !== undefined) continue;
+    for (const newPvc of claimsOf(set, ordinal)) {
+      const { name } = newPvc.metadata;
+      const existingPvc = pvcs.get(set.metadata.namespace, name);
+      if (existingPvc?.metadata.deletionTimestamp !== undefined) throw new Error(`pvc ${name} is being deleted`);
+      if (existingPvc !== undefined) continue;
       const description = `create Claim ${name} Pod ${podName} in StatefulSet ${set.metadata.name}`;
       try {
-        await client.create(persistentVolumeClaimKind, wanted);
+        await client.create(persistentVolumeClaimKind, newPvc);
         events.report(set, "Normal", "SuccessfulCreate", `${description} success`);
       } catch (error) {
         if (isAlreadyExists(error)) continue;
@@ -174,19 +193,19 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     if (ordinal === undefined || set.spec.volumeClaimTemplates === undefined) return;
     if (!condemned && pod.status.phase === "Pending") await createClaims(set, ordinal, pod.metadata.name);
     for (const { metadata } of claimsOf(set, ordinal)) {
-      const present = claims.get(set.metadata.namespace, metadata.name);
-      const owners = present && claimOwners(set, pod, present, condemned);
-      if (present !== undefined && owners !== undefined)
-        await setOwners(client, persistentVolumeClaimKind, present, owners);
+      const existingPvc = pvcs.get(set.metadata.namespace, metadata.name);
+      const owners = existingPvc && claimOwners(set, pod, existingPvc, condemned);
+      if (existingPvc !== undefined && owners !== undefined)
+        await setOwners(client, persistentVolumeClaimKind, existingPvc, owners);
     }
   };
 
   const deletePod = async (set: ObservedSet, { metadata }: ObservedPod) => {
-    pending.deleting(metadata.uid);
+    expectations.deleting(metadata.uid);
     try {
       await client.delete(podKind, metadata, { preconditions: { uid: metadata.uid } });
     } catch (error) {
-      pending.deletionFailed(metadata.uid);
+      expectations.deletionFailed(metadata.uid);
       if (isNotFound(error)) return;
       report(set, "delete", metadata.name, error);
       throw error;
@@ -194,14 +213,14 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     report(set, "delete", metadata.name);
   };
 
-  const trimHistory = async (set: ObservedSet, history: readonly Revision[], live: Set<string>) => {
+  const trimHistory = async (set: ObservedSet, history: readonly Revision[], liveRevisionNames: Set<string>) => {
     for (const pod of pods.byIndex(byControllerUid, set.metadata.uid))
-      live.add(pod.metadata.labels?.[revisionHashLabel] ?? "");
-    const past = history.filter(({ metadata }) => !live.has(metadata.name));
-    for (const { metadata } of excessRevisions(past, set.spec.revisionHistoryLimit))
+      liveRevisionNames.add(pod.metadata.labels?.[revisionHashLabel] ?? "");
+    const unusedRevisions = history.filter(({ metadata }) => !liveRevisionNames.has(metadata.name));
+    for (const { metadata } of excessRevisions(unusedRevisions, set.spec.revisionHistoryLimit))
       await client.delete(controllerRevisionKind, metadata, { preconditions: { uid: metadata.uid } });
   };
 
-  const synced = [sets.synced, pods.synced, revisions.synced, claims.synced];
+  const synced = [sets.synced, pods.synced, revisions.synced, pvcs.synced];
   return runController({ ...context, name: "statefulset-controller", queue, synced, workers: 5, reconcile }, signal);
 }

@@ -4,7 +4,7 @@ import { resolveIntOrPercent } from "../deployment/rollout.ts";
 import { nonZero } from "../deployment/status.ts";
 import { type Revision, revisionHashLabel } from "../revisions.ts";
 import type { ObservedSet } from "./claims.ts";
-import { missingIdentity, ordinalOf } from "./pod.ts";
+import { missingIdentityLabels, ordinalOf } from "./pod.ts";
 
 /**
  * Plans a StatefulSet's next actions. At most one pod runs for each ordinal, because a pod is created only if the API
@@ -59,7 +59,7 @@ export function planStatefulSet(view: StatefulSetView): StatefulSetPlan {
   return {
     ...steps,
     relabel: pods.flatMap((pod) => {
-      const labels = missingIdentity(set, pod);
+      const labels = missingIdentityLabels(set, pod);
       return labels === undefined || view.isTerminating(pod) ? [] : [{ pod, labels }];
     }),
     status: statefulSetStatus(view),
@@ -143,11 +143,11 @@ function removeCondemned(
  */
 function updateReplicas(view: StatefulSetView, replicas: readonly Replica[], steps: Steps): void {
   const { partition = 0, maxUnavailable = 1 } = view.set.spec.updateStrategy?.rollingUpdate ?? {};
-  const allowed = Math.max(1, resolveIntOrPercent(maxUnavailable, replicas.length, Math.floor));
-  let budget = allowed - replicas.filter(({ pod }) => !isAvailable(view, pod)).length;
+  const unavailableLimit = Math.max(1, resolveIntOrPercent(maxUnavailable, replicas.length, Math.floor));
+  let budget = unavailableLimit - replicas.filter(({ pod }) => !isAvailable(view, pod)).length;
   let inProgress = 0;
   for (const { pod } of replicas.slice(partition).toReversed()) {
-    if (inProgress >= allowed) return;
+    if (inProgress >= unavailableLimit) return;
     const available = isAvailable(view, pod);
     const isOld = pod !== undefined && pod.metadata.labels?.[revisionHashLabel] !== view.update.metadata.name;
     if (isOld && !view.isTerminating(pod) && !steps.remove.includes(pod)) {
@@ -174,11 +174,11 @@ function statefulSetStatus(view: StatefulSetView): StatefulSetStatus {
   const nonTerminating = pods.filter((pod) => !view.isTerminating(pod));
   const countAtRevision = ({ metadata }: Revision) =>
     nonTerminating.filter((pod) => pod.metadata.labels?.[revisionHashLabel] === metadata.name).length;
-  const wanted = set.spec.replicas ?? 1;
+  const desiredReplicas = set.spec.replicas ?? 1;
   const updated = countAtRevision(update);
   const isDone =
     set.spec.updateStrategy?.type !== "OnDelete" &&
-    [updated, ready.length, pods.length].every((count) => count === wanted);
+    [updated, ready.length, pods.length].every((count) => count === desiredReplicas);
   return {
     observedGeneration: set.metadata.generation,
     replicas: pods.length,

@@ -22,7 +22,7 @@ function identityLabels(name: string, ordinal: number): Record<string, string> {
 }
 
 /** The identity labels that the pod lacks, for example after adoption. Undefined if it has them. */
-export function missingIdentity(set: ObservedSet, pod: ObservedPod): Record<string, string> | undefined {
+export function missingIdentityLabels(set: ObservedSet, pod: ObservedPod): Record<string, string> | undefined {
   const ordinal = ordinalOf(set, pod);
   if (ordinal === undefined || pod.metadata.labels?.[podNameLabel] === pod.metadata.name) return undefined;
   return identityLabels(pod.metadata.name, ordinal);
@@ -31,12 +31,15 @@ export function missingIdentity(set: ObservedSet, pod: ObservedPod): Record<stri
 export function statefulSetPod(set: ObservedSet, ordinal: number, revision: Revision): Pod {
   const name = `${set.metadata.name}-${ordinal}`;
   const pod = podFromTemplate(set, templateOf(revision));
-  const claims = (set.spec.volumeClaimTemplates ?? []).map((template) => ({
+  const claimVolumes = (set.spec.volumeClaimTemplates ?? []).map((template) => ({
     name: template.metadata?.name ?? "",
     persistentVolumeClaim: { claimName: claimName(set, template, ordinal) },
   }));
-  const claimed = new Set(claims.map((volume) => volume.name));
-  const volumes = [...claims, ...(pod.spec?.volumes ?? []).filter((volume) => !claimed.has(volume.name))];
+  const claimVolumeNames = new Set(claimVolumes.map((volume) => volume.name));
+  const volumes = [
+    ...claimVolumes,
+    ...(pod.spec?.volumes ?? []).filter((volume) => !claimVolumeNames.has(volume.name)),
+  ];
   return {
     metadata: {
       ...pod.metadata,

@@ -36,29 +36,29 @@ export async function writeDirectory(
   files: readonly DirectoryFile[],
   group?: number,
 ): Promise<void> {
-  const wanted = new Map(files.map((file) => [file.path, file]));
+  const filesByPath = new Map(files.map((file) => [file.path, file]));
   const link = join(directory, dataLink);
   let currentDirectory = await readlink(link).catch(() => undefined);
-  if (currentDirectory === undefined || !(await isUpToDate(join(directory, currentDirectory), wanted))) {
+  if (currentDirectory === undefined || !(await isUpToDate(join(directory, currentDirectory), filesByPath))) {
     // Named with a timestamp, as in Kubernetes: "..2026_11_23_22_05_00.x4f9Qz".
     const stamp = new Date(Date.now()).toISOString().slice(0, 19).replace(/[-T:]/g, "_");
-    const created = await mkdtemp(join(directory, `..${stamp}.`));
+    const newDirectory = await mkdtemp(join(directory, `..${stamp}.`));
     try {
-      await writeFiles(created, wanted.values(), group);
+      await writeFiles(newDirectory, filesByPath.values(), group);
     } catch (error) {
       // Otherwise each attempt on a full disk would leave a directory behind.
-      await rm(created, { recursive: true, force: true });
+      await rm(newDirectory, { recursive: true, force: true });
       throw error;
     }
-    currentDirectory = relative(directory, created);
-    const next = join(directory, "..next");
-    await rm(next, { force: true });
-    await symlink(currentDirectory, next);
-    await rename(next, link);
+    currentDirectory = relative(directory, newDirectory);
+    const temporaryLink = join(directory, "..next");
+    await rm(temporaryLink, { force: true });
+    await symlink(currentDirectory, temporaryLink);
+    await rename(temporaryLink, link);
   }
 
   // Runs even if the files were up to date, because a crash may have happened before the links were created.
-  const names = new Set([...wanted.keys()].map((path) => path.split("/")[0] ?? path));
+  const names = new Set([...filesByPath.keys()].map((path) => path.split("/")[0] ?? path));
   for (const name of names) {
     const entryPath = join(directory, name);
     const target = join(dataLink, name);
@@ -94,15 +94,15 @@ function directoriesBetween(top: string, path: string): string[] {
   return directories;
 }
 
-async function isUpToDate(directory: string, wanted: ReadonlyMap<string, DirectoryFile>): Promise<boolean> {
+async function isUpToDate(directory: string, filesByPath: ReadonlyMap<string, DirectoryFile>): Promise<boolean> {
   try {
     const entries = await readdir(directory, { recursive: true, withFileTypes: true });
-    if (entries.filter((entry) => entry.isFile()).length !== wanted.size) return false;
-    for (const { path, content, mode, owner } of wanted.values()) {
+    if (entries.filter((entry) => entry.isFile()).length !== filesByPath.size) return false;
+    for (const { path, content, mode, owner } of filesByPath.values()) {
       const entryPath = join(directory, path);
-      const found = await stat(entryPath);
-      if ((found.mode & 0o7777) !== mode || found.size !== content.length) return false;
-      if (owner !== undefined && found.uid !== owner) return false;
+      const stats = await stat(entryPath);
+      if ((stats.mode & 0o7777) !== mode || stats.size !== content.length) return false;
+      if (owner !== undefined && stats.uid !== owner) return false;
       if (!(await readFile(entryPath)).equals(content)) return false;
     }
     return true;

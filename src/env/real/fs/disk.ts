@@ -93,9 +93,9 @@ class RealFile implements DiskFile {
    * would change metadata anyway.
    */
   async allocate(length: number): Promise<void> {
-    const before = await this.size();
+    const originalSize = await this.size();
     try {
-      for (let at = before; at < length; at += zeros.length)
+      for (let at = originalSize; at < length; at += zeros.length)
         await callFs<number>("allocate", this.#path, (done) =>
           fs.write(this.#fd, zeros, 0, Math.min(zeros.length, length - at), at, (error, written) => {
             if (error || written === Math.min(zeros.length, length - at)) return done(error, written);
@@ -103,7 +103,7 @@ class RealFile implements DiskFile {
           }),
         );
     } catch (error) {
-      await this.truncate(before).catch(() => undefined);
+      await this.truncate(originalSize).catch(() => undefined);
       throw error;
     }
   }

@@ -20,7 +20,7 @@ const statfsTimeoutMs = 1000;
 function fileSystem(path: string): Promise<FileSystemStats | undefined> {
   const pending = inFlight.get(path);
   if (pending) return withTimeout(pending);
-  const request = statfs(path)
+  const statfsCall = statfs(path)
     .then(
       ({ bsize, blocks, bfree, bavail, files, ffree }) => ({
         sizeBytes: blocks * bsize,
@@ -32,8 +32,8 @@ function fileSystem(path: string): Promise<FileSystemStats | undefined> {
       () => undefined,
     )
     .finally(() => inFlight.delete(path));
-  inFlight.set(path, request);
-  return withTimeout(request);
+  inFlight.set(path, statfsCall);
+  return withTimeout(statfsCall);
 }
 
 function withTimeout<T>(result: Promise<T>): Promise<T | undefined> {

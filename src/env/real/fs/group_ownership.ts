@@ -11,9 +11,9 @@ const directoryGroupBits = setGroupId | 0o770;
  * `onRootMismatch`, nothing is done if `path` itself already matches. Symbolic links are not followed. Call this on a
  * newly mounted volume, before containers use it.
  */
-export async function applyFsGroup(path: string, group: number, lazily: boolean): Promise<void> {
+export async function applyFsGroup(path: string, group: number, onRootMismatch: boolean): Promise<void> {
   const { gid, mode } = await lstat(path);
-  if (lazily && gid === group && (mode & directoryGroupBits) === directoryGroupBits) return;
+  if (onRootMismatch && gid === group && (mode & directoryGroupBits) === directoryGroupBits) return;
   await applyRecursively(path, group);
 }
 
@@ -27,7 +27,7 @@ async function applyRecursively(path: string, group: number): Promise<void> {
   if (isDirectory) for await (const { name } of await opendir(path)) await applyRecursively(join(path, name), group);
   if (gid !== group) await lchown(path, stats.uid, group);
   const isLink = (mode & 0o170000) === 0o120000;
-  const wanted = (mode & 0o7777) | (isDirectory ? directoryGroupBits : fileGroupBits);
+  const newMode = (mode & 0o7777) | (isDirectory ? directoryGroupBits : fileGroupBits);
   // chown may have cleared the setuid and setgid bits.
-  if (!isLink && (gid !== group || wanted !== (mode & 0o7777))) await chmod(path, wanted);
+  if (!isLink && (gid !== group || newMode !== (mode & 0o7777))) await chmod(path, newMode);
 }

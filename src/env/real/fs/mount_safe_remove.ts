@@ -18,8 +18,8 @@ export async function removeUnlessMounted(path: string): Promise<void> {
   });
   if (stats === undefined) return;
   if (stats.isDirectory()) {
-    const mounted = (await mountsBelow(path))[0] ?? (await findMountPoint(path));
-    if (mounted !== undefined) throw new Error(`Cannot remove ${path}: something is mounted at ${mounted}`);
+    const mountPoint = (await mountsBelow(path))[0] ?? (await findMountPoint(path));
+    if (mountPoint !== undefined) throw new Error(`Cannot remove ${path}: something is mounted at ${mountPoint}`);
   }
   await rm(path, { recursive: true, force: true });
 }
@@ -34,8 +34,8 @@ export async function findMountPoint(directory: string): Promise<string | undefi
   if (code === "EBUSY") return directory;
   if (code !== "ENOTEMPTY" && code !== "EEXIST") return undefined;
   for (const entry of await readdir(directory, { withFileTypes: true })) {
-    const mounted = entry.isDirectory() ? await findMountPoint(join(directory, entry.name)) : undefined;
-    if (mounted !== undefined) return mounted;
+    const mountPoint = entry.isDirectory() ? await findMountPoint(join(directory, entry.name)) : undefined;
+    if (mountPoint !== undefined) return mountPoint;
   }
   return undefined;
 }

@@ -104,17 +104,17 @@ export function isSharedOrSlaveMount(path: string): Promise<boolean> {
  */
 async function hasPropagation(rawPath: string, pattern: RegExp): Promise<boolean> {
   const path = await canonicalPath(rawPath);
-  let [longest, isFound] = ["", false];
+  let [longestMountPoint, hasTag] = ["", false];
   for (const line of (await readFile("/proc/self/mountinfo", "utf8")).split("\n")) {
     const fields = line.split(" ");
     const point = unescapePath(fields[4] ?? "");
     // If there are several mounts at one path, the last one is visible.
     const containsPath = path === point || point === "/" || path.startsWith(`${point}/`);
-    if (point === "" || !containsPath || point.length < longest.length) continue;
-    longest = point;
-    isFound = fields.slice(6, fields.indexOf("-", 6)).some((field) => pattern.test(field));
+    if (point === "" || !containsPath || point.length < longestMountPoint.length) continue;
+    longestMountPoint = point;
+    hasTag = fields.slice(6, fields.indexOf("-", 6)).some((field) => pattern.test(field));
   }
-  return isFound;
+  return hasTag;
 }
 
 /** Runs a command without a shell. If the command fails, throws an error that includes its standard error. */

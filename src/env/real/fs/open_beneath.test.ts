@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { openBeneath } from "./open_beneath.ts";
 
-const directories = { mode: 0o777 };
+const directoryOptions = { mode: 0o777 };
 let root = "";
 let volume = "";
 
@@ -18,8 +18,8 @@ beforeAll(async () => {
 });
 afterAll(() => rm(root, { recursive: true, force: true }));
 
-async function resolved(path: string): Promise<string> {
-  const handle = await openBeneath(volume, path, directories);
+async function resolveInVolume(path: string): Promise<string> {
+  const handle = await openBeneath(volume, path, directoryOptions);
   try {
     return (await readlink(`/proc/self/fd/${handle.fd}`)).slice(volume.length);
   } finally {
@@ -30,10 +30,10 @@ async function resolved(path: string): Promise<string> {
 test("a path inside the volume is opened, including through links that stay inside", async () => {
   await symlink("data", join(volume, "link"));
   await symlink("../data/file", join(volume, "data", "round"));
-  expect(await resolved("data/file")).toBe("/data/file");
-  expect(await resolved("link/file")).toBe("/data/file");
-  expect(await resolved("data/round")).toBe("/data/file");
-  expect(await resolved("./data/../data/")).toBe("/data");
+  expect(await resolveInVolume("data/file")).toBe("/data/file");
+  expect(await resolveInVolume("link/file")).toBe("/data/file");
+  expect(await resolveInVolume("data/round")).toBe("/data/file");
+  expect(await resolveInVolume("./data/../data/")).toBe("/data");
 });
 
 test("a link that leaves the volume is rejected at any position in the path", async () => {
@@ -41,21 +41,21 @@ test("a link that leaves the volume is rejected at any position in the path", as
   await symlink("../host", join(volume, "up"));
   await symlink("loop", join(volume, "loop"));
   for (const path of ["etc", "etc/passwd", "up", "up/secret", "..", "data/../../host", "loop"])
-    expect(openBeneath(volume, path, directories)).rejects.toThrow("leaves the volume");
+    expect(openBeneath(volume, path, directoryOptions)).rejects.toThrow("leaves the volume");
   // No directory is created outside the volume either.
-  expect(openBeneath(volume, "up/new", directories)).rejects.toThrow("leaves the volume");
+  expect(openBeneath(volume, "up/new", directoryOptions)).rejects.toThrow("leaves the volume");
   expect(stat(join(root, "host", "new"))).rejects.toThrow();
 });
 
 test("missing directories are created with the given mode", async () => {
-  expect(await resolved("new/below")).toBe("/new/below");
+  expect(await resolveInVolume("new/below")).toBe("/new/below");
   for (const path of ["new", "new/below"]) expect((await stat(join(volume, path))).mode & 0o777).toBe(0o777);
 });
 
 test("an open handle is not redirected when a link replaces its directory", async () => {
   await mkdir(join(volume, "swapped"));
   await writeFile(join(volume, "swapped", "secret"), "inside");
-  const handle = await openBeneath(volume, "swapped", directories);
+  const handle = await openBeneath(volume, "swapped", directoryOptions);
   await rm(join(volume, "swapped"), { recursive: true });
   await symlink("../host", join(volume, "swapped"));
   expect(readFile(`/proc/self/fd/${handle.fd}/secret`, "utf8")).rejects.toThrow();

@@ -24,7 +24,7 @@ export interface NewDirectoryOptions {
  * stay below `base` are followed. Throws if a link points outside `base`.
  */
 export async function openBeneath(base: string, path: string, directories?: NewDirectoryOptions): Promise<FileHandle> {
-  const opened: FileHandle[] = [await open(base, pathOnlyFlags)];
+  const handleStack: FileHandle[] = [await open(base, pathOnlyFlags)];
   const escapeError = () => new Error(`the path ${JSON.stringify(path)} leaves the volume`);
   const components = path.split("/");
   let links = 0;
@@ -32,16 +32,16 @@ export async function openBeneath(base: string, path: string, directories?: NewD
     for (let part = components.shift(); part !== undefined; part = components.shift()) {
       if (part === "" || part === ".") continue;
       if (part === "..") {
-        if (opened.length === 1) throw escapeError();
-        await opened.pop()?.close();
+        if (handleStack.length === 1) throw escapeError();
+        await handleStack.pop()?.close();
         continue;
       }
-      const [parent] = opened.slice(-1);
+      const [parent] = handleStack.slice(-1);
       if (parent === undefined) throw escapeError();
       const entryPath = `${pathOfDescriptor(parent)}/${part}`;
       const entry = await (directories ? openOrCreate(entryPath, directories) : open(entryPath, pathOnlyFlags));
       if (!(await entry.stat()).isSymbolicLink()) {
-        opened.push(entry);
+        handleStack.push(entry);
         continue;
       }
       await entry.close();
@@ -50,11 +50,11 @@ export async function openBeneath(base: string, path: string, directories?: NewD
       if (target.startsWith("/") || ++links > maxLinks) throw escapeError();
       components.unshift(...target.split("/"));
     }
-    const last = opened.pop();
+    const last = handleStack.pop();
     if (last === undefined) throw escapeError();
     return last;
   } finally {
-    await Promise.all(opened.map((handle) => handle.close()));
+    await Promise.all(handleStack.map((handle) => handle.close()));
   }
 }
 

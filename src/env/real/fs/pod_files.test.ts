@@ -80,15 +80,17 @@ test("a directory is moved together with the mounts below it (needs root)", asyn
 
 test("unmount removes an empty mount point, but never a directory with data (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
-  const [storage, directory, device, full] = ["storage", "directory", "device", "full"].map((name) => join(top, name));
+  const [storage, directory, device, nonEmptyDirectory] = ["storage", "directory", "device", "full"].map((name) =>
+    join(top, name),
+  );
   try {
-    for (const path of [storage, directory, full]) mkdirSync(path ?? "");
-    for (const path of [`${storage}/file`, `${full}/file`]) writeFileSync(path, "kept");
+    for (const path of [storage, directory, nonEmptyDirectory]) mkdirSync(path ?? "");
+    for (const path of [`${storage}/file`, `${nonEmptyDirectory}/file`]) writeFileSync(path, "kept");
     writeFileSync(device ?? "", "");
     expect(spawnSync("mount", ["--bind", storage ?? "", directory ?? ""]).status).toBe(0);
     expect(spawnSync("mount", ["--bind", "/dev/null", device ?? ""]).status).toBe(0);
     for (const path of [directory, device, join(top, "none")]) await realPodFiles.unmount(path ?? "");
-    await expect(realPodFiles.unmount(full ?? "")).rejects.toThrow("ENOTEMPTY");
+    await expect(realPodFiles.unmount(nonEmptyDirectory ?? "")).rejects.toThrow("ENOTEMPTY");
     expect(readdirSync(top).sort()).toEqual(["full", "storage"]);
     expect(readFileSync(`${storage}/file`, "utf8")).toBe("kept");
   } finally {

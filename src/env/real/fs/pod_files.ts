@@ -61,8 +61,8 @@ export const realPodFiles = {
   },
 
   async writeDurably(path: string, content: Uint8Array): Promise<void> {
-    const sync = async (synced: string) => {
-      const handle = await open(synced, "r");
+    const sync = async (pathToSync: string) => {
+      const handle = await open(pathToSync, "r");
       await handle.sync().finally(() => handle.close());
     };
     await writeFile(`${path}.new`, content, { mode: 0o600 });
@@ -173,14 +173,17 @@ export const realPodFiles = {
       throw new Error(
         `mount failed: ${program} is not installed on this node; on Debian and Ubuntu it comes with "apt install nfs-common"`,
       );
-    const settings = options.length === 0 ? [] : ["-o", options.join(",")];
-    await mount(["-t", type, ...settings, source], target);
+    const optionArgs = options.length === 0 ? [] : ["-o", options.join(",")];
+    await mount(["-t", type, ...optionArgs, source], target);
   },
 
   async bindMount(source: string, target: string, options: readonly string[]): Promise<void> {
     if (await isMountPoint(target)) {
-      const [wanted, mounted] = await Promise.all([stat(source, { bigint: true }), stat(target, { bigint: true })]);
-      if (wanted.dev === mounted.dev && wanted.ino === mounted.ino) return;
+      const [sourceStats, targetStats] = await Promise.all([
+        stat(source, { bigint: true }),
+        stat(target, { bigint: true }),
+      ]);
+      if (sourceStats.dev === targetStats.dev && sourceStats.ino === targetStats.ino) return;
       await unmountAll(target, true);
     }
     await makeDirectory(target);
@@ -195,11 +198,11 @@ export const realPodFiles = {
 
   async unmount(path: string): Promise<void> {
     await unmountAll(path);
-    const remaining = await lstat(path).catch(() => undefined);
+    const stats = await lstat(path).catch(() => undefined);
     // rmdir fails if the directory is still a mount point or is not empty, so no data is deleted. An empty file is the
     // leftover mount point of a device.
-    if (remaining?.isDirectory()) await rmdir(path);
-    else if (remaining?.isFile() && remaining.size === 0) await unlink(path);
+    if (stats?.isDirectory()) await rmdir(path);
+    else if (stats?.isFile() && stats.size === 0) await unlink(path);
   },
 
   async mountInside(base: string, path: string, target: string): Promise<void> {

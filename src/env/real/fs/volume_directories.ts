@@ -27,8 +27,8 @@ export const realVolumeDirectories = {
   },
 
   async remove(path: string): Promise<void> {
-    const [mounted] = await mountsBelow(path);
-    if (mounted !== undefined) throw new Error(`Cannot remove ${path}: something is mounted at ${mounted}`);
+    const [mountPoint] = await mountsBelow(path);
+    if (mountPoint !== undefined) throw new Error(`Cannot remove ${path}: something is mounted at ${mountPoint}`);
     // Use a child process, because removing a large tree would occupy the threads that the store's writes need.
     await runCommand("rm", ["-rf", "--one-file-system", "--", path]);
     await syncPath(dirname(path)).catch((error: unknown) => {
@@ -37,8 +37,8 @@ export const realVolumeDirectories = {
   },
 
   async move(from: string, to: string): Promise<void> {
-    const [mounted] = await mountsBelow(from);
-    if (mounted !== undefined) throw new Error(`Cannot move ${from}: something is mounted at ${mounted}`);
+    const [mountPoint] = await mountsBelow(from);
+    if (mountPoint !== undefined) throw new Error(`Cannot move ${from}: something is mounted at ${mountPoint}`);
     await rename(from, to);
     for (const directory of new Set([dirname(to), dirname(from)])) await syncPath(directory);
   },
@@ -67,14 +67,17 @@ export const realVolumeDirectories = {
     const containsPath = ({ path: point }: { readonly path: string }) =>
       point === "/" || path === point || path.startsWith(`${point}/`);
     const containingMounts = (await mountPoints()).filter(containsPath).sort((a, b) => a.path.length - b.path.length);
-    const point = containingMounts.at(-1);
-    if (point === undefined || !point.options.some((option) => option === "prjquota" || option === "pquota"))
+    const nearestMount = containingMounts.at(-1);
+    if (
+      nearestMount === undefined ||
+      !nearestMount.options.some((option) => option === "prjquota" || option === "pquota")
+    )
       return false;
     // The inode number serves as the project ID, because it is unique within the file system.
     const { ino } = await stat(path, { bigint: true });
     const project = String(BigInt.asUintN(32, ino));
     await runCommand("chattr", ["+P", "-p", project, path]);
-    await runCommand("setquota", ["-P", project, "0", String(Math.ceil(bytes / 1024)), "0", "0", point.path]);
+    await runCommand("setquota", ["-P", project, "0", String(Math.ceil(bytes / 1024)), "0", "0", nearestMount.path]);
     return true;
   },
 

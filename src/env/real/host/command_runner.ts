@@ -11,13 +11,13 @@ const failingOutput = (ended: Promise<unknown>): AsyncIterable<Uint8Array> => ({
 export const realCommandRunner: CommandRunner = {
   start(program, args, input) {
     const child = spawn(program, args, { stdio: [input === undefined ? "ignore" : "pipe", "pipe", "pipe"] });
-    let errors = "";
+    let stderrTail = "";
     child.stderr?.on("data", (chunk: Buffer) => {
-      errors = (errors + chunk.toString()).slice(-10_000);
+      stderrTail = (stderrTail + chunk.toString()).slice(-10_000);
     });
     const ended = new Promise<{ code: number; errors: string }>((resolve, reject) => {
       child.on("error", (cause) => reject(new Error(`Cannot run ${program}: is it installed here?`, { cause })));
-      child.on("close", (code) => resolve({ code: code ?? 1, errors: errors.trim() }));
+      child.on("close", (code) => resolve({ code: code ?? 1, errors: stderrTail.trim() }));
     });
     // Avoid an unhandled rejection. A broken input pipe is also ignored below, because the exit code and standard error
     // explain why the command exited.

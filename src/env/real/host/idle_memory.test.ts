@@ -9,11 +9,11 @@ function startProcess() {
   const clock = new VirtualClock();
   const state = { load: 0, heapBytes: 20 * megabyte, shrunk: 0 };
   let cpuMs = 900;
-  let countedMs = 0;
+  let lastSampleMs = 0;
   releaseMemoryWhenIdle(clock, {
     cpuMs: () => {
-      cpuMs += (clock.monotonicMs() - countedMs) * state.load;
-      countedMs = clock.monotonicMs();
+      cpuMs += (clock.monotonicMs() - lastSampleMs) * state.load;
+      lastSampleMs = clock.monotonicMs();
       return cpuMs;
     },
     heapBytes: () => state.heapBytes,

@@ -23,7 +23,7 @@ const idleCpuMs = 250;
 const idleChecksAfterStart = 1;
 const idleChecksAfterWork = 12;
 /** The CPU time after which there is enough garbage to be worth releasing. */
-const workMs = 500;
+const minWorkMs = 500;
 /**
  * The largest heap that is shrunk. Shrinking pauses the process for longer as the heap grows (30 to 60 ms for 30 MB
  * after startup, and less later), so a larger heap is left to the garbage collector.
@@ -47,23 +47,23 @@ const idleChecksBetweenRepeats = 30;
 export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): void {
   if (memory === undefined) return;
   // Startup counts as work.
-  let workedMs = workMs;
+  let workedMs = minWorkMs;
   let requiredIdleChecks = idleChecksAfterStart;
   let idleChecks = 0;
-  let repeatsLeft = 0;
-  let before = memory.cpuMs();
+  let extraReleasesLeft = 0;
+  let previousCpuMs = memory.cpuMs();
   const check = () => {
-    const now = memory.cpuMs();
-    const used = now - before;
-    before = now;
-    if (used > idleCpuMs) {
-      workedMs += used;
+    const cpuMs = memory.cpuMs();
+    const usedCpuMs = cpuMs - previousCpuMs;
+    previousCpuMs = cpuMs;
+    if (usedCpuMs > idleCpuMs) {
+      workedMs += usedCpuMs;
       idleChecks = 0;
     } else if (
       ++idleChecks >= requiredIdleChecks &&
-      (workedMs >= workMs || (repeatsLeft > 0 && idleChecks >= idleChecksBetweenRepeats))
+      (workedMs >= minWorkMs || (extraReleasesLeft > 0 && idleChecks >= idleChecksBetweenRepeats))
     ) {
-      repeatsLeft = workedMs >= heavyWorkMs ? extraReleases : Math.max(0, repeatsLeft - 1);
+      extraReleasesLeft = workedMs >= heavyWorkMs ? extraReleases : Math.max(0, extraReleasesLeft - 1);
       workedMs = 0;
       idleChecks = 0;
       requiredIdleChecks = idleChecksAfterWork;

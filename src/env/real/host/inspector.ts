@@ -24,7 +24,7 @@ export const realHostInspector: HostInspector = {
     const docker = await inspectDocker(dockerHost);
     const root = "problem" in docker ? "/var/lib/docker" : docker.rootDir;
     const [disks, memory, clockSynchronised, settings, sockets, routes] = await Promise.all([
-      inspectDisk([dataDir, root, ...(await containerdRoots(root))]),
+      inspectDisks([dataDir, root, ...(await containerdRoots(root))]),
       inspectMemory(),
       isClockSynchronised(),
       readTextOrEmpty("/etc/docker/daemon.json"),
@@ -108,19 +108,19 @@ async function containerdRoots(dockerRoot: string): Promise<string[]> {
   return roots.length > 0 ? [...new Set(roots)] : ["/var/lib/containerd"].filter(existsSync);
 }
 
-async function inspectDisk(paths: readonly string[]): Promise<DiskDiagnostics[]> {
-  const found: DiskDiagnostics[] = [];
-  for (const wanted of paths) {
+async function inspectDisks(paths: readonly string[]): Promise<DiskDiagnostics[]> {
+  const disks: DiskDiagnostics[] = [];
+  for (const requestedPath of paths) {
     // Before installation the directory does not exist, so use its nearest existing parent.
-    let path = wanted;
+    let path = requestedPath;
     while (path !== "/" && !existsSync(path)) path = path.slice(0, path.lastIndexOf("/")) || "/";
     const stats = await realDiskStats.fileSystem(path);
     if (stats === undefined) continue;
     const { sizeBytes, availableBytes, inodes, freeInodes } = stats;
-    const same = found.some((other) => other.sizeBytes === sizeBytes && other.freeInodes === freeInodes);
-    if (!same) found.push({ path: wanted, sizeBytes, availableBytes, inodes, freeInodes });
+    const isSameFileSystem = disks.some((other) => other.sizeBytes === sizeBytes && other.freeInodes === freeInodes);
+    if (!isSameFileSystem) disks.push({ path: requestedPath, sizeBytes, availableBytes, inodes, freeInodes });
   }
-  return found;
+  return disks;
 }
 
 async function inspectMemory(): Promise<MemoryDiagnostics | undefined> {
@@ -166,8 +166,8 @@ function inspectUnits(): HostDiagnostics["units"] {
  * processes.
  */
 async function inspectSockets(): Promise<Pick<HostDiagnostics, "listening" | "inotify">> {
-  const owners = new Map<string, string>();
-  const instances = new Map<string, number>();
+  const programBySocketInode = new Map<string, string>();
+  const inotifyCountByUid = new Map<string, number>();
   for (const pid of await readdir("/proc")) {
     if (!/^\d+$/.test(pid)) continue;
     const files = await readdir(`/proc/${pid}/fd`).catch(() => []);
@@ -177,13 +177,13 @@ async function inspectSockets(): Promise<Pick<HostDiagnostics, "listening" | "in
     for (const file of files) {
       const target = await readlink(`/proc/${pid}/fd/${file}`).catch(() => "");
       const inode = /^socket:\[(\d+)\]$/.exec(target)?.[1];
-      if (inode !== undefined) owners.set(inode, program);
-      else if (target === "anon_inode:inotify") instances.set(uid, (instances.get(uid) ?? 0) + 1);
+      if (inode !== undefined) programBySocketInode.set(inode, program);
+      else if (target === "anon_inode:inotify") inotifyCountByUid.set(uid, (inotifyCountByUid.get(uid) ?? 0) + 1);
     }
   }
   const ownProgram = (await readTextOrEmpty(`/proc/${process.pid}/comm`)).trim();
   const listening: Listener[] = [];
-  for (const [table, protocol, state] of [
+  for (const [table, protocol, listeningState] of [
     ["tcp", "TCP", "0A"],
     ["tcp6", "TCP", "0A"],
     ["udp", "UDP", "07"],
@@ -191,17 +191,21 @@ async function inspectSockets(): Promise<Pick<HostDiagnostics, "listening" | "in
     const rows = (await readTextOrEmpty(`/proc/net/${table}`)).matchAll(
       /^ *\d+: [0-9A-F]+:([0-9A-F]{4}) \S+ ([0-9A-F]{2}) \S+ \S+ \S+ +\d+ +\d+ (\d+)/gm,
     );
-    for (const [, hex = "", found, inode = ""] of rows) {
+    for (const [, hex = "", socketState, inode = ""] of rows) {
       const port = Number.parseInt(hex, 16);
-      if (found !== state || listening.some((other) => other.port === port && other.protocol === protocol)) continue;
-      const program = owners.get(inode);
+      if (
+        socketState !== listeningState ||
+        listening.some((other) => other.port === port && other.protocol === protocol)
+      )
+        continue;
+      const program = programBySocketInode.get(inode);
       listening.push({ protocol, port, program, isWherry: program === ownProgram });
     }
   }
   const limit = Number(await readTextOrEmpty("/proc/sys/fs/inotify/max_user_instances"));
   return {
     listening,
-    inotify: limit > 0 ? { used: Math.max(0, ...instances.values()), limit } : undefined,
+    inotify: limit > 0 ? { used: Math.max(0, ...inotifyCountByUid.values()), limit } : undefined,
   };
 }
 

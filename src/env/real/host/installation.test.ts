@@ -52,9 +52,9 @@ function install(args: readonly string[], environment: Readonly<Record<string, s
 
 test("install.sh installs the archive after confirmation, and removeInstallation undoes it", async () => {
   const archive = join(directory, "wherry.tar.xz");
-  const dry = install(["--dry-run", "--root", root, archive]);
-  expect(dry.status).toBe(0);
-  expect(dry.out).toContain(`  new        ${root}/usr/local/bin/wherry\n`);
+  const dryRun = install(["--dry-run", "--root", root, archive]);
+  expect(dryRun.status).toBe(0);
+  expect(dryRun.out).toContain(`  new        ${root}/usr/local/bin/wherry\n`);
   expect(install(["--root", root, archive])).toMatchObject({ status: 2, err: expect.stringContaining("use --yes") });
   expect(existsSync(root)).toBe(false);
 
@@ -78,12 +78,12 @@ test("install.sh installs the archive after confirmation, and removeInstallation
 
 test("install.sh stops on a failed host check or an unknown flag", () => {
   const archive = join(directory, "wherry.tar.xz");
-  const other = join(directory, "other");
-  const failedCheck = install(["--yes", "--root", other, archive], { FOUND: "1" });
+  const otherRoot = join(directory, "other");
+  const failedCheck = install(["--yes", "--root", otherRoot, archive], { FOUND: "1" });
   expect(failedCheck).toMatchObject({ status: 1, err: expect.stringContaining("use --force") });
-  expect(existsSync(other)).toBe(false);
-  expect(install(["--yes", "--force", "--root", other, archive], { FOUND: "1" }).status).toBe(0);
-  expect(install(["--rooot", other])).toMatchObject({
+  expect(existsSync(otherRoot)).toBe(false);
+  expect(install(["--yes", "--force", "--root", otherRoot, archive], { FOUND: "1" }).status).toBe(0);
+  expect(install(["--rooot", otherRoot])).toMatchObject({
     status: 2,
     err: expect.stringContaining("unknown flag --rooot"),
   });

@@ -6,7 +6,7 @@ import { run } from "./run_tool.ts";
 /** The list of files that packaging/install.sh installed on this host, one path per line. */
 const installedListPath = "/usr/local/share/wherry/installed";
 /** The files that `wherry doctor --fix` creates. */
-const hostSettings = [
+const hostSettingsFiles = [
   "/etc/sysctl.d/60-wherry.conf",
   "/etc/tmpfiles.d/wherry-huge-pages.conf",
   "/etc/systemd/system/docker.service.d/wherry-memory.conf",
@@ -23,7 +23,7 @@ export async function installedFiles(root = "/"): Promise<string[]> {
     .filter((path) => path !== "");
   return listed.length === 0 && !isPackaged(root)
     ? []
-    : [...listed, ...hostSettings].filter((path) => existsSync(join(root, path)));
+    : [...listed, ...hostSettingsFiles].filter((path) => existsSync(join(root, path)));
 }
 
 /** Whether the Debian package is installed. If so, only dpkg may remove the package's files. */

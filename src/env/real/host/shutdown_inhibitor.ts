@@ -11,8 +11,8 @@ import { type Clock, sleep } from "../../clock.ts";
 import { describeError, type Log } from "../../log.ts";
 
 const run = (program: string, args: readonly string[]) => promisify(execFile)(program, args, { timeout: 10_000 });
-const manager = ["org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager"] as const;
-const signalRule = `type='signal',interface='${manager[2]}',member='PrepareForShutdown'`;
+const logindManager = ["org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager"] as const;
+const signalRule = `type='signal',interface='${logindManager[2]}',member='PrepareForShutdown'`;
 /**
  * The logind drop-in file that sets the maximum shutdown delay. Its name starts with "zz" because the last file in sort
  * order wins, and unattended-upgrades installs "unattended-upgrades-logind-maxdelay.conf", which sets 30 seconds.
@@ -39,7 +39,7 @@ export function createShutdownInhibitor({
   settingsPath = logindSettings,
 }: ShutdownInhibitorOptions) {
   async function maxDelaySeconds(): Promise<number> {
-    const { stdout } = await run("busctl", ["get-property", ...manager, "InhibitDelayMaxUSec"]);
+    const { stdout } = await run("busctl", ["get-property", ...logindManager, "InhibitDelayMaxUSec"]);
     const micros = /^t (\d+)/.exec(stdout)?.[1];
     if (micros === undefined) throw new Error(`unexpected InhibitDelayMaxUSec from logind: ${stdout.trim()}`);
     return Math.floor(Number(micros) / 1e6);
@@ -47,22 +47,22 @@ export function createShutdownInhibitor({
 
   /** Raises logind's limit, which is five seconds by default. Resolves to the limit that is in effect afterwards. */
   async function raiseDelayLimit(seconds: number): Promise<number> {
-    let granted = await maxDelaySeconds();
-    if (granted >= seconds) return granted;
+    let limitSeconds = await maxDelaySeconds();
+    if (limitSeconds >= seconds) return limitSeconds;
     await mkdir(dirname(settingsPath), { recursive: true });
     await writeFile(settingsPath, `[Login]\nInhibitDelayMaxSec=${seconds}\n`);
     await rm(join(dirname(settingsPath), basename(oldLogindSettings)), { force: true });
     await run("systemctl", ["kill", "--signal=HUP", "systemd-logind"]);
     for (let check = 0; check < reloadChecks; check++) {
-      granted = await maxDelaySeconds();
-      if (granted >= seconds) return granted;
+      limitSeconds = await maxDelaySeconds();
+      if (limitSeconds >= seconds) return limitSeconds;
       await sleep(clock, reloadCheckMs);
     }
     log.warn(
-      `logind delays a shutdown by ${granted} s at most, not ${seconds} s, so pods get less time. Another file ` +
+      `logind delays a shutdown by ${limitSeconds} s at most, not ${seconds} s, so pods get less time. Another file ` +
         'overrides InhibitDelayMaxSec: find it with "systemd-analyze cat-config systemd/logind.conf"',
     );
-    return granted;
+    return limitSeconds;
   }
 
   /** Resolves when the host begins to shut down. Throws if the D-Bus signal cannot be monitored. */
@@ -103,11 +103,11 @@ export function createShutdownInhibitor({
         lock.on("error", () => undefined);
         lock.stdin.on("error", () => undefined);
         try {
-          const allowed = await raiseDelayLimit(seconds);
+          const initialLimitSeconds = await raiseDelayLimit(seconds);
           await waitForShutdown(signal);
           // Read the limit again, because other software may have changed it in the meantime.
-          const granted = await maxDelaySeconds().catch(() => allowed);
-          return { seconds: Math.min(seconds, granted), release: () => lock.stdin.end() };
+          const limitSeconds = await maxDelaySeconds().catch(() => initialLimitSeconds);
+          return { seconds: Math.min(seconds, limitSeconds), release: () => lock.stdin.end() };
         } catch (error) {
           lock.stdin.end();
           if (signal.aborted) break;

@@ -15,10 +15,11 @@ const loadUndici = () => import("./undici_transport.ts");
 const transport: Transport = async (url, init, limits) =>
   (await loadUndici()).send(url, init, limits, proxyFor(url, process.env));
 
-function httpClient(proxyInside: (url: string) => string | undefined, log?: Log): HttpClient {
+function httpClient(proxyForInternalUrl: (url: string) => string | undefined, log?: Log): HttpClient {
   const outbound = outboundClient({ transport, clock: realClock, random: realRandom, log });
   return {
-    fetch: (url, init = {}) => (init.isOutside ? outbound.fetch(url, init) : fetchInside(url, init, proxyInside(url))),
+    fetch: (url, init = {}) =>
+      init.isOutside ? outbound.fetch(url, init) : fetchInCluster(url, init, proxyForInternalUrl(url)),
   };
 }
 
@@ -40,30 +41,30 @@ export function clusterHttpClient(log?: Log): HttpClient {
  * The timeouts for requests inside the cluster. Watches and log streams may be idle indefinitely, so callers set their
  * own deadline with `signal`.
  */
-const insideLimits = { connectMs: 30_000, headersMs: 0, bodyIdleMs: 0 };
+const internalRequestLimits = { connectMs: 30_000, headersMs: 0, bodyIdleMs: 0 };
 
 /**
  * Sends a request inside the cluster. Prefers Bun's fetch, which adds no startup time. Uses undici in two cases:
  * - A header is repeated. Bun's fetch would join the values with commas.
  * - The runtime is not Bun. Other runtimes' fetch does not accept certificates.
  */
-async function fetchInside(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
+async function fetchInCluster(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
   const repeatsHeader = [...new Headers(init.headers).values()].some((value) => Array.isArray(toNodeHeader(value)));
   if ("Bun" in globalThis && !repeatsHeader) return fetchOnBun(url, init, proxy);
-  return (await loadUndici()).send(url, init, insideLimits, proxy);
+  return (await loadUndici()).send(url, init, internalRequestLimits, proxy);
 }
 
 function fetchOnBun(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
   const { tls, isOutside: _, limits: __, ...rest } = init;
   // These options are Bun extensions. `timeout: false` keeps watches open. `proxy` is always set, because Bun would
   // otherwise interpret the proxy environment variables differently from Go.
-  const extended: RequestInit & { tls?: object; timeout?: boolean; proxy?: string | false } = {
+  const bunInit: RequestInit & { tls?: object; timeout?: boolean; proxy?: string | false } = {
     ...rest,
     timeout: false,
     proxy: proxy ?? false,
   };
   if (tls) {
-    extended.tls = {
+    bunInit.tls = {
       ...caOptions(tls.caPem),
       ...(tls.serverName === undefined ? {} : { serverName: tls.serverName }),
       ...(tls.certificatePem === undefined ? {} : { cert: tls.certificatePem }),
@@ -71,7 +72,7 @@ function fetchOnBun(url: string, init: ClientInit, proxy: string | undefined): P
       ...(tls.insecureSkipVerify ? { rejectUnauthorized: false } : {}),
     };
   }
-  return fetch(url, extended).catch((error: unknown) => {
+  return fetch(url, bunInit).catch((error: unknown) => {
     throw withDialFailure(error, url);
   });
 }

@@ -12,7 +12,7 @@ import { realPki } from "../pki/pki.ts";
 import { realRandom } from "../random.ts";
 import { realHttpServer } from "./server.ts";
 
-const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
+const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 const pki = realPki(realClock, realRandom);
 let ca: KeyPair;
 let server: KeyPair;
@@ -36,7 +36,7 @@ afterEach(async () => {
 async function listen(fetch: HttpHandler["fetch"]): Promise<number> {
   const tls = { ...server, clientCaPem: ca.certificatePem };
   const handler = { fetch, upgrade: async () => new Response("no", { status: 403 }) };
-  listening = await realHttpServer(silent).listen({ address: "127.0.0.1", port: 0, tls }, handler);
+  listening = await realHttpServer(silentLog).listen({ address: "127.0.0.1", port: 0, tls }, handler);
   return listening.port;
 }
 
@@ -64,39 +64,39 @@ const echo: HttpHandler["fetch"] = async (request) => new Response(await request
 
 test("empty, small and large request bodies arrive complete", async () => {
   const client = await start(async (request) => new Response(`${request.method} ${(await request.bytes()).length}`));
-  const sent = [0, 7, 3_000_000].map((size) => {
+  const responses = [0, 7, 3_000_000].map((size) => {
     const stream = client.request({ ":path": "/", ":method": "POST" });
     stream.end(Buffer.alloc(size));
     return responseOf(stream);
   });
-  expect(await Promise.all(sent)).toEqual(["200 POST 0", "200 POST 7", "200 POST 3000000"]);
+  expect(await Promise.all(responses)).toEqual(["200 POST 0", "200 POST 7", "200 POST 3000000"]);
 });
 
 test("a request that ends with its headers has an empty body, whatever its method", async () => {
   const client = await start(async (request) => new Response(`${request.method} ${(await request.bytes()).length}`));
-  const sent = ["DELETE", "POST", "GET"].map((method) =>
+  const responses = ["DELETE", "POST", "GET"].map((method) =>
     responseOf(client.request({ ":path": "/", ":method": method }, { endStream: true })),
   );
-  expect(await Promise.all(sent)).toEqual(["200 DELETE 0", "200 POST 0", "200 GET 0"]);
+  expect(await Promise.all(responses)).toEqual(["200 DELETE 0", "200 POST 0", "200 GET 0"]);
 });
 
 test("an unread request body blocks its sender, but not other streams on the connection", async () => {
-  const read = Promise.withResolvers<void>();
+  const mayRead = Promise.withResolvers<void>();
   const client = await start(async (request) => {
     if (request.method === "GET") return new Response("meanwhile");
-    await read.promise;
+    await mayRead.promise;
     return new Response(String((await request.bytes()).length));
   });
-  const large = client.request({ ":path": "/", ":method": "POST" });
-  const response = responseOf(large);
+  const largeRequest = client.request({ ":path": "/", ":method": "POST" });
+  const response = responseOf(largeRequest);
   let isSent = false;
-  large.end(Buffer.alloc(2_000_000));
-  large.once("finish", () => {
+  largeRequest.end(Buffer.alloc(2_000_000));
+  largeRequest.once("finish", () => {
     isSent = true;
   });
   expect(await responseOf(client.request({ ":path": "/" }))).toBe("200 meanwhile");
   expect(isSent).toBe(false);
-  read.resolve();
+  mayRead.resolve();
   expect(await response).toBe("200 2000000");
 });
 
@@ -104,9 +104,9 @@ test("a response sent before the request body is read is complete, and the conne
   const client = await start(async (request) =>
     request.method === "GET" ? new Response("still here") : new Response("no", { status: 403 }),
   );
-  const refused = client.request({ ":path": "/", ":method": "POST" });
-  refused.write(Buffer.alloc(1000));
-  expect(await responseOf(refused)).toBe("403 no");
+  const rejectedRequest = client.request({ ":path": "/", ":method": "POST" });
+  rejectedRequest.write(Buffer.alloc(1000));
+  expect(await responseOf(rejectedRequest)).toBe("403 no");
   expect(await responseOf(client.request({ ":path": "/" }))).toBe("200 still here");
 });
 
@@ -155,12 +155,12 @@ test("slow clients receive long responses intact, although buffers are reused", 
 });
 
 test("a response body that fails resets only its own stream", async () => {
-  const broken = () =>
+  const failingBody = () =>
     new ReadableStream({
       start: (controller) => controller.enqueue(new Uint8Array([65])),
       pull: (controller) => controller.error(new Error("the disk is gone")),
     });
-  const client = await start(async (request) => new Response(request.url.endsWith("/broken") ? broken() : "well"));
+  const client = await start(async (request) => new Response(request.url.endsWith("/broken") ? failingBody() : "well"));
   expect(await responseOf(client.request({ ":path": "/broken" }))).toBe("cut off");
   expect(await responseOf(client.request({ ":path": "/" }))).toBe("200 well");
 });

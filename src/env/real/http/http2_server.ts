@@ -24,7 +24,7 @@ import {
 } from "../../http.ts";
 import { describeError, type Log } from "../../log.ts";
 import { realClock } from "../clock.ts";
-import { fitsInOneWrite, handleRequest, loggedPath, urlOf, writeChunkBytes, yieldBetweenChunks } from "./messages.ts";
+import { createChunkYielder, fitsInOneWrite, handleRequest, loggedPath, urlOf, writeChunkBytes } from "./messages.ts";
 
 export interface Http2ServerOptions {
   readonly handler: HttpHandler;
@@ -129,7 +129,7 @@ class Exchange implements StreamOwner {
       if (isEnd) this.data(noBytes, 0, 0, true);
       // A small body usually arrives in the same read as the headers. Wait one microtask for it.
       else await undefined;
-      const response = await handleRequest(() => this.#request(), handler, peer);
+      const response = await handleRequest(() => this.#createRequest(), handler, peer);
       try {
         await this.#respond(response);
       } finally {
@@ -144,7 +144,7 @@ class Exchange implements StreamOwner {
     }
   }
 
-  #request(): Request {
+  #createRequest(): Request {
     const { method, path, authority } = this.#head;
     const url = urlOf(this.#headers.get("host") ?? authority, path);
     const init = { method, headers: this.#headers, signal: this.#abort.signal };
@@ -155,8 +155,8 @@ class Exchange implements StreamOwner {
       setReceivedBody(request, completeBody);
       return request;
     }
-    const streamed: RequestInit & { duplex: "half" } = { ...init, body: this.#body.stream(), duplex: "half" };
-    return new Request(url, streamed);
+    const streamingInit: RequestInit & { duplex: "half" } = { ...init, body: this.#body.stream(), duplex: "half" };
+    return new Request(url, streamingInit);
   }
 
   async #respond(response: Response): Promise<void> {
@@ -183,7 +183,7 @@ class Exchange implements StreamOwner {
   /** Streams the response body, with backpressure. */
   async #streamBody(body: ReadableStream<Uint8Array>): Promise<void> {
     const [http2, stream] = [this.#http2, this.#stream];
-    const yieldAfter = yieldBetweenChunks();
+    const yieldAfter = createChunkYielder();
     const { done, cancel } = pipeBody(body, (chunk) => {
       http2.send(stream, chunk);
       const pause = yieldAfter(chunk.length);
@@ -251,9 +251,9 @@ class IncomingBody {
   /** Merges small chunks, because a client may send one byte per frame and the windows count only the payload. */
   #append(chunk: Uint8Array): void {
     const last = this.#chunks.length - 1;
-    const before = this.#chunks[last];
-    if (before === undefined || before.length + chunk.length > maxMergedChunkBytes) this.#chunks.push(chunk);
-    else this.#chunks[last] = Buffer.concat([before, chunk]);
+    const lastChunk = this.#chunks[last];
+    if (lastChunk === undefined || lastChunk.length + chunk.length > maxMergedChunkBytes) this.#chunks.push(chunk);
+    else this.#chunks[last] = Buffer.concat([lastChunk, chunk]);
   }
 
   /** Ends the body. `failure` says why it is incomplete. Later calls are ignored. */

@@ -11,12 +11,12 @@ export const writeChunkBytes = 64 * 1024;
  * Returns a function to call with the size of each chunk of a long response. It yields to the event loop after every
  * `writeChunkBytes`, so that a fast client does not delay other requests until its response ends.
  */
-export function yieldBetweenChunks(): (sentBytes: number) => Promise<void> | undefined {
-  let sent = 0;
+export function createChunkYielder(): (sentBytes: number) => Promise<void> | undefined {
+  let bytesSinceYield = 0;
   return (sentBytes) => {
-    sent += sentBytes;
-    if (sent < writeChunkBytes) return undefined;
-    sent = 0;
+    bytesSinceYield += sentBytes;
+    if (bytesSinceYield < writeChunkBytes) return undefined;
+    bytesSinceYield = 0;
     return new Promise((resolve) => setImmediate(resolve));
   };
 }

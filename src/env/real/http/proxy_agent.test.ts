@@ -12,7 +12,7 @@ import { realRandom } from "../random.ts";
 
 const deno = join(import.meta.dirname, `../../../../node_modules/@deno/linux-${process.arch}-glibc/deno`);
 
-async function portOf(server: Server): Promise<number> {
+async function listenOnFreePort(server: Server): Promise<number> {
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   return (server.address() as AddressInfo).port;
 }
@@ -46,31 +46,34 @@ test.each([
       usages: ["server"],
       validDays: 1,
     });
-    const plain = createHttpServer((_, response) => response.end("page"));
-    const secure = createHttpsServer(
+    const httpServer = createHttpServer((_, response) => response.end("page"));
+    const httpsServer = createHttpsServer(
       { cert: serverCertificate.certificatePem, key: serverCertificate.privateKeyPem },
       (_, response) => response.end("page"),
     );
-    for (const server of [plain, secure])
+    for (const server of [httpServer, httpsServer])
       new WebSocketServer({ server }).on("connection", (socket) => {
         socket.send(Buffer.from("message"));
         socket.close();
       });
     const proxyServer = proxy();
     try {
-      const address = `http://127.0.0.1:${await portOf(proxyServer)}`;
+      const address = `http://127.0.0.1:${await listenOnFreePort(proxyServer)}`;
       const env = {
         HTTP_PROXY: address,
         HTTPS_PROXY: address,
         DENO_NO_UPDATE_CHECK: "1",
         AUTHORITY: ca.certificatePem,
       };
-      const urls = [`http://boat.invalid:${await portOf(plain)}/`, `https://boat.invalid:${await portOf(secure)}/`];
+      const urls = [
+        `http://boat.invalid:${await listenOnFreePort(httpServer)}/`,
+        `https://boat.invalid:${await listenOnFreePort(httpsServer)}/`,
+      ];
       const scenario = join(import.meta.dirname, "testdata/proxy_scenario.ts");
       const { stdout } = await promisify(execFile)(runtime, [...flags, scenario, ...urls], { env });
       expect(stdout.trim()).toBe("page,page,page,page,message,page,page,page,page,message,page,refused");
     } finally {
-      for (const server of [plain, secure, proxyServer]) server.close();
+      for (const server of [httpServer, httpsServer, proxyServer]) server.close();
     }
   },
   60_000,

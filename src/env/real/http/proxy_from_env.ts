@@ -12,12 +12,12 @@ export function proxyFor(url: string, environment: Readonly<Record<string, strin
   const proxy = isSecure ? read("HTTPS_PROXY") : environment.REQUEST_METHOD ? "" : read("HTTP_PROXY");
   if (proxy === "") return undefined;
   const host = hostname.replace(/^\[(.*)\]$/, "$1").toLowerCase();
-  if (host === "localhost" || isWithin(host, "127.0.0.0/8") || host === "::1") return undefined;
-  const to = { host, port: port || (isSecure ? "443" : "80") };
+  if (host === "localhost" || isInCidr(host, "127.0.0.0/8") || host === "::1") return undefined;
+  const destination = { host, port: port || (isSecure ? "443" : "80") };
   if (
     read("NO_PROXY")
       .split(",")
-      .some((rule) => excludes(rule.trim().toLowerCase(), to))
+      .some((rule) => matchesNoProxyRule(rule.trim().toLowerCase(), destination))
   )
     return undefined;
   return /^[a-z][a-z0-9+.-]*:\/\//i.test(proxy) ? proxy : `http://${proxy}`;
@@ -32,18 +32,18 @@ interface Destination {
  * Whether a NO_PROXY rule matches. A rule is "*", a CIDR, an IP address, "example.com" (the domain and its subdomains)
  * or ".example.com" (only subdomains). An address or domain may have a port.
  */
-function excludes(rule: string, { host, port }: Destination): boolean {
+function matchesNoProxyRule(rule: string, { host, port }: Destination): boolean {
   if (rule === "" || rule === "*") return rule === "*";
-  if (rule.includes("/")) return isWithin(host, rule);
+  if (rule.includes("/")) return isInCidr(host, rule);
   const [, name = rule, rulePort] = /^(\[.*\]|[^:]*):(\d+)$/.exec(rule) ?? [];
   if (rulePort !== undefined && rulePort !== port) return false;
-  const bare = name.replace(/^\[(.*)\]$/, "$1").replace(/^\*\./, ".");
-  if (bare === "") return false;
-  if (isIP(bare) !== 0) return host === bare;
-  return bare.startsWith(".") ? host.endsWith(bare) : host === bare || host.endsWith(`.${bare}`);
+  const ruleHost = name.replace(/^\[(.*)\]$/, "$1").replace(/^\*\./, ".");
+  if (ruleHost === "") return false;
+  if (isIP(ruleHost) !== 0) return host === ruleHost;
+  return ruleHost.startsWith(".") ? host.endsWith(ruleHost) : host === ruleHost || host.endsWith(`.${ruleHost}`);
 }
 
-function isWithin(host: string, cidr: string): boolean {
+function isInCidr(host: string, cidr: string): boolean {
   const [network = "", bits = ""] = cidr.split("/");
   const family = isIP(network);
   if (family === 0 || isIP(host) !== family || !/^\d+$/.test(bits) || Number(bits) > (family === 4 ? 32 : 128))

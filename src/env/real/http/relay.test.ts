@@ -10,21 +10,21 @@ afterEach(() => {
   server?.close();
 });
 
-async function serve(created: Server): Promise<string> {
-  server = created;
-  await new Promise<void>((resolve) => created.listen(0, "127.0.0.1", resolve));
-  const address = created.address();
+async function serve(httpServer: Server): Promise<string> {
+  server = httpServer;
+  await new Promise<void>((resolve) => httpServer.listen(0, "127.0.0.1", resolve));
+  const address = httpServer.address();
   if (typeof address !== "object" || address === null) throw new Error("the server has no port");
   return `http://127.0.0.1:${address.port}`;
 }
 
-const requestTo = (url: string, more: Partial<RelayedRequest> = {}): RelayedRequest => ({
+const requestTo = (url: string, overrides: Partial<RelayedRequest> = {}): RelayedRequest => ({
   url,
   method: "GET",
   headers: new Headers(),
   body: null,
   signal: new AbortController().signal,
-  ...more,
+  ...overrides,
 });
 const textOf = (body: ReadableStream<Uint8Array> | null) => new Response(body).text();
 
@@ -54,13 +54,13 @@ test("redirects, repeated headers, compressed bytes and streamed bodies are forw
 });
 
 test("an upgrade returns the connection, including the bytes that followed the response", async () => {
-  const created = createServer();
-  created.on("upgrade", (_request, socket) => {
+  const httpServer = createServer();
+  httpServer.on("upgrade", (_request, socket) => {
     socket.write("HTTP/1.1 101 Switching Protocols\r\nUpgrade: echo\r\nConnection: Upgrade\r\n\r\nhi ");
     socket.on("data", (chunk: Buffer) => socket.end(chunk));
   });
   const headers = new Headers({ connection: "Upgrade", upgrade: "echo" });
-  const { status, switched } = await realHttpRelay.send(requestTo(await serve(created), { headers }));
+  const { status, switched } = await realHttpRelay.send(requestTo(await serve(httpServer), { headers }));
   expect(status).toBe(101);
   await switched?.write(new TextEncoder().encode("there"));
   let text = "";

@@ -35,14 +35,14 @@ function send(relayed: RelayedRequest, agent: Agent | false): Promise<RelayedRes
   return new Promise((resolve, reject) => {
     const { url, signal, body } = relayed;
     const target = new URL(url);
-    const secure = target.protocol === "https:";
-    const port = target.port === "" ? (secure ? 443 : 80) : Number(target.port);
-    const request = (secure ? secureRequest : plainRequest)(target, { ...optionsOf(relayed), agent });
+    const isHttps = target.protocol === "https:";
+    const port = target.port === "" ? (isHttps ? 443 : 80) : Number(target.port);
+    const request = (isHttps ? secureRequest : plainRequest)(target, { ...optionsOf(relayed), agent });
     const dialTimer = setTimeout(() => request.destroy(new Error("i/o timeout")), dialTimeoutMs);
     request.once("socket", (socket) => {
       const onConnected = () => clearTimeout(dialTimer);
       if (!socket.connecting) onConnected();
-      socket.once(secure ? "secureConnect" : "connect", onConnected);
+      socket.once(isHttps ? "secureConnect" : "connect", onConnected);
     });
     request.on("error", (cause) => {
       clearTimeout(dialTimer);
@@ -65,12 +65,12 @@ function send(relayed: RelayedRequest, agent: Agent | false): Promise<RelayedRes
 }
 
 function optionsOf({ method, headers, repeated = {}, tls = {} }: RelayedRequest): RequestOptions {
-  const sent: Record<string, string | string[]> = {};
-  for (const [name, value] of headers) sent[name] = value;
-  for (const [name, values] of Object.entries(repeated)) sent[name] = [...values];
+  const outgoingHeaders: Record<string, string | string[]> = {};
+  for (const [name, value] of headers) outgoingHeaders[name] = value;
+  for (const [name, values] of Object.entries(repeated)) outgoingHeaders[name] = [...values];
   return {
     method,
-    headers: sent,
+    headers: outgoingHeaders,
     ...caOptions(tls.caPem),
     ...(tls.certificatePem === undefined ? {} : { cert: tls.certificatePem }),
     ...(tls.privateKeyPem === undefined ? {} : { key: tls.privateKeyPem }),
@@ -98,7 +98,7 @@ function headOf({ statusCode = 502, rawHeaders }: IncomingMessage): Pick<Relayed
 
 function responseOf(incoming: IncomingMessage, method: string): RelayedResponse {
   const head = headOf(incoming);
-  const empty = head.status === 204 || head.status === 304 || method === "HEAD";
-  if (empty) incoming.resume();
-  return { ...head, body: empty ? null : toWebStream(incoming) };
+  const hasNoBody = head.status === 204 || head.status === 304 || method === "HEAD";
+  if (hasNoBody) incoming.resume();
+  return { ...head, body: hasNoBody ? null : toWebStream(incoming) };
 }

@@ -24,7 +24,7 @@ import { realHttpClient } from "./client.ts";
 import { realHttpServer } from "./server.ts";
 import { realWebSocketClient } from "./websocket_client.ts";
 
-const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
+const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 const pki = realPki(realClock, realRandom);
 let clusterCa: KeyPair;
 let otherCa: KeyPair;
@@ -49,7 +49,7 @@ afterEach(async () => {
 const rejectUpgrade: HttpHandler["upgrade"] = async () => new Response("no", { status: 403 });
 
 async function start(handler: Partial<HttpHandler>): Promise<string> {
-  listening = await realHttpServer(silent).listen(
+  listening = await realHttpServer(silentLog).listen(
     { address: "127.0.0.1", port: 0, tls: { ...server, clientCaPem: clusterCa.certificatePem } },
     { fetch: async () => new Response("ok"), upgrade: rejectUpgrade, ...handler },
   );
@@ -65,10 +65,13 @@ test("a dual-stack listener serves IPv6 and IPv4, and reports IPv4 peers as IPv4
     fetch: async (_request: Request, peer: Peer) => new Response(peer.address),
     upgrade: rejectUpgrade,
   };
-  listening = await realHttpServer(silent).listen({ address: "0.0.0.0", dualStack: true, port: 0 }, handler);
+  listening = await realHttpServer(silentLog).listen({ address: "0.0.0.0", dualStack: true, port: 0 }, handler);
   const peerVia = async (host: string) => (await fetch(`http://${host}:${listening?.port}/`)).text();
   expect([await peerVia("127.0.0.1"), await peerVia("[::1]")]).toEqual(["127.0.0.1", "::1"]);
-  const second = realHttpServer(silent).listen({ address: "0.0.0.0", dualStack: true, port: listening.port }, handler);
+  const second = realHttpServer(silentLog).listen(
+    { address: "0.0.0.0", dualStack: true, port: listening.port },
+    handler,
+  );
   await expect(second).rejects.toThrow(`Cannot listen on 0.0.0.0:${listening.port}`);
 });
 
@@ -136,10 +139,10 @@ test("repeated Impersonate-Group headers stay separate, even if a value contains
   const headers = { "Impersonate-Group": joinHeaderValues(groups) };
   await realHttpClient.fetch(url, { headers, tls });
   await realHttpClient.fetch(url, { headers: { "impersonate-group": "cn=night, o=shop" }, tls });
-  const open = (one: string) =>
+  const open = (headerValue: string) =>
     realWebSocketClient.connect(url.replace("https", "wss"), {
       protocols: [],
-      headers: { "impersonate-group": one },
+      headers: { "impersonate-group": headerValue },
       tls,
     });
   await expect(open("cn=night, o=shop")).rejects.toThrow("the server responded with HTTP status 200");
@@ -177,7 +180,7 @@ test("a client disconnect aborts the request and cancels the response body", asy
 });
 
 test("a stalled response can be aborted, and other HTTP/2 streams are not affected", async () => {
-  const endless: { readonly response: Response; readonly cancelled: Promise<void> }[] = [];
+  const endlessResponses: { readonly response: Response; readonly cancelled: Promise<void> }[] = [];
   const url = await start({
     async fetch(request) {
       if (new URL(request.url).pathname !== "/endless") return new Response("ok");
@@ -187,14 +190,14 @@ test("a stalled response can be aborted, and other HTTP/2 streams are not affect
         { highWaterMark: 0 },
       );
       const response = new Response(body);
-      endless.push({ response, cancelled });
+      endlessResponses.push({ response, cancelled });
       return response;
     },
   });
   const abortLatestResponse = async () => {
-    const one = endless.pop();
-    if (one) abortResponse(one.response);
-    await one?.cancelled;
+    const latest = endlessResponses.pop();
+    if (latest) abortResponse(latest.response);
+    await latest?.cancelled;
   };
   const ca = clusterCa.certificatePem;
   const socket = connectTls({ host: "127.0.0.1", port: Number(new URL(url).port), ca, ALPNProtocols: ["http/1.1"] });
@@ -260,13 +263,13 @@ function floodingHandler() {
       ),
   };
   /** Resolves when the writer has stopped. */
-  const stalled = async () => {
+  const waitUntilStalled = async () => {
     for (let before = -1; produced.mebibytes !== before || produced.mebibytes === 0; ) {
       before = produced.mebibytes;
       await new Promise((resolve) => realClock.schedule(100, () => resolve(undefined)));
     }
   };
-  return { made: produced, handler, stalled };
+  return { made: produced, handler, stalled: waitUntilStalled };
 }
 
 test("a slow reader applies backpressure over HTTP/1.1", async () => {
@@ -301,22 +304,24 @@ test("a slow reader applies backpressure over HTTP/2", async () => {
 test("new connections get a renewed certificate, and existing connections stay open", async () => {
   const url = await start({});
   const port = Number(new URL(url).port);
-  const connection = () =>
+  const connect = () =>
     new Promise<ReturnType<typeof connectTls>>((resolve) => {
       const socket = connectTls({ host: "127.0.0.1", port, ca: clusterCa.certificatePem, ALPNProtocols: ["http/1.1"] });
       socket.once("secureConnect", () => resolve(socket));
     });
-  const old = await connection();
+  const oldConnection = await connect();
   const renewed = await pki.issue(clusterCa, { ...serverRequest, commonName: "renewed" });
   listening?.renew(renewed);
-  const fresh = await connection();
-  expect(old.getPeerCertificate().subject.CN).toBe("s");
-  expect(fresh.getPeerCertificate().subject.CN).toBe("renewed");
-  const responded = new Promise<string>((resolve) => old.once("data", (chunk: Buffer) => resolve(String(chunk))));
-  old.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
+  const newConnection = await connect();
+  expect(oldConnection.getPeerCertificate().subject.CN).toBe("s");
+  expect(newConnection.getPeerCertificate().subject.CN).toBe("renewed");
+  const responded = new Promise<string>((resolve) =>
+    oldConnection.once("data", (chunk: Buffer) => resolve(String(chunk))),
+  );
+  oldConnection.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
   expect(await responded).toStartWith("HTTP/1.1 200");
-  old.destroy();
-  fresh.destroy();
+  oldConnection.destroy();
+  newConnection.destroy();
 });
 
 test("a WebSocket with a slash in its subprotocol exchanges frames in both directions", async () => {
@@ -434,21 +439,21 @@ test("connections time out only while no request is in flight", async () => {
     upgrade: rejectUpgrade,
   };
   const tls = { ...server, clientCaPem: clusterCa.certificatePem };
-  listening = await realHttpServer(silent, timeouts).listen({ address: "127.0.0.1", port: 0, tls }, handler);
+  listening = await realHttpServer(silentLog, timeouts).listen({ address: "127.0.0.1", port: 0, tls }, handler);
   const { port } = listening;
-  const connection = (sent: string) => {
+  const sendAndReadAll = (requestText: string) => {
     const socket = connectTls({ host: "127.0.0.1", port, ca: clusterCa.certificatePem, ALPNProtocols: ["http/1.1"] });
     let received = "";
     socket.on("data", (chunk: Buffer) => {
       received += String(chunk);
     });
     socket.on("error", () => undefined);
-    socket.once("secureConnect", () => socket.write(sent));
+    socket.once("secureConnect", () => socket.write(requestText));
     return new Promise<string>((resolve) => socket.once("close", () => resolve(received)));
   };
-  const slow = connection("GET /slow HTTP/1.1\r\nhost: x\r\n\r\n");
-  expect(await connection("GET / HTTP/1.1\r\nhost: x\r\nx-half: ")).toBe("");
-  expect(await connection("GET / HTTP/1.1\r\nhost: x\r\n\r\n")).toStartWith("HTTP/1.1 200");
+  const slow = sendAndReadAll("GET /slow HTTP/1.1\r\nhost: x\r\n\r\n");
+  expect(await sendAndReadAll("GET / HTTP/1.1\r\nhost: x\r\nx-half: ")).toBe("");
+  expect(await sendAndReadAll("GET / HTTP/1.1\r\nhost: x\r\n\r\n")).toStartWith("HTTP/1.1 200");
   release();
   expect(await slow).toStartWith("HTTP/1.1 200");
 
@@ -479,12 +484,12 @@ test("a 200 kB URL is accepted, and a URL over 1 MiB gets 431", async () => {
 });
 
 test("reading an incomplete request body fails once the response is sent", async () => {
-  const ended: string[] = [];
+  const readOutcomes: string[] = [];
   const url = await start({
     async fetch(request) {
       request.text().then(
-        () => ended.push("whole"),
-        (error: Error) => ended.push(error.message),
+        () => readOutcomes.push("whole"),
+        (error: Error) => readOutcomes.push(error.message),
       );
       return new Response("too late");
     },
@@ -494,8 +499,8 @@ test("reading an incomplete request body fails once the response is sent", async
   socket.once("secureConnect", () => socket.write("POST / HTTP/1.1\r\nhost: x\r\ncontent-length: 100\r\n\r\nhalf"));
   await new Promise((resolve) => socket.once("data", resolve));
   socket.destroy();
-  await until(() => ended.length > 0, "the end of the reading");
-  expect(ended).toEqual(["the response was sent before the request body had arrived"]);
+  await until(() => readOutcomes.length > 0, "the end of the reading");
+  expect(readOutcomes).toEqual(["the response was sent before the request body had arrived"]);
 });
 
 test("an unread HTTP/1.1 request body applies backpressure without breaking the connection", async () => {
@@ -560,15 +565,15 @@ async function startResponse(url: string, protocol: (typeof protocols)[number]):
   if (protocol === "http/1.1") socket.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
   else {
     // Use the largest windows, so that only the socket limits the server.
-    const windows = frame(frameType.settings, 0, 0, settingsPayload([setting.initialWindowSize, maxWindowBytes]));
-    const more = frame(frameType.windowUpdate, 0, 0, uint32(maxWindowBytes - defaultWindowBytes));
+    const settingsFrame = frame(frameType.settings, 0, 0, settingsPayload([setting.initialWindowSize, maxWindowBytes]));
+    const windowUpdateFrame = frame(frameType.windowUpdate, 0, 0, uint32(maxWindowBytes - defaultWindowBytes));
     const request = encodeHeaders([
       [":method", "GET"],
       [":scheme", "https"],
       [":path", "/"],
       [":authority", "x"],
     ]);
-    socket.write(Buffer.concat([preface, windows, more, frame(frameType.headers, 5, 1, request)]));
+    socket.write(Buffer.concat([preface, settingsFrame, windowUpdateFrame, frame(frameType.headers, 5, 1, request)]));
   }
   await new Promise((resolve) => socket.once("readable", resolve));
   return socket;
@@ -576,11 +581,11 @@ async function startResponse(url: string, protocol: (typeof protocols)[number]):
 
 test.each(protocols)("a long response over %s yields to the event loop between chunks", async (protocol) => {
   let chunksProduced = 0;
-  const long = () =>
+  const longBody = () =>
     new ReadableStream({
       pull: (controller) => (++chunksProduced > 500 ? controller.close() : controller.enqueue(new Uint8Array(65_536))),
     });
-  const url = await start({ fetch: async () => new Response(long()) });
+  const url = await start({ fetch: async () => new Response(longBody()) });
   const reader = await startResponse(url, protocol);
   // Client and server share this process, so the client sees the first chunk only when the server yields.
   expect(chunksProduced).toBeLessThan(20);
@@ -600,13 +605,13 @@ test.each(protocols)("unread response data is not copied for each stalled client
 
 test("the query is not logged, because it may contain a command with passwords", async () => {
   const lines: string[] = [];
-  const log: Log = { ...silent, warn: (text, fields) => lines.push(`${text} ${JSON.stringify(fields)}`) };
+  const log: Log = { ...silentLog, warn: (text, fields) => lines.push(`${text} ${JSON.stringify(fields)}`) };
   const tls = { ...server, clientCaPem: clusterCa.certificatePem };
-  const failing = {
+  const failingHandler = {
     fetch: () => Promise.reject(new Error("a bug")),
     upgrade: () => Promise.reject(new Error("a bug")),
   };
-  listening = await realHttpServer(log).listen({ address: "127.0.0.1", port: 0, tls }, failing);
+  listening = await realHttpServer(log).listen({ address: "127.0.0.1", port: 0, tls }, failingHandler);
   const url = `https://127.0.0.1:${listening.port}/exec?command=sesame`;
   await realHttpClient.fetch(url, { tls: { caPem: clusterCa.certificatePem } }).catch(() => undefined);
   const session = connectHttp2(url, { ca: clusterCa.certificatePem });

@@ -17,7 +17,7 @@ import {
 } from "../../http.ts";
 import { describeError, type Log } from "../../log.ts";
 import { Http2Session } from "./http2_server.ts";
-import { fitsInOneWrite, handleRequest, loggedPath, urlOf, writeChunkBytes, yieldBetweenChunks } from "./messages.ts";
+import { createChunkYielder, fitsInOneWrite, handleRequest, loggedPath, urlOf, writeChunkBytes } from "./messages.ts";
 import { rawConnection } from "./raw_connection.ts";
 import { acceptWebSocket } from "./websocket_server.ts";
 
@@ -56,7 +56,7 @@ async function listen(
   timeouts: ConnectionTimeouts,
 ): Promise<Listening> {
   const http1 = createServer({ keepAliveTimeout: timeouts.idleMs, maxHeaderSize: maxHeaderBytes });
-  const secure =
+  const tlsServer =
     options.tls &&
     createTlsServer({
       ALPNProtocols: ["h2", "http/1.1"],
@@ -66,7 +66,7 @@ async function listen(
       key: options.tls.privateKeyPem,
       ca: options.tls.clientCaPem,
     });
-  const server = secure ?? http1;
+  const server = tlsServer ?? http1;
   const connections = new Map<Socket, ConnectionActivity>();
   const track = (socket: Socket) => {
     connections.set(socket, { requests: 0, idleSince: performance.now(), wasUsed: false });
@@ -92,7 +92,7 @@ async function listen(
   let requestsInFlight = 0;
   let onIdle: (() => void) | undefined;
   /** Called with 1 when a request starts, and with -1 when it finishes. */
-  const count = (socket: Socket, change: 1 | -1) => {
+  const countRequest = (socket: Socket, change: 1 | -1) => {
     const activity = connections.get(socket);
     if (activity) {
       activity.requests += change;
@@ -103,35 +103,41 @@ async function listen(
     if (requestsInFlight === 0) onIdle?.();
   };
 
-  secure?.on("secureConnection", (socket) => {
+  tlsServer?.on("secureConnection", (socket) => {
     track(socket);
     if (socket.alpnProtocol !== "h2") return void http1.emit("connection", socket);
     const activity = connections.get(socket);
-    const counted = (change: 1 | -1) => count(socket, change);
-    const session = new Http2Session(socket, { handler, peer: peerOf(socket), log, maxHeaderBytes, count: counted });
+    const countStream = (change: 1 | -1) => countRequest(socket, change);
+    const session = new Http2Session(socket, {
+      handler,
+      peer: peerOf(socket),
+      log,
+      maxHeaderBytes,
+      count: countStream,
+    });
     if (activity) activity.session = session;
   });
-  if (!secure) http1.on("connection", track);
+  if (!tlsServer) http1.on("connection", track);
   http1.on("request", (request, response) => {
     const { socket } = request;
-    count(socket, 1);
+    countRequest(socket, 1);
     serve(handler, request, response)
       .catch((error) => {
         log.warn("a response was aborted", { path: loggedPath(request.url), error: describeError(error) });
         response.destroy();
       })
-      .finally(() => count(socket, -1));
+      .finally(() => countRequest(socket, -1));
   });
   http1.on("upgrade", (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-    count(request.socket, 1);
+    countRequest(request.socket, 1);
     upgrade(handler, request, socket, head)
       .catch((error) => {
         log.warn("an upgraded connection failed", { path: loggedPath(request.url), error: describeError(error) });
         socket.destroy();
       })
-      .finally(() => count(request.socket, -1));
+      .finally(() => countRequest(request.socket, -1));
   });
-  secure?.on("tlsClientError", (error: Error) => log.debug("a TLS handshake failed", { error: error.message }));
+  tlsServer?.on("tlsClientError", (error: Error) => log.debug("a TLS handshake failed", { error: error.message }));
   http1.on("clientError", (error: Error, socket: Duplex) => {
     const isLarge = "code" in error && error.code === "HPE_HEADER_OVERFLOW";
     const status = isLarge ? "431 Request Header Fields Too Large" : "400 Bad Request";
@@ -141,11 +147,11 @@ async function listen(
 
   const bind = (host: string) =>
     new Promise<void>((resolve, reject) => {
-      const failed = (cause: Error) => {
+      const onError = (cause: Error) => {
         server.off("listening", resolve);
         reject(new Error(`Cannot listen on ${host}:${options.port}: ${cause.message}`, { cause }));
       };
-      server.once("error", failed).once("listening", resolve).listen({ host, port: options.port, ipv6Only: false });
+      server.once("error", onError).once("listening", resolve).listen({ host, port: options.port, ipv6Only: false });
     });
   // Binding to "::" accepts IPv4 too. It fails if IPv6 is disabled, so fall back to IPv4 only. If the port is in use,
   // the fallback fails too and reports that error.
@@ -157,8 +163,8 @@ async function listen(
   return {
     port,
     renew(tls) {
-      if (!secure || !options.tls) throw new Error("Cannot renew the certificate: this listener does not use TLS");
-      secure.setSecureContext({ cert: tls.certificatePem, key: tls.privateKeyPem, ca: options.tls.clientCaPem });
+      if (!tlsServer || !options.tls) throw new Error("Cannot renew the certificate: this listener does not use TLS");
+      tlsServer.setSecureContext({ cert: tls.certificatePem, key: tls.privateKeyPem, ca: options.tls.clientCaPem });
     },
     async close(graceMs) {
       clearInterval(sweepTimer);
@@ -345,7 +351,7 @@ async function write(response: Response, incoming: IncomingMessage, outgoing: Se
   const reader = response.body.getReader();
   const cancel = () => void reader.cancel().catch(() => undefined);
   outgoing.once("close", cancel);
-  const yieldAfter = yieldBetweenChunks();
+  const yieldAfter = createChunkYielder();
   try {
     for (;;) {
       const { done, value } = await reader.read();

@@ -19,7 +19,7 @@ test.concurrent.each([
   "on %s, every phase of an outbound call times out independently of other stuck calls",
   async (_, runtime, flags) => {
     const counts = new Map<string, number>();
-    const http = createHttpServer(async (request, response) => {
+    const httpServer = createHttpServer(async (request, response) => {
       const { url = "", headers } = request;
       counts.set(url, (counts.get(url) ?? 0) + 1);
       let bytes = 0;
@@ -34,10 +34,10 @@ test.concurrent.each([
         response.once("close", () => clearInterval(timer));
       }
     });
-    const silent = createServer((socket) => socket.on("error", () => undefined).resume());
+    const silentServer = createServer((socket) => socket.on("error", () => undefined).resume());
     try {
       const script = join(import.meta.dirname, "testdata/outbound_scenario.ts");
-      const targets = [`http://${await listen(http)}`, await listen(silent)];
+      const targets = [`http://${await listen(httpServer)}`, await listen(silentServer)];
       const env = { DENO_NO_UPDATE_CHECK: "1" };
       const { stdout } = await promisify(execFile)(runtime, [...flags, script, ...targets], { env });
       expect(JSON.parse(stdout)).toEqual({
@@ -54,8 +54,8 @@ test.concurrent.each([
       });
       expect(counts.get("/close")).toBe(1);
     } finally {
-      http.closeAllConnections();
-      for (const server of [http, silent]) server.close();
+      httpServer.closeAllConnections();
+      for (const server of [httpServer, silentServer]) server.close();
     }
   },
   60_000,

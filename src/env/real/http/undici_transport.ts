@@ -25,7 +25,7 @@ export async function send(
 ): Promise<Response> {
   const target = new URL(url);
   const { method = "GET", tls = {}, signal } = init;
-  const fail = (error: unknown) => (signal?.aborted ? signal.reason : outboundError(error, target, limits, proxy));
+  const mapError = (error: unknown) => (signal?.aborted ? signal.reason : outboundError(error, target, limits, proxy));
   try {
     const body = bodyBytes(init.body);
     const request = dispatcherFor(proxy, tls, limits.connectMs).request({
@@ -39,9 +39,9 @@ export async function send(
       bodyTimeout: limits.bodyIdleMs,
       signal: signal ?? null,
     });
-    return responseOf(await (signal ? orAborted(request, signal) : request), method, fail);
+    return responseOf(await (signal ? orAborted(request, signal) : request), method, mapError);
   } catch (error) {
-    throw fail(error);
+    throw mapError(error);
   }
 }
 
@@ -130,7 +130,7 @@ function responseOf(
   return new Response(isEmpty ? null : toWebStream(body, mapError), { status, headers });
 }
 
-const unsentCodes =
+const connectErrorCodes =
   /^(ECONNREFUSED|EHOSTUNREACH|ENETUNREACH|EADDRNOTAVAIL|ENOTFOUND|EAI_AGAIN|ESERVFAIL|UND_ERR_PRX_CONN)$/;
 const permanentCodes = /CERT|SIGNATURE|ISSUER|ERR_SSL|ERR_TLS|INVALID|UND_ERR_PRX_TLS|UND_ERR_ABORTED/;
 
@@ -147,7 +147,7 @@ function outboundError(error: unknown, target: URL, limits: TransportLimits, pro
   if (code === "UND_ERR_HEADERS_TIMEOUT") return timeout("waiting for the response", limits.headersMs, "interrupted");
   if (code === "UND_ERR_BODY_TIMEOUT")
     return timeout("waiting for the response body", limits.bodyIdleMs, "interrupted");
-  if (cause instanceof Error && unsentCodes.test(code))
+  if (cause instanceof Error && connectErrorCodes.test(code))
     return new OutboundError(`dial tcp ${address}: ${dialFailure(cause)}`, code, "unsent");
   const isPermanent = permanentCodes.test(code) || cause instanceof TypeError || cause instanceof RangeError;
   return new OutboundError(`${address}: ${message}`, code, isPermanent ? "permanent" : "interrupted");

@@ -6,7 +6,7 @@ import { caOptions } from "../pki/trust.ts";
 import { proxyFor } from "./proxy_from_env.ts";
 
 /** The number of buffered bytes above which backpressure applies, for both sending and receiving. */
-const bufferedLimit = 1 << 20;
+const maxBufferedBytes = 1 << 20;
 
 /**
  * The WebSocket client for direct connections. It uses the ws package, which accepts PEM certificates and custom
@@ -15,15 +15,15 @@ const bufferedLimit = 1 << 20;
 export const realWebSocketClient: WebSocketClient = {
   async connect(url, options) {
     const { protocols, headers = {}, tls = {} } = options;
-    const sent = Object.entries(headers).map(([name, value]) => [name, toNodeHeader(value)] as const);
+    const headerEntries = Object.entries(headers).map(([name, value]) => [name, toNodeHeader(value)] as const);
     // Bun's client joins repeated headers with commas, which would merge two impersonated groups into one. Use Wherry's
     // own upgrade code in that case.
-    const repeatsHeader = "Bun" in globalThis && sent.some(([, value]) => Array.isArray(value));
+    const repeatsHeader = "Bun" in globalThis && headerEntries.some(([, value]) => Array.isArray(value));
     if (repeatsHeader || tls.serverName !== undefined)
-      return (await import("./websocket_upgrade.ts")).upgradedWebSocket(url, options);
+      return (await import("./websocket_upgrade.ts")).connectWebSocketViaRelay(url, options);
     return new Promise((resolve, reject) => {
       const socket = new WebSocket(url, [...protocols], {
-        headers: Object.fromEntries(sent),
+        headers: Object.fromEntries(headerEntries),
         ...caOptions(tls.caPem),
         ...(tls.certificatePem === undefined ? {} : { cert: tls.certificatePem }),
         ...(tls.privateKeyPem === undefined ? {} : { key: tls.privateKeyPem }),
@@ -50,13 +50,13 @@ export const commandWebSocketClient: WebSocketClient = {
     if (proxyFor(url.replace(/^ws/, "http"), process.env) === undefined)
       return realWebSocketClient.connect(url, options);
     const { commandHttpRelay } = await import("./relay.ts");
-    return (await import("./websocket_upgrade.ts")).upgradedWebSocket(url, options, commandHttpRelay);
+    return (await import("./websocket_upgrade.ts")).connectWebSocketViaRelay(url, options, commandHttpRelay);
   },
 };
 
 function connectionOf(socket: WebSocket): WebSocketClientConnection {
-  const waiting: Uint8Array[] = [];
-  let waitingBytes = 0;
+  const receivedFrames: Uint8Array[] = [];
+  let receivedBytes = 0;
   let closing = false;
   let ended = false;
   let wake: () => void = () => undefined;
@@ -70,9 +70,9 @@ function connectionOf(socket: WebSocket): WebSocketClientConnection {
   socket.on("error", () => undefined);
   socket.on("message", (frame) => {
     const bytes = Array.isArray(frame) ? Buffer.concat(frame) : new Uint8Array(frame);
-    waiting.push(bytes);
-    waitingBytes += bytes.length;
-    if (waitingBytes > bufferedLimit && !closing) socket.pause();
+    receivedFrames.push(bytes);
+    receivedBytes += bytes.length;
+    if (receivedBytes > maxBufferedBytes && !closing) socket.pause();
     wake();
   });
   return {
@@ -86,14 +86,14 @@ function connectionOf(socket: WebSocket): WebSocketClientConnection {
         if (socket.readyState !== WebSocket.OPEN) return done();
         // A send error is ignored, because `messages` reports that the connection closed.
         socket.send(frame, done);
-        if (socket.bufferedAmount < bufferedLimit) done();
+        if (socket.bufferedAmount < maxBufferedBytes) done();
       }),
     messages: (async function* () {
       for (;;) {
-        const frame = waiting.shift();
+        const frame = receivedFrames.shift();
         if (frame !== undefined) {
-          waitingBytes -= frame.length;
-          if (socket.isPaused && waitingBytes <= bufferedLimit / 2) socket.resume();
+          receivedBytes -= frame.length;
+          if (socket.isPaused && receivedBytes <= maxBufferedBytes / 2) socket.resume();
           yield frame;
         } else if (ended) return;
         else

@@ -48,15 +48,15 @@ export function acceptWebSocket(
 
 function connectionOf(webSocket: WebSocket, { protocol, sendsText = false }: WebSocketAccept): WebSocketConnection {
   const frames: Uint8Array[] = [];
-  let unread = 0;
+  let unreadBytes = 0;
   let ended = false;
   let wake: (() => void) | undefined;
 
   webSocket.on("message", (data: RawData) => {
     const frame = bytesOf(data);
     frames.push(frame);
-    unread += frame.length;
-    if (unread > highWaterBytes) webSocket.pause();
+    unreadBytes += frame.length;
+    if (unreadBytes > highWaterBytes) webSocket.pause();
     wake?.();
   });
   const end = () => {
@@ -70,8 +70,8 @@ function connectionOf(webSocket: WebSocket, { protocol, sendsText = false }: Web
     for (;;) {
       const frame = frames.shift();
       if (frame) {
-        unread -= frame.length;
-        if (unread <= highWaterBytes && webSocket.isPaused) webSocket.resume();
+        unreadBytes -= frame.length;
+        if (unreadBytes <= highWaterBytes && webSocket.isPaused) webSocket.resume();
         yield frame;
       } else if (ended) return;
       else {

@@ -14,7 +14,7 @@ import { realHttpRelay } from "./relay.ts";
 const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
 /** A WebSocket client that can send repeated headers, which Bun's built-in client would join. */
-export async function upgradedWebSocket(
+export async function connectWebSocketViaRelay(
   url: string,
   { protocols, headers = {}, tls }: WebSocketConnectOptions,
   relay: HttpRelay = realHttpRelay,
@@ -56,8 +56,8 @@ export async function upgradedWebSocket(
 const maxUnreadBytes = 1 << 20;
 
 function connectionOver(raw: RawConnection, protocol: string): WebSocketClientConnection {
-  const waiting: Uint8Array[] = [];
-  let waitingBytes = 0;
+  const unreadMessages: Uint8Array[] = [];
+  let unreadBytes = 0;
   let isClosing = false;
   let hasEnded = false;
   let wakeReader: () => void = () => undefined;
@@ -86,11 +86,11 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
       } else if (opcode !== opcodes.pong) {
         fragments.push(payload);
         if (!isLast) continue;
-        waiting.push(fragments.length === 1 ? payload : new Uint8Array(Buffer.concat(fragments)));
-        waitingBytes += waiting.at(-1)?.length ?? 0;
+        unreadMessages.push(fragments.length === 1 ? payload : new Uint8Array(Buffer.concat(fragments)));
+        unreadBytes += unreadMessages.at(-1)?.length ?? 0;
         fragments = [];
         wakeReader();
-        if (waitingBytes > maxUnreadBytes && !isClosing)
+        if (unreadBytes > maxUnreadBytes && !isClosing)
           await new Promise<void>((resolve) => {
             resumeReading = resolve;
           });
@@ -108,10 +108,10 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
 
   async function* messages(): AsyncGenerator<Uint8Array> {
     for (;;) {
-      const message = waiting.shift();
+      const message = unreadMessages.shift();
       if (message !== undefined) {
-        waitingBytes -= message.length;
-        if (waitingBytes <= maxUnreadBytes / 2) resumeReading();
+        unreadBytes -= message.length;
+        if (unreadBytes <= maxUnreadBytes / 2) resumeReading();
         yield message;
       } else if (hasEnded) return;
       else

@@ -7,7 +7,7 @@ import { type Libc, loadLibc } from "./libc.ts";
 const sockaddrBytes = abi["sizeof(struct sockaddr_ll)"];
 const arpProtocol = 0x0806;
 const arpBytes = 28;
-const [request, reply] = [1, 2];
+const [requestOperation, replyOperation] = [1, 2];
 const broadcast = [255, 255, 255, 255, 255, 255];
 
 export interface Interface {
@@ -63,15 +63,15 @@ export class ArpSocket {
   /** Opens the socket. Throws if the process lacks CAP_NET_RAW. */
   static async open(): Promise<ArpSocket> {
     const libc = await loadLibc();
-    const inNetworkOrder = ((arpProtocol & 255) << 8) | (arpProtocol >> 8);
-    const fd = libc.socket(abi.AF_PACKET, abi.SOCK_DGRAM | abi.SOCK_CLOEXEC, inNetworkOrder);
+    const protocolInNetworkOrder = ((arpProtocol & 255) << 8) | (arpProtocol >> 8);
+    const fd = libc.socket(abi.AF_PACKET, abi.SOCK_DGRAM | abi.SOCK_CLOEXEC, protocolInNetworkOrder);
     if (fd < 0) throw new Error("Cannot open a packet socket for ARP: this requires root or CAP_NET_RAW");
     return new ArpSocket(libc, fd);
   }
 
   /** Sends a gratuitous ARP as both a request and a reply, because some hosts accept only one form. */
   announce(networkInterface: Interface, address: string): void {
-    for (const operation of [request, reply])
+    for (const operation of [requestOperation, replyOperation])
       this.#send(networkInterface, encodeArp(operation, networkInterface.mac, address, address));
   }
 
@@ -80,7 +80,7 @@ export class ArpSocket {
    * interface is missing or down.
    */
   probe(networkInterface: Interface, address: string): boolean {
-    return this.#send(networkInterface, encodeArp(request, networkInterface.mac, "0.0.0.0", address));
+    return this.#send(networkInterface, encodeArp(requestOperation, networkInterface.mac, "0.0.0.0", address));
   }
 
   #send({ name }: Interface, message: Uint8Array): boolean {

@@ -2,9 +2,9 @@
 import { readFileSync, statSync } from "node:fs";
 import type { Clock } from "../../clock.ts";
 
-const resolverPath = "/etc/resolv.conf";
+const resolvConfPath = "/etc/resolv.conf";
 /** The file in which systemd-resolved lists its upstream servers. */
-const resolvedPath = "/run/systemd/resolve/resolv.conf";
+const systemdResolvedPath = "/run/systemd/resolve/resolv.conf";
 const checkIntervalMs = 1000;
 
 /**
@@ -12,7 +12,7 @@ const checkIntervalMs = 1000;
  * once a second. systemd-resolved's stub (127.0.0.53) is replaced by its upstream servers, because the stub may forward
  * queries back to Wherry.
  */
-export function hostDnsServers(clock: Clock, paths = [resolverPath, resolvedPath]): () => readonly string[] {
+export function hostDnsServers(clock: Clock, paths = [resolvConfPath, systemdResolvedPath]): () => readonly string[] {
   let servers: readonly string[] = [];
   let lastVersions = "";
   let checkedMs = Number.NEGATIVE_INFINITY;

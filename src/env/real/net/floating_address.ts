@@ -32,7 +32,7 @@ export class FloatingAddress {
   #guard: ChildProcess | undefined;
   #renewedMs = Number.NEGATIVE_INFINITY;
   #interfaces = networkInterfaces();
-  #interfacesMs = Number.NEGATIVE_INFINITY;
+  #interfacesReadMs = Number.NEGATIVE_INFINITY;
 
   private constructor(address: string, clock: Clock, log: Log) {
     this.#address = address;
@@ -148,9 +148,9 @@ export class FloatingAddress {
    */
   #interfaceFor(address: string): Interface | undefined {
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#interfacesMs >= readInterfacesEveryMs) {
+    if (nowMs - this.#interfacesReadMs >= readInterfacesEveryMs) {
       this.#interfaces = networkInterfaces();
-      this.#interfacesMs = nowMs;
+      this.#interfacesReadMs = nowMs;
     }
     return interfaceFor(address, this.#interfaces);
   }

@@ -13,20 +13,20 @@ beforeAll(async () => {
     stream.on("data", (chunk: Buffer) => chunks.push(chunk));
     stream.on("end", () => {
       if (path === "/hangs") return;
-      const type = { ":status": 200, "content-type": "application/grpc" };
+      const responseHeaders = { ":status": 200, "content-type": "application/grpc" };
       if (path === "/fails")
-        stream.respond({ ...type, "grpc-status": "12", "grpc-message": "no%20such" }, { endStream: true });
+        stream.respond({ ...responseHeaders, "grpc-status": "12", "grpc-message": "no%20such" }, { endStream: true });
       else if (path === "/half")
-        stream.respond({ ...type, "grpc-status": "13", "grpc-message": "50% of it" }, { endStream: true });
+        stream.respond({ ...responseHeaders, "grpc-status": "13", "grpc-message": "50% of it" }, { endStream: true });
       else if (path === "/page") stream.respond({ ":status": 404 }, { endStream: true });
       else if (path === "/endless") {
         stream.on("error", () => undefined);
-        stream.respond(type);
-        const more = () => void (stream.destroyed || stream.write(Buffer.alloc(16_384), more));
-        more();
+        stream.respond(responseHeaders);
+        const writeMore = () => void (stream.destroyed || stream.write(Buffer.alloc(16_384), writeMore));
+        writeMore();
       } else {
         stream.on("wantTrailers", () => stream.sendTrailers({ "grpc-status": "0" }));
-        stream.respond(type, { waitForTrailers: true });
+        stream.respond(responseHeaders, { waitForTrailers: true });
         stream.end(Buffer.concat(chunks));
       }
     });
@@ -37,8 +37,8 @@ beforeAll(async () => {
 });
 afterAll(() => void server.close());
 
-const call = (method: string, signal = new AbortController().signal, at = port) =>
-  callGrpc("127.0.0.1", at, method, new Uint8Array([8, 1]), signal);
+const call = (method: string, signal = new AbortController().signal, targetPort = port) =>
+  callGrpc("127.0.0.1", targetPort, method, new Uint8Array([8, 1]), signal);
 
 test("a call returns the response message, or the server's error status", async () => {
   expect(await call("/echo")).toEqual({ code: 0, message: "", body: new Uint8Array([8, 1]) });
@@ -52,9 +52,9 @@ test("an endless response is aborted", async () => {
 });
 
 test("a call fails when its signal is aborted, and at once if the port is closed", async () => {
-  const late = new AbortController();
-  const hanging = call("/hangs", late.signal);
-  late.abort();
+  const controller = new AbortController();
+  const hanging = call("/hangs", controller.signal);
+  controller.abort();
   await expect(hanging).rejects.toThrow("i/o timeout");
   await expect(call("/echo", new AbortController().signal, 1)).rejects.toThrow(
     "dial tcp 127.0.0.1:1: connect: connection refused",

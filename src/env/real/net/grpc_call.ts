@@ -10,7 +10,7 @@ interface GrpcResponse {
 
 /** The status code for a response that is not gRPC. */
 const unknownCode = 2;
-const resourceExhausted = 8;
+const resourceExhaustedCode = 8;
 /** The maximum response size. The server runs in a pod and is not trusted to limit its response. */
 const maxResponseBytes = 64 * 1024;
 
@@ -29,16 +29,16 @@ export function callGrpc(
   return new Promise((resolve, reject) => {
     const session = connect(`http://${host}:${port}`);
     const cleanUp = () => {
-      signal.removeEventListener("abort", stop);
+      signal.removeEventListener("abort", onAbort);
       session.destroy();
     };
     const fail = (cause: Error) => {
       cleanUp();
       reject(new Error(`dial tcp ${host}:${port}: ${dialFailure(cause)}`, { cause }));
     };
-    const stop = () => fail(new Error("i/o timeout"));
-    if (signal.aborted) return stop();
-    signal.addEventListener("abort", stop, { once: true });
+    const onAbort = () => fail(new Error("i/o timeout"));
+    if (signal.aborted) return onAbort();
+    signal.addEventListener("abort", onAbort, { once: true });
     // A destroyed session may still emit an error, which would crash the process without a listener.
     session.on("error", fail);
 
@@ -61,7 +61,7 @@ export function callGrpc(
       if (length <= maxResponseBytes) return;
       cleanUp();
       resolve({
-        code: resourceExhausted,
+        code: resourceExhaustedCode,
         message: `the response is longer than ${maxResponseBytes} bytes`,
         body: new Uint8Array(),
       });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { kernelRoutes } from "./kernel_routes.ts";
+import { parseKernelRoutes } from "./kernel_routes.ts";
 
 test("/proc/net/route is parsed into the format of ip route", () => {
   const table = [
@@ -10,7 +10,7 @@ test("/proc/net/route is parsed into the format of ip route", () => {
     "*\t00002B0A\t00000000\t0201\t0\t0\t4000000000\t0000FFFF\t0\t0\t0",
     "",
   ];
-  expect([...kernelRoutes(table.join("\n"))]).toEqual([
+  expect([...parseKernelRoutes(table.join("\n"))]).toEqual([
     "0.0.0.0/0 via 192.0.2.1",
     "10.42.0.0/24 dev wherry0",
     "10.42.1.0/24 via 192.0.2.8",

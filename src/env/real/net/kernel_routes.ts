@@ -2,14 +2,14 @@ import { readFileSync } from "node:fs";
 
 /** Reads the kernel's IPv4 routes without starting a process. */
 export function readKernelRoutes(): ReadonlySet<string> {
-  return kernelRoutes(readFileSync("/proc/net/route", "utf8"));
+  return parseKernelRoutes(readFileSync("/proc/net/route", "utf8"));
 }
 
 /**
  * Parses /proc/net/route into strings such as "10.42.0.0/24 dev wherry0", "10.42.1.0/24 via 192.0.2.8" and
  * "10.43.0.0/16 unreachable".
  */
-export function kernelRoutes(table: string): ReadonlySet<string> {
+export function parseKernelRoutes(table: string): ReadonlySet<string> {
   const routes = new Set<string>();
   for (const row of table.split("\n").slice(1)) {
     const [device = "", destination = "", gateway = "", flags = "", , , , mask = ""] = row.trim().split(/\s+/);

@@ -12,7 +12,7 @@ interface ListeningPort {
 
 /** The start of Linux's ephemeral port range. A UDP socket in that range is a client, not a server. */
 const firstClientPort = 32_768;
-const [listening, unconnected] = ["0A", "07"];
+const [tcpListenState, udpUnconnectedState] = ["0A", "07"];
 
 export async function readListeningPorts(): Promise<readonly ListeningPort[]> {
   const read = async (name: string, protocol: ListeningPort["protocol"]) =>
@@ -24,12 +24,12 @@ export async function readListeningPorts(): Promise<readonly ListeningPort[]> {
 
 /** Parses /proc/net/tcp, tcp6, udp or udp6. Returns only sockets that are reachable over IPv4. */
 export function parseSockets(table: string, protocol: ListeningPort["protocol"]): ListeningPort[] {
-  const state = protocol === "TCP" ? listening : unconnected;
+  const state = protocol === "TCP" ? tcpListenState : udpUnconnectedState;
   return [...table.matchAll(/^ *\d+: ([0-9A-F]+):([0-9A-F]{4}) \S+ ([0-9A-F]{2}) /gm)].flatMap(
-    ([, hex = "", portHex = "", found]) => {
+    ([, hex = "", portHex = "", socketState]) => {
       const port = Number.parseInt(portHex, 16);
       const address = addressOf(hex);
-      if (found !== state || address === undefined || (protocol === "UDP" && port >= firstClientPort)) return [];
+      if (socketState !== state || address === undefined || (protocol === "UDP" && port >= firstClientPort)) return [];
       return [{ protocol, address, port }];
     },
   );

@@ -60,14 +60,14 @@ export function hostAddresses(interfaces = cachedInterfaces()): string[] {
  */
 export function deviceFor(networkInterface: Interface | undefined): string {
   if (networkInterface === undefined) return "lo";
-  const isStrict = ["all", networkInterface.name].some((name) => {
+  const hasArpIgnore = ["all", networkInterface.name].some((name) => {
     try {
       return Number(readFileSync(`/proc/sys/net/ipv4/conf/${name}/arp_ignore`, "utf8")) > 0;
     } catch {
       return false;
     }
   });
-  return isStrict ? networkInterface.name : "lo";
+  return hasArpIgnore ? networkInterface.name : "lo";
 }
 
 /** The gateways of the default routes. */
@@ -96,9 +96,9 @@ export class LoadBalancerAddresses {
     const assignments = addresses.map(addressArguments);
     const stale = present.filter((assignment) => !assignments.includes(assignment));
     const missing = assignments.filter((assignment) => !present.includes(assignment));
-    const labelled = (assignment: string) =>
+    const addCommand = (assignment: string) =>
       `address add ${assignment} label ${assignment.replace(/.* dev /, "")}:${label}`;
-    const lines = [...stale.map((assignment) => `address del ${assignment}`), ...missing.map(labelled)];
+    const lines = [...stale.map((assignment) => `address del ${assignment}`), ...missing.map(addCommand)];
     // Start the guard (the cleanup process) before adding the addresses, so that a crash in between cannot leave them
     // behind.
     this.#replaceGuard(addresses.filter(({ isShared }) => isShared).map(addressArguments));
@@ -137,7 +137,7 @@ export class LoadBalancerAddresses {
    * will take them over. The shell uses less than a megabyte.
    */
   #replaceGuard(assignments: readonly string[]): void {
-    const before = this.#guard;
+    const previousGuard = this.#guard;
     this.#guard = undefined;
     if (assignments.length > 0) {
       const script = `trap "" TERM INT HUP; read -r word; [ "$word" = stay ] || for place in "$@"; do ip address del $place; done`;
@@ -155,7 +155,7 @@ export class LoadBalancerAddresses {
       this.#guard = guard;
     }
     // "stay" makes the previous guard exit without removing its addresses.
-    before?.stdin?.end("stay\n");
+    previousGuard?.stdin?.end("stay\n");
   }
 
   announce(address: string): void {
@@ -174,8 +174,8 @@ export class LoadBalancerAddresses {
     await this.#openArpSocket();
     if (this.#socket === undefined) return { addresses: none, probed: none };
     const interfaces = networkInterfaces();
-    const own = new Set(Object.values(interfaces).flatMap((entries) => (entries ?? []).map(({ mac }) => mac)));
-    const received = this.#socket.read().filter(({ mac }) => !own.has(mac));
+    const ownMacs = new Set(Object.values(interfaces).flatMap((entries) => (entries ?? []).map(({ mac }) => mac)));
+    const received = this.#socket.read().filter(({ mac }) => !ownMacs.has(mac));
     const probed = new Set<string>();
     for (const address of [...targets, ...(neighbours === undefined ? [] : [...neighbours, ...routers()])]) {
       const networkInterface = interfaceFor(address, interfaces);

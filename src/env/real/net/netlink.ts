@@ -11,7 +11,7 @@ export interface Netlink {
   /** Sends a dump request and returns all messages. */
   dump(message: Uint8Array): NetlinkMessage[];
   /** Like `dump`, but yields messages as they arrive. Send no other request until it has finished. */
-  pieces(message: Uint8Array): Generator<readonly NetlinkMessage[]>;
+  streamDump(message: Uint8Array): Generator<readonly NetlinkMessage[]>;
   close(): void;
 }
 
@@ -21,8 +21,8 @@ export interface NetlinkMessage {
 }
 
 const bufferBytes = 256 * 1024;
-export const messageError = 2;
-const messageDone = 3;
+export const errorMessageType = 2;
+const doneMessageType = 3;
 
 /** Opens a netfilter netlink socket. Returns undefined if that fails, or if this runtime cannot call the C library. */
 export async function openNetlink(): Promise<Netlink | undefined> {
@@ -39,9 +39,9 @@ export async function openNetlink(): Promise<Netlink | undefined> {
     });
     const socket = libc.socket(abi.AF_NETLINK, abi.SOCK_RAW | abi.SOCK_CLOEXEC, abi.NETLINK_NETFILTER);
     if (socket < 0) return undefined;
-    const kernel = new Uint8Array(abi["sizeof(struct sockaddr_nl)"]);
-    kernel[0] = abi.AF_NETLINK;
-    libc.connect(socket, ptr(kernel), kernel.length);
+    const kernelAddress = new Uint8Array(abi["sizeof(struct sockaddr_nl)"]);
+    kernelAddress[0] = abi.AF_NETLINK;
+    libc.connect(socket, ptr(kernelAddress), kernelAddress.length);
     // A dump that never finishes must not block this process indefinitely.
     const twoSeconds = new BigInt64Array([2n, 0n]);
     libc.setsockopt(socket, abi.SOL_SOCKET, abi.SO_RCVTIMEO, ptr(twoSeconds), abi["sizeof(struct timeval)"]);
@@ -57,12 +57,12 @@ export async function openNetlink(): Promise<Netlink | undefined> {
       const sent = Number(libc.send(socket, ptr(message), message.length, 0));
       if (sent !== message.length) throw new Error(`Cannot send ${message.length} bytes to the kernel's packet filter`);
     };
-    function* pieces(message: Uint8Array): Generator<readonly NetlinkMessage[]> {
+    function* streamDump(message: Uint8Array): Generator<readonly NetlinkMessage[]> {
       send(message);
       for (;;) {
         const messages = receive(0);
         if (messages.length === 0) throw new Error("The kernel did not finish a netlink dump within 2 s");
-        const end = messages.findIndex(({ type }) => type === messageDone || type === messageError);
+        const end = messages.findIndex(({ type }) => type === doneMessageType || type === errorMessageType);
         yield end === -1 ? messages : messages.slice(0, end);
         if (end !== -1) return;
       }
@@ -75,8 +75,8 @@ export async function openNetlink(): Promise<Netlink | undefined> {
           replies.push(...messages);
         return replies;
       },
-      dump: (message) => [...pieces(message)].flat(),
-      pieces,
+      dump: (message) => [...streamDump(message)].flat(),
+      streamDump,
       close: () => void libc.close(socket),
     };
   } catch {

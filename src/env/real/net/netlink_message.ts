@@ -12,23 +12,23 @@ export const dumpFlag = 0x300;
 export const createFlag = 0x400;
 const nestedFlag = 0x8000;
 
-const padded = (length: number) => (length + 3) & ~3;
+const alignTo4 = (length: number) => (length + 3) & ~3;
 
 function sizeOf([, value]: Attribute): number {
   return (
-    4 + (value instanceof Uint8Array ? value.length : value.reduce((sum, child) => sum + padded(sizeOf(child)), 0))
+    4 + (value instanceof Uint8Array ? value.length : value.reduce((sum, child) => sum + alignTo4(sizeOf(child)), 0))
   );
 }
 
-function write(view: DataView, bytes: Uint8Array, at: number, attribute: Attribute): number {
+function writeAttribute(view: DataView, bytes: Uint8Array, at: number, attribute: Attribute): number {
   const [type, value] = attribute;
   const length = sizeOf(attribute);
   const isNested = !(value instanceof Uint8Array);
   view.setUint16(at, length, true);
   view.setUint16(at + 2, isNested ? type | nestedFlag : type, true);
-  if (isNested) value.reduce((offset, child) => write(view, bytes, offset, child), at + 4);
+  if (isNested) value.reduce((offset, child) => writeAttribute(view, bytes, offset, child), at + 4);
   else bytes.set(value, at + 4);
-  return at + padded(length);
+  return at + alignTo4(length);
 }
 
 export interface MessageHead {
@@ -45,7 +45,7 @@ export function netlinkMessage(
   { type, flags, family, resource = 0 }: MessageHead,
   attributes: readonly Attribute[] = [],
 ): Uint8Array {
-  const length = attributes.reduce((sum, child) => sum + padded(sizeOf(child)), 20);
+  const length = attributes.reduce((sum, child) => sum + alignTo4(sizeOf(child)), 20);
   const bytes = new Uint8Array(length);
   const view = new DataView(bytes.buffer);
   view.setUint32(0, length, true);
@@ -53,7 +53,7 @@ export function netlinkMessage(
   view.setUint16(6, flags | requestFlag, true);
   bytes[16] = family;
   view.setUint16(18, resource);
-  attributes.reduce((at, child) => write(view, bytes, at, child), 20);
+  attributes.reduce((at, child) => writeAttribute(view, bytes, at, child), 20);
   return bytes;
 }
 
@@ -65,7 +65,7 @@ export function attributesIn(bytes: Uint8Array, at = 0): Map<number, Uint8Array>
     const length = view.getUint16(offset, true);
     if (length < 4) break;
     found.set(view.getUint16(offset + 2, true) & 0x3fff, bytes.subarray(offset + 4, offset + length));
-    offset += padded(length);
+    offset += alignTo4(length);
   }
   return found;
 }

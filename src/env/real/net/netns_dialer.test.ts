@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { NetnsDialer } from "./netns_dialer.ts";
 
 const main = join(import.meta.dir, "../../../main.ts");
-const never = new AbortController().signal;
+const neverAborted = new AbortController().signal;
 
 test("the helper forwards concurrent connections and half-closes to a loopback listener", async () => {
   const server = createServer({ allowHalfOpen: true }, (socket) => {
@@ -15,23 +15,23 @@ test("the helper forwards concurrent connections and half-closes to a loopback l
     socket.on("end", () => socket.end(`heard ${request}`));
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const at = server.address();
-  const port = at !== null && typeof at === "object" ? at.port : 0;
+  const address = server.address();
+  const port = address !== null && typeof address === "object" ? address.port : 0;
   const dialer = new NetnsDialer({ executable: process.execPath, args: [main, "inner-door"] });
   try {
-    const talk = async (text: string) => {
-      const connection = await dialer.connect(process.pid, port, never);
+    const exchange = async (text: string) => {
+      const connection = await dialer.connect(process.pid, port, neverAborted);
       await connection.write(new TextEncoder().encode(text));
       connection.end();
       let reply = "";
       for await (const bytes of connection.input) reply += new TextDecoder().decode(bytes);
       return reply;
     };
-    expect(await Promise.all([talk("one"), talk("two")])).toEqual(["heard one", "heard two"]);
+    expect(await Promise.all([exchange("one"), exchange("two")])).toEqual(["heard one", "heard two"]);
   } finally {
     server.close();
   }
-  await expect(dialer.connect(process.pid, port, never)).rejects.toThrow(
+  await expect(dialer.connect(process.pid, port, neverAborted)).rejects.toThrow(
     `dial tcp 127.0.0.1:${port}: connect: connection refused`,
   );
 });

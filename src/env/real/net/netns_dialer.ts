@@ -88,20 +88,20 @@ export class NetnsDialer {
 /** Runs the helper inside the other namespace. Resolves after the idle timeout, or when the parent process exits. */
 export async function runNetnsHelper(path: string, clock: Clock): Promise<void> {
   const finished = Promise.withResolvers<void>();
-  let open = 0;
-  let idle = clock.schedule(idleMs, finished.resolve);
-  const server = createServer({ allowHalfOpen: true }, (outside) => {
-    idle.cancel();
-    open++;
-    outside.on("error", () => undefined);
-    outside.once("close", () => {
-      open--;
-      if (open === 0) idle = clock.schedule(idleMs, finished.resolve);
+  let openConnections = 0;
+  let idleTimer = clock.schedule(idleMs, finished.resolve);
+  const server = createServer({ allowHalfOpen: true }, (client) => {
+    idleTimer.cancel();
+    openConnections++;
+    client.on("error", () => undefined);
+    client.once("close", () => {
+      openConnections--;
+      if (openConnections === 0) idleTimer = clock.schedule(idleMs, finished.resolve);
     });
-    outside.once("data", (first: Buffer) => {
-      outside.pause();
-      const end = first.indexOf("\n");
-      void forward(outside, Number(first.subarray(0, end).toString()), first.subarray(end + 1));
+    client.once("data", (firstChunk: Buffer) => {
+      client.pause();
+      const end = firstChunk.indexOf("\n");
+      void forward(client, Number(firstChunk.subarray(0, end).toString()), firstChunk.subarray(end + 1));
     });
   });
   server.listen(path, () => process.stdout.write("open\n"));
@@ -109,27 +109,27 @@ export async function runNetnsHelper(path: string, clock: Clock): Promise<void> 
   await finished.promise;
 }
 
-async function forward(outside: Socket, port: number, head: Uint8Array): Promise<void> {
+async function forward(client: Socket, port: number, head: Uint8Array): Promise<void> {
   let problem = "";
   for (const host of loopbacks) {
-    const inside = connect({ host, port, allowHalfOpen: true });
+    const target = connect({ host, port, allowHalfOpen: true });
     try {
-      await once(inside, "connect");
+      await once(target, "connect");
     } catch (error) {
       problem ||= error instanceof Error ? dialFailure(error) : String(error);
       continue;
     }
     const closeBoth = () => {
-      inside.destroy();
-      outside.destroy();
+      target.destroy();
+      client.destroy();
     };
-    inside.on("error", closeBoth);
-    outside.on("error", closeBoth);
-    outside.write("\n");
-    if (head.length > 0) inside.write(head);
-    outside.pipe(inside);
-    inside.pipe(outside);
+    target.on("error", closeBoth);
+    client.on("error", closeBoth);
+    client.write("\n");
+    if (head.length > 0) target.write(head);
+    client.pipe(target);
+    target.pipe(client);
     return;
   }
-  outside.end(`${problem}\n`);
+  client.end(`${problem}\n`);
 }

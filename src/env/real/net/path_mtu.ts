@@ -8,12 +8,12 @@ import { ipv4Octets } from "../../../lib/ipv4.ts";
 import { abi } from "../linux_abi.ts";
 import { type Libc, loadLibc } from "./libc.ts";
 
-const [echoRequest, echoReply, unreachable, tooLarge] = [8, 0, 3, 4];
+const [echoRequest, echoReply, destinationUnreachable, fragmentationNeeded] = [8, 0, 3, 4];
 const ipHeaderBytes = 20;
 /** The packet size that every IPv4 host must accept. */
 const minMtu = 576;
-const waitMs = 250;
-const tries = 2;
+const replyTimeoutMs = 250;
+const maxAttempts = 2;
 
 /** Computes the Internet checksum (RFC 1071). */
 function checksum(bytes: Uint8Array): number {
@@ -44,13 +44,17 @@ export function parseEchoReply(
   const view = Buffer.from(packet);
   const at = ((view[0] ?? 0) & 15) * 4;
   if (view.length < at + 8) return undefined;
-  const matchesProbe = (echo: number) =>
-    view.length >= echo + 8 && view.readUInt16BE(echo + 4) === id && view.readUInt16BE(echo + 6) === sequence;
+  const matchesProbe = (echoOffset: number) =>
+    view.length >= echoOffset + 8 &&
+    view.readUInt16BE(echoOffset + 4) === id &&
+    view.readUInt16BE(echoOffset + 6) === sequence;
   if (view[at] === echoReply) return matchesProbe(at) ? "arrived" : undefined;
-  if (view[at] !== unreachable || view[at + 1] !== tooLarge) return undefined;
+  if (view[at] !== destinationUnreachable || view[at + 1] !== fragmentationNeeded) return undefined;
   // The error quotes the dropped packet.
-  const quoted = at + 8;
-  return matchesProbe(quoted + ((view[quoted] ?? 0) & 15) * 4) ? { mtu: view.readUInt16BE(at + 6) } : undefined;
+  const quotedOffset = at + 8;
+  return matchesProbe(quotedOffset + ((view[quotedOffset] ?? 0) & 15) * 4)
+    ? { mtu: view.readUInt16BE(at + 6) }
+    : undefined;
 }
 
 /** The largest packet size that reaches the host, up to `linkMtu`. Undefined if no probe gets a reply. */
@@ -61,15 +65,15 @@ export async function measurePathMtu(address: string, linkMtu: number): Promise<
   try {
     // Never fragment, and ignore the cached path MTU.
     libc.setsockopt(fd, abi.IPPROTO_IP, abi.IP_MTU_DISCOVER, Uint8Array.from([abi.IP_PMTUDISC_PROBE, 0, 0, 0]), 4);
-    const arrives = (size: number) => probeSize(libc, fd, address, size);
+    const probe = (size: number) => probeSize(libc, fd, address, size);
     let [largestArrived, smallestLost] = [minMtu, linkMtu + 1];
     for (let next = linkMtu; smallestLost - largestArrived > 1; ) {
-      const result = await arrives(next);
+      const result = await probe(next);
       if (result === true) largestArrived = next;
       // If a router reported an MTU, try it next instead of bisecting.
       else smallestLost = typeof result === "number" && result > largestArrived && result < next ? result + 1 : next;
       // If the host ignores even the smallest probe, the path MTU cannot be measured.
-      if (next === linkMtu && result === false && (await arrives(minMtu)) !== true) return undefined;
+      if (next === linkMtu && result === false && (await probe(minMtu)) !== true) return undefined;
       next = typeof result === "number" ? smallestLost - 1 : Math.floor((largestArrived + smallestLost) / 2);
     }
     return largestArrived;
@@ -85,13 +89,13 @@ async function probeSize(libc: Libc, fd: number, address: string, size: number):
   const to = Uint8Array.from([abi.AF_INET, 0, 0, 0, ...ipv4Octets(address), 0, 0, 0, 0, 0, 0, 0, 0]);
   const id = process.pid & 0xffff;
   const [packet, from] = [new Uint8Array(2048), new Uint8Array(16)];
-  for (let attempt = 0; attempt < tries; attempt++) {
+  for (let attempt = 0; attempt < maxAttempts; attempt++) {
     sequence = (sequence + 1) & 0xffff;
     const probeSequence = sequence;
     const message = encodeEcho(id, probeSequence, size - ipHeaderBytes);
     // A failed send means that the packet exceeds the local link's MTU.
     if (libc.sendto(fd, message, message.length, 0, to, to.length) < 0) return false;
-    const endMs = performance.now() + waitMs;
+    const endMs = performance.now() + replyTimeoutMs;
     while (performance.now() < endMs) {
       const length = libc.recvfrom(fd, packet, packet.length, abi.MSG_DONTWAIT, from, Uint8Array.from([16, 0, 0, 0]));
       if (length < 0) {

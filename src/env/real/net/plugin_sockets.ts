@@ -35,9 +35,9 @@ async function socketsBelow(directory: string): Promise<{ path: string; id: stri
 export function createPluginSockets({ clock, log }: { readonly clock: Clock; readonly log: Log }) {
   return {
     sockets: socketsBelow,
-    watch(directory: string, changed: () => void): () => void {
+    watch(directory: string, onChange: () => void): () => void {
       try {
-        const watcher = watch(directory, changed);
+        const watcher = watch(directory, onChange);
         // A watch error is harmless, because the directory is also polled.
         watcher.on("error", (error) => log.debug("cannot watch a directory", { directory, error: error.message }));
         return () => watcher.close();

@@ -4,9 +4,9 @@ import { Resolver } from "node:dns/promises";
 import { publicAddressesOf } from "./public_addresses.ts";
 
 test("a lookup timeout names the DNS server and suggests what to check", async () => {
-  const silent = createSocket("udp4");
-  await new Promise<void>((resolve) => silent.bind(0, "127.0.0.1", resolve));
-  const server = `127.0.0.1:${silent.address().port}`;
+  const silentSocket = createSocket("udp4");
+  await new Promise<void>((resolve) => silentSocket.bind(0, "127.0.0.1", resolve));
+  const server = `127.0.0.1:${silentSocket.address().port}`;
   const resolver = new Resolver({ timeout: 50, tries: 1 });
   resolver.setServers([server]);
   try {
@@ -14,7 +14,7 @@ test("a lookup timeout names the DNS server and suggests what to check", async (
       `the DNS lookup of shop.example failed (ETIMEOUT, servers ${server}): check this server's /etc/resolv.conf`,
     );
   } finally {
-    silent.close();
+    silentSocket.close();
   }
 });
 

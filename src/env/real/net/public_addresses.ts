@@ -6,7 +6,7 @@ interface AddressResolver {
   getServers(): string[];
 }
 
-const noRecords: ReadonlySet<string> = new Set(["ENOTFOUND", "ENODATA", "NXDOMAIN"]);
+const missingRecordCodes: ReadonlySet<string> = new Set(["ENOTFOUND", "ENODATA", "NXDOMAIN"]);
 
 /**
  * Looks up the A and AAAA records of `host`. /etc/hosts is not consulted, because other clients do not see it. Throws
@@ -20,7 +20,7 @@ export async function publicAddressesOf(
   const addresses = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
   const failure = results
     .flatMap((result) => (result.status === "rejected" ? [String(result.reason?.code ?? "unknown error")] : []))
-    .find((code) => !noRecords.has(code));
+    .find((code) => !missingRecordCodes.has(code));
   if (addresses.length > 0 || failure === undefined) return addresses;
   throw new Error(
     `the DNS lookup of ${host} failed (${failure}, servers ${resolver.getServers().join(", ")}): check this server's /etc/resolv.conf and its internet connection`,

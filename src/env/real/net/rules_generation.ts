@@ -26,7 +26,7 @@ export class RulesGeneration {
   }
 
   /** Runs `work`, in which this process changes the rules. `haveChanged` does not report that change. */
-  async own<T>(work: () => Promise<T>): Promise<T> {
+  async runOwnChange<T>(work: () => Promise<T>): Promise<T> {
     this.#check();
     try {
       return await work();
@@ -36,9 +36,9 @@ export class RulesGeneration {
   }
 
   #check(): void {
-    const now = this.#generation();
-    if (now !== this.#lastGeneration || now === undefined) this.#hasChanged = true;
-    this.#lastGeneration = now;
+    const generation = this.#generation();
+    if (generation !== this.#lastGeneration || generation === undefined) this.#hasChanged = true;
+    this.#lastGeneration = generation;
   }
 
   #generation(): number | undefined {

@@ -31,14 +31,14 @@ export class RulesMonitor {
     this.#child = child;
     this.#forcedChangeReports = 2;
     const kill = () => void child.kill("SIGKILL");
-    const ended = () => {
+    const onEnded = () => {
       process.off("exit", kill);
       if (this.#child === child) this.#child = undefined;
     };
     child.stdout.on("data", () => {
       this.#hasChanged = true;
     });
-    child.on("error", ended).on("exit", ended);
+    child.on("error", onEnded).on("exit", onEnded);
     // The monitor must neither keep this process alive nor outlive it.
     process.on("exit", kill);
     child.unref();

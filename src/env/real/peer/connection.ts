@@ -11,7 +11,7 @@ import {
   encodeMessage,
   type Hello,
   MessageReader,
-  message,
+  messageTypes,
   ProtocolError,
   protocolVersion,
 } from "./frames.ts";
@@ -68,8 +68,8 @@ export class PeerConnection {
   #state: State = "greeting";
   #hello: Hello | undefined;
   /** Messages not yet passed to the socket. */
-  #waiting: Uint8Array[] = [];
-  #waitingBytes = 0;
+  #sendQueue: Uint8Array[] = [];
+  #sendQueueBytes = 0;
   /** Bytes passed to the socket that the kernel has not accepted yet. */
   #writingBytes = 0;
   /**
@@ -80,7 +80,7 @@ export class PeerConnection {
   #flushIsDue = false;
   #quietTicks = 0;
   #ticks = 0;
-  #probe: number | undefined;
+  #probeToken: number | undefined;
   #roundTripMs: number | undefined;
 
   constructor(socket: TLSSocket, publicKey: string, address: string, isDialled: boolean, owner: ConnectionOwner) {
@@ -91,13 +91,13 @@ export class PeerConnection {
     this.isDialled = isDialled;
     socket.setNoDelay(true);
     socket.on("data", (chunk) => this.#read(chunk));
-    socket.on("error", (error) => this.#lose(error.message));
-    socket.on("end", () => this.#lose("closed by the peer"));
+    socket.on("error", (error) => this.#handleLoss(error.message));
+    socket.on("end", () => this.#handleLoss("closed by the peer"));
     socket.on("close", () => {
-      this.#lose("closed");
+      this.#handleLoss("closed");
       owner.closed(this);
     });
-    this.#enqueue(message.hello, encodeHello(owner.hello));
+    this.#enqueue(messageTypes.hello, encodeHello(owner.hello));
   }
 
   get isUp(): boolean {
@@ -118,12 +118,12 @@ export class PeerConnection {
   }
 
   get queuedBytes(): number {
-    return this.#waitingBytes + this.#writingBytes;
+    return this.#sendQueueBytes + this.#writingBytes;
   }
 
   send(frame: Uint8Array): boolean {
     if (this.#state !== "up" || this.queuedBytes + frame.length > maxQueuedBytes) return false;
-    this.#enqueue(message.data, frame);
+    this.#enqueue(messageTypes.data, frame);
     return true;
   }
 
@@ -133,23 +133,23 @@ export class PeerConnection {
    */
   use(notifyPeer: boolean): void {
     this.#state = "up";
-    if (notifyPeer) this.#enqueue(message.use, emptyPayload);
+    if (notifyPeer) this.#enqueue(messageTypes.use, emptyPayload);
     this.#ping();
   }
 
   /** Sends a ping, and notifies the owner when the pong arrives. */
   probe(): void {
-    this.#probe = this.#ping();
+    this.#probeToken = this.#ping();
   }
 
   /** Closes gracefully: queued data gets one second to be sent. Only `closed` is reported afterwards. */
   end(reason: string): void {
     if (this.#state === "over") return;
-    this.#enqueue(message.bye, Buffer.from(reason));
+    this.#enqueue(messageTypes.bye, Buffer.from(reason));
     this.#state = "over";
     this.#ticks = 0;
     this.#flush();
-    if (this.#waiting.length === 0) this.#socket.end();
+    if (this.#sendQueue.length === 0) this.#socket.end();
   }
 
   /** Closes at once, and discards queued data. */
@@ -182,14 +182,14 @@ export class PeerConnection {
     const payload = Buffer.alloc(8);
     const token = this.#owner.monotonicMs();
     payload.writeDoubleBE(token);
-    this.#enqueue(message.ping, payload);
+    this.#enqueue(messageTypes.ping, payload);
     return token;
   }
 
   #enqueue(type: number, payload: Uint8Array): void {
     const bytes = encodeMessage(type, payload);
-    this.#waiting.push(bytes);
-    this.#waitingBytes += bytes.length;
+    this.#sendQueue.push(bytes);
+    this.#sendQueueBytes += bytes.length;
     if (this.#flushIsDue) return;
     this.#flushIsDue = true;
     // Messages of one event-loop tick are sent in one write and one TLS record.
@@ -200,25 +200,25 @@ export class PeerConnection {
   }
 
   #flush(): void {
-    while (this.#waiting.length > 0 && this.#writingBytes < windowBytes && !this.#socket.destroyed) {
+    while (this.#sendQueue.length > 0 && this.#writingBytes < windowBytes && !this.#socket.destroyed) {
       let count = 0;
       let bytes = 0;
-      while (count < this.#waiting.length && (count === 0 || bytes < windowBytes))
-        bytes += this.#waiting[count++]?.length ?? 0;
-      const messages = this.#waiting.splice(0, count);
-      this.#waitingBytes -= bytes;
+      while (count < this.#sendQueue.length && (count === 0 || bytes < windowBytes))
+        bytes += this.#sendQueue[count++]?.length ?? 0;
+      const messages = this.#sendQueue.splice(0, count);
+      this.#sendQueueBytes -= bytes;
       this.#writingBytes += bytes;
-      const [only] = messages;
-      this.#socket.write(messages.length === 1 && only ? only : Buffer.concat(messages, bytes), () => {
+      const [firstMessage] = messages;
+      this.#socket.write(messages.length === 1 && firstMessage ? firstMessage : Buffer.concat(messages, bytes), () => {
         this.#writingBytes -= bytes;
         // While the queue is backed up, a ping waits behind it, so a completed write counts as a heartbeat instead. At
         // other times a completed write proves nothing, because the kernel accepts it even if the peer is down.
         if (this.#isBackedUp) this.#quietTicks = 0;
-        if (this.#waiting.length > 0) this.#flush();
+        if (this.#sendQueue.length > 0) this.#flush();
         else if (this.#state === "over") this.#socket.end();
       });
     }
-    this.#isBackedUp = this.#waiting.length > 0;
+    this.#isBackedUp = this.#sendQueue.length > 0;
   }
 
   #read(chunk: Uint8Array): void {
@@ -236,18 +236,18 @@ export class PeerConnection {
   }
 
   #handleMessage(type: number, payload: Uint8Array): void {
-    if (type === message.data) {
+    if (type === messageTypes.data) {
       if (this.#state !== "up") throw new ProtocolError("a frame over a connection that is not in use");
       this.#owner.received(this, payload);
-    } else if (type === message.ping) {
+    } else if (type === messageTypes.ping) {
       if (payload.length !== 8) throw new ProtocolError("a malformed ping");
-      this.#enqueue(message.pong, payload);
-    } else if (type === message.pong) this.#handlePong(payload);
-    else if (type === message.hello) this.#handleHello(payload);
-    else if (type === message.use) {
+      this.#enqueue(messageTypes.pong, payload);
+    } else if (type === messageTypes.pong) this.#handlePong(payload);
+    else if (type === messageTypes.hello) this.#handleHello(payload);
+    else if (type === messageTypes.use) {
       if (this.#state !== "waiting") throw new ProtocolError("an unexpected message to use this connection");
       this.#owner.chosen(this);
-    } else if (type === message.bye) this.#lose(Buffer.from(payload).toString("utf8", 0, 200));
+    } else if (type === messageTypes.bye) this.#handleLoss(Buffer.from(payload).toString("utf8", 0, 200));
     else throw new ProtocolError(`a message of the unknown type ${type}`);
   }
 
@@ -268,8 +268,8 @@ export class PeerConnection {
     if (payload.length !== 8) throw new ProtocolError("a malformed pong");
     const token = Buffer.from(payload).readDoubleBE(0);
     this.#roundTripMs = this.#owner.monotonicMs() - token;
-    if (token !== this.#probe) return;
-    this.#probe = undefined;
+    if (token !== this.#probeToken) return;
+    this.#probeToken = undefined;
     this.#owner.probeSucceeded(this);
   }
 
@@ -279,7 +279,7 @@ export class PeerConnection {
     this.#owner.lost(this, reason);
   }
 
-  #lose(reason: string): void {
+  #handleLoss(reason: string): void {
     if (this.#state === "over") return;
     this.destroy();
     this.#owner.lost(this, reason);

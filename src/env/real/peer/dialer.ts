@@ -125,7 +125,7 @@ export class Dialer {
       rejectUnauthorized: false,
       minVersion: "TLSv1.3",
     });
-    const ended = (error?: Error) => fail(error?.message ?? "connection closed during the TLS handshake");
+    const onError = (error?: Error) => fail(error?.message ?? "connection closed during the TLS handshake");
     const onTcpConnected = () => {
       timeout.cancel();
       timeout = clock.schedule(handshakeTimeoutMs, () => fail("TLS handshake timed out"));
@@ -140,10 +140,10 @@ export class Dialer {
       socket
         .off("connect", onTcpConnected)
         .off("secureConnect", onHandshakeComplete)
-        .off("error", ended)
-        .off("close", closed);
+        .off("error", onError)
+        .off("close", onClose);
     };
-    const closed = () => ended();
+    const onClose = () => onError();
     const drop = () => {
       cleanUp();
       // Without a listener, a late error would crash the process.
@@ -159,7 +159,7 @@ export class Dialer {
     socket
       .on("connect", onTcpConnected)
       .on("secureConnect", onHandshakeComplete)
-      .on("error", ended)
-      .on("close", closed);
+      .on("error", onError)
+      .on("close", onClose);
   }
 }

@@ -6,7 +6,7 @@ import {
   encodeHello,
   encodeMessage,
   MessageReader,
-  message,
+  messageTypes,
   ProtocolError,
   protocolVersion,
 } from "./frames.ts";
@@ -17,7 +17,7 @@ const hello = {
   instance: Buffer.alloc(16, 5).toString("base64"),
   build: "0.1.0",
 };
-const helloMessage = encodeMessage(message.hello, encodeHello(hello));
+const helloMessage = encodeMessage(messageTypes.hello, encodeHello(hello));
 
 function readAll(chunks: readonly Uint8Array[]): { type: number; payload: Uint8Array }[] {
   const reader = new MessageReader();
@@ -31,19 +31,19 @@ test("messages are decoded unchanged, however the stream is split into chunks", 
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 12 }),
       fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 }),
-      (payloads, cuts) => {
+      (payloads, chunkLengths) => {
         const stream = Buffer.concat([
           helloMessage,
-          ...payloads.map((payload) => encodeMessage(message.data, payload)),
+          ...payloads.map((payload) => encodeMessage(messageTypes.data, payload)),
         ]);
         const chunks: Uint8Array[] = [];
-        for (let at = 0, turn = 0; at < stream.length; turn++) {
-          const length = cuts[turn % cuts.length] ?? 1;
+        for (let at = 0, chunkIndex = 0; at < stream.length; chunkIndex++) {
+          const length = chunkLengths[chunkIndex % chunkLengths.length] ?? 1;
           chunks.push(stream.subarray(at, at + length));
           at += length;
         }
         const [first, ...rest] = readAll(chunks);
-        expect(first?.type).toBe(message.hello);
+        expect(first?.type).toBe(messageTypes.hello);
         expect(rest.map(({ payload }) => [...payload])).toEqual(payloads.map((payload) => [...payload]));
       },
     ),
@@ -52,7 +52,7 @@ test("messages are decoded unchanged, however the stream is split into chunks", 
 
 test("a small payload is copied out of its chunk into a plain Uint8Array", () => {
   const chunk = new Uint8Array(
-    Buffer.concat([helloMessage, encodeMessage(message.data, new Uint8Array(10)), new Uint8Array(5000)]),
+    Buffer.concat([helloMessage, encodeMessage(messageTypes.data, new Uint8Array(10)), new Uint8Array(5000)]),
   );
   const reader = new MessageReader();
   const payloads: Uint8Array[] = [];
@@ -65,9 +65,9 @@ test("a small payload is copied out of its chunk into a plain Uint8Array", () =>
 
 test("reading stops when the callback returns false", () => {
   const chunk = Buffer.concat([helloMessage, helloMessage, helloMessage]);
-  let taken = 0;
-  new MessageReader().read(chunk, () => ++taken < 2);
-  expect(taken).toBe(2);
+  let messageCount = 0;
+  new MessageReader().read(chunk, () => ++messageCount < 2);
+  expect(messageCount).toBe(2);
 });
 
 test("a missing hello or an invalid length is rejected before any payload is buffered", () => {
@@ -78,10 +78,12 @@ test("a missing hello or an invalid length is rejected before any payload is buf
     return bytes;
   };
   expect(() => readAll([Buffer.from("GET / HTTP/1.1\r\n\r\n")])).toThrow(ProtocolError);
-  expect(() => readAll([encodeMessage(message.data, new Uint8Array(3))])).toThrow("the first message is not a hello");
-  expect(() => readAll([header(1_000_000, message.hello)])).toThrow(ProtocolError);
+  expect(() => readAll([encodeMessage(messageTypes.data, new Uint8Array(3))])).toThrow(
+    "the first message is not a hello",
+  );
+  expect(() => readAll([header(1_000_000, messageTypes.hello)])).toThrow(ProtocolError);
   for (const length of [0, maxFrameBytes + 2, 0xffff_ffff])
-    expect(() => readAll([helloMessage, header(length, message.data)])).toThrow(ProtocolError);
+    expect(() => readAll([helloMessage, header(length, messageTypes.data)])).toThrow(ProtocolError);
 });
 
 test("decodeHello accepts valid hellos of any version and rejects invalid data", () => {

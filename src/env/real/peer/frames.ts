@@ -8,7 +8,7 @@ import { maxFrameBytes } from "../../peer_link.ts";
 export const protocolVersion = 1;
 
 /** The message types of protocol version 1. */
-export const message = {
+export const messageTypes = {
   hello: 0,
   /** A frame passed to `send`. */
   data: 1,
@@ -130,7 +130,7 @@ export class MessageReader {
     const type = this.#header[4] ?? 0;
     if (!this.#hasReadFirstHeader) {
       // A rejection (bye) may arrive instead of the hello.
-      const isKnown = type === message.hello || type === message.bye;
+      const isKnown = type === messageTypes.hello || type === messageTypes.bye;
       if (!isKnown || length < 0 || length > maxHelloBytes) throw new ProtocolError("the first message is not a hello");
       this.#hasReadFirstHeader = true;
     } else if (length < 0 || length > maxFrameBytes) throw new ProtocolError(`a message of ${length} bytes`);

@@ -10,14 +10,14 @@ import { realPki } from "../pki/pki.ts";
 import { realRandom } from "../random.ts";
 import { fastClock, pki, until } from "../real.test_support.ts";
 import { tickMs } from "./connection.ts";
-import { encodeHello, encodeMessage, message, protocolVersion } from "./frames.ts";
+import { encodeHello, encodeMessage, messageTypes, protocolVersion } from "./frames.ts";
 import {
   canForge,
+  manualHeartbeatClock,
   type Node,
   openNode,
   rawPeer,
   startForger,
-  tickedClock,
   twoIdentities,
   Wire,
   wasForgerRejected,
@@ -62,20 +62,20 @@ describe("the real link", () => {
   const addressOf = (node: Node) => `127.0.0.1:${node.network.port}`;
   const dial = (node: Node, other: Node, address = addressOf(other)) =>
     node.network.setPeers([{ publicKey: other.key, addresses: [address] }]);
-  const connected = (...nodes: readonly Node[]) =>
+  const waitUntilConnected = (...nodes: readonly Node[]) =>
     until(() => nodes.every(({ events }) => events.at(-1) === "connected"), "the connections");
   /** Connects as an admitted peer and sends the hello. The test controls everything after that. */
   const greet = async (node: Node, identity: KeyPair) => {
     const raw = await rawPeer(node.network.port, identity);
     closers.push(() => raw.close());
     const hello = { version: protocolVersion, clusterId: 7n, instance: Buffer.alloc(16).toString("base64"), build: "" };
-    raw.write(encodeMessage(message.hello, encodeHello(hello)));
+    raw.write(encodeMessage(messageTypes.hello, encodeHello(hello)));
     return raw;
   };
   /** Like `greet`, but waits until `node` has chosen this connection as the one to use for the peer. */
   const greetAndWaitUntilChosen = async (node: Node, identity: KeyPair) => {
     const raw = await greet(node, identity);
-    await until(() => raw.messages.some(({ type }) => type === message.use), "the decision");
+    await until(() => raw.messages.some(({ type }) => type === messageTypes.use), "the decision");
     return raw;
   };
 
@@ -85,26 +85,26 @@ describe("the real link", () => {
       await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]),
     ];
     a.network.setPeers([{ publicKey: b.key, addresses: [addressOf(b)], name: "boat" }]);
-    await connected(a, b);
+    await waitUntilConnected(a, b);
     expect(a.log.filter((line) => line.includes("peer connected"))).toEqual([expect.stringContaining("peer=boat")]);
     expect(b.log.filter((line) => line.includes("peer connected"))).toEqual([expect.stringContaining(a.key)]);
   });
 
   test("expired and not yet valid certificates are accepted", async () => {
-    const issued = async (year: number) => {
+    const issueInYear = async (year: number) => {
       const pkiAtYear = realPki({ ...realClock, now: () => Date.UTC(year, 5) }, realRandom);
       const request = { commonName: "n", usages: ["server", "client"] as const, validDays: 1 };
       return pkiAtYear.issue(await pkiAtYear.createCa("nobody we know", 1), request);
     };
-    const [expired, notYet] = [await issued(2001), await issued(2090)];
-    const infos = await Promise.all([expired, notYet].map(({ certificatePem }) => pki.inspect(certificatePem)));
+    const [expired, notYetValid] = [await issueInYear(2001), await issueInYear(2090)];
+    const infos = await Promise.all([expired, notYetValid].map(({ certificatePem }) => pki.inspect(certificatePem)));
     expect(infos[0]?.notAfter).toBeLessThan(realClock.now());
     expect(infos[1]?.notBefore).toBeGreaterThan(realClock.now());
     const keys = infos.map(({ publicKeySha256 }) => publicKeySha256);
     const a = await open(expired, keys);
-    const b = await open(notYet, keys);
+    const b = await open(notYetValid, keys);
     dial(a, b);
-    await connected(a, b);
+    await waitUntilConnected(a, b);
     expect(a.network.send(b.key, Uint8Array.of(1))).toBe(true);
     await until(() => b.frames.length === 1, "the frame");
   });
@@ -121,7 +121,7 @@ describe("the real link", () => {
       expect(a.events).toEqual([]);
       const member = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]);
       dial(member, a);
-      await connected(a, member);
+      await waitUntilConnected(a, member);
     },
   );
 
@@ -131,7 +131,7 @@ describe("the real link", () => {
       const stranger = await rawPeer(a.network.port, identity);
       await until(() => stranger.isClosed, "the end of the connection");
       expect(stranger.messages.map(({ type, payload }) => [type, Buffer.from(payload).toString()])).toEqual([
-        [message.bye, "not admitted"],
+        [messageTypes.bye, "not admitted"],
       ]);
     }
     expect(a.log.filter((line) => line.includes("rejected a peer")).length).toBe(2);
@@ -154,65 +154,67 @@ describe("the real link", () => {
 
   test("invalid data closes only the connection that sent it", async () => {
     const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]);
-    const raw = (bytes: Uint8Array) =>
+    const sendAndWaitForClose = (bytes: Uint8Array) =>
       new Promise<void>((resolve) => {
         const socket = connect(a.network.port, "127.0.0.1", () => void socket.write(bytes));
         socket.on("data", () => undefined);
         socket.on("error", () => undefined);
         socket.on("close", () => resolve());
       });
-    await raw(realRandom.bytes(4000));
-    await raw(Buffer.from("GET / HTTP/1.1\r\nHost: a\r\n\r\n"));
+    await sendAndWaitForClose(realRandom.bytes(4000));
+    await sendAndWaitForClose(Buffer.from("GET / HTTP/1.1\r\nHost: a\r\n\r\n"));
 
     const beforeHello = await rawPeer(a.network.port, highKeyIdentity);
-    beforeHello.write(encodeMessage(message.data, new Uint8Array(10)));
+    beforeHello.write(encodeMessage(messageTypes.data, new Uint8Array(10)));
     await until(() => beforeHello.isClosed, "the end of the connection");
 
-    const impossibleLength = Buffer.from([0xff, 0xff, 0xff, 0xff, message.data]);
+    const impossibleLength = Buffer.from([0xff, 0xff, 0xff, 0xff, messageTypes.data]);
     const garbage: [string, Uint8Array][] = [
       ["an impossible length", impossibleLength],
       ["an unknown type", encodeMessage(99, new Uint8Array(3))],
-      ["a second hello", encodeMessage(message.hello, new Uint8Array(3))],
-      ["a decision that is not the peer's to make", encodeMessage(message.use, new Uint8Array(0))],
-      ["a short ping", encodeMessage(message.ping, new Uint8Array(3))],
+      ["a second hello", encodeMessage(messageTypes.hello, new Uint8Array(3))],
+      ["a decision that is not the peer's to make", encodeMessage(messageTypes.use, new Uint8Array(0))],
+      ["a short ping", encodeMessage(messageTypes.ping, new Uint8Array(3))],
       ["random bytes", realRandom.bytes(100_000)],
     ];
     for (const [description, bytes] of garbage) {
       const member = await greetAndWaitUntilChosen(a, highKeyIdentity);
-      member.write(encodeMessage(message.data, Buffer.from(description)));
+      member.write(encodeMessage(messageTypes.data, Buffer.from(description)));
       member.write(bytes);
       await until(() => member.isClosed, `the end of the connection after ${description}`);
     }
     expect(a.frames.map((frame) => Buffer.from(frame).toString())).toEqual(garbage.map(([description]) => description));
     const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]);
     dial(b, a);
-    await connected(a, b);
+    await waitUntilConnected(a, b);
   });
 
   test("idle unauthenticated connections do not lock a member out", async () => {
     const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]);
-    let ended = 0;
-    let begun = 0;
+    let closedCount = 0;
+    let connectedCount = 0;
     for (let number = 0; number < 80; number++) {
-      const socket = connect(a.network.port, "127.0.0.1", () => void begun++);
+      const socket = connect(a.network.port, "127.0.0.1", () => void connectedCount++);
       socket.on("error", () => undefined);
       socket.on("data", () => undefined);
-      socket.on("close", () => void ended++);
+      socket.on("close", () => void closedCount++);
       closers.push(() => socket.destroy());
     }
-    await until(() => begun === 80 && ended === 16, "the end of those that are too many");
+    await until(() => connectedCount === 80 && closedCount === 16, "the end of those that are too many");
     const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]);
     dial(b, a);
-    await connected(a, b);
+    await waitUntilConnected(a, b);
   });
 
   test("a peer with another protocol version is rejected and logged", async () => {
     const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]);
-    const newer = await rawPeer(a.network.port, highKeyIdentity);
+    const newerPeer = await rawPeer(a.network.port, highKeyIdentity);
     const hello = { version: 2, clusterId: 7n, instance: "", build: "" };
-    newer.write(encodeMessage(message.hello, encodeHello(hello)));
-    await until(() => newer.isClosed, "the end of the connection");
-    const reason = Buffer.from(newer.messages.find(({ type }) => type === message.bye)?.payload ?? []).toString();
+    newerPeer.write(encodeMessage(messageTypes.hello, encodeHello(hello)));
+    await until(() => newerPeer.isClosed, "the end of the connection");
+    const reason = Buffer.from(
+      newerPeer.messages.find(({ type }) => type === messageTypes.bye)?.payload ?? [],
+    ).toString();
     expect(reason).toBe("it uses version 2 of the peer protocol, not 1");
     expect(a.log.some((line) => line.includes("rejected a peer") && line.includes("version 2"))).toBe(true);
   });
@@ -222,9 +224,9 @@ describe("the real link", () => {
     const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256, other.publicKeySha256]);
     const b = await open(other, [lowKeyIdentity.publicKeySha256]);
     dial(b, a);
-    await connected(a, b);
-    const stuck = await greetAndWaitUntilChosen(a, highKeyIdentity);
-    stuck.pause();
+    await waitUntilConnected(a, b);
+    const stuckPeer = await greetAndWaitUntilChosen(a, highKeyIdentity);
+    stuckPeer.pause();
     const frame = new Uint8Array(64 << 10);
     const fillQueue = () => {
       while (a.network.send(highKeyIdentity.publicKeySha256, frame)) {
@@ -250,30 +252,30 @@ describe("the real link", () => {
     const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256], clock);
     const wire = await wireTo(b);
     dial(a, b, wire.address);
-    await connected(a, b);
-    const idleMs = clock.monotonicMs() + 10_000;
-    await until(() => clock.monotonicMs() > idleMs, "10 s of idleness");
-    const stalledMs = clock.monotonicMs() + 10_000;
-    while (clock.monotonicMs() < stalledMs) {
+    await waitUntilConnected(a, b);
+    const idleUntilMs = clock.monotonicMs() + 10_000;
+    await until(() => clock.monotonicMs() > idleUntilMs, "10 s of idleness");
+    const stallUntilMs = clock.monotonicMs() + 10_000;
+    while (clock.monotonicMs() < stallUntilMs) {
       // Block the event loop.
     }
-    const settledMs = clock.monotonicMs() + 2000;
-    await until(() => clock.monotonicMs() > settledMs, "two seconds");
+    const settleUntilMs = clock.monotonicMs() + 2000;
+    await until(() => clock.monotonicMs() > settleUntilMs, "two seconds");
     expect([a.events, b.events]).toEqual([["connected"], ["connected"]]);
     expect(a.network.status()[0]?.roundTripMs).toBeGreaterThan(0);
 
     wire.cut();
     await until(() => a.events.length > 1 && b.events.length > 1, "the silence");
-    await connected(a, b);
+    await waitUntilConnected(a, b);
     expect(a.events).toEqual(["connected", "disconnected", "connected"]);
   });
 
   test("a silent peer is dropped after three seconds, even if a second connection is waiting", async () => {
-    const { clock, tick } = tickedClock();
+    const { clock, tick } = manualHeartbeatClock();
     const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256], clock);
     // Neither connection responds to pings.
     const first = await greetAndWaitUntilChosen(a, highKeyIdentity);
-    const pings = () => first.messages.filter(({ type }) => type === message.ping).length;
+    const pings = () => first.messages.filter(({ type }) => type === messageTypes.ping).length;
     await until(() => pings() === 1, "the first ping");
     await greet(a, highKeyIdentity);
     await until(() => pings() === 2, "the question whether the first one lives");
@@ -300,7 +302,7 @@ describe("the real link", () => {
     const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256], fast);
     const wire = await wireTo(b);
     dial(a, b, wire.address);
-    await connected(a, b);
+    await waitUntilConnected(a, b);
     wire.cut();
     await until(() => a.events.length > 1, "the silence");
   });
@@ -308,20 +310,20 @@ describe("the real link", () => {
   test("a peer that reads slowly and sends nothing is not dropped", async () => {
     const clock = fastClock(10);
     const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256], clock);
-    const slow = await greetAndWaitUntilChosen(a, highKeyIdentity);
+    const slowPeer = await greetAndWaitUntilChosen(a, highKeyIdentity);
     const frame = new Uint8Array(256 << 10);
     const endMs = clock.monotonicMs() + 10_000;
-    let turns = 0;
+    let polls = 0;
     await until(() => {
       while (a.network.send(highKeyIdentity.publicKeySha256, frame)) {
         // Keep the queue full.
       }
-      if (turns++ % 20 === 0) slow.resume();
-      else slow.pause();
+      if (polls++ % 20 === 0) slowPeer.resume();
+      else slowPeer.pause();
       return clock.monotonicMs() > endMs;
     }, "10 s");
     expect(a.events).toEqual(["connected"]);
-    slow.pause();
+    slowPeer.pause();
     await until(() => a.events.length > 1, "the silence");
   });
 
@@ -334,15 +336,15 @@ describe("the real link", () => {
         ? [highKeyIdentity, lowKeyIdentity]
         : [lowKeyIdentity, highKeyIdentity];
       // Without ticks the old connection never times out, so only the new instance ID can replace it.
-      const a = await open(localIdentity, [peerIdentity.publicKeySha256], tickedClock().clock);
+      const a = await open(localIdentity, [peerIdentity.publicKeySha256], manualHeartbeatClock().clock);
       const b = await open(peerIdentity, [localIdentity.publicKeySha256]);
       const wire = await wireTo(a);
       dial(b, a, wire.address);
-      await connected(a, b);
+      await waitUntilConnected(a, b);
       wire.cut();
       const restartedPeer = await open(peerIdentity, [localIdentity.publicKeySha256]);
       dial(restartedPeer, a);
-      await connected(restartedPeer);
+      await waitUntilConnected(restartedPeer);
       await until(() => a.events.length === 3, "the new connection");
       expect(a.events).toEqual(["connected", "disconnected", "connected"]);
       a.network.send(b.key, Uint8Array.of(1));
@@ -357,7 +359,7 @@ describe("the real link", () => {
       const b = await open(peerIdentity, [localIdentity.publicKeySha256]);
       const wire = await wireTo(a);
       dial(b, a, wire.address);
-      await connected(a, b);
+      await waitUntilConnected(a, b);
       wire.resetNear();
       await until(() => b.events.length === 3, "the new connection");
       await until(() => a.events.length === 3, "the new connection");
@@ -380,7 +382,7 @@ describe("the real link", () => {
     const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]);
     const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]);
     dial(a, b);
-    await connected(a, b);
+    await waitUntilConnected(a, b);
     const secret = lowKeyIdentity.privateKeyPem.split("\n")[1] ?? "";
     expect([...a.log, ...b.log].join("\n")).not.toContain(secret.slice(0, 20));
   });

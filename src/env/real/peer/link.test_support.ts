@@ -53,7 +53,7 @@ export async function openNode(
 }
 
 /** A real clock, except that the heartbeat timer fires only when the test calls `tick`. */
-export function tickedClock(): { readonly clock: Clock; readonly tick: () => void } {
+export function manualHeartbeatClock(): { readonly clock: Clock; readonly tick: () => void } {
   const due = new Set<() => void>();
   const schedule: Clock["schedule"] = (delayMs, callback) => {
     if (delayMs !== tickMs) return realClock.schedule(delayMs, callback);
@@ -154,12 +154,12 @@ export class Wire {
       for (const socket of [pair.near, pair.far]) {
         socket.removeAllListeners("data");
         socket.pause();
-        this.#cut.add(socket);
+        this.#cutSockets.add(socket);
       }
     }
   }
 
-  readonly #cut = new Set<Socket>();
+  readonly #cutSockets = new Set<Socket>();
 
   /** Closes the connection on the dialling side only, which leaves the other side half-open. */
   resetNear(): void {
@@ -173,7 +173,7 @@ export class Wire {
       near.destroy();
       far.destroy();
     }
-    for (const socket of this.#cut) socket.destroy();
+    for (const socket of this.#cutSockets) socket.destroy();
     this.#server.close();
   }
 }
@@ -184,7 +184,7 @@ export class Wire {
  */
 export const canForge = spawnSync("node", ["--version"]).status === 0;
 
-const forger = `
+const forgerScript = `
   const tls = require("tls"), { cert, key, port } = JSON.parse(process.argv[1]);
   const server = tls.createServer({ cert, key, requestCert: true, rejectUnauthorized: false }, () => console.log("believed"));
   server.on("tlsClientError", (error) => console.log("server: " + error.message));
@@ -210,7 +210,7 @@ const forger = `
  */
 export async function startForger(victim: KeyPair, port: number) {
   const forged = { cert: victim.certificatePem, key: forgedKey(victim.privateKeyPem), port };
-  const child = spawn("node", ["-e", forger, JSON.stringify(forged)], { stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn("node", ["-e", forgerScript, JSON.stringify(forged)], { stdio: ["ignore", "pipe", "inherit"] });
   let output = "";
   child.stdout.on("data", (chunk: Buffer) => {
     output += chunk.toString();
@@ -232,14 +232,20 @@ export function wasForgerRejected(side: "client" | "server", forger: { output():
 function forgedKey(privateKeyPem: string): string {
   const victim = createPrivateKey(privateKeyPem).export({ format: "jwk" });
   const forger = generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({ format: "jwk" });
-  const number = (text = "") => Buffer.from(text, "base64url");
-  const field = (tag: number, ...contents: Uint8Array[]) => {
+  const decodeBase64url = (text = "") => Buffer.from(text, "base64url");
+  const derField = (tag: number, ...contents: Uint8Array[]) => {
     const content = Buffer.concat(contents);
     return Buffer.concat([Buffer.from([tag, content.length]), content]);
   };
   const curve = Buffer.from("06082a8648ce3d030107", "hex");
-  const point = Buffer.concat([Buffer.from([0, 4]), number(victim.x), number(victim.y)]);
+  const point = Buffer.concat([Buffer.from([0, 4]), decodeBase64url(victim.x), decodeBase64url(victim.y)]);
   const version = Buffer.from([2, 1, 1]);
-  const key = field(0x30, version, field(4, number(forger.d)), field(0xa0, curve), field(0xa1, field(3, point)));
+  const key = derField(
+    0x30,
+    version,
+    derField(4, decodeBase64url(forger.d)),
+    derField(0xa0, curve),
+    derField(0xa1, derField(3, point)),
+  );
   return `-----BEGIN EC PRIVATE KEY-----\n${key.toString("base64")}\n-----END EC PRIVATE KEY-----\n`;
 }

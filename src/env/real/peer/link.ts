@@ -24,7 +24,7 @@ import type { Random } from "../../random.ts";
 import { publicKeySha256 } from "../pki/pki.ts";
 import { type ConnectionOwner, PeerConnection, tickMs } from "./connection.ts";
 import { Dialer } from "./dialer.ts";
-import { encodeMessage, type Hello, message, protocolVersion } from "./frames.ts";
+import { encodeMessage, type Hello, messageTypes, protocolVersion } from "./frames.ts";
 import { Pair } from "./pair.ts";
 
 const handshakeTimeoutMs = 5000;
@@ -36,7 +36,7 @@ const lingerMs = 1000;
  * How long this process remembers that a peer rejected it as a clone (a second process with the same key). This is
  * longer than the time between two dial attempts.
  */
-const rejectedForMs = 4000;
+const cloneRejectionTtlMs = 4000;
 
 export interface PeerLinkEffects {
   readonly clock: Clock;
@@ -66,24 +66,24 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   /** Connections whose TLS handshake is in progress, by remote address. */
   readonly #handshakes = new Map<string, Socket>();
   /** For each peer's key, the last logged reason for rejecting that peer. Repeats are not logged. */
-  readonly #rejections = new Map<string, string>();
+  readonly #loggedRejections = new Map<string, string>();
   /** Peer names by key, for the log. */
   readonly #names = new Map<string, string>();
   /** For each peer's key, when that peer last rejected this process as a clone. */
-  readonly #rejectedMs = new Map<string, number>();
+  readonly #rejectedAsCloneAtMs = new Map<string, number>();
   /** For each peer's key, the most recent clone of that peer that tried to connect. */
   readonly #clones = new Map<string, { readonly address: string; readonly atMs: number }>();
   #server: Server | undefined;
   #port = 0;
   #ticker: Timer | undefined;
-  #whenEmpty: (() => void) | undefined;
+  #onAllConnectionsClosed: (() => void) | undefined;
   #isClosed = false;
 
   constructor(effects: PeerLinkEffects, options: PeerLinkOptions, handler: PeerHandler) {
     this.#effects = effects;
     this.#options = options;
     this.#handler = handler;
-    this.#publicKey = ownKey(options.identity.certificatePem, options.identity.privateKeyPem);
+    this.#publicKey = ownPublicKeyHash(options.identity.certificatePem, options.identity.privateKeyPem);
     this.#instance = Buffer.from(effects.random.bytes(16)).toString("base64");
   }
 
@@ -99,7 +99,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       handshakeTimeout: handshakeTimeoutMs,
     });
     server.on("connection", (socket) => this.#trackHandshake(socket));
-    server.on("secureConnection", (socket) => this.#accepted(socket));
+    server.on("secureConnection", (socket) => this.#onSecureConnection(socket));
     server.on("tlsClientError", (error, socket) => {
       this.#effects.log.debug("a peer's TLS handshake failed", { error: error.message });
       socket.destroy();
@@ -162,7 +162,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         publicKey,
         connected: connection !== undefined,
         refuses: connection === undefined && this.#dialers.get(publicKey)?.hasFailedFor(notAdmitted) === true,
-        ...(this.#wasRejected(publicKey) ? { hasOurKey: true } : {}),
+        ...(this.#wasRejectedAsClone(publicKey) ? { hasOurKey: true } : {}),
         ...(clone && { clone: { address: clone.address, agoMs: this.monotonicMs() - clone.atMs } }),
         address: connection?.address,
         build: connection?.hello?.build,
@@ -177,29 +177,29 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     for (const dialer of this.#dialers.values()) dialer.stop();
     this.#ticker?.cancel();
     for (const socket of this.#handshakes.values()) socket.destroy();
-    const stopped = new Promise<void>((resolve) => {
+    const serverClosed = new Promise<void>((resolve) => {
       if (this.#server === undefined) resolve();
       else this.#server.close(() => resolve());
     });
-    const empty = new Promise<void>((resolve) => {
-      this.#whenEmpty = resolve;
+    const connectionsClosed = new Promise<void>((resolve) => {
+      this.#onAllConnectionsClosed = resolve;
       if (this.#candidates.size === 0) resolve();
     });
-    const limit = this.#effects.clock.schedule(lingerMs, () => {
+    const lingerTimer = this.#effects.clock.schedule(lingerMs, () => {
       for (const connection of this.#candidates.keys()) connection.destroy();
     });
     for (const connection of this.#candidates.keys()) connection.end("closing");
     this.#pairs.clear();
-    await Promise.all([empty, stopped]);
-    limit.cancel();
+    await Promise.all([connectionsClosed, serverClosed]);
+    lingerTimer.cancel();
   }
 
-  #wasRejected(key: string): boolean {
-    return this.monotonicMs() - (this.#rejectedMs.get(key) ?? Number.NEGATIVE_INFINITY) < rejectedForMs;
+  #wasRejectedAsClone(key: string): boolean {
+    return this.monotonicMs() - (this.#rejectedAsCloneAtMs.get(key) ?? Number.NEGATIVE_INFINITY) < cloneRejectionTtlMs;
   }
 
   #needsConnection(key: string): boolean {
-    return !this.#isClosed && (this.#pairs.get(key)?.isAlone ?? true);
+    return !this.#isClosed && (this.#pairs.get(key)?.hasNoConnections ?? true);
   }
 
   /** Returns the peer's name for logs, even if the peer has been removed. Falls back to the key. */
@@ -247,7 +247,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     oldest[1].destroy();
   }
 
-  #accepted(socket: TLSSocket): void {
+  #onSecureConnection(socket: TLSSocket): void {
     const from = remoteAddress(socket);
     this.#handshakes.delete(from);
     const key = keyOf(socket);
@@ -260,15 +260,15 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     else if (key !== this.#publicKey) this.#logRejection(key, from, notAdmitted);
     socket.on("error", () => undefined);
     socket.resume();
-    socket.end(encodeMessage(message.bye, Buffer.from(notAdmitted)));
-    const limit = this.#effects.clock.schedule(lingerMs, () => socket.destroy());
-    socket.once("close", () => limit.cancel());
+    socket.end(encodeMessage(messageTypes.bye, Buffer.from(notAdmitted)));
+    const lingerTimer = this.#effects.clock.schedule(lingerMs, () => socket.destroy());
+    socket.once("close", () => lingerTimer.cancel());
   }
 
   #logRejection(key: string, address: string, reason: string): void {
-    if (this.#rejections.get(key) === reason) return;
-    if (this.#rejections.size >= 100) this.#rejections.clear();
-    this.#rejections.set(key, reason);
+    if (this.#loggedRejections.get(key) === reason) return;
+    if (this.#loggedRejections.size >= 100) this.#loggedRejections.clear();
+    this.#loggedRejections.set(key, reason);
     this.#effects.log.warn("rejected a peer", { peer: this.#nameOf(key), address, reason });
   }
 
@@ -314,23 +314,23 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       this.lost(connection, reason);
       return;
     }
-    this.#pair(publicKey).helloReceived(candidate);
+    this.#getOrCreatePair(publicKey).helloReceived(candidate);
   }
 
-  #pair(key: string): Pair<PairCandidate> {
+  #getOrCreatePair(key: string): Pair<PairCandidate> {
     const existing = this.#pairs.get(key);
     if (existing !== undefined) return existing;
-    const decides = this.#publicKey < key;
-    const pair = new Pair<PairCandidate>(decides, {
+    const choosesConnection = this.#publicKey < key;
+    const pair = new Pair<PairCandidate>(choosesConnection, {
       use: ({ connection }) => {
-        connection.use(decides);
+        connection.use(choosesConnection);
         const { address, hello } = connection;
         const build = hello?.build === "" ? undefined : hello?.build;
         this.#effects.log.info("peer connected", { peer: this.#nameOf(key), address, build });
-        this.#rejections.delete(key);
+        this.#loggedRejections.delete(key);
         // A clone that chooses the connection sees each attempt succeed before the peer's rejection arrives. So do not
         // reset the dial back-off if this process was just rejected as a clone.
-        if (!this.#wasRejected(key)) this.#dialers.get(key)?.succeeded();
+        if (!this.#wasRejectedAsClone(key)) this.#dialers.get(key)?.succeeded();
         this.#handler.connected?.(key);
       },
       drop: ({ connection }, reason) => {
@@ -349,7 +349,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
 
   chosen(connection: PeerConnection): void {
     const candidate = this.#candidates.get(connection);
-    if (candidate !== undefined) this.#pairs.get(connection.publicKey)?.chosen(candidate);
+    if (candidate !== undefined) this.#pairs.get(connection.publicKey)?.onChosenByPeer(candidate);
   }
 
   received(connection: PeerConnection, frame: Uint8Array): void {
@@ -367,15 +367,15 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     const pair = this.#pairs.get(publicKey);
     if (this.#isClosed || candidate === undefined) return;
     const wasInUse = pair?.inUse === candidate;
-    const isRejected = reason === alreadyConnected;
-    if (isRejected) this.#rejectedMs.set(publicKey, this.monotonicMs());
+    const isRejectedAsClone = reason === alreadyConnected;
+    if (isRejectedAsClone) this.#rejectedAsCloneAtMs.set(publicKey, this.monotonicMs());
     if (wasInUse) this.#notifyLost(publicKey, reason);
     else if (!connection.isDialled && connection.hello === undefined) this.#logRejection(publicKey, address, reason);
-    pair?.lost(candidate);
+    pair?.onConnectionLost(candidate);
     if (!this.#needsConnection(publicKey)) return;
     this.#pairs.delete(publicKey);
     const dialer = this.#dialers.get(publicKey);
-    if (connection.isDialled && (!wasInUse || isRejected)) dialer?.failed(address, reason, true);
+    if (connection.isDialled && (!wasInUse || isRejectedAsClone)) dialer?.failed(address, reason, true);
     else dialer?.scheduleAttempt();
   }
 
@@ -387,7 +387,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
 
   closed(connection: PeerConnection): void {
     this.#candidates.delete(connection);
-    if (this.#candidates.size === 0) this.#whenEmpty?.();
+    if (this.#candidates.size === 0) this.#onAllConnectionsClosed?.();
   }
 }
 
@@ -423,7 +423,7 @@ function keyOf(socket: TLSSocket): string | undefined {
   }
 }
 
-function ownKey(certificatePem: string, privateKeyPem: string): string {
+function ownPublicKeyHash(certificatePem: string, privateKeyPem: string): string {
   try {
     const certificate = new X509Certificate(certificatePem);
     if (!certificate.publicKey.equals(createPublicKey(createPrivateKey(privateKeyPem))))

@@ -5,7 +5,7 @@ import { Pair } from "./pair.ts";
  * Creates a Pair, which chooses among the connections to one peer. The actions that it requests are recorded as "use
  * c1", "drop c2: reason" or "probe c1". In these tests, a "clone" is a second process with the peer's key.
  */
-function pair(decides: boolean) {
+function createPair(isDecidingSide: boolean) {
   const actions: string[] = [];
   const createConnection = (name: string, instance = "i1", host = "h1") => ({
     name,
@@ -13,7 +13,7 @@ function pair(decides: boolean) {
     host,
     probe: () => void actions.push(`probe ${name}`),
   });
-  const created = new Pair<ReturnType<typeof createConnection>>(decides, {
+  const created = new Pair<ReturnType<typeof createConnection>>(isDecidingSide, {
     use: ({ name }) => void actions.push(`use ${name}`),
     drop: ({ name }, reason) => void actions.push(`drop ${name}: ${reason}`),
     cloned: ({ name }) => void actions.push(`cloned ${name}`),
@@ -22,7 +22,7 @@ function pair(decides: boolean) {
 }
 
 test("the deciding side uses the first connection, and drops a second if the first responds", () => {
-  const { actions, make: createConnection, pair: localPair } = pair(true);
+  const { actions, make: createConnection, pair: localPair } = createPair(true);
   const [firstConnection, secondConnection] = [createConnection("c1"), createConnection("c2")];
   localPair.helloReceived(firstConnection);
   localPair.helloReceived(secondConnection);
@@ -34,7 +34,7 @@ test("the deciding side uses the first connection, and drops a second if the fir
 });
 
 test("an unresponsive connection is replaced by the waiting one after three ticks", () => {
-  const { actions, make: createConnection, pair: localPair } = pair(true);
+  const { actions, make: createConnection, pair: localPair } = createPair(true);
   localPair.helloReceived(createConnection("c1"));
   localPair.helloReceived(createConnection("c2"));
   localPair.tick();
@@ -45,16 +45,16 @@ test("an unresponsive connection is replaced by the waiting one after three tick
 });
 
 test("a waiting connection takes over at once when the one in use closes", () => {
-  const { actions, make: createConnection, pair: localPair } = pair(true);
+  const { actions, make: createConnection, pair: localPair } = createPair(true);
   const firstConnection = createConnection("c1");
   localPair.helloReceived(firstConnection);
   localPair.helloReceived(createConnection("c2"));
-  localPair.lost(firstConnection);
+  localPair.onConnectionLost(firstConnection);
   expect(actions).toEqual(["use c1", "probe c1", "use c2"]);
 });
 
 test("only the newer of two waiting connections is kept", () => {
-  const { actions, make: createConnection, pair: localPair } = pair(true);
+  const { actions, make: createConnection, pair: localPair } = createPair(true);
   localPair.helloReceived(createConnection("c1"));
   localPair.helloReceived(createConnection("c2"));
   localPair.helloReceived(createConnection("c3"));
@@ -62,7 +62,7 @@ test("only the newer of two waiting connections is kept", () => {
 });
 
 test("a restarted peer replaces its old connection without a probe", () => {
-  const { actions, make: createConnection, pair: localPair } = pair(true);
+  const { actions, make: createConnection, pair: localPair } = createPair(true);
   localPair.helloReceived(createConnection("c1"));
   localPair.helloReceived(createConnection("c2", "i2"));
   expect(actions).toEqual(["use c1", "drop c1: the peer reconnected", "use c2"]);
@@ -70,8 +70,8 @@ test("a restarted peer replaces its old connection without a probe", () => {
 
 test.each([true, false])(
   "a clone is reported and does not displace the live peer (this side decides: %p)",
-  (decides) => {
-    const { actions, make: createConnection, pair: localPair } = pair(decides);
+  (isDecidingSide) => {
+    const { actions, make: createConnection, pair: localPair } = createPair(isDecidingSide);
     const firstConnection = createConnection("c1");
     for (const connection of [
       firstConnection,
@@ -79,7 +79,7 @@ test.each([true, false])(
       createConnection("c3", "i2", "h2"),
     ]) {
       localPair.helloReceived(connection);
-      if (!decides) localPair.chosen(connection);
+      if (!isDecidingSide) localPair.onChosenByPeer(connection);
       localPair.probeSucceeded(firstConnection);
     }
     expect(localPair.connections()).toEqual([firstConnection]);
@@ -90,13 +90,13 @@ test.each([true, false])(
 
 test.each([true, false])(
   "a peer that moved is used once its old connection ends (this side decides: %p)",
-  (decides) => {
-    const { actions, make: createConnection, pair: localPair } = pair(decides);
+  (isDecidingSide) => {
+    const { actions, make: createConnection, pair: localPair } = createPair(isDecidingSide);
     const [firstConnection, thirdConnection] = [createConnection("c1"), createConnection("c3", "i2", "h2")];
     for (const connection of [firstConnection, createConnection("c2", "i2", "h2"), thirdConnection]) {
-      if (connection === thirdConnection) localPair.lost(firstConnection);
+      if (connection === thirdConnection) localPair.onConnectionLost(firstConnection);
       localPair.helloReceived(connection);
-      if (!decides) localPair.chosen(connection);
+      if (!isDecidingSide) localPair.onChosenByPeer(connection);
     }
     expect(localPair.inUse?.instance).toBe("i2");
     expect(actions.filter((line) => line.startsWith("cloned"))).toEqual([]);
@@ -104,24 +104,24 @@ test.each([true, false])(
 );
 
 test("the non-deciding side uses a connection only after the peer chooses it", () => {
-  const { actions, make: createConnection, pair: followerPair } = pair(false);
+  const { actions, make: createConnection, pair: followerPair } = createPair(false);
   const [firstConnection, secondConnection] = [createConnection("c1"), createConnection("c2")];
-  expect(followerPair.isAlone).toBe(true);
+  expect(followerPair.hasNoConnections).toBe(true);
   followerPair.helloReceived(firstConnection);
   followerPair.helloReceived(secondConnection);
   followerPair.tick();
   followerPair.tick();
   followerPair.tick();
-  expect([followerPair.isAlone, followerPair.inUse, actions.length]).toEqual([false, undefined, 0]);
-  followerPair.chosen(secondConnection);
-  followerPair.lost(firstConnection);
+  expect([followerPair.hasNoConnections, followerPair.inUse, actions.length]).toEqual([false, undefined, 0]);
+  followerPair.onChosenByPeer(secondConnection);
+  followerPair.onConnectionLost(firstConnection);
   expect(actions).toEqual(["use c2"]);
   const thirdConnection = createConnection("c3");
   followerPair.helloReceived(thirdConnection);
-  followerPair.chosen(thirdConnection);
+  followerPair.onChosenByPeer(thirdConnection);
   expect(actions.slice(1)).toEqual(["drop c2: the peer reconnected", "use c3"]);
-  followerPair.lost(secondConnection);
+  followerPair.onConnectionLost(secondConnection);
   expect(followerPair.inUse).toBe(thirdConnection);
-  followerPair.lost(thirdConnection);
-  expect(followerPair.isAlone).toBe(true);
+  followerPair.onConnectionLost(thirdConnection);
+  expect(followerPair.hasNoConnections).toBe(true);
 });

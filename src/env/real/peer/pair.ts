@@ -42,7 +42,7 @@ const probeLimitTicks = 3;
  * displace the original.
  */
 export class Pair<C extends Candidate> {
-  readonly #decides: boolean;
+  readonly #isDecidingSide: boolean;
   readonly #actions: PairActions<C>;
   readonly #waiting = new Set<C>();
   #inUse: C | undefined;
@@ -53,8 +53,8 @@ export class Pair<C extends Candidate> {
    */
   #rival: { readonly connection: C; readonly isRepeated: boolean } | undefined;
 
-  constructor(decides: boolean, actions: PairActions<C>) {
-    this.#decides = decides;
+  constructor(isDecidingSide: boolean, actions: PairActions<C>) {
+    this.#isDecidingSide = isDecidingSide;
     this.#actions = actions;
   }
 
@@ -63,12 +63,12 @@ export class Pair<C extends Candidate> {
   }
 
   /** True if no connection is in use or waiting. */
-  get isAlone(): boolean {
+  get hasNoConnections(): boolean {
     return this.#inUse === undefined && this.#waiting.size === 0;
   }
 
   helloReceived(connection: C): void {
-    if (!this.#decides) {
+    if (!this.#isDecidingSide) {
       if (!this.#rejectRival(connection)) this.#waiting.add(connection);
     } else if (
       this.#inUse !== undefined &&
@@ -83,7 +83,7 @@ export class Pair<C extends Candidate> {
   }
 
   /** The peer is the deciding side, and has chosen this connection. */
-  chosen(connection: C): void {
+  onChosenByPeer(connection: C): void {
     if (this.#waiting.delete(connection) && !this.#rejectRival(connection)) this.#use(connection);
   }
 
@@ -93,7 +93,7 @@ export class Pair<C extends Candidate> {
     if (this.#rival?.isRepeated) this.#actions.cloned(this.#rival.connection);
     if (this.#rival !== undefined) this.#rival = { ...this.#rival, isRepeated: false };
     // Keep the waiting connections, because the peer may be about to choose one.
-    if (!this.#decides) return;
+    if (!this.#isDecidingSide) return;
     for (const other of this.#waiting)
       this.#actions.drop(
         other,
@@ -104,15 +104,15 @@ export class Pair<C extends Candidate> {
 
   tick(): void {
     const [next] = this.#waiting;
-    if (this.#decides && next !== undefined && ++this.#probeTicks >= probeLimitTicks) this.#use(next);
+    if (this.#isDecidingSide && next !== undefined && ++this.#probeTicks >= probeLimitTicks) this.#use(next);
   }
 
-  lost(connection: C): void {
+  onConnectionLost(connection: C): void {
     this.#waiting.delete(connection);
     if (connection !== this.#inUse) return;
     this.#inUse = undefined;
     const [next] = this.#waiting;
-    if (this.#decides && next !== undefined) this.#use(next);
+    if (this.#isDecidingSide && next !== undefined) this.#use(next);
   }
 
   /** All connections, the one in use first. */

@@ -14,7 +14,7 @@ const testdata = join(import.meta.dirname, "testdata");
 const root = join(import.meta.dirname, "..", "..", "..", "..");
 const deno = join(root, "node_modules", "@deno", `linux-${process.arch}-glibc`, "deno");
 const canPartition = spawnSync("unshare", ["-n", "nft", "list", "tables"]).status === 0;
-const cut = z.object({ cut: z.string() });
+const PartitionLine = z.object({ cut: z.string() });
 
 test.skipIf(!canPartition)(
   "both peers detect a partition, even a one-way one, and reconnect when it heals (needs root and nft)",
@@ -24,8 +24,8 @@ test.skipIf(!canPartition)(
     });
     expect(result.stderr).toBe("");
     // The scenario fails if a step takes more than 15 s. TCP alone would take minutes.
-    const cuts = result.stdout.split("\n", 4).map((line) => cut.parse(JSON.parse(line)).cut);
-    expect(cuts).toEqual(["link down", "nothing comes in", "nothing goes out", "both ways"]);
+    const partitions = result.stdout.split("\n", 4).map((line) => PartitionLine.parse(JSON.parse(line)).cut);
+    expect(partitions).toEqual(["link down", "nothing comes in", "nothing goes out", "both ways"]);
   },
 );
 
@@ -42,7 +42,7 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
   });
 
   /** Starts a peer on Deno that admits and dials this process's key. */
-  const start = async (addresses: readonly string[]) => {
+  const startDenoPeer = async (addresses: readonly string[]) => {
     const args = ["run", "--allow-all", "--config", join(root, "deno.json"), join(testdata, "peer_process.ts")];
     const peer = spawn(deno, args, { stdio: ["pipe", "pipe", "inherit"] });
     closers.push(() => peer.kill());
@@ -62,13 +62,13 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
     ["is dialled", false],
   ] as const) {
     test(`a Deno peer exchanges frames with a Bun peer when the Deno peer ${role}`, async () => {
-      const a = await openNode(bunIdentity, [denoIdentity.publicKeySha256]);
-      closers.push(() => a.network.close());
-      const peer = await start(dials ? [`127.0.0.1:${a.network.port}`] : []);
+      const bunPeer = await openNode(bunIdentity, [denoIdentity.publicKeySha256]);
+      closers.push(() => bunPeer.network.close());
+      const peer = await startDenoPeer(dials ? [`127.0.0.1:${bunPeer.network.port}`] : []);
       const addresses = dials ? [] : [`127.0.0.1:${peer.port}`];
-      a.network.setPeers([{ publicKey: denoIdentity.publicKeySha256, addresses }]);
-      await until(() => a.frames.length >= 3, "frames from Deno");
-      a.network.send(denoIdentity.publicKeySha256, Uint8Array.of(0, 0, 0, 77));
+      bunPeer.network.setPeers([{ publicKey: denoIdentity.publicKeySha256, addresses }]);
+      await until(() => bunPeer.frames.length >= 3, "frames from Deno");
+      bunPeer.network.send(denoIdentity.publicKeySha256, Uint8Array.of(0, 0, 0, 77));
       await until(() => {
         peer.requestStatus();
         return peer.output().includes(`"last":77`);
@@ -77,12 +77,12 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
   }
 
   test.skipIf(!canForge)("a certificate without its private key is rejected (needs node)", async () => {
-    const client = await startForger(bunIdentity, (await start([])).port);
+    const client = await startForger(bunIdentity, (await startDenoPeer([])).port);
     closers.push(() => client.stop());
     await until(() => wasForgerRejected("client", client), "the refusal of a client");
     const server = await startForger(bunIdentity, 1);
     closers.push(() => server.stop());
-    await start([server.address]);
+    await startDenoPeer([server.address]);
     await until(() => wasForgerRejected("server", server), "the refusal of a server");
     expect(client.output() + server.output()).not.toContain("believed");
   });

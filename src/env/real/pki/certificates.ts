@@ -23,7 +23,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
     notBefore: new Date(clock.now() - skewMs),
     notAfter: new Date(clock.now() + days * dayMs),
   });
-  const namesOf = ({ extensions }: x509.Pkcs10CertificateRequest) =>
+  const alternativeNamesOf = ({ extensions }: x509.Pkcs10CertificateRequest) =>
     extensions.find((extension) => extension instanceof x509.SubjectAlternativeNameExtension)?.names.items ?? [];
   /** Generates a random serial number. RFC 5280 requires it to be positive and at most 20 octets long. */
   const serialNumber = (): string => {
@@ -111,7 +111,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
       const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
       // RFC 5280 limits a common name to 64 characters.
       const commonName = dnsNames.find((name) => name.length <= 64);
-      const request = await x509.Pkcs10CertificateRequestGenerator.create({
+      const csr = await x509.Pkcs10CertificateRequestGenerator.create({
         name: commonName === undefined ? [] : distinguishedName(commonName, []),
         keys,
         signingAlgorithm: algorithm,
@@ -119,14 +119,14 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
           new x509.SubjectAlternativeNameExtension(dnsNames.map((value) => ({ type: "dns" as const, value }))),
         ],
       });
-      return { requestPem: `${request.toString("pem")}\n`, privateKeyPem: await exportKey(keys.privateKey) };
+      return { requestPem: `${csr.toString("pem")}\n`, privateKeyPem: await exportKey(keys.privateKey) };
     },
 
     async readRequest(requestPem) {
-      const request = new x509.Pkcs10CertificateRequest(requestPem);
-      if (!(await request.verify())) throw new Error("the request is not signed by its own key");
-      const subject = subjectOf(request);
-      const names = namesOf(request);
+      const csr = new x509.Pkcs10CertificateRequest(requestPem);
+      if (!(await csr.verify())) throw new Error("the request is not signed by its own key");
+      const subject = subjectOf(csr);
+      const names = alternativeNamesOf(csr);
       const namesOfType = (type: string) => names.filter((name) => name.type === type).map(({ value }) => value);
       return {
         commonName: subject.getField("CN")[0] ?? "",
@@ -138,17 +138,17 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
     },
 
     async certify(ca, requestPem, { usages, keyEncipherment, validSeconds }) {
-      const request = new x509.Pkcs10CertificateRequest(requestPem);
+      const csr = new x509.Pkcs10CertificateRequest(requestPem);
       const issuer = new x509.X509Certificate(ca.certificatePem);
-      const names = namesOf(request);
+      const names = alternativeNamesOf(csr);
       const encipherment = keyEncipherment ? x509.KeyUsageFlags.keyEncipherment : 0;
       const certificate = await x509.X509CertificateGenerator.create({
         serialNumber: serialNumber(),
-        subject: subjectOf(request),
+        subject: subjectOf(csr),
         issuer: issuer.subjectName,
         ...validity(validSeconds / 86_400),
         signingAlgorithm: algorithm,
-        publicKey: request.publicKey,
+        publicKey: csr.publicKey,
         signingKey: await importKey(ca.privateKeyPem),
         extensions: [
           new x509.BasicConstraintsExtension(false, undefined, true),

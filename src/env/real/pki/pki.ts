@@ -39,8 +39,8 @@ export function realPki(clock: Clock, random: Random): Pki {
 function inspect(certificatePem: string): CertificateInfo {
   const certificate = new X509Certificate(certificatePem);
   // Despite its type, `subject` is undefined if the subject is empty, as in Let's Encrypt's newer profiles.
-  const subject = (key: string) => entries(certificate.subject ?? "", /\n/, "=", key);
-  const names = (key: string) => entries(certificate.subjectAltName ?? "", /, /, ":", key);
+  const subject = (key: string) => valuesForKey(certificate.subject ?? "", /\n/, "=", key);
+  const names = (key: string) => valuesForKey(certificate.subjectAltName ?? "", /, /, ":", key);
   return {
     commonName: subject("CN")[0] ?? "",
     organizations: subject("O"),
@@ -68,17 +68,17 @@ function isIssuedBy(certificatePem: string, caPem: string): boolean {
 
 function matches({ certificatePem, privateKeyPem }: KeyPair): boolean {
   try {
-    const certified = new X509Certificate(certificatePem).publicKey.export({ type: "spki", format: "der" });
-    return createPublicKey(privateKeyPem).export({ type: "spki", format: "der" }).equals(certified);
+    const certificateKey = new X509Certificate(certificatePem).publicKey.export({ type: "spki", format: "der" });
+    return createPublicKey(privateKeyPem).export({ type: "spki", format: "der" }).equals(certificateKey);
   } catch {
     return false;
   }
 }
 
 /** The values of `key` in a text such as "O=a\nCN=b" or "DNS:a, IP Address:192.0.2.1". */
-function entries(text: string, separator: RegExp, equals: string, key: string): string[] {
+function valuesForKey(text: string, separator: RegExp, delimiter: string, key: string): string[] {
   return text
     .split(separator)
-    .filter((entry) => entry.startsWith(`${key}${equals}`))
-    .map((entry) => entry.slice(key.length + equals.length));
+    .filter((entry) => entry.startsWith(`${key}${delimiter}`))
+    .map((entry) => entry.slice(key.length + delimiter.length));
 }

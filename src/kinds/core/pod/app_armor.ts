@@ -8,15 +8,15 @@ import type { DeepReadonly } from "../../schema.ts";
 import type { AppArmorProfile } from "./container.ts";
 import type { PodSpec } from "./spec.ts";
 
-export const appArmorAnnotation = "container.apparmor.security.beta.kubernetes.io/";
-const localhost = "localhost/";
+export const appArmorAnnotationPrefix = "container.apparmor.security.beta.kubernetes.io/";
+const localhostPrefix = "localhost/";
 
 /** Parses an annotation value into a profile. Returns undefined if the value is not a valid profile name. */
 export function profileOfAnnotation(value: string): AppArmorProfile | undefined {
   if (value === "" || value === "runtime/default") return { type: "RuntimeDefault" };
   if (value === "unconfined") return { type: "Unconfined" };
-  if (!value.startsWith(localhost)) return undefined;
-  return { type: "Localhost", localhostProfile: value.slice(localhost.length) };
+  if (!value.startsWith(localhostPrefix)) return undefined;
+  return { type: "Localhost", localhostProfile: value.slice(localhostPrefix.length) };
 }
 
 const sameProfile = (a: DeepReadonly<AppArmorProfile> | undefined, b: DeepReadonly<AppArmorProfile> | undefined) =>
@@ -33,7 +33,7 @@ const containersOf = <T>({
 /** Copies each annotation to its container's field, unless the field is set or the pod already has that profile. */
 export function applyAppArmorAnnotations(spec: PodSpec, annotations: Readonly<Record<string, string>> = {}): void {
   for (const container of containersOf(spec)) {
-    const value = annotations[appArmorAnnotation + container.name];
+    const value = annotations[appArmorAnnotationPrefix + container.name];
     if (value === undefined || container.securityContext?.appArmorProfile !== undefined) continue;
     const profile = profileOfAnnotation(value);
     if (profile === undefined || sameProfile(profile, spec.securityContext?.appArmorProfile)) continue;
@@ -47,8 +47,8 @@ export function validateAppArmorAnnotations(
 ): FieldError[] {
   const errors: FieldError[] = [];
   for (const [key, value] of Object.entries(annotations)) {
-    if (!key.startsWith(appArmorAnnotation)) continue;
-    const name = key.slice(appArmorAnnotation.length);
+    if (!key.startsWith(appArmorAnnotationPrefix)) continue;
+    const name = key.slice(appArmorAnnotationPrefix.length);
     const path = `metadata.annotations[${key}]`;
     const container = containersOf(spec).find((candidate) => candidate.name === name);
     const profile = profileOfAnnotation(value);
@@ -57,7 +57,7 @@ export function validateAppArmorAnnotations(
   }
   for (const field of ["initContainers", "containers"] as const)
     for (const [index, { name, securityContext }] of (spec[field] ?? []).entries()) {
-      const annotation = annotations[appArmorAnnotation + name];
+      const annotation = annotations[appArmorAnnotationPrefix + name];
       const profile = annotation === undefined ? undefined : profileOfAnnotation(annotation);
       const fieldProfile = securityContext?.appArmorProfile;
       if (profile === undefined || fieldProfile === undefined || profile.type === fieldProfile.type) continue;

@@ -57,13 +57,13 @@ export function podSummary(pod: PodView): PodSummary {
   const total = spec.containers.length + initContainers.filter(isSidecar).length;
   let ready = 0;
 
-  const duringInit = new Restarts();
-  const afterInit = new Restarts();
+  const restartsDuringInit = new Restarts();
+  const restartsAfterInit = new Restarts();
   let isInitializing = false;
   for (const [index, containerStatus] of (status.initContainerStatuses ?? []).entries()) {
-    duringInit.add(containerStatus);
+    restartsDuringInit.add(containerStatus);
     const sidecar = isSidecar(initContainers.find(({ name }) => name === containerStatus.name));
-    if (sidecar) afterInit.add(containerStatus);
+    if (sidecar) restartsAfterInit.add(containerStatus);
     const { terminated, waiting } = containerStatus.state ?? {};
     if (terminated?.exitCode === 0) continue;
     if (sidecar && containerStatus.started === true) {
@@ -81,7 +81,7 @@ export function podSummary(pod: PodView): PodSummary {
   if (!isInitializing || initialized) {
     let running = false;
     for (const containerStatus of [...statuses].reverse()) {
-      afterInit.add(containerStatus);
+      restartsAfterInit.add(containerStatus);
       const { terminated, waiting, running: state } = containerStatus.state ?? {};
       if (waiting?.reason) reason = waiting.reason;
       else if (terminated !== undefined) reason = terminated.reason || exitText(terminated);
@@ -98,7 +98,7 @@ export function podSummary(pod: PodView): PodSummary {
     if (status.reason === "NodeLost") reason = "Unknown";
     else if (status.phase !== "Succeeded" && status.phase !== "Failed") reason = "Terminating";
   }
-  const { count, last } = !isInitializing || initialized ? afterInit : duringInit;
+  const { count, last } = !isInitializing || initialized ? restartsAfterInit : restartsDuringInit;
   return { status: reason, ready, total, restarts: count, lastRestart: last };
 }
 

@@ -74,12 +74,12 @@ export function validateContainers(
 
 export function validateInitContainers(
   containers: readonly DeepReadonly<Container>[],
-  regular: readonly DeepReadonly<Container>[],
+  regularContainers: readonly DeepReadonly<Container>[],
   context: ContainerValidationContext,
   path: string,
 ): Errors {
   const errors: Errors = [];
-  const names = new Set(regular.map(({ name }) => name));
+  const names = new Set(regularContainers.map(({ name }) => name));
   for (const [index, container] of containers.entries()) {
     const at = `${path}[${index}]`;
     errors.push(...validateContainer(container, context, at));
@@ -92,10 +92,12 @@ export function validateInitContainers(
       errors.push(...validateProbes(container, context.graceSeconds, at));
       continue;
     }
-    for (const [policy, { restartPolicy }] of (container.resizePolicy ?? []).entries()) {
+    for (const [policyIndex, { restartPolicy }] of (container.resizePolicy ?? []).entries()) {
       if (restartPolicy !== "RestartContainer") continue;
       const detail = "must not be set to 'RestartContainer' for non-sidecar initContainers";
-      errors.push(...ratcheted([invalidValue(`${at}.resizePolicy[${policy}].restartPolicy`, restartPolicy, detail)]));
+      errors.push(
+        ...ratcheted([invalidValue(`${at}.resizePolicy[${policyIndex}].restartPolicy`, restartPolicy, detail)]),
+      );
     }
     for (const field of ["lifecycle", "livenessProbe", "readinessProbe", "startupProbe"] as const)
       if (container[field] !== undefined)
@@ -247,29 +249,32 @@ function validateEnv(
     const at = `${path}[${index}]`;
     errors.push(...requireName(envNameProblems, name, `${at}.name`));
     if (valueFrom === undefined) continue;
-    const from = `${at}.valueFrom`;
+    const valueFromPath = `${at}.valueFrom`;
     const { fieldRef, resourceFieldRef, configMapKeyRef, secretKeyRef, fileKeyRef } = valueFrom;
-    if (fieldRef !== undefined) errors.push(...validateFieldRef(fieldRef, envFields, `${from}.fieldRef`));
+    if (fieldRef !== undefined) errors.push(...validateFieldRef(fieldRef, envFields, `${valueFromPath}.fieldRef`));
     if (resourceFieldRef !== undefined)
-      errors.push(...validateResourceFieldRef(resourceFieldRef, `${from}.resourceFieldRef`, false));
+      errors.push(...validateResourceFieldRef(resourceFieldRef, `${valueFromPath}.resourceFieldRef`, false));
     for (const [kind, reference] of Object.entries({ configMapKeyRef, secretKeyRef })) {
       if (reference === undefined) continue;
-      errors.push(...checkName(dnsSubdomainProblems, reference.name ?? "", `${from}.${kind}.name`));
-      errors.push(...requireName(configKeyProblems, reference.key, `${from}.${kind}.key`));
+      errors.push(...checkName(dnsSubdomainProblems, reference.name ?? "", `${valueFromPath}.${kind}.name`));
+      errors.push(...requireName(configKeyProblems, reference.key, `${valueFromPath}.${kind}.key`));
     }
-    if (fileKeyRef !== undefined) errors.push(...validateFileKeyRef(fileKeyRef, context, `${from}.fileKeyRef`));
+    if (fileKeyRef !== undefined)
+      errors.push(...validateFileKeyRef(fileKeyRef, context, `${valueFromPath}.fileKeyRef`));
     const sources = [fieldRef, resourceFieldRef, configMapKeyRef, secretKeyRef, fileKeyRef];
     const count = sources.filter((source) => source !== undefined).length;
     if (count === 0)
       errors.push(
         invalidValue(
-          from,
+          valueFromPath,
           "",
           "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef`, `secretKeyRef` or `fileKeyRef`",
         ),
       );
-    else if (value !== "") errors.push(invalidValue(from, "", "may not be specified when `value` is not empty"));
-    else if (count > 1) errors.push(invalidValue(from, "", "may not have more than one field specified at a time"));
+    else if (value !== "")
+      errors.push(invalidValue(valueFromPath, "", "may not be specified when `value` is not empty"));
+    else if (count > 1)
+      errors.push(invalidValue(valueFromPath, "", "may not have more than one field specified at a time"));
   }
   return errors;
 }
@@ -340,8 +345,8 @@ export function validateResourceFieldRef(
   if (!resourceFields.includes(resource) && !/^(limits|requests)\.hugepages-/.test(resource))
     return [notSupportedValue(`${path}.resource`, resource, resourceFields)];
   if (divisor === "0" || divisor === "") return [];
-  const cpu = resource.endsWith(".cpu");
-  if ((cpu ? ["1m", "1"] : byteDivisors).includes(divisor)) return [];
+  const isCpu = resource.endsWith(".cpu");
+  if ((isCpu ? ["1m", "1"] : byteDivisors).includes(divisor)) return [];
   const resourceDescription = resource.endsWith(".memory")
     ? "memory"
     : resource.endsWith("storage")
@@ -351,7 +356,7 @@ export function validateResourceFieldRef(
     invalidValue(
       `${path}.divisor`,
       resource,
-      cpu
+      isCpu
         ? "only divisor's values 1m and 1 are supported with the cpu resource"
         : `only divisor's values ${byteDivisors.join(", ")} are supported with the ${resourceDescription} resource`,
     ),

@@ -15,7 +15,7 @@ export type Disruption =
 const type = "DisruptionTarget";
 
 /** Builds the DisruptionTarget condition, which marks a pod that is about to be terminated by a disruption. */
-export function disruptionTarget(
+export function disruptionTargetCondition(
   conditions: readonly DeepReadonly<PodCondition>[] | undefined,
   reason: Disruption,
   message: string,

@@ -19,15 +19,15 @@ export function defaultPodLevelResources(spec: PodSpec): void {
   ];
 
   for (const name of ["cpu", "memory"]) {
-    const sum = containerRequests.get(name);
-    const request = requests[name] ?? (sum === undefined ? limits[name] : formatQuantity(sum));
+    const totalRequest = containerRequests.get(name);
+    const request = requests[name] ?? (totalRequest === undefined ? limits[name] : formatQuantity(totalRequest));
     if (request === undefined) continue;
     requests[name] = request;
-    const total = containerLimits.get(name);
+    const totalLimit = containerLimits.get(name);
     // If any container has no limit, the pod gets no default limit.
-    if (total === undefined || containers.some((container) => container.resources?.limits?.[name] === undefined))
+    if (totalLimit === undefined || containers.some((container) => container.resources?.limits?.[name] === undefined))
       continue;
-    limits[name] ??= compareQuantities(parseQuantity(request), total) > 0 ? request : formatQuantity(total);
+    limits[name] ??= compareQuantities(parseQuantity(request), totalLimit) > 0 ? request : formatQuantity(totalLimit);
   }
   if (Object.keys(requests).length > 0) resources.requests = requests;
   if (Object.keys(limits).length > 0) resources.limits = limits;

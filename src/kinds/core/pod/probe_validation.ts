@@ -10,11 +10,11 @@ function validateHandler(handler: Handler, graceSeconds: number | bigint | undef
   const errors: Errors = [];
   const { exec, httpGet, tcpSocket, grpc, sleep } = handler;
   const handlers = { exec, httpGet, tcpSocket, grpc, sleep };
-  const names = Object.entries(handlers).filter(([, value]) => value !== undefined);
-  if (names.length === 0) return [requiredValue(path, "must specify a handler type")];
-  for (const [name] of names.slice(1))
+  const setHandlers = Object.entries(handlers).filter(([, value]) => value !== undefined);
+  if (setHandlers.length === 0) return [requiredValue(path, "must specify a handler type")];
+  for (const [name] of setHandlers.slice(1))
     errors.push(forbiddenValue(`${path}.${name}`, "may not specify more than 1 handler type"));
-  switch (names[0]?.[0]) {
+  switch (setHandlers[0]?.[0]) {
     case "exec":
       if ((exec?.command ?? []).length === 0) errors.push(requiredValue(`${path}.exec.command`));
       break;
@@ -50,14 +50,14 @@ function validateHandler(handler: Handler, graceSeconds: number | bigint | undef
 
 function validateProbe(probe: DeepReadonly<Probe>, graceSeconds: number | bigint | undefined, path: string): Errors {
   const errors = validateHandler(probe, graceSeconds, path);
-  const numbers = [
+  const numericFields = [
     "initialDelaySeconds",
     "timeoutSeconds",
     "periodSeconds",
     "successThreshold",
     "failureThreshold",
   ] as const;
-  for (const name of numbers) errors.push(...checkNotNegative(probe[name], `${path}.${name}`));
+  for (const name of numericFields) errors.push(...checkNotNegative(probe[name], `${path}.${name}`));
   const grace = probe.terminationGracePeriodSeconds;
   if (grace !== undefined && grace <= 0)
     errors.push(invalidValue(`${path}.terminationGracePeriodSeconds`, grace, "must be greater than 0"));

@@ -45,8 +45,8 @@ function validateAmount(name: string, quantity: Quantity, text: string, path: st
   if (!overcommittableResources.has(name) && quantity.nanos % 1_000_000_000n !== 0n)
     errors.push(invalidValue(path, text, "must be an integer"));
   if (isHugePages(name)) {
-    const page = tryParseQuantity(name.slice("hugepages-".length))?.nanos ?? 0n;
-    if (page <= 0n || quantity.nanos % page !== 0n)
+    const pageSize = tryParseQuantity(name.slice("hugepages-".length))?.nanos ?? 0n;
+    if (pageSize <= 0n || quantity.nanos % pageSize !== 0n)
       errors.push(invalidValue(path, text, `${text} is not positive integer multiple of ${name}`));
   }
   return errors;

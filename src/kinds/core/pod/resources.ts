@@ -14,9 +14,9 @@ export function podResources(spec: DeepReadonly<PodSpec>, part: "requests" | "li
   let peak: Quantities = new Map();
   for (const { resources } of spec.containers) total = addAll(total, quantitiesOf(resources?.[part]));
   for (const { resources, restartPolicy } of spec.initContainers ?? []) {
-    const concurrent = addAll(sidecars, quantitiesOf(resources?.[part]));
-    if (restartPolicy === "Always") sidecars = concurrent;
-    peak = maxOfEach(peak, concurrent);
+    const concurrentAmounts = addAll(sidecars, quantitiesOf(resources?.[part]));
+    if (restartPolicy === "Always") sidecars = concurrentAmounts;
+    peak = maxOfEach(peak, concurrentAmounts);
   }
   return new Map([...maxOfEach(addAll(total, sidecars), peak), ...quantitiesOf(spec.resources?.[part])]);
 }

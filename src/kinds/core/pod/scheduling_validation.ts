@@ -67,10 +67,10 @@ export function validateAffinity(affinity: DeepReadonly<Affinity> | undefined, p
     const at = `${path}.nodeAffinity.${preferredField}[${index}]`;
     errors.push(...checkWeight(weight, at), ...validateNodeTerm(preference, `${at}.preference`, false));
   }
-  for (const [name, pods] of Object.entries({ podAffinity, podAntiAffinity })) {
-    for (const [index, term] of (pods?.[requiredField] ?? []).entries())
+  for (const [name, podRules] of Object.entries({ podAffinity, podAntiAffinity })) {
+    for (const [index, term] of (podRules?.[requiredField] ?? []).entries())
       errors.push(...validatePodTerm(term, `${path}.${name}.${requiredField}[${index}]`));
-    for (const [index, { weight, podAffinityTerm }] of (pods?.[preferredField] ?? []).entries()) {
+    for (const [index, { weight, podAffinityTerm }] of (podRules?.[preferredField] ?? []).entries()) {
       const at = `${path}.${name}.${preferredField}[${index}]`;
       errors.push(...checkWeight(weight, at), ...validatePodTerm(podAffinityTerm, `${at}.podAffinityTerm`));
     }

@@ -93,7 +93,7 @@ const sysctlRegExp = new RegExp(`^${sysctlName}$`);
  * For each Linux namespace, the pod field that shares it with the host. A pod may not set sysctls in a shared
  * namespace.
  */
-const sharedNamespaces = { network: "hostNetwork", ipc: "hostIPC" } as const;
+const hostNamespaceFields = { network: "hostNetwork", ipc: "hostIPC" } as const;
 
 export function validatePodSecurity(spec: DeepReadonly<PodSpec>, path: string): Errors {
   const { securityContext: security } = spec;
@@ -132,8 +132,9 @@ export function validatePodSecurity(spec: DeepReadonly<PodSpec>, path: string): 
       errors.push(invalidValue(at, name, `must have at most 253 characters and match regex ^${sysctlName}$`));
     else if (names.has(name)) errors.push(duplicateValue(at, name));
     const namespace = sysctlNamespace(dottedSysctl(name));
-    const shared = namespace && sharedNamespaces[namespace];
-    if (shared && spec[shared]) errors.push(invalidValue(at, name, `may not be specified when '${shared}' is true`));
+    const hostField = namespace && hostNamespaceFields[namespace];
+    if (hostField && spec[hostField])
+      errors.push(invalidValue(at, name, `may not be specified when '${hostField}' is true`));
     names.add(name);
   }
   return errors;

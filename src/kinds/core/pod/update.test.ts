@@ -11,7 +11,7 @@ const spec = (overrides: Fields = {}) => ({
   initContainers: [{ name: "i", image: "x:1" }],
   ...overrides,
 });
-const change = (before: Fields, after: Fields) =>
+const specUpdateProblems = (before: Fields, after: Fields) =>
   updateProblems(podKind, { spec: spec(before) }, { spec: spec(after) });
 
 describe("a pod spec update is accepted for", () => {
@@ -38,27 +38,27 @@ describe("a pod spec update is accepted for", () => {
     ],
     ["changing absent fields to empty ones", {}, { nodeSelector: {}, imagePullSecrets: [] }],
   ];
-  for (const [what, before, after] of cases) test(what, () => expect(change(before, after)).toEqual([]));
+  for (const [what, before, after] of cases) test(what, () => expect(specUpdateProblems(before, after)).toEqual([]));
 });
 
 describe("a pod spec update is rejected for", () => {
-  const list =
+  const forbiddenMessage =
     "spec: Forbidden: pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)";
   const cases: [string, Fields, Fields, string][] = [
     [
       "ports",
       {},
       { containers: [container({ ports: [{ containerPort: 80 }] })] },
-      `${list}\nspec.containers[0].ports differs`,
+      `${forbiddenMessage}\nspec.containers[0].ports differs`,
     ],
     [
       "environment variables",
       {},
       { containers: [container({ env: [{ name: "A" }] })] },
-      `${list}\nspec.containers[0].env differs`,
+      `${forbiddenMessage}\nspec.containers[0].env differs`,
     ],
-    ["the node name", { nodeName: "n1" }, { nodeName: "n2" }, `${list}\nspec.nodeName differs`],
-    ["the node selector", {}, { nodeSelector: { a: "b" } }, `${list}\nspec.nodeSelector differs`],
+    ["the node name", { nodeName: "n1" }, { nodeName: "n2" }, `${forbiddenMessage}\nspec.nodeName differs`],
+    ["the node selector", {}, { nodeSelector: { a: "b" } }, `${forbiddenMessage}\nspec.nodeSelector differs`],
     [
       "the number of containers",
       {},
@@ -69,7 +69,7 @@ describe("a pod spec update is rejected for", () => {
       "the grace period",
       {},
       { terminationGracePeriodSeconds: 1 },
-      `${list}\nspec.terminationGracePeriodSeconds differs`,
+      `${forbiddenMessage}\nspec.terminationGracePeriodSeconds differs`,
     ],
     [
       "a longer deadline",
@@ -96,7 +96,8 @@ describe("a pod spec update is rejected for", () => {
       "spec.schedulingGates[0].name: Forbidden: only deletion is allowed, but found new scheduling gate 'x'",
     ],
   ];
-  for (const [what, before, after, text] of cases) test(what, () => expect(change(before, after)).toEqual([text]));
+  for (const [what, before, after, text] of cases)
+    test(what, () => expect(specUpdateProblems(before, after)).toEqual([text]));
 });
 
 test("a status update cannot restart a container under restartPolicy Never, or change the QoS class", () => {

@@ -33,9 +33,9 @@ export function validatePodSpecUpdate(spec: Spec, old: Spec): Errors {
     for (const [index, { image = "" }] of containers.entries())
       if (image === "") errors.push(requiredValue(`spec.${field}[${index}].image`));
   }
-  const deadline = validateDeadline(spec.activeDeadlineSeconds, old.activeDeadlineSeconds);
-  errors.push(...deadline);
-  if (deadline.length > 0 && spec.activeDeadlineSeconds !== undefined) return errors;
+  const deadlineErrors = validateDeadline(spec.activeDeadlineSeconds, old.activeDeadlineSeconds);
+  errors.push(...deadlineErrors);
+  if (deadlineErrors.length > 0 && spec.activeDeadlineSeconds !== undefined) return errors;
   errors.push(...validateTolerationsUpdate(spec, old), ...validateGatesUpdate(spec, old));
 
   // Reset the mutable fields to their old values, so that any remaining difference is a forbidden change.
@@ -177,21 +177,24 @@ function withOldCpuAndMemory(
   container: DeepReadonly<Container>,
   old: DeepReadonly<Container> | undefined,
 ): DeepReadonly<Container> {
-  const amounts = (field: "limits" | "requests", requirements: DeepReadonly<ResourceRequirements> | undefined) => {
+  const withoutCpuAndMemory = (
+    field: "limits" | "requests",
+    requirements: DeepReadonly<ResourceRequirements> | undefined,
+  ) => {
     const { cpu: _cpu, memory: _memory, ...others } = { ...requirements?.[field] };
     return others;
   };
-  const merged = (field: "limits" | "requests") => {
-    const own = amounts(field, container.resources);
+  const withOldAmounts = (field: "limits" | "requests") => {
+    const quantities = withoutCpuAndMemory(field, container.resources);
     for (const name of ["cpu", "memory"]) {
       const before = old?.resources?.[field]?.[name];
-      if (before !== undefined) own[name] = before;
+      if (before !== undefined) quantities[name] = before;
     }
-    return own;
+    return quantities;
   };
   return {
     ...container,
-    resources: { ...container.resources, limits: merged("limits"), requests: merged("requests") },
+    resources: { ...container.resources, limits: withOldAmounts("limits"), requests: withOldAmounts("requests") },
   };
 }
 
@@ -212,12 +215,12 @@ export function validatePodStatusUpdate(
   const fields = ["containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses"] as const;
   for (const field of fields) {
     const policy = field === "ephemeralContainerStatuses" ? "Never" : oldSpec.restartPolicy;
-    const sidecars = field === "initContainerStatuses" ? (oldSpec.initContainers ?? []) : [];
+    const initContainers = field === "initContainerStatuses" ? (oldSpec.initContainers ?? []) : [];
     if (policy === "Always") continue;
     for (const [index, before] of (old[field] ?? []).entries()) {
-      const own = [...oldSpec.containers, ...sidecars].find(({ name }) => name === before.name);
+      const containerSpec = [...oldSpec.containers, ...initContainers].find(({ name }) => name === before.name);
       // A container-level restart policy overrides the pod's.
-      if (own?.restartPolicy !== undefined || !hasTerminatedPermanently(before, policy)) continue;
+      if (containerSpec?.restartPolicy !== undefined || !hasTerminatedPermanently(before, policy)) continue;
       const after = status[field]?.find(({ name }) => name === before.name);
       if (after !== undefined && after.state?.terminated === undefined)
         errors.push(

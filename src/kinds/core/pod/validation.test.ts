@@ -8,7 +8,7 @@ const container = (overrides: Fields = {}) => ({ name: "a", image: "nginx", ...o
 const podProblems = (overrides: Fields) =>
   createProblems(podKind, { spec: { containers: [container()], ...overrides } });
 const containerProblems = (overrides: Fields) => podProblems({ containers: [container(overrides)] });
-const at = "spec.containers[0]";
+const containerPath = "spec.containers[0]";
 
 test("a valid pod that uses many fields is accepted", () => {
   const probe = { httpGet: { path: "/", port: "http" }, initialDelaySeconds: 5 };
@@ -79,39 +79,43 @@ test("a valid pod that uses many fields is accepted", () => {
 
 describe("a container is rejected for", () => {
   const cases: [string, Fields, string, number?][] = [
-    ["no name", { name: undefined }, `${at}.name: Required value`],
-    ["a name that is not a DNS label", { name: "a.b" }, `${at}.name: Invalid value: "a.b": must not contain dots`],
-    ["no image", { image: "" }, `${at}.image: Required value`],
+    ["no name", { name: undefined }, `${containerPath}.name: Required value`],
+    [
+      "a name that is not a DNS label",
+      { name: "a.b" },
+      `${containerPath}.name: Invalid value: "a.b": must not contain dots`,
+    ],
+    ["no image", { image: "" }, `${containerPath}.image: Required value`],
     [
       "restart rules without a restart policy",
       { restartPolicyRules: [{ action: "Restart", exitCodes: { operator: "In", values: [42] } }] },
-      `${at}.restartPolicy: Required value: must specify restartPolicy when restart rules are used`,
+      `${containerPath}.restartPolicy: Required value: must specify restartPolicy when restart rules are used`,
     ],
     [
       "a restart rule without exit codes",
       { restartPolicy: "Never", restartPolicyRules: [{ action: "Restart" }] },
-      `${at}.restartPolicyRules[0].exitCodes: Required value: must be specified`,
+      `${containerPath}.restartPolicyRules[0].exitCodes: Required value: must be specified`,
     ],
     [
       "spaces around the image",
       { image: " x" },
-      `${at}.image: Invalid value: " x": must not have leading or trailing whitespace`,
+      `${containerPath}.image: Invalid value: " x": must not have leading or trailing whitespace`,
     ],
     [
       "an unknown pull policy",
       { imagePullPolicy: "Sometimes" },
-      `${at}.imagePullPolicy: Unsupported value: "Sometimes": supported values: "Always", "IfNotPresent", "Never"`,
+      `${containerPath}.imagePullPolicy: Unsupported value: "Sometimes": supported values: "Always", "IfNotPresent", "Never"`,
     ],
-    ["a missing containerPort", { ports: [{}] }, `${at}.ports[0].containerPort: Required value`],
+    ["a missing containerPort", { ports: [{}] }, `${containerPath}.ports[0].containerPort: Required value`],
     [
       "a port beyond 65535",
       { ports: [{ containerPort: 70000 }] },
-      `${at}.ports[0].containerPort: Invalid value: 70000: must be between 1 and 65535, inclusive`,
+      `${containerPath}.ports[0].containerPort: Invalid value: 70000: must be between 1 and 65535, inclusive`,
     ],
     [
       "an unknown protocol",
       { ports: [{ containerPort: 80, protocol: "tcp" }] },
-      `${at}.ports[0].protocol: Unsupported value: "tcp": supported values: "SCTP", "TCP", "UDP"`,
+      `${containerPath}.ports[0].protocol: Unsupported value: "tcp": supported values: "SCTP", "TCP", "UDP"`,
     ],
     [
       "duplicate port names",
@@ -121,12 +125,12 @@ describe("a container is rejected for", () => {
           { name: "http", containerPort: 81 },
         ],
       },
-      `${at}.ports[1].name: Duplicate value: "http"`,
+      `${containerPath}.ports[1].name: Duplicate value: "http"`,
     ],
     [
       "an invalid port name",
       { ports: [{ name: "80", containerPort: 80 }] },
-      `${at}.ports[0].name: Invalid value: "80": must contain at least one letter (a-z)`,
+      `${containerPath}.ports[0].name: Invalid value: "80": must contain at least one letter (a-z)`,
     ],
     [
       "a duplicate host port",
@@ -136,18 +140,18 @@ describe("a container is rejected for", () => {
           { containerPort: 81, hostPort: 80 },
         ],
       },
-      `${at}.ports[1].hostPort: Duplicate value: "TCP//80"`,
+      `${containerPath}.ports[1].hostPort: Duplicate value: "TCP//80"`,
     ],
-    ["a variable without a name", { env: [{ value: "x" }] }, `${at}.env[0].name: Required value`],
+    ["a variable without a name", { env: [{ value: "x" }] }, `${containerPath}.env[0].name: Required value`],
     [
       "a variable with an equals sign",
       { env: [{ name: "A=B" }] },
-      `${at}.env[0].name: Invalid value: "A=B": a valid environment variable name must consist only of printable ASCII characters other than '='`,
+      `${containerPath}.env[0].name: Invalid value: "A=B": a valid environment variable name must consist only of printable ASCII characters other than '='`,
     ],
     [
       "a variable with a value and a source",
       { env: [{ name: "A", value: "x", valueFrom: { fieldRef: { fieldPath: "metadata.name" } } }] },
-      `${at}.env[0].valueFrom: Invalid value: "": may not be specified when \`value\` is not empty`,
+      `${containerPath}.env[0].valueFrom: Invalid value: "": may not be specified when \`value\` is not empty`,
     ],
     [
       "a variable from two sources",
@@ -156,115 +160,119 @@ describe("a container is rejected for", () => {
           { name: "A", valueFrom: { configMapKeyRef: { name: "c", key: "k" }, secretKeyRef: { name: "c", key: "k" } } },
         ],
       },
-      `${at}.env[0].valueFrom: Invalid value: "": may not have more than one field specified at a time`,
+      `${containerPath}.env[0].valueFrom: Invalid value: "": may not have more than one field specified at a time`,
     ],
     [
       "a variable from an unsupported field",
       { env: [{ name: "A", valueFrom: { fieldRef: { fieldPath: "spec.foo" } } }] },
-      `${at}.env[0].valueFrom.fieldRef.fieldPath: Unsupported value: "spec.foo": supported values: "metadata.name"`,
+      `${containerPath}.env[0].valueFrom.fieldRef.fieldPath: Unsupported value: "spec.foo": supported values: "metadata.name"`,
     ],
     [
       "a variable with an unsupported divisor",
       { env: [{ name: "A", valueFrom: { resourceFieldRef: { resource: "limits.cpu", divisor: "1Mi" } } }] },
-      `${at}.env[0].valueFrom.resourceFieldRef.divisor: Invalid value: "limits.cpu": only divisor's values 1m and 1 are supported with the cpu resource`,
+      `${containerPath}.env[0].valueFrom.resourceFieldRef.divisor: Invalid value: "limits.cpu": only divisor's values 1m and 1 are supported with the cpu resource`,
     ],
     [
       "a secretKeyRef without a key",
       { env: [{ name: "A", valueFrom: { secretKeyRef: { name: "s" } } }] },
-      `${at}.env[0].valueFrom.secretKeyRef.key: Required value`,
+      `${containerPath}.env[0].valueFrom.secretKeyRef.key: Required value`,
     ],
     [
       "an envFrom entry without a source",
       { envFrom: [{}] },
-      `${at}.envFrom: Invalid value: "": must specify one of: \`configMapRef\` or \`secretRef\``,
+      `${containerPath}.envFrom: Invalid value: "": must specify one of: \`configMapRef\` or \`secretRef\``,
     ],
     [
       "a request beyond its limit",
       { resources: { requests: { cpu: "2" }, limits: { cpu: "1" } } },
-      `${at}.resources.requests: Invalid value: "2": must be less than or equal to cpu limit of 1`,
+      `${containerPath}.resources.requests: Invalid value: "2": must be less than or equal to cpu limit of 1`,
     ],
     [
       "an unknown resource",
       { resources: { limits: { disk: "1" } } },
-      `${at}.resources.limits[disk]: Invalid value: "disk": must be a standard resource for containers`,
+      `${containerPath}.resources.limits[disk]: Invalid value: "disk": must be a standard resource for containers`,
       // Two errors, because the request defaults to the limit.
       2,
     ],
     [
       "a negative quantity",
       { resources: { limits: { memory: "-1Gi" } } },
-      `${at}.resources.limits[memory]: Invalid value: "-1Gi": must be greater than or equal to 0`,
+      `${containerPath}.resources.limits[memory]: Invalid value: "-1Gi": must be greater than or equal to 0`,
       // Two errors, because the request defaults to the limit.
       2,
     ],
     [
       "a fractional extended resource",
       { resources: { limits: { "example.com/gpu": "500m" } } },
-      `${at}.resources.limits[example.com/gpu]: Invalid value: "500m": must be an integer`,
+      `${containerPath}.resources.limits[example.com/gpu]: Invalid value: "500m": must be an integer`,
       // Two errors, because the request defaults to the limit.
       2,
     ],
     [
       "an extended resource request without a limit",
       { resources: { requests: { "example.com/gpu": "1" } } },
-      `${at}.resources.limits: Required value: Limit must be set for non overcommitable resources`,
+      `${containerPath}.resources.limits: Required value: Limit must be set for non overcommitable resources`,
     ],
     [
       "a resource named __proto__",
       { resources: { limits: { cpu: "1" }, requests: JSON.parse('{"__proto__":"1"}') } },
-      `${at}.resources.requests[__proto__]: Invalid value: "__proto__": name part must consist of`,
+      `${containerPath}.resources.requests[__proto__]: Invalid value: "__proto__": name part must consist of`,
       2,
     ],
     [
       "a mount of an undefined volume",
       { volumeMounts: [{ name: "v", mountPath: "/v" }] },
-      `${at}.volumeMounts[0].name: Not found: "v"`,
+      `${containerPath}.volumeMounts[0].name: Not found: "v"`,
     ],
     [
       "a probe without a handler",
       { livenessProbe: {} },
-      `${at}.livenessProbe: Required value: must specify a handler type`,
+      `${containerPath}.livenessProbe: Required value: must specify a handler type`,
     ],
     [
       "a probe with two handlers",
       { livenessProbe: { exec: { command: ["a"] }, tcpSocket: { port: 1 } } },
-      `${at}.livenessProbe.tcpSocket: Forbidden: may not specify more than 1 handler type`,
+      `${containerPath}.livenessProbe.tcpSocket: Forbidden: may not specify more than 1 handler type`,
     ],
-    ["a probe without a command", { livenessProbe: { exec: {} } }, `${at}.livenessProbe.exec.command: Required value`],
+    [
+      "a probe without a command",
+      { livenessProbe: { exec: {} } },
+      `${containerPath}.livenessProbe.exec.command: Required value`,
+    ],
     [
       "a probe with an invalid port",
       { livenessProbe: { httpGet: { port: 0 } } },
-      `${at}.livenessProbe.httpGet.port: Invalid value: 0: must be between 1 and 65535, inclusive`,
+      `${containerPath}.livenessProbe.httpGet.port: Invalid value: 0: must be between 1 and 65535, inclusive`,
     ],
     [
       "a liveness probe that must succeed twice",
       { livenessProbe: { tcpSocket: { port: 1 }, successThreshold: 2 } },
-      `${at}.livenessProbe.successThreshold: Invalid value: 2: must be 1`,
+      `${containerPath}.livenessProbe.successThreshold: Invalid value: 2: must be 1`,
     ],
     [
       "a probe with a negative initial delay",
       { readinessProbe: { tcpSocket: { port: 1 }, initialDelaySeconds: -1 } },
-      `${at}.readinessProbe.initialDelaySeconds: Invalid value: -1: must be greater than or equal to 0`,
+      `${containerPath}.readinessProbe.initialDelaySeconds: Invalid value: -1: must be greater than or equal to 0`,
     ],
     [
       "a readiness probe with a grace period",
       { readinessProbe: { tcpSocket: { port: 1 }, terminationGracePeriodSeconds: 1 } },
-      `${at}.readinessProbe.terminationGracePeriodSeconds: Invalid value: 1: must not be set for readinessProbes`,
+      `${containerPath}.readinessProbe.terminationGracePeriodSeconds: Invalid value: 1: must not be set for readinessProbes`,
     ],
     [
       "a sleep hook longer than the grace period",
       { lifecycle: { preStop: { sleep: { seconds: 31 } } } },
-      `${at}.lifecycle.preStop.sleep: Invalid value: 31: must be non-negative and less than terminationGracePeriodSeconds (30)`,
+      `${containerPath}.lifecycle.preStop.sleep: Invalid value: 31: must be non-negative and less than terminationGracePeriodSeconds (30)`,
     ],
     [
       "a negative runAsUser",
       { securityContext: { runAsUser: -1 } },
-      `${at}.securityContext.runAsUser: Invalid value: -1: must be between 0 and 4294967295, inclusive`,
+      `${containerPath}.securityContext.runAsUser: Invalid value: -1: must be between 0 and 4294967295, inclusive`,
     ],
     [
       "privileged mode with allowPrivilegeEscalation: false",
       { securityContext: { privileged: true, allowPrivilegeEscalation: false } },
-      `${at}.securityContext: Invalid value: {"privileged":true,"allowPrivilegeEscalation":false}: cannot set \`allowPrivilegeEscalation\` to false and \`privileged\` to true`,
+      `${containerPath}.securityContext: Invalid value: {"privileged":true,"allowPrivilegeEscalation":false}: cannot set \`allowPrivilegeEscalation\` to false and \`privileged\` to true`,
     ],
   ];
   for (const [what, overrides, text, count = 1] of cases)
@@ -469,5 +477,5 @@ test("recursiveReadOnly needs a known mode, a read-only mount and no mount propa
     { recursiveReadOnly: "Enabled" },
     { readOnly: true, recursiveReadOnly: "IfPossible", mountPropagation: "HostToContainer" },
   ])
-    expect(problems(mount)).toEqual([expect.stringContaining(`${at}.volumeMounts[0].recursiveReadOnly`)]);
+    expect(problems(mount)).toEqual([expect.stringContaining(`${containerPath}.volumeMounts[0].recursiveReadOnly`)]);
 });

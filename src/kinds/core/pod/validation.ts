@@ -63,7 +63,7 @@ export function validatePodSpec(spec: DeepReadonly<PodSpec>, path: string, isPod
     ...(spec.readinessGates ?? []).flatMap(({ conditionType }, index) =>
       checkQualifiedName(conditionType, `${path}.readinessGates[${index}].conditionType`),
     ),
-    ...validateGates(spec, `${path}.schedulingGates`),
+    ...validateSchedulingGates(spec, `${path}.schedulingGates`),
     ...validateSpread(spec.topologySpreadConstraints ?? [], `${path}.topologySpreadConstraints`),
     ...validateNames(spec, path),
     ...validateNumbers(spec, path),
@@ -184,7 +184,7 @@ function validateDns({ dnsPolicy, dnsConfig }: DeepReadonly<PodSpec>, podPath: s
   return errors;
 }
 
-function validateGates({ schedulingGates = [] }: DeepReadonly<PodSpec>, path: string): Errors {
+function validateSchedulingGates({ schedulingGates = [] }: DeepReadonly<PodSpec>, path: string): Errors {
   const errors: Errors = [];
   const names = new Set<string>();
   for (const [index, { name }] of schedulingGates.entries()) {

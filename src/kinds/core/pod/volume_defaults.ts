@@ -2,20 +2,20 @@ import { defaultPullPolicy } from "./image.ts";
 import type { Volume } from "./volume.ts";
 
 /** The default file mode: 0644 in octal. */
-const fileMode = 420;
+const defaultFileMode = 420;
 
 export function defaultVolume(volume: Volume): void {
   // A volume without a source defaults to emptyDir.
   if (Object.keys(volume).every((field) => field === "name")) volume.emptyDir = {};
   if (volume.hostPath !== undefined) volume.hostPath.type ??= "";
-  if (volume.secret !== undefined) volume.secret.defaultMode ??= fileMode;
-  if (volume.configMap !== undefined) volume.configMap.defaultMode ??= fileMode;
+  if (volume.secret !== undefined) volume.secret.defaultMode ??= defaultFileMode;
+  if (volume.configMap !== undefined) volume.configMap.defaultMode ??= defaultFileMode;
   if (volume.downwardAPI !== undefined) {
-    volume.downwardAPI.defaultMode ??= fileMode;
+    volume.downwardAPI.defaultMode ??= defaultFileMode;
     defaultFiles(volume.downwardAPI.items);
   }
   if (volume.projected !== undefined) {
-    volume.projected.defaultMode ??= fileMode;
+    volume.projected.defaultMode ??= defaultFileMode;
     for (const { downwardAPI, serviceAccountToken } of volume.projected.sources ?? []) {
       if (downwardAPI !== undefined) defaultFiles(downwardAPI.items);
       if (serviceAccountToken !== undefined) serviceAccountToken.expirationSeconds ??= 3600;

@@ -155,17 +155,21 @@ function validateProjected({ defaultMode, sources = [] }: DeepReadonly<Projected
     if (downwardAPI !== undefined) errors.push(...validateDownward(downwardAPI.items ?? [], `${at}.downwardAPI`));
     errors.push(...validateCertificateSources(source, at));
     if (serviceAccountToken === undefined) continue;
-    const token = `${at}.serviceAccountToken`;
+    const tokenFieldPath = `${at}.serviceAccountToken`;
     const seconds = serviceAccountToken.expirationSeconds ?? 3600;
     if (seconds < 600)
       errors.push(
-        invalidValue(`${token}.expirationSeconds`, seconds, "may not specify a duration less than 10 minutes"),
+        invalidValue(`${tokenFieldPath}.expirationSeconds`, seconds, "may not specify a duration less than 10 minutes"),
       );
     if (seconds > 2 ** 32)
       errors.push(
-        invalidValue(`${token}.expirationSeconds`, seconds, "may not specify a duration larger than 2^32 seconds"),
+        invalidValue(
+          `${tokenFieldPath}.expirationSeconds`,
+          seconds,
+          "may not specify a duration larger than 2^32 seconds",
+        ),
       );
-    errors.push(...checkFilePath(serviceAccountToken.path, `${token}.path`));
+    errors.push(...checkFilePath(serviceAccountToken.path, `${tokenFieldPath}.path`));
   }
   return [...errors, ...ratcheted(checkCertificatePaths(sources, path))];
 }

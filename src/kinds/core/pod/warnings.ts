@@ -3,7 +3,7 @@ import { canonicalQuantity, parseQuantity } from "../../machinery/quantity.ts";
 import type { ObjectMeta } from "../../meta/meta.ts";
 import { nodeLabelWarnings, nodeSelectorTermWarnings } from "../node_label_warnings.ts";
 import { claimWarnings } from "../persistent_volume_claim.ts";
-import { appArmorAnnotation, profileOfAnnotation } from "./app_armor.ts";
+import { appArmorAnnotationPrefix, profileOfAnnotation } from "./app_armor.ts";
 import type { Container } from "./container.ts";
 import type { PodSpec } from "./spec.ts";
 import type { Volume } from "./volume.ts";
@@ -47,8 +47,8 @@ const deprecatedAnnotationMessages: Readonly<Record<string, string>> = {
   "security.alpha.kubernetes.io/unsafe-sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
 };
 const seccompText = 'non-functional in v1.27+; use the "seccompProfile" field instead';
-const podSeccomp = "seccomp.security.alpha.kubernetes.io/pod";
-const containerSeccomp = "container.seccomp.security.alpha.kubernetes.io/";
+const podSeccompAnnotation = "seccomp.security.alpha.kubernetes.io/pod";
+const containerSeccompPrefix = "container.seccomp.security.alpha.kubernetes.io/";
 
 const deprecatedVolumeMessages: readonly (readonly [keyof Volume, string])[] = [
   ["photonPersistentDisk", "deprecated in v1.11, non-functional in v1.16+"],
@@ -82,19 +82,23 @@ export function podTemplateWarnings({ metadata, spec }: PodOrTemplate, path: str
   for (const [index, { name }] of (spec.imagePullSecrets ?? []).entries())
     if (!name) warnings.push(`${at}.imagePullSecrets[${index}].name: invalid empty name ""`);
   warnings.push(...fractionalByteWarnings(spec.overhead, `${at}.overhead`));
-  if (spec.securityContext?.seccompProfile === undefined) warnings.push(...annotationWarnings(podSeccomp, seccompText));
+  if (spec.securityContext?.seccompProfile === undefined)
+    warnings.push(...annotationWarnings(podSeccompAnnotation, seccompText));
   for (const field of ["initContainers", "containers"] as const)
     for (const [index, container] of (spec[field] ?? []).entries()) {
       const { name, securityContext } = container;
       if (securityContext?.seccompProfile === undefined)
-        warnings.push(...annotationWarnings(`${containerSeccomp}${name}`, seccompText));
+        warnings.push(...annotationWarnings(`${containerSeccompPrefix}${name}`, seccompText));
       // Also warn if the appArmorProfile field matches the annotation, because the field may have been copied from the
       // annotation.
-      const annotation = profileOfAnnotation(annotations[appArmorAnnotation + name] ?? "");
-      if (securityContext?.appArmorProfile === undefined || securityContext.appArmorProfile.type === annotation?.type)
+      const annotatedProfile = profileOfAnnotation(annotations[appArmorAnnotationPrefix + name] ?? "");
+      if (
+        securityContext?.appArmorProfile === undefined ||
+        securityContext.appArmorProfile.type === annotatedProfile?.type
+      )
         warnings.push(
           ...annotationWarnings(
-            `${appArmorAnnotation}${name}`,
+            `${appArmorAnnotationPrefix}${name}`,
             'deprecated since v1.30; use the "appArmorProfile" field instead',
           ),
         );
@@ -207,12 +211,12 @@ function containerWarnings({ env = [], ports = [], resources }: Container, path:
       );
     names.add(name);
   }
-  const first = new Map<string, number>();
+  const firstIndexByPort = new Map<string, number>();
   for (const [index, { containerPort, protocol, hostPort = 0, hostIP = "" }] of ports.entries()) {
     const key = `${containerPort}/${protocol}/${hostPort}/${hostIP}`;
-    const earlier = first.get(key);
-    if (earlier === undefined) first.set(key, index);
-    else warnings.push(`${path}.ports[${index}]: duplicate port definition with ${path}.ports[${earlier}]`);
+    const earlierIndex = firstIndexByPort.get(key);
+    if (earlierIndex === undefined) firstIndexByPort.set(key, index);
+    else warnings.push(`${path}.ports[${index}]: duplicate port definition with ${path}.ports[${earlierIndex}]`);
   }
   return warnings;
 }

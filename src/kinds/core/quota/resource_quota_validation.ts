@@ -11,7 +11,7 @@ type Spec = DeepReadonly<ResourceQuotaSpec>;
 const computeResources = ["cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"];
 const podResources = ["pods", ...computeResources];
 /** The standard resources that a quota of each scope may limit. */
-const scopes: ReadonlyMap<string, readonly string[]> = new Map([
+const resourcesByScope: ReadonlyMap<string, readonly string[]> = new Map([
   ["Terminating", podResources],
   ["NotTerminating", podResources],
   ["BestEffort", ["pods"]],
@@ -25,7 +25,7 @@ const conflictingScopes = [
   ["Terminating", "NotTerminating"],
 ] as const;
 /** Scopes that have no values, and so accept only the Exists operator. */
-const plainScopes = ["Terminating", "NotTerminating", "BestEffort", "NotBestEffort", "CrossNamespacePodAffinity"];
+const existsOnlyScopes = ["Terminating", "NotTerminating", "BestEffort", "NotBestEffort", "CrossNamespacePodAffinity"];
 
 export function validateQuotaSpec(spec: Spec, path: string): Errors {
   return [
@@ -51,15 +51,15 @@ export function validateAmounts(amounts: Readonly<Record<string, string>>, path:
 
 function isIntegerResource(name: string): boolean {
   if (!name.includes("/")) return !/cpu|memory|storage/.test(name);
-  const extended = !name.includes("kubernetes.io/") && !name.startsWith("requests.");
-  return extended && qualifiedNameProblems(`requests.${name}`).length === 0;
+  const isExtendedResource = !name.includes("kubernetes.io/") && !name.startsWith("requests.");
+  return isExtendedResource && qualifiedNameProblems(`requests.${name}`).length === 0;
 }
 
 function validateScopes({ hard = {}, scopes: specified = [] }: Spec, path: string): Errors {
   const at = `${path}.scopes`;
   const errors: Errors = [];
   for (const scope of specified) {
-    if (!scopes.has(scope)) errors.push(invalidValue(at, specified, "unsupported scope"));
+    if (!resourcesByScope.has(scope)) errors.push(invalidValue(at, specified, "unsupported scope"));
     for (const _ of unsupportedResources(scope, hard))
       errors.push(invalidValue(at, specified, "unsupported scope applied to resource"));
   }
@@ -67,7 +67,7 @@ function validateScopes({ hard = {}, scopes: specified = [] }: Spec, path: strin
 }
 
 function unsupportedResources(scope: string, hard: Readonly<Record<string, string>>): string[] {
-  const supported = scopes.get(scope);
+  const supported = resourcesByScope.get(scope);
   return Object.keys(hard).filter(
     (name) => isQuotaResource(name) && supported !== undefined && !supported.includes(name),
   );
@@ -85,10 +85,10 @@ function validateSelector({ hard = {}, scopeSelector, scopes: specified }: Spec,
   const { matchExpressions = [] } = scopeSelector;
   const errors: Errors = [];
   for (const { scopeName, operator, values = [] } of matchExpressions) {
-    if (!scopes.has(scopeName)) errors.push(invalidValue(`${at}.scopeName`, scopeName, "unsupported scope"));
+    if (!resourcesByScope.has(scopeName)) errors.push(invalidValue(`${at}.scopeName`, scopeName, "unsupported scope"));
     for (const _ of unsupportedResources(scopeName, hard))
       errors.push(invalidValue(at, scopeSelector, "unsupported scope applied to resource"));
-    if (plainScopes.includes(scopeName) && operator !== "Exists")
+    if (existsOnlyScopes.includes(scopeName) && operator !== "Exists")
       errors.push(
         invalidValue(
           `${at}.operator`,

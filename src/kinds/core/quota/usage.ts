@@ -27,21 +27,21 @@ export type CountedObject = { readonly [field: string]: unknown };
 
 const oneUnit = quantityOf(1);
 /** Resources that a quota can also count by their plain name, without "count/". */
-const countedByName = ["configmaps", "resourcequotas", "replicationcontrollers", "secrets"];
-const classSuffix = ".storageclass.storage.k8s.io/";
+const resourcesWithPlainCountName = ["configmaps", "resourcequotas", "replicationcontrollers", "secrets"];
+const storageClassInfix = ".storageclass.storage.k8s.io/";
 const devicesSuffix = ".deviceclass.resource.k8s.io/devices";
 
-export function countName({ group, plural }: ResourceName): string {
+export function objectCountName({ group, plural }: ResourceName): string {
   return `count/${group === "" ? plural : `${plural}.${group}`}`;
 }
 
 /** The usage of one object, by quota resource name. */
 export function usageOf(resource: ResourceName, object: CountedObject): Quantities {
-  const usage = new Map([[countName(resource), oneUnit]]);
+  const usage = new Map([[objectCountName(resource), oneUnit]]);
   if (resource.group === "resource.k8s.io" && resource.plural === "resourceclaims")
     return addAll(usage, deviceUsage((object.spec ?? {}) as DeepReadonly<ResourceClaimSpec>));
   if (resource.group !== "") return usage;
-  if (countedByName.includes(resource.plural)) usage.set(resource.plural, oneUnit);
+  if (resourcesWithPlainCountName.includes(resource.plural)) usage.set(resource.plural, oneUnit);
   // Safe casts: a CountedObject has been checked against its schema.
   if (resource.plural === "pods") return addAll(usage, podUsage(object as DeepReadonly<Pod>));
   if (resource.plural === "services")
@@ -106,7 +106,7 @@ function claimUsage({ metadata, spec, status }: Claim): Quantities {
   const storageClass =
     metadata?.annotations?.["volume.beta.kubernetes.io/storage-class"] ?? spec?.storageClassName ?? "";
   if (storageClass !== "")
-    for (const [name, quantity] of [...usage]) usage.set(storageClass + classSuffix + name, quantity);
+    for (const [name, quantity] of [...usage]) usage.set(storageClass + storageClassInfix + name, quantity);
   return usage;
 }
 
@@ -137,9 +137,9 @@ export function countedResources(names: readonly string[]): ResourceName[] {
     if (name.startsWith("count/")) {
       const [plural = "", ...group] = name.slice("count/".length).split(".");
       add(plural, group.join("."));
-    } else if (countedByName.includes(name)) add(name);
+    } else if (resourcesWithPlainCountName.includes(name)) add(name);
     else if (name === "services" || name.startsWith("services.")) add("services");
-    else if (name === "persistentvolumeclaims" || name === "requests.storage" || name.includes(classSuffix))
+    else if (name === "persistentvolumeclaims" || name === "requests.storage" || name.includes(storageClassInfix))
       add("persistentvolumeclaims");
     else if (name.endsWith(devicesSuffix)) add("resourceclaims", "resource.k8s.io");
     else add("pods");
@@ -181,7 +181,7 @@ function podMatches(requirement: Requirement, spec: DeepReadonly<PodSpec>): bool
     case "PriorityClass":
       return nameMatches(requirement, spec.priorityClassName);
     case "CrossNamespacePodAffinity":
-      return reachesOtherNamespaces(spec);
+      return hasCrossNamespaceAffinity(spec);
     default:
       return false;
   }
@@ -209,7 +209,7 @@ function nameMatches({ operator, values = [] }: Requirement, name: string | unde
   );
 }
 
-function reachesOtherNamespaces({ affinity }: DeepReadonly<PodSpec>): boolean {
+function hasCrossNamespaceAffinity({ affinity }: DeepReadonly<PodSpec>): boolean {
   return [affinity?.podAffinity, affinity?.podAntiAffinity].some((candidate) =>
     [
       ...(candidate?.requiredDuringSchedulingIgnoredDuringExecution ?? []),
@@ -245,7 +245,7 @@ export function missingQuotaResources(names: readonly string[], spec: DeepReadon
  * its replacement. The time is `deletionTimestamp` plus one more grace period, plus one minute to allow for clock skew
  * between servers.
  */
-export function overdueAtMs({ metadata }: { readonly metadata?: DeepReadonly<ObjectMeta> | undefined }): number {
+export function quotaReleaseTimeMs({ metadata }: { readonly metadata?: DeepReadonly<ObjectMeta> | undefined }): number {
   const { deletionTimestamp, deletionGracePeriodSeconds = 0 } = metadata ?? {};
   if (deletionTimestamp === undefined) return Number.POSITIVE_INFINITY;
   return Date.parse(deletionTimestamp) + Number(deletionGracePeriodSeconds) * 1000 + 60_000;
@@ -262,8 +262,8 @@ export function countQuota(
   for (const [resource, object] of objects) {
     if (!isInScope(spec, resource, object)) continue;
     const usage = usageOf(resource, object);
-    const overdue = resource.group === "" && resource.plural === "pods" && overdueAtMs(object) <= nowMs;
-    total = addAll(total, overdue ? new Map([...usage].filter(([name]) => name === "count/pods")) : usage);
+    const isReleased = resource.group === "" && resource.plural === "pods" && quotaReleaseTimeMs(object) <= nowMs;
+    total = addAll(total, isReleased ? new Map([...usage].filter(([name]) => name === "count/pods")) : usage);
   }
   const used = Object.keys(hard).map((name) => [name, formatQuantity(total.get(name) ?? zero)] as const);
   return { hard: { ...hard }, used: Object.fromEntries(used) };

@@ -164,9 +164,9 @@ describe("an update of a service", () => {
   const before = { ports, clusterIP: "10.43.0.1" };
 
   test("may not change the cluster IP, even through clusterIP alone", () => {
-    const rejected = ['spec.clusterIPs[0]: Invalid value: ["10.43.0.2"]: may not change once set'];
-    expect(update(before, { ports, clusterIP: "10.43.0.2" })).toEqual(rejected);
-    expect(update(before, { ports, clusterIP: "10.43.0.2", clusterIPs: ["10.43.0.1"] })).toEqual(rejected);
+    const expectedProblems = ['spec.clusterIPs[0]: Invalid value: ["10.43.0.2"]: may not change once set'];
+    expect(update(before, { ports, clusterIP: "10.43.0.2" })).toEqual(expectedProblems);
+    expect(update(before, { ports, clusterIP: "10.43.0.2", clusterIPs: ["10.43.0.1"] })).toEqual(expectedProblems);
   });
 
   test("keeps the cluster IP if it is omitted", () => {
@@ -237,9 +237,9 @@ describe("an update of a service", () => {
     for (const old of [nodePort, loadBalancer]) {
       expect(update(old, { ...old, type: "ClusterIP" })).toEqual([]);
       // Older clients clear only clusterIP.
-      const name = { ...old, type: "ExternalName", externalName: "a.example.com", clusterIP: "" };
-      expect(update(old, name)).toEqual([]);
-      const { object } = updated(serviceKind, { spec: old }, { spec: name });
+      const externalNameSpec = { ...old, type: "ExternalName", externalName: "a.example.com", clusterIP: "" };
+      expect(update(old, externalNameSpec)).toEqual([]);
+      const { object } = updated(serviceKind, { spec: old }, { spec: externalNameSpec });
       expect(object.spec).toEqual({
         type: "ExternalName",
         externalName: "a.example.com",

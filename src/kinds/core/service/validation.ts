@@ -25,14 +25,14 @@ import type { ServicePort, ServiceSpec } from "./spec.ts";
 
 type Spec = DeepReadonly<ServiceSpec>;
 
-const types = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
+const serviceTypes = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
 
 export function validateServiceSpec(spec: Spec, hasAllPorts = false): Errors {
   const { type = "", ports = [] } = spec;
   const headless = spec.clusterIP === "None";
   const errors: Errors = [];
-  const needsNoPorts = headless || (hasAllPorts && type === "ClusterIP");
-  if (ports.length === 0 && !needsNoPorts && type !== "ExternalName") errors.push(requiredValue("spec.ports"));
+  const mayOmitPorts = headless || (hasAllPorts && type === "ClusterIP");
+  if (ports.length === 0 && !mayOmitPorts && type !== "ExternalName") errors.push(requiredValue("spec.ports"));
   if (headless && (type === "LoadBalancer" || type === "NodePort"))
     errors.push(invalidValue("spec.clusterIPs[0]", "None", `may not be set to 'None' for ${type} services`));
   if (type === "ExternalName") errors.push(...validateExternalName(spec));
@@ -41,7 +41,7 @@ export function validateServiceSpec(spec: Spec, hasAllPorts = false): Errors {
     ...validateLabels(spec.selector, "spec.selector"),
     ...validateAffinity(spec),
     ...validateAddresses(spec),
-    ...checkOneOf(type, types, "spec.type", "required"),
+    ...checkOneOf(type, serviceTypes, "spec.type", "required"),
     ...validateTraffic(spec),
   );
   return errors;
@@ -128,8 +128,8 @@ function validateAddresses(spec: Spec): Errors {
     if (families.has(family)) errors.push(duplicateValue(at, family));
     families.add(family);
     const address = clusterIPs[index];
-    const actual = address === undefined || address === "None" ? undefined : ipFamily(address);
-    if (actual !== undefined && actual !== family)
+    const addressFamily = address === undefined || address === "None" ? undefined : ipFamily(address);
+    if (addressFamily !== undefined && addressFamily !== family)
       errors.push(
         invalidValue(
           `spec.clusterIPs[${index}]`,

@@ -8,7 +8,7 @@ import { PatchError } from "./patch_error.ts";
 const operationLimit = 10_000;
 const copiedBytesLimit = 3 << 20;
 /** The maximum total number of list items that one patch's insertions and removals may shift. */
-const movedItemsLimit = 500_000_000;
+const shiftedItemsLimit = 500_000_000;
 
 interface Operation {
   readonly op: "add" | "remove" | "replace" | "move" | "copy" | "test";
@@ -25,8 +25,8 @@ interface Operation {
  */
 export function jsonPatch(document: unknown, patch: unknown): unknown {
   const operations = parse(patch);
-  let copied = 0;
-  const budget = { left: movedItemsLimit };
+  let copiedBytes = 0;
+  const budget = { left: shiftedItemsLimit };
   let root = document;
   for (const { op, path, from, value } of operations)
     switch (op) {
@@ -48,8 +48,8 @@ export function jsonPatch(document: unknown, patch: unknown): unknown {
       }
       case "copy": {
         const source = copyJson(read(root, from, true) ?? null);
-        copied += stringifyJson(source)?.length ?? 0;
-        if (copied > copiedBytesLimit)
+        copiedBytes += stringifyJson(source)?.length ?? 0;
+        if (copiedBytes > copiedBytesLimit)
           throw new PatchError(`the copies of this patch exceed ${copiedBytesLimit} bytes`);
         root = add(root, path, source, budget);
         break;
@@ -114,7 +114,7 @@ function isInside(path: readonly string[], outer: readonly string[]): boolean {
 function read(root: unknown, path: readonly string[], lenient = false): unknown {
   let value = root;
   for (const [depth, step] of path.entries()) {
-    if (Array.isArray(value)) value = value[index(step, value.length - 1, path)];
+    if (Array.isArray(value)) value = value[parseIndex(step, value.length - 1, path)];
     else if (isRecord(value) && Object.hasOwn(value, step)) value = value[step];
     else if (lenient && isRecord(value) && depth === path.length - 1) return undefined;
     else throw new PatchError(`doc is missing path: ${formatPointer(path)}`);
@@ -122,7 +122,7 @@ function read(root: unknown, path: readonly string[], lenient = false): unknown 
   return value;
 }
 
-function index(step: string, last: number, path: readonly string[]): number {
+function parseIndex(step: string, last: number, path: readonly string[]): number {
   const at = /^(0|[1-9]\d*)$/.test(step) ? Number(step) : -1;
   if (at < 0 || at > last)
     throw new PatchError(`index ${JSON.stringify(step)} of ${formatPointer(path)} is out of bounds`);
@@ -134,21 +134,27 @@ function parentOf(root: unknown, path: readonly string[]): { readonly parent: un
 }
 
 /** The number of list items that the patch may still shift. */
-interface MoveBudget {
+interface ShiftBudget {
   left: number;
 }
 
-function splice(list: unknown[], at: number, deleteCount: number, added: readonly unknown[], budget: MoveBudget): void {
+function splice(
+  list: unknown[],
+  at: number,
+  deleteCount: number,
+  added: readonly unknown[],
+  budget: ShiftBudget,
+): void {
   budget.left -= list.length - at;
-  if (budget.left < 0) throw new PatchError(`the patch moves more than ${movedItemsLimit} items of lists`);
+  if (budget.left < 0) throw new PatchError(`the patch moves more than ${shiftedItemsLimit} items of lists`);
   list.splice(at, deleteCount, ...added);
 }
 
-function add(root: unknown, path: readonly string[], value: unknown, budget: MoveBudget): unknown {
+function add(root: unknown, path: readonly string[], value: unknown, budget: ShiftBudget): unknown {
   if (path.length === 0) return value;
   const { parent, last } = parentOf(root, path);
   if (Array.isArray(parent))
-    splice(parent, last === "-" ? parent.length : index(last, parent.length, path), 0, [value], budget);
+    splice(parent, last === "-" ? parent.length : parseIndex(last, parent.length, path), 0, [value], budget);
   else if (isRecord(parent)) setField(parent, last, value);
   else throw new PatchError(`doc is missing path: ${formatPointer(path)}`);
   return root;
@@ -156,7 +162,7 @@ function add(root: unknown, path: readonly string[], value: unknown, budget: Mov
 
 function replace(root: unknown, path: readonly string[], value: unknown): unknown {
   const { parent, last } = parentOf(root, path);
-  if (Array.isArray(parent)) parent[index(last, parent.length - 1, path)] = value;
+  if (Array.isArray(parent)) parent[parseIndex(last, parent.length - 1, path)] = value;
   else if (isRecord(parent)) setField(parent, last, value);
   return root;
 }
@@ -164,12 +170,12 @@ function replace(root: unknown, path: readonly string[], value: unknown): unknow
 function remove(
   root: unknown,
   path: readonly string[],
-  budget: MoveBudget,
+  budget: ShiftBudget,
 ): { readonly root: unknown; readonly value: unknown } {
   if (path.length === 0) return { root: null, value: root };
   const value = read(root, path);
   const { parent, last }: { parent: unknown; last: string } = parentOf(root, path);
-  if (Array.isArray(parent)) splice(parent, index(last, parent.length - 1, path), 1, [], budget);
+  if (Array.isArray(parent)) splice(parent, parseIndex(last, parent.length - 1, path), 1, [], budget);
   else if (isRecord(parent)) deleteField(parent, last);
   return { root, value };
 }

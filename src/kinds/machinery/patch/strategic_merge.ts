@@ -24,22 +24,22 @@ const deletePrefix = "$deleteFromPrimitiveList/";
 
 interface Strategy {
   /** The type of the field's value, if the schema declares it. */
-  readonly of: Type | undefined;
+  readonly valueType: Type | undefined;
   readonly merges: boolean;
   readonly replaces: boolean;
   readonly key: string;
 }
 
-const defaultStrategy: Strategy = { of: undefined, merges: false, replaces: false, key: "" };
+const defaultStrategy: Strategy = { valueType: undefined, merges: false, replaces: false, key: "" };
 
 function strategyOf(schema: Type | undefined, name: string): Strategy {
-  if (schema?.type === "map") return { ...defaultStrategy, of: schema.value };
+  if (schema?.type === "map") return { ...defaultStrategy, valueType: schema.value };
   if (schema?.type !== "message" || !Object.hasOwn(schema.fields, name)) return defaultStrategy;
   const field: Field | undefined = schema.fields[name];
   if (field === undefined) return defaultStrategy;
   const strategies = field.options.patchStrategy?.split(",") ?? [];
   return {
-    of: fieldType(field),
+    valueType: fieldType(field),
     merges: strategies.includes("merge"),
     replaces: strategies.includes("replace"),
     key: field.options.patchMergeKey ?? "",
@@ -72,7 +72,7 @@ function mergeField(schema: Type | undefined, result: Fields, name: string, valu
   const current = ownField(result, name);
   if (isRecord(value)) {
     const base = isRecord(current) && !strategy.replaces ? current : {};
-    const merged = mergeObject(strategy.of, base, value);
+    const merged = mergeObject(strategy.valueType, base, value);
     // Deleting an absent field must not create an empty object.
     if (current === undefined && ownField(value, "$patch") === "delete") return;
     setField(result, name, merged);
@@ -98,16 +98,16 @@ function deleteFromList(result: Fields, name: string, values: unknown): void {
   if (!Array.isArray(values))
     throw new PatchError(`invalid patch format of primitive list: ${deletePrefix}${name} must be a list`, true);
   if (!Array.isArray(current)) return;
-  const removed = new Set(values.map(canonicalJson));
+  const valuesToRemove = new Set(values.map(canonicalJson));
   setField(
     result,
     name,
-    current.filter((item) => !removed.has(canonicalJson(item))),
+    current.filter((item) => !valuesToRemove.has(canonicalJson(item))),
   );
 }
 
 function mergeList(strategy: Strategy, original: readonly unknown[], patch: readonly unknown[]): unknown[] {
-  const item = strategy.of?.type === "list" ? strategy.of.item : undefined;
+  const itemType = strategy.valueType?.type === "list" ? strategy.valueType.item : undefined;
   const { key } = strategy;
   if (key === "") {
     const existingValues = new Set(original.map(canonicalJson));
@@ -132,7 +132,7 @@ function mergeList(strategy: Strategy, original: readonly unknown[], patch: read
     if (ownField(value, key) === undefined)
       throw new PatchError(`map: ${stringifyJson(value)} does not contain declared merge key: ${key}`, true);
     if (ownField(value, "$patch") === "delete") merged.delete(value);
-    else merged.change(value, (base) => mergeObject(item, isRecord(base) ? base : {}, value));
+    else merged.change(value, (base) => mergeObject(itemType, isRecord(base) ? base : {}, value));
   }
   const remainingItems = patchItems.filter((value) => ownField(value, "$patch") !== "delete");
   return reorder(merged.items(), remainingItems, original, keyOf);
@@ -151,20 +151,20 @@ class KeyedItems {
   }
 
   #push(item: unknown): void {
-    const name = this.#keyOf(item);
-    if (name !== undefined) {
-      const positions = this.#indexes.get(name);
+    const key = this.#keyOf(item);
+    if (key !== undefined) {
+      const positions = this.#indexes.get(key);
       if (positions) positions.push(this.#items.length);
-      else this.#indexes.set(name, [this.#items.length]);
+      else this.#indexes.set(key, [this.#items.length]);
     }
     this.#items.push([item]);
   }
 
   /** Deletes every item that has the same merge key as `patchItem`. */
   delete(patchItem: unknown): void {
-    const name = this.#keyOf(patchItem) ?? "";
-    for (const position of this.#indexes.get(name) ?? []) this.#items[position] = undefined;
-    this.#indexes.delete(name);
+    const key = this.#keyOf(patchItem) ?? "";
+    for (const position of this.#indexes.get(key) ?? []) this.#items[position] = undefined;
+    this.#indexes.delete(key);
   }
 
   /** Replaces the first item that has the same merge key as `patchItem`, or appends an item if there is none. */
@@ -203,8 +203,9 @@ function setOrder(
         throw new PatchError(`The order in patch list: ${name} doesn't match ${orderPrefix}${name}`, true);
   }
   const merged = ownField(result, name);
-  const before = ownField(original, name);
-  if (Array.isArray(merged)) setField(result, name, reorder(merged, order, Array.isArray(before) ? before : [], keyOf));
+  const originalList = ownField(original, name);
+  if (Array.isArray(merged))
+    setField(result, name, reorder(merged, order, Array.isArray(originalList) ? originalList : [], keyOf));
 }
 
 /** Returns an item's merge key, or undefined if it has none. An item without a key matches no other item. */
@@ -220,8 +221,8 @@ function keyedBy(key: string): KeyOf {
 function indexesIn(list: readonly unknown[], keyOf: KeyOf): (item: unknown) => number {
   const positions = new Map<string, number>();
   for (const [at, item] of list.entries()) {
-    const name = keyOf(item);
-    if (name !== undefined && !positions.has(name)) positions.set(name, at);
+    const key = keyOf(item);
+    if (key !== undefined && !positions.has(key)) positions.set(key, at);
   }
   return (item) => positions.get(keyOf(item) ?? "") ?? -1;
 }
@@ -233,10 +234,10 @@ function indexesIn(list: readonly unknown[], keyOf: KeyOf): (item: unknown) => n
 function reorder(
   items: readonly unknown[],
   order: readonly unknown[],
-  before: readonly unknown[],
+  originalList: readonly unknown[],
   keyOf: KeyOf,
 ): unknown[] {
-  const [indexInOrder, indexBefore] = [indexesIn(order, keyOf), indexesIn(before, keyOf)];
+  const [indexInOrder, indexInOriginal] = [indexesIn(order, keyOf), indexesIn(originalList, keyOf)];
   const listedItems: { readonly item: unknown; readonly position: number }[] = [];
   const unlistedItems: unknown[] = [];
   for (const item of items) {
@@ -248,10 +249,10 @@ function reorder(
   const result: unknown[] = [];
   let next = 0;
   for (const { item } of listedItems) {
-    const originalIndex = indexBefore(item);
+    const originalIndex = indexInOriginal(item);
     // First emit the unlisted items that came before this item in the original list.
     for (; next < unlistedItems.length && originalIndex >= 0; next++) {
-      const other = indexBefore(unlistedItems[next]);
+      const other = indexInOriginal(unlistedItems[next]);
       if (other < 0 || other > originalIndex) break;
       result.push(unlistedItems[next]);
     }

@@ -32,7 +32,7 @@ interface RequestOptions {
   readonly credentials?: RegistryCredentials;
 }
 
-class Timeout extends Error {}
+class TimeoutError extends Error {}
 
 const successStatusCodes = { 101: true, 200: true, 201: true, 204: true, 304: true };
 
@@ -45,7 +45,7 @@ export class DockerConnection {
   readonly #clock: Clock;
   #modem: Promise<Modem> | undefined;
   #architecture = "";
-  #minor = 0;
+  #apiMinor = 0;
 
   /** `host` is a URL such as "unix:///var/run/docker.sock" or "tcp://127.0.0.1:2375". */
   constructor(host: string, clock: Clock) {
@@ -61,7 +61,7 @@ export class DockerConnection {
 
   /** True if image inspections report where an image came from. */
   get reportsOrigins(): boolean {
-    return this.#minor >= 53;
+    return this.#apiMinor >= 53;
   }
 
   /**
@@ -69,12 +69,12 @@ export class DockerConnection {
    * archives.
    */
   get exportsOrigins(): boolean {
-    return this.#minor >= 45;
+    return this.#apiMinor >= 45;
   }
 
   /** True for Docker 23 or later, which detects the Linux capabilities that this host lacks. */
   get detectsMissingCapabilities(): boolean {
-    return this.#minor >= 42;
+    return this.#apiMinor >= 42;
   }
 
   #docker(version?: string): Docker {
@@ -105,48 +105,48 @@ export class DockerConnection {
             "Upgrade Docker (https://docs.docker.com/engine/install/); the node then becomes ready by itself",
         );
       this.#architecture = Arch;
-      this.#minor = Math.max(Math.min(minorOf(ApiVersion), newestApiMinor), minorOf(MinAPIVersion));
-      return this.#docker(`v1.${this.#minor}`).modem;
+      this.#apiMinor = Math.max(Math.min(minorOf(ApiVersion), newestApiMinor), minorOf(MinAPIVersion));
+      return this.#docker(`v1.${this.#apiMinor}`).modem;
     } catch (error) {
       this.#modem = undefined;
       throw error;
     }
   }
 
-  #dial(modem: Modem, method: string, path: string, call: RequestOptions): Promise<unknown> {
+  #dial(modem: Modem, method: string, path: string, options: RequestOptions): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const abort = new AbortController();
       const timer =
-        call.timeoutMs === undefined
+        options.timeoutMs === undefined
           ? undefined
-          : this.#clock.schedule(call.timeoutMs, () => {
+          : this.#clock.schedule(options.timeoutMs, () => {
               abort.abort();
-              reject(new Timeout(`no response to ${method} ${path} within ${(call.timeoutMs ?? 0) / 1000} s`));
+              reject(new TimeoutError(`no response to ${method} ${path} within ${(options.timeoutMs ?? 0) / 1000} s`));
             });
       const stop = () => {
         abort.abort();
         reject(new Error("request cancelled"));
       };
-      call.signal?.addEventListener("abort", stop, { once: true });
-      const release = () => {
+      options.signal?.addEventListener("abort", stop, { once: true });
+      const cleanUp = () => {
         timer?.cancel();
-        call.signal?.removeEventListener("abort", stop);
+        options.signal?.removeEventListener("abort", stop);
       };
       modem.dial(
         {
           method,
           path: `${path}?`,
-          options: { _query: call.query ?? {}, _body: call.body ?? {} },
+          options: { _query: options.query ?? {}, _body: options.body ?? {} },
           statusCodes: successStatusCodes,
           abortSignal: abort.signal,
-          ...(call.file ? { file: call.file } : {}),
-          ...(call.isStream ? { isStream: true } : {}),
-          ...(call.hijack ? { hijack: true } : {}),
-          ...(call.openStdin ? { openStdin: true } : {}),
-          ...(call.credentials ? { authconfig: authOf(call.credentials) } : {}),
+          ...(options.file ? { file: options.file } : {}),
+          ...(options.isStream ? { isStream: true } : {}),
+          ...(options.hijack ? { hijack: true } : {}),
+          ...(options.openStdin ? { openStdin: true } : {}),
+          ...(options.credentials ? { authconfig: authOf(options.credentials) } : {}),
         },
         (error, response) => {
-          release();
+          cleanUp();
           if (error) reject(error);
           else resolve(response);
         },
@@ -154,21 +154,21 @@ export class DockerConnection {
     });
   }
 
-  async request(method: string, path: string, call: RequestOptions = {}): Promise<unknown> {
+  async request(method: string, path: string, options: RequestOptions = {}): Promise<unknown> {
     const modem = await this.#connect();
     try {
-      return await this.#dial(modem, method, path, { timeoutMs: defaultTimeoutMs, ...call });
+      return await this.#dial(modem, method, path, { timeoutMs: defaultTimeoutMs, ...options });
     } catch (error) {
       // Do not renegotiate after a timeout: the daemon is the same, and the extra request would slow it down further.
-      if (statusOf(error) === undefined && !(error instanceof Timeout)) this.#modem = undefined;
+      if (statusOf(error) === undefined && !(error instanceof TimeoutError)) this.#modem = undefined;
       throw error;
     }
   }
 
-  async stream(method: string, path: string, call: RequestOptions): Promise<Readable> {
-    const response = await this.request(method, path, { ...call, isStream: true });
+  async stream(method: string, path: string, options: RequestOptions): Promise<Readable> {
+    const response = await this.request(method, path, { ...options, isStream: true });
     if (!(response instanceof Readable)) throw new Error(`${method} ${path} did not return a stream`);
-    const { signal } = call;
+    const { signal } = options;
     const stop = () => response.destroy();
     if (signal?.aborted) stop();
     signal?.addEventListener("abort", stop, { once: true });

@@ -7,13 +7,13 @@ import { labels } from "../../container/names.ts";
 import type { ObservedContainer, ObservedSandbox } from "../../container/runtime.ts";
 import { dockerError, statusOf } from "../errors.ts";
 import {
-  Inspected,
-  inspectedFrom,
+  ContainerSummaries,
+  type ContainerSummary,
+  InspectedContainer,
+  inspectionFromSummary,
   isSandbox,
   observedContainer,
   observedSandbox,
-  Summaries,
-  type Summary,
 } from "../responses.ts";
 import type { DockerConnection } from "./connection.ts";
 import type { HiddenContainers } from "./hidden_containers.ts";
@@ -38,7 +38,7 @@ export class ContainerList {
    * Cached inspection results, keyed by container ID and state. A container enters each state only once, so an entry
    * never becomes stale.
    */
-  readonly #inspected = new Map<string, Inspected>();
+  readonly #inspectionCache = new Map<string, InspectedContainer>();
   /** Containers whose inspection has timed out and is still in flight. */
   readonly #timedOut = new Set<string>();
   /** Containers that this process created and has not started. They need no inspection. */
@@ -68,8 +68,8 @@ export class ContainerList {
   }
 
   /** Caches the inspection result of a running container that the caller has already inspected. */
-  recordRunning(id: string, inspected: Inspected): void {
-    this.#inspected.set(`${id} running`, inspected);
+  recordRunning(id: string, inspected: InspectedContainer): void {
+    this.#inspectionCache.set(`${id} running`, inspected);
   }
 
   recordRemovalRequested(id: string): void {
@@ -77,18 +77,18 @@ export class ContainerList {
   }
 
   recordRemoved(id: string): void {
-    for (const state of ["created", "running", "exited"]) this.#inspected.delete(`${id} ${state}`);
+    for (const state of ["created", "running", "exited"]) this.#inspectionCache.delete(`${id} ${state}`);
   }
 
   /** The PID of any running sandbox. */
   sandboxPid(): number | undefined {
-    return [...this.#inspected.values()].find((one) => isSandbox(one) && one.State.Pid > 0)?.State.Pid;
+    return [...this.#inspectionCache.values()].find((one) => isSandbox(one) && one.State.Pid > 0)?.State.Pid;
   }
 
   /** Inspects a container. Returns undefined if it does not exist. */
-  async inspect(idOrName: string): Promise<Inspected | undefined> {
+  async inspect(idOrName: string): Promise<InspectedContainer | undefined> {
     try {
-      return Inspected.parse(await this.#options.connection.request("GET", `/containers/${idOrName}/json`));
+      return InspectedContainer.parse(await this.#options.connection.request("GET", `/containers/${idOrName}/json`));
     } catch (error) {
       if (statusOf(error) === 404) return undefined;
       throw dockerError(`inspect the container ${idOrName}`, error);
@@ -96,10 +96,10 @@ export class ContainerList {
   }
 
   /** This cluster's containers that have all of the labels in `filter`, each given as NAME=VALUE. */
-  async summaries(filter: readonly string[]): Promise<Summary[]> {
+  async summaries(filter: readonly string[]): Promise<ContainerSummary[]> {
     try {
       const label = [`${labels.cluster}=${this.#options.clusterUid}`, ...filter];
-      return Summaries.parse(
+      return ContainerSummaries.parse(
         await this.#options.connection.request("GET", "/containers/json", { query: { all: true, filters: { label } } }),
       );
     } catch (error) {
@@ -111,7 +111,7 @@ export class ContainerList {
    * Lists the containers of the given pods, or of all pods. Filtering matters because Docker looks up the image of
    * every listed container, which takes milliseconds each with the containerd image store.
    */
-  async #summariesOf(podUids: readonly string[] | undefined): Promise<Summary[]> {
+  async #summariesOf(podUids: readonly string[] | undefined): Promise<ContainerSummary[]> {
     if (podUids === undefined) return this.#options.accounts.withoutReaders(await this.summaries([]));
     return (await Promise.all(podUids.map((uid) => this.summaries([`${labels.podUid}=${uid}`])))).flat();
   }
@@ -122,7 +122,7 @@ export class ContainerList {
    */
   #expectedIds(podUids: readonly string[] | undefined): string[] {
     if (podUids === undefined) return this.#options.hidden?.tracked() ?? [];
-    const cached = [...this.#inspected.values()];
+    const cached = [...this.#inspectionCache.values()];
     return cached.filter(({ Config }) => podUids.includes(Config.Labels[labels.podUid] ?? "")).map(({ Id }) => Id);
   }
 
@@ -135,12 +135,12 @@ export class ContainerList {
     const inspected = await Promise.all(
       summaries.map(async (summary) => {
         const { Id: id, State: state } = summary;
-        const cached = this.#inspected.get(`${id} ${state}`);
+        const cached = this.#inspectionCache.get(`${id} ${state}`);
         if (cached) return cached;
-        if (state === "created" && this.#unstarted.has(id)) return inspectedFrom(summary);
+        if (state === "created" && this.#unstarted.has(id)) return inspectionFromSummary(summary);
         if (state === "created") return this.#inspectCreated(summary);
         const fresh = await this.inspect(id);
-        if (fresh && fresh.State.Status === state) this.#inspected.set(`${id} ${state}`, fresh);
+        if (fresh && fresh.State.Status === state) this.#inspectionCache.set(`${id} ${state}`, fresh);
         return fresh;
       }),
     );
@@ -156,11 +156,12 @@ export class ContainerList {
    * Evicts cache entries for states that a container is no longer in. If the list is partial, unlisted containers are
    * left alone.
    */
-  #forgetOtherStates(summaries: readonly Summary[], isComplete: boolean): void {
+  #forgetOtherStates(summaries: readonly ContainerSummary[], isComplete: boolean): void {
     const states = new Map(summaries.map(({ Id: id, State: state }) => [id, state]));
-    const hasLeft = (id = "", state = "") => (isComplete || states.has(id)) && states.get(id) !== state;
-    for (const key of this.#inspected.keys()) if (hasLeft(...key.split(" "))) this.#inspected.delete(key);
-    for (const id of this.#unstarted) if (hasLeft(id, "created")) this.#unstarted.delete(id);
+    const hasLeftState = (id = "", state = "") => (isComplete || states.has(id)) && states.get(id) !== state;
+    for (const key of this.#inspectionCache.keys())
+      if (hasLeftState(...key.split(" "))) this.#inspectionCache.delete(key);
+    for (const id of this.#unstarted) if (hasLeftState(id, "created")) this.#unstarted.delete(id);
   }
 
   /**
@@ -168,9 +169,9 @@ export class ContainerList {
    * inspection while the container starts, and a start can hang, for example on an NFS mount. Waiting would delay other
    * pods, and omitting the container would make the kubelet replace it.
    */
-  #inspectCreated(summary: Summary): Promise<Inspected | undefined> {
+  #inspectCreated(summary: ContainerSummary): Promise<InspectedContainer | undefined> {
     const { Id: id } = summary;
-    const fallback = inspectedFrom(summary);
+    const fallback = inspectionFromSummary(summary);
     if (this.#starting.has(id) || this.#timedOut.has(id)) return Promise.resolve(fallback);
     const settled = new AbortController();
     const inspection = this.inspect(id).finally(() => {

@@ -7,7 +7,7 @@ import type { Log } from "../../../env/log.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { createDockerRuntime } from "./runtime.ts";
 
-const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
+const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 
 /** A fake Docker daemon whose responses the tests control. */
 let daemon: Server;
@@ -46,10 +46,10 @@ const createRuntime = () =>
     dockerHost: `unix://${join(directory, "engine.sock")}`,
     clusterUid: "cluster",
     clock: realClock,
-    log: silent,
+    log: silentLog,
   });
 
-const inspected = (id: string) => ({
+const inspectResponse = (id: string) => ({
   Id: id,
   Created: "2026-01-01T00:00:00Z",
   Image: "sha256:1",
@@ -99,7 +99,7 @@ test("a container whose start hangs delays only the first list, and is listed as
           Labels: podLabels,
         },
       ];
-    return url.includes("/containers/good/json") ? inspected("good") : undefined;
+    return url.includes("/containers/good/json") ? inspectResponse("good") : undefined;
   };
   const dockerClient = createRuntime();
   for (let round = 0; round < 3; round++) {
@@ -116,11 +116,11 @@ test("a container whose start hangs delays only the first list, and is listed as
 });
 
 test("an image's origin is read with the newest API version that Docker supports", async () => {
-  const digest = { RepoTags: ["app:latest"], RepoDigests: ["app@sha256:2"], Id: "sha256:2", Size: 1 };
+  const image = { RepoTags: ["app:latest"], RepoDigests: ["app@sha256:2"], Id: "sha256:2", Size: 1 };
   // Like Docker, omit the fields that an older API version does not have. Since API 1.52, Docker also omits unset
   // fields.
   const imageResponder = (origin: object) => (request: IncomingMessage) =>
-    Number(/^\/v1\.(\d+)\//.exec(request.url ?? "")?.[1]) >= 53 ? { ...digest, Config: {}, ...origin } : digest;
+    Number(/^\/v1\.(\d+)\//.exec(request.url ?? "")?.[1]) >= 53 ? { ...image, Config: {}, ...origin } : image;
   apiVersion = "1.55";
   respond = imageResponder({ Identity: { Build: [{ Ref: "b" }] } });
   const sources = async () => (await createRuntime().imageStatus("app"))?.sources;
@@ -139,7 +139,7 @@ test("an image's origin is read with the newest API version that Docker supports
 test("SELinux options are rejected if Docker has no SELinux, unless they only disable confinement", async () => {
   let SecurityOptions = ["name=seccomp,profile=default"];
   const info = { ServerVersion: "28", OperatingSystem: "", KernelVersion: "" };
-  respond = ({ url = "" }) => (url.includes("/info") ? { ...info, SecurityOptions } : inspected("created"));
+  respond = ({ url = "" }) => (url.includes("/info") ? { ...info, SecurityOptions } : inspectResponse("created"));
   const create = (...seLinuxLabel: string[]) =>
     createRuntime().createContainer("sandbox", {
       ...{ pod: { namespace: "n", name: "p", uid: "u" }, name: "c", attempt: 0, image: "nginx", labels: {} },

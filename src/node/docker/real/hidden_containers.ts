@@ -14,11 +14,11 @@ import { join, resolve } from "node:path";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { RuntimeError } from "../../container/runtime.ts";
-import type { Summary } from "../responses.ts";
+import type { ContainerSummary } from "../responses.ts";
 
-const containerId = /^[0-9a-f]{64}$/;
+const containerIdPattern = /^[0-9a-f]{64}$/;
 const graceMs = 10_000;
-const killMs = 10_000;
+const killTimeoutMs = 10_000;
 const pollMs = 100;
 
 export function markerDirectory(dataDir: string): string {
@@ -72,7 +72,7 @@ export class HiddenContainers {
 
   #readMarkers(): string[] {
     try {
-      return readdirSync(this.#directory).filter((name) => containerId.test(name));
+      return readdirSync(this.#directory).filter((name) => containerIdPattern.test(name));
     } catch {
       return [];
     }
@@ -84,7 +84,7 @@ export class HiddenContainers {
   }
 
   track(id: string): void {
-    if (this.#ids.has(id) || !containerId.test(id)) return;
+    if (this.#ids.has(id) || !containerIdPattern.test(id)) return;
     this.#ids.add(id);
     try {
       mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
@@ -103,7 +103,7 @@ export class HiddenContainers {
    * Terminates the `expected` containers that are missing from `listed`. Also starts tracking running containers that
    * have no marker, such as those started by an earlier Wherry release.
    */
-  async reconcile(expected: readonly string[], listed: readonly Summary[]): Promise<void> {
+  async reconcile(expected: readonly string[], listed: readonly ContainerSummary[]): Promise<void> {
     const ids = new Set(listed.map(({ Id }) => Id));
     await this.terminate(expected.filter((id) => !ids.has(id)));
     for (const { Id, State } of listed) if (State === "running" || State === "paused") this.track(Id);
@@ -125,7 +125,7 @@ export class HiddenContainers {
         "SIGTERM",
       );
       await this.#waitForExit(ids, graceMs);
-      const remaining = await this.#waitForExit(ids, killMs, "SIGKILL");
+      const remaining = await this.#waitForExit(ids, killTimeoutMs, "SIGKILL");
       if (remaining.length > 0)
         throw new RuntimeError(
           "Unavailable",

@@ -12,7 +12,7 @@ import { labels } from "../../container/names.ts";
 import { type ImageAccounts, type Mount, RuntimeError } from "../../container/runtime.ts";
 import { KeyedMutex } from "../../csi/keyed_mutex.ts";
 import { dockerError, statusOf } from "../errors.ts";
-import { Created, type Summary } from "../responses.ts";
+import { type ContainerSummary, CreateResponse } from "../responses.ts";
 import { unpackExport } from "./unpack.ts";
 
 /**
@@ -45,10 +45,10 @@ export class DockerAccounts {
   /** Cached accounts by image ID, oldest first. */
   readonly #cache = new Map<string, Promise<ImageAccounts>>();
   /** The `imageReader` label values of the reader containers that are in use. */
-  readonly #inFlight = new Set<string>();
+  readonly #activeReaders = new Set<string>();
   #nextReaderId = 0;
   /** Serialises copies into the same directory, because two services may share a volume. */
-  readonly #copies = new KeyedMutex();
+  readonly #copyLocks = new KeyedMutex();
 
   constructor(options: DockerAccountsOptions) {
     this.#options = options;
@@ -68,10 +68,11 @@ export class DockerAccounts {
   }
 
   /** Filters reader containers out of a list, and removes any that a crash left behind. */
-  async withoutReaders(summaries: readonly Summary[]): Promise<Summary[]> {
+  async withoutReaders(summaries: readonly ContainerSummary[]): Promise<ContainerSummary[]> {
     for (const { Id: id, Labels: containerLabels } of summaries) {
       const reader = containerLabels[labels.imageReader];
-      if (reader !== undefined && !this.#inFlight.has(reader)) await this.#options.remove(id).catch(() => undefined);
+      if (reader !== undefined && !this.#activeReaders.has(reader))
+        await this.#options.remove(id).catch(() => undefined);
     }
     return summaries.filter(({ Labels: containerLabels }) => containerLabels[labels.imageReader] === undefined);
   }
@@ -82,7 +83,7 @@ export class DockerAccounts {
    */
   fill(image: string, { hostPath, containerPath }: Mount): Promise<void> {
     const { connection, clock, clusterUid, remove } = this.#options;
-    return this.#copies.run(hostPath, async () => {
+    return this.#copyLocks.run(hostPath, async () => {
       const reader = `${clock.now()} ${hostPath}`;
       const DriverConfig = { Name: "local", Options: { type: "none", o: "bind", device: hostPath } };
       const body = {
@@ -95,21 +96,21 @@ export class DockerAccounts {
           Mounts: [{ Type: "volume", Target: containerPath, VolumeOptions: { DriverConfig } }],
         },
       };
-      this.#inFlight.add(reader);
+      this.#activeReaders.add(reader);
       try {
         const created = await connection.request("POST", "/containers/create", { body, timeoutMs: copyTimeoutMs });
-        await remove(Created.parse(created).Id);
+        await remove(CreateResponse.parse(created).Id);
       } catch (error) {
         throw dockerError(`copy ${containerPath} of the image ${image} into its volume`, error);
       } finally {
-        this.#inFlight.delete(reader);
+        this.#activeReaders.delete(reader);
       }
     });
   }
 
-  async unpack(imageId: string, directory: string, cancelled: AbortSignal): Promise<void> {
+  async unpack(imageId: string, directory: string, cancelSignal: AbortSignal): Promise<void> {
     const unpack = async (id: string, timeout: AbortSignal) => {
-      const signal = AbortSignal.any([timeout, cancelled]);
+      const signal = AbortSignal.any([timeout, cancelSignal]);
       const archive = await this.#options.connection.stream("GET", `/containers/${id}/export`, { signal });
       await unpackExport(archive, directory, signal);
     };
@@ -136,9 +137,11 @@ export class DockerAccounts {
       HostConfig: { NetworkMode: "none" },
     };
     const timeout = abortAfter(clock, readTimeoutMs);
-    this.#inFlight.add(reader);
+    this.#activeReaders.add(reader);
     try {
-      const { Id: id } = Created.parse(await connection.request("POST", "/containers/create", { body, timeoutMs }));
+      const { Id: id } = CreateResponse.parse(
+        await connection.request("POST", "/containers/create", { body, timeoutMs }),
+      );
       try {
         return await read(id, timeout.signal);
       } finally {
@@ -146,7 +149,7 @@ export class DockerAccounts {
       }
     } finally {
       timeout.cancel();
-      this.#inFlight.delete(reader);
+      this.#activeReaders.delete(reader);
     }
   }
 

@@ -64,13 +64,16 @@ export class DockerImages {
 
   async pull(image: string, signal?: AbortSignal, credentials?: RegistryCredentials): Promise<void> {
     // Without a tag Docker would pull every tag.
-    const digest = image.indexOf("@");
-    const colon = image.lastIndexOf(":");
-    const tagged = digest < 0 && colon > image.lastIndexOf("/");
+    const digestIndex = image.indexOf("@");
+    const colonIndex = image.lastIndexOf(":");
+    const hasTag = digestIndex < 0 && colonIndex > image.lastIndexOf("/");
     const query =
-      digest >= 0
+      digestIndex >= 0
         ? { fromImage: image }
-        : { fromImage: tagged ? image.slice(0, colon) : image, tag: tagged ? image.slice(colon + 1) : "latest" };
+        : {
+            fromImage: hasTag ? image.slice(0, colonIndex) : image,
+            tag: hasTag ? image.slice(colonIndex + 1) : "latest",
+          };
     try {
       const stream = await this.#connection.stream("POST", "/images/create", {
         query,
@@ -100,12 +103,15 @@ export class DockerImages {
   }
 
   async load(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
-    const failed = new AbortController();
+    const cancelUpload = new AbortController();
     try {
       const verified = verifiedArchive(archive, { architecture: await this.#connection.architecture() });
-      await this.#upload(verified, { signal: AbortSignal.any([signal, failed.signal]), timeoutMs: loadTimeoutMs });
+      await this.#upload(verified, {
+        signal: AbortSignal.any([signal, cancelUpload.signal]),
+        timeoutMs: loadTimeoutMs,
+      });
     } catch (error) {
-      failed.abort();
+      cancelUpload.abort();
       if (error instanceof ArchiveError)
         throw new RuntimeError("InvalidArgument", `Cannot load the image: ${error.message}`);
       throw dockerError("load the image", error);

@@ -19,9 +19,9 @@ export function podCgroup(driver: RuntimeVersion["cgroupDriver"], podUid: string
 }
 
 /** The directory of a process's cgroup, given the text of /proc/PID/cgroup. */
-function ownCgroupDir(groups: string): string {
-  const memory = /^\d+:memory:(.*)$/m.exec(groups)?.[1];
-  return memory === undefined ? `${root}${/^0::(.*)$/m.exec(groups)?.[1] ?? ""}` : `${root}/memory${memory}`;
+function processCgroupDir(procCgroupText: string): string {
+  const memory = /^\d+:memory:(.*)$/m.exec(procCgroupText)?.[1];
+  return memory === undefined ? `${root}${/^0::(.*)$/m.exec(procCgroupText)?.[1] ?? ""}` : `${root}/memory${memory}`;
 }
 
 /**
@@ -39,31 +39,32 @@ async function systemctl(...args: string[]): Promise<void> {
 /** Sets the limits of the pod's cgroup `parent`. `pid` is the pod's sandbox process. */
 export async function limitPod(pid: number, parent: string, limits: PodLimits): Promise<void> {
   const { cpuQuotaMicros, memoryBytes } = limits;
-  const groups = await readFile(`/proc/${pid}/cgroup`, "utf8");
-  if (/:\/\.\.(\/|$)/m.test(groups) || !existsSync(ownCgroupDir(groups)))
+  const procCgroupText = await readFile(`/proc/${pid}/cgroup`, "utf8");
+  if (/:\/\.\.(\/|$)/m.test(procCgroupText) || !existsSync(processCgroupDir(procCgroupText)))
     throw new Error(
       "Cannot set the pod's resource limits, because Wherry cannot see the host's cgroups. If it runs in a container, " +
         "start that with --cgroupns=host -v /sys/fs/cgroup:/sys/fs/cgroup",
     );
   // Lines look like "4:memory:/wherry/podUID/ID" in cgroups v1, and "0::/wherry/podUID/ID" in cgroups v2.
-  const parentOf = (controller: string) => {
-    const cgroupPath = new RegExp(`^\\d+:(?:[^:]*,)?${controller}(?:,[^:]*)?:(.*)$`, "m").exec(groups)?.[1];
+  const v1DirectoryOf = (controller: string) => {
+    const cgroupPath = new RegExp(`^\\d+:(?:[^:]*,)?${controller}(?:,[^:]*)?:(.*)$`, "m").exec(procCgroupText)?.[1];
     return cgroupPath === undefined ? undefined : `${root}/${controller}${dirname(cgroupPath)}`;
   };
-  const unified = `${root}${dirname(/^0::(.*)$/m.exec(groups)?.[1] ?? "/")}`;
+  const v2Directory = `${root}${dirname(/^0::(.*)$/m.exec(procCgroupText)?.[1] ?? "/")}`;
   if (memoryBytes !== undefined) {
-    const v1Directory = parentOf("memory");
+    const v1Directory = v1DirectoryOf("memory");
     await writeFile(
-      v1Directory ? `${v1Directory}/memory.limit_in_bytes` : `${unified}/memory.max`,
+      v1Directory ? `${v1Directory}/memory.limit_in_bytes` : `${v2Directory}/memory.max`,
       String(memoryBytes),
     );
   }
   if (cpuQuotaMicros !== undefined) {
-    const v1Directory = parentOf("cpu");
+    const v1Directory = v1DirectoryOf("cpu");
     if (v1Directory) await writeFile(`${v1Directory}/cpu.cfs_quota_us`, String(cpuQuotaMicros));
-    else await writeFile(`${unified}/cpu.max`, `${cpuQuotaMicros} ${periodMicros}`);
+    else await writeFile(`${v2Directory}/cpu.max`, `${cpuQuotaMicros} ${periodMicros}`);
   }
-  if (limits.hugePages) await limitHugePages(parentOf("hugetlb"), unified.slice(root.length), limits.hugePages);
+  if (limits.hugePages)
+    await limitHugePages(v1DirectoryOf("hugetlb"), v2Directory.slice(root.length), limits.hugePages);
   if (parent.endsWith(".slice")) await setSliceLimits(parent, limits);
 }
 
@@ -104,7 +105,7 @@ async function setSliceLimits(slice: string, { cpuQuotaMicros, memoryBytes }: Po
 }
 
 /** The limits of all pods together. */
-export interface PodsLimits {
+export interface AllPodsLimits {
   readonly memoryBytes: number;
   readonly cpuShares: number;
 }
@@ -115,7 +116,7 @@ export interface PodsLimits {
  */
 export async function limitAllPods(
   driver: RuntimeVersion["cgroupDriver"],
-  limits: PodsLimits | undefined,
+  limits: AllPodsLimits | undefined,
 ): Promise<void> {
   const isUnified = existsSync(`${root}/cgroup.controllers`);
   const directoryOf = (controller: string) =>

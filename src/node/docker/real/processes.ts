@@ -11,7 +11,7 @@ import {
 } from "../../container/runtime.ts";
 import { dockerError } from "../errors.ts";
 import { withOneTimestampPerLine } from "../partial_log_lines.ts";
-import { Created, type Inspected, InspectedExec } from "../responses.ts";
+import { CreateResponse, type InspectedContainer, InspectedExec } from "../responses.ts";
 import { asStdout, demultiplex } from "../streams.ts";
 import type { DockerConnection } from "./connection.ts";
 
@@ -21,7 +21,7 @@ export interface DockerProcessesOptions {
   /** True if Docker runs on this host, so its PIDs are valid here. */
   readonly isLocal: boolean;
   /** Resolves to undefined if the container does not exist. */
-  readonly inspect: (containerId: string) => Promise<Inspected | undefined>;
+  readonly inspect: (containerId: string) => Promise<InspectedContainer | undefined>;
 }
 
 /** Implements ContainerRuntime's logs, exec and attach on Docker. */
@@ -69,10 +69,10 @@ export class DockerProcesses {
           Tty: options.tty,
         },
       });
-      const { Id: id } = Created.parse(created);
+      const { Id: id } = CreateResponse.parse(created);
       const socket = await this.#connection.hijack(`/exec/${id}/start`, { Detach: false, Tty: options.tty }, {});
       const clientClosed = new AbortController();
-      const exitCode = this.#exitOfExec(id, socket, options, action, clientClosed.signal);
+      const exitCode = this.#waitForExecExit(id, socket, options, action, clientClosed.signal);
       // Avoid an unhandled rejection if the caller reads only the output.
       exitCode.catch(() => undefined);
       const resize = (columns: number, rows: number) => this.#resize(`/exec/${id}/resize`, columns, rows);
@@ -87,7 +87,7 @@ export class DockerProcesses {
     }
   }
 
-  async #exitOfExec(
+  async #waitForExecExit(
     id: string,
     socket: Duplex,
     options: RuntimeExecOptions,
@@ -102,11 +102,11 @@ export class DockerProcesses {
     });
     const stopTimer = new AbortController();
     const timeoutMs = options.timeoutMs;
-    const timedOut =
+    const timeoutPromises =
       timeoutMs === undefined ? [] : [sleep(clock, timeoutMs, stopTimer.signal).then((): "late" => "late")];
-    const first = await Promise.race([closed, ...timedOut]);
+    const outcome = await Promise.race([closed, ...timeoutPromises]);
     stopTimer.abort();
-    if (first === "late") {
+    if (outcome === "late") {
       const { Pid: pid } = InspectedExec.parse(await this.#connection.request("GET", `/exec/${id}/json`));
       // Docker has no API to kill an exec, so the process is killed directly if it runs on this host.
       if (pid && this.#options.isLocal) {

@@ -56,7 +56,7 @@ function containerOf(pod: PodIdentity, name: string, command: string): Container
 }
 
 /** Runs a container to completion, and returns its ID and output. */
-async function outputOf(
+async function runContainer(
   runtime: ContainerRuntime,
   sandboxId: string,
   pod: PodIdentity,
@@ -73,16 +73,16 @@ async function outputOf(
 }
 
 /** Starts a registry that requires basic authentication and serves one empty image with the tag 1. */
-function registryWith(name: string, login: string) {
+function startRegistry(name: string, login: string) {
   const sha256 = (bytes: Uint8Array | string) => `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
   const layer = tar([{ path: "empty", type: "directory", mode: 0o755 }]);
-  const packed = gzipSync(layer);
+  const gzippedLayer = gzipSync(layer);
   const rootfs = { type: "layers", diff_ids: [sha256(layer)] };
   const config = JSON.stringify({ architecture: "amd64", os: "linux", config: {}, rootfs });
-  const v2 = "application/vnd.docker.distribution.manifest.v2+json";
+  const manifestType = "application/vnd.docker.distribution.manifest.v2+json";
   const manifest = JSON.stringify({
     schemaVersion: 2,
-    mediaType: v2,
+    mediaType: manifestType,
     config: {
       mediaType: "application/vnd.docker.container.image.v1+json",
       size: config.length,
@@ -91,17 +91,20 @@ function registryWith(name: string, login: string) {
     layers: [
       {
         mediaType: "application/vnd.docker.image.rootfs.diff.tar.gzip",
-        size: packed.length,
-        digest: sha256(packed),
+        size: gzippedLayer.length,
+        digest: sha256(gzippedLayer),
       },
     ],
   });
   const responses = new Map<string, { readonly type: string; readonly body: string | Uint8Array<ArrayBuffer> }>([
     ["/v2/", { type: "application/json", body: "{}" }],
     [`/v2/${name}/blobs/${sha256(config)}`, { type: "application/octet-stream", body: config }],
-    [`/v2/${name}/blobs/${sha256(packed)}`, { type: "application/octet-stream", body: new Uint8Array(packed) }],
-    [`/v2/${name}/manifests/1`, { type: v2, body: manifest }],
-    [`/v2/${name}/manifests/${sha256(manifest)}`, { type: v2, body: manifest }],
+    [
+      `/v2/${name}/blobs/${sha256(gzippedLayer)}`,
+      { type: "application/octet-stream", body: new Uint8Array(gzippedLayer) },
+    ],
+    [`/v2/${name}/manifests/1`, { type: manifestType, body: manifest }],
+    [`/v2/${name}/manifests/${sha256(manifest)}`, { type: manifestType, body: manifest }],
   ]);
   return Bun.serve({
     port: 0,
@@ -205,8 +208,8 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
     test("the pause process reaps orphaned processes", async () => {
       const { runtime, pod, sandboxId } = await startSandbox("shared", { shareProcessNamespace: true });
       // An orphaned process is reparented to PID 1, which must reap it.
-      const orphan = "(sleep 0.2 &) ; sleep 0.6; grep -l 'State:.Z' /proc/[0-9]*/status; cat /proc/1/comm";
-      const { id, output } = await outputOf(runtime, sandboxId, pod, orphan);
+      const orphanScript = "(sleep 0.2 &) ; sleep 0.6; grep -l 'State:.Z' /proc/[0-9]*/status; cat /proc/1/comm";
+      const { id, output } = await runContainer(runtime, sandboxId, pod, orphanScript);
       expect(output).toBe("pause\n");
       await runtime.stopContainer(sandboxId, 10);
       const { sandboxes } = await runtime.list();
@@ -219,18 +222,24 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
       const { runtime, pod, sandboxId } = await startSandbox("seen");
       const target = await runtime.createContainer(sandboxId, containerOf(pod, "target", "exec sleep 4711"));
       await runtime.startContainer(target);
-      const { output } = await outputOf(runtime, sandboxId, pod, "tr '\\0' ' ' </proc/1/cmdline; ls -d /host/proc", {
-        pidNamespaceOf: target,
-        // Mount the host's root. It is a special case for mount propagation, because it contains Docker's data root.
-        mounts: [{ hostPath: "/", containerPath: "/host", readOnly: false }],
-      });
+      const { output } = await runContainer(
+        runtime,
+        sandboxId,
+        pod,
+        "tr '\\0' ' ' </proc/1/cmdline; ls -d /host/proc",
+        {
+          pidNamespaceOf: target,
+          // Mount the host's root. It is a special case for mount propagation, because it contains Docker's data root.
+          mounts: [{ hostPath: "/", containerPath: "/host", readOnly: false }],
+        },
+      );
       expect(output).toBe("sleep 4711 /host/proc\n");
     });
 
     test("a memory limit below the current usage is rejected, because the kernel might kill the container", async () => {
       const { runtime, pod, sandboxId } = await startSandbox("greedy");
-      const hold = "x=$(head -c 20000000 /dev/zero | tr '\\0' x); echo full; sleep 4711; exit";
-      const id = await runtime.createContainer(sandboxId, containerOf(pod, "main", hold));
+      const holdMemoryScript = "x=$(head -c 20000000 /dev/zero | tr '\\0' x); echo full; sleep 4711; exit";
+      const id = await runtime.createContainer(sandboxId, containerOf(pod, "main", holdMemoryScript));
       await runtime.startContainer(id);
       const options = { follow: true, timestamps: false, stdout: true, stderr: true };
       const reader = new AbortController();
@@ -249,12 +258,12 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
       });
       const ipv6 = "/proc/sys/net/ipv6/conf/default/disable_ipv6";
       const command = `hostname; ls /sys/class/net; cat /proc/sys/net/ipv4/ip_local_port_range; cat ${ipv6} || echo 1`;
-      const { output } = await outputOf(runtime, sandboxId, pod, command);
+      const { output } = await runContainer(runtime, sandboxId, pod, command);
       expect(output).toBe("bare-name\nlo\n2000\t3000\n1\n");
     });
 
     test("pulls with credentials, and distinguishes a missing image from an unreachable registry", async () => {
-      const registry = registryWith("secret/image", "sailor:rum");
+      const registry = startRegistry("secret/image", "sailor:rum");
       const host = `127.0.0.1:${registry.port}`;
       const image = `${host}/secret/image:1`;
       const runtime = runtimeOf(uid());
@@ -299,25 +308,25 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
     test("pod-level limits are set on a parent cgroup, which is removed with the pod", async () => {
       const limits = { memoryBytes: 64 * 2 ** 20, cpuQuotaMicros: 20_000 };
       const { runtime, pod, sandboxId } = await startSandbox("bounded", { limits });
-      const { id } = await outputOf(runtime, sandboxId, pod, "true");
+      const { id } = await runContainer(runtime, sandboxId, pod, "true");
       const directories = ["", "memory/", "cpu/", "cpu,cpuacct/"].map(
         (at) => `/sys/fs/cgroup/${at}wherry/pod${pod.uid}`,
       );
-      const present = () => directories.filter((directory) => existsSync(directory));
+      const existingCgroups = () => directories.filter((directory) => existsSync(directory));
       const read = (...names: string[]) =>
-        present()
+        existingCgroups()
           .flatMap((directory) => names.map((name) => `${directory}/${name}`))
           .filter((file) => existsSync(file))
           .map((file) => readFileSync(file, "utf8").trim());
       // With the systemd cgroup driver, the directories have different names.
-      if (present().length > 0) {
+      if (existingCgroups().length > 0) {
         expect(read("memory.max", "memory.limit_in_bytes")).toEqual([String(limits.memoryBytes)]);
         expect(read("cpu.max", "cpu.cfs_quota_us")[0]).toMatch(/^20000/);
       }
       await runtime.stopPodSandbox(sandboxId);
       await runtime.removeContainer(id);
       await runtime.removePodSandbox(sandboxId);
-      expect(present()).toEqual([]);
+      expect(existingCgroups()).toEqual([]);
     }, 60_000);
 
     test("an exec with a TTY has a single output stream and can be resized", async () => {

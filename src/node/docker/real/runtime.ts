@@ -28,9 +28,9 @@ import { capabilitiesMissing } from "../capabilities.ts";
 import { dockerError, statusOf } from "../errors.ts";
 import { imageStoreOf } from "../image_store.ts";
 import { containerBody, type DockerLimits, limitsBody, type SandboxNamespaces, sandboxBody } from "../requests.ts";
-import { Created, Info } from "../responses.ts";
+import { CreateResponse, Info } from "../responses.ts";
 import { runtimeHandlers } from "../runtime_handlers.ts";
-import { confines, seLinuxUnsupportedMessage } from "../selinux.ts";
+import { requestsConfinement, seLinuxUnsupportedMessage } from "../selinux.ts";
 import { sharedShimOf, shimGroup, withShimGroup } from "../shim_groups.ts";
 import { DockerConnection, slowRequestMs } from "./connection.ts";
 import { ContainerList } from "./container_list.ts";
@@ -39,7 +39,7 @@ import { HiddenContainers, markerDirectory } from "./hidden_containers.ts";
 import { hostDevices } from "./host_devices.ts";
 import { DockerAccounts } from "./image_accounts.ts";
 import { DockerImages } from "./images.ts";
-import { limitAllPods, limitPod, type PodsLimits, podCgroup, removePodCgroup } from "./pod_cgroups.ts";
+import { type AllPodsLimits, limitAllPods, limitPod, podCgroup, removePodCgroup } from "./pod_cgroups.ts";
 import { DockerProcesses } from "./processes.ts";
 import { DockerStorage } from "./storage.ts";
 import { StoreRecord } from "./store_record.ts";
@@ -58,7 +58,7 @@ export interface DockerOptions {
    * Returns the combined limits for all pods, or undefined if the node reserves no resources. If this option is absent,
    * existing limits are left unchanged.
    */
-  readonly podsLimits?: () => Promise<PodsLimits | undefined>;
+  readonly podsLimits?: () => Promise<AllPodsLimits | undefined>;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -66,19 +66,19 @@ export interface DockerOptions {
 class DockerRuntime implements ContainerRuntime {
   readonly #options: DockerOptions;
   readonly #connection: DockerConnection;
-  readonly #list: ContainerList;
+  readonly #containerList: ContainerList;
   readonly #processes: DockerProcesses;
   readonly #accounts: DockerAccounts;
   readonly #images: DockerImages;
   readonly #storage: DockerStorage;
-  readonly #hidden: HiddenContainers | undefined;
-  readonly #store: StoreRecord | undefined;
-  #storeSwitch: string | undefined;
+  readonly #hiddenContainers: HiddenContainers | undefined;
+  readonly #imageStoreRecord: StoreRecord | undefined;
+  #imageStoreSwitchMessage: string | undefined;
   #limits: DockerLimits | undefined;
   #driver: RuntimeVersion["cgroupDriver"] | undefined;
   /** containerd's commit ID, as Docker last reported it. */
   #containerdCommit: string | undefined;
-  #podsLimited: Promise<boolean> | undefined;
+  #limitPodsResult: Promise<boolean> | undefined;
   readonly #namespaces = new Map<string, SandboxNamespaces>();
 
   constructor(options: DockerOptions) {
@@ -91,23 +91,24 @@ class DockerRuntime implements ContainerRuntime {
       clock,
       log,
       info: () => this.#info(),
-      sandboxPid: () => this.#list.sandboxPid(),
+      sandboxPid: () => this.#containerList.sandboxPid(),
     });
-    this.#hidden = dataDir === undefined ? undefined : new HiddenContainers(markerDirectory(dataDir), clock, log);
-    this.#store = dataDir === undefined ? undefined : new StoreRecord(dataDir, clock, log);
+    this.#hiddenContainers =
+      dataDir === undefined ? undefined : new HiddenContainers(markerDirectory(dataDir), clock, log);
+    this.#imageStoreRecord = dataDir === undefined ? undefined : new StoreRecord(dataDir, clock, log);
     const remove = (id: string) => this.removeContainer(id);
     this.#accounts = new DockerAccounts({ ...options, connection: this.#connection, remove });
-    this.#list = new ContainerList({
+    this.#containerList = new ContainerList({
       ...options,
       connection: this.#connection,
-      hidden: this.#hidden,
+      hidden: this.#hiddenContainers,
       accounts: this.#accounts,
     });
     this.#processes = new DockerProcesses({
       connection: this.#connection,
       clock,
       isLocal: dockerHost.startsWith("unix:"),
-      inspect: (containerId) => this.#list.inspect(containerId),
+      inspect: (containerId) => this.#containerList.inspect(containerId),
     });
   }
 
@@ -124,7 +125,7 @@ class DockerRuntime implements ContainerRuntime {
       kernelVersion: info.KernelVersion,
       liveRestore: info.LiveRestoreEnabled,
       ...(info.DockerRootDir === "" ? {} : { dataDir: info.DockerRootDir }),
-      ...(this.#storeSwitch === undefined ? {} : { storeSwitch: this.#storeSwitch }),
+      ...(this.#imageStoreSwitchMessage === undefined ? {} : { storeSwitch: this.#imageStoreSwitchMessage }),
       cgroupDriver: this.#driver,
       handlers: runtimeHandlers(info),
     };
@@ -140,7 +141,7 @@ class DockerRuntime implements ContainerRuntime {
     try {
       const info = Info.parse(await this.#connection.request("GET", "/info", signal ? { signal } : {}));
       this.#containerdCommit = info.ContainerdCommit?.ID ?? "";
-      this.#storeSwitch = await this.#store?.observe(imageStoreOf(info.DriverStatus));
+      this.#imageStoreSwitchMessage = await this.#imageStoreRecord?.observe(imageStoreOf(info.DriverStatus));
       return info;
     } catch (error) {
       throw dockerError(`reach the Docker Engine at ${this.#options.dockerHost}`, error);
@@ -197,11 +198,11 @@ class DockerRuntime implements ContainerRuntime {
       });
       return limits !== undefined;
     };
-    this.#podsLimited ??= apply().catch((cause: unknown) => {
-      this.#podsLimited = undefined;
+    this.#limitPodsResult ??= apply().catch((cause: unknown) => {
+      this.#limitPodsResult = undefined;
       throw new Error("Cannot apply --system-reserved and --kube-reserved to the pods' cgroup", { cause });
     });
-    return this.#podsLimited;
+    return this.#limitPodsResult;
   }
 
   async #cgroupDriver(): Promise<RuntimeVersion["cgroupDriver"]> {
@@ -247,15 +248,15 @@ class DockerRuntime implements ContainerRuntime {
   ): Promise<string> {
     const create = async () => {
       const call = { query: { name }, body, timeoutMs: slowRequestMs };
-      const { Id: id } = Created.parse(await this.#connection.request("POST", "/containers/create", call));
-      this.#list.recordCreated(id);
+      const { Id: id } = CreateResponse.parse(await this.#connection.request("POST", "/containers/create", call));
+      this.#containerList.recordCreated(id);
       return id;
     };
     try {
       return await create();
     } catch (error) {
       if (statusOf(error) !== 409) throw dockerError(`create the container ${name}`, error);
-      const existing = await this.#list.inspect(name);
+      const existing = await this.#containerList.inspect(name);
       const existingLabels = existing?.Config.Labels ?? {};
       if (existing === undefined || existingLabels[labels.cluster] !== this.#options.clusterUid)
         throw dockerError(
@@ -272,14 +273,14 @@ class DockerRuntime implements ContainerRuntime {
 
   async startPodSandbox(sandboxId: string): Promise<{ readonly pid: number }> {
     await this.startContainer(sandboxId);
-    const inspected = await this.#list.inspect(sandboxId);
+    const inspected = await this.#containerList.inspect(sandboxId);
     const pid = inspected?.State.Pid ?? 0;
     if (pid === 0)
       throw new RuntimeError(
         "StartFailed",
         `Cannot start the sandbox ${sandboxId}: it exited immediately (${inspected?.State.Error || "no reason given"})`,
       );
-    if (inspected?.State.Status === "running") this.#list.recordRunning(sandboxId, inspected);
+    if (inspected?.State.Status === "running") this.#containerList.recordRunning(sandboxId, inspected);
     const limits = inspected?.Config.Labels[labels.podLimits];
     const parent = inspected?.HostConfig.CgroupParent ?? "";
     // Call limitPod even if the pod has no limits. In that case it only checks that the host's cgroups are visible. The
@@ -289,7 +290,7 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async stopPodSandbox(sandboxId: string): Promise<void> {
-    const members = await this.#list.summaries([`${labels.sandbox}=${sandboxId}`]);
+    const members = await this.#containerList.summaries([`${labels.sandbox}=${sandboxId}`]);
     const running = members.filter((member) => member.State === "running").map((member) => member.Id);
     await Promise.all(running.map((id) => this.#kill(id)));
     await this.#kill(sandboxId);
@@ -306,26 +307,26 @@ class DockerRuntime implements ContainerRuntime {
     } catch (error) {
       const status = statusOf(error);
       // 404 means that the container does not exist, and 409 that it is not running.
-      if (status === 404) await this.#hidden?.terminate([id]);
+      if (status === 404) await this.#hiddenContainers?.terminate([id]);
       else if (status !== 409) throw dockerError(`kill the container ${id}`, error);
     }
   }
 
   async removePodSandbox(sandboxId: string): Promise<void> {
     const parent = (await this.#namespacesOf(sandboxId).catch(() => undefined))?.cgroupParent;
-    const podUid = parent && (await this.#list.inspect(sandboxId))?.Config.Labels[labels.podUid];
+    const podUid = parent && (await this.#containerList.inspect(sandboxId))?.Config.Labels[labels.podUid];
     this.#namespaces.delete(sandboxId);
     await this.removeContainer(sandboxId);
     if (!parent || !podUid) return;
     // Keep the cgroup if a newer sandbox of the same pod is using it.
-    const others = await this.#list.summaries([`${labels.podUid}=${podUid}`]);
+    const others = await this.#containerList.summaries([`${labels.podUid}=${podUid}`]);
     if (others.every(({ State: state }) => state === "exited" || state === "created")) await removePodCgroup(parent);
   }
 
   async #namespacesOf(sandboxId: string): Promise<SandboxNamespaces> {
     const cached = this.#namespaces.get(sandboxId);
     if (cached) return cached;
-    const inspected = await this.#list.inspect(sandboxId);
+    const inspected = await this.#containerList.inspect(sandboxId);
     if (!inspected) throw new RuntimeError("NotFound", `Cannot find the sandbox ${sandboxId}: it was removed`);
     const found: SandboxNamespaces = {
       hostPid: inspected.HostConfig.PidMode === "host",
@@ -364,7 +365,7 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async #requireSeLinux(label: readonly string[]): Promise<void> {
-    if (!confines(label) || (await this.#info()).SecurityOptions?.includes("name=selinux")) return;
+    if (!requestsConfinement(label) || (await this.#info()).SecurityOptions?.includes("name=selinux")) return;
     throw new RuntimeError("InvalidArgument", `Cannot create the container: ${seLinuxUnsupportedMessage(label)}`);
   }
 
@@ -393,8 +394,8 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async startContainer(containerId: string): Promise<void> {
-    this.#list.recordStartRequested(containerId);
-    this.#hidden?.track(containerId);
+    this.#containerList.recordStartRequested(containerId);
+    this.#hiddenContainers?.track(containerId);
     try {
       await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: slowRequestMs });
     } catch (error) {
@@ -405,7 +406,7 @@ class DockerRuntime implements ContainerRuntime {
         throw dockerError(`start the container ${containerId}`, error);
       throw dockerError(`start the container ${containerId}`, error, "start");
     } finally {
-      this.#list.recordStartSettled(containerId);
+      this.#containerList.recordStartSettled(containerId);
     }
   }
 
@@ -417,25 +418,25 @@ class DockerRuntime implements ContainerRuntime {
       });
     } catch (error) {
       if (statusOf(error) !== 404) throw dockerError(`stop the container ${containerId}`, error);
-      await this.#hidden?.terminate([containerId]);
+      await this.#hiddenContainers?.terminate([containerId]);
     }
   }
 
   async removeContainer(containerId: string): Promise<void> {
-    this.#list.recordRemovalRequested(containerId);
+    this.#containerList.recordRemovalRequested(containerId);
     try {
       await this.#connection.request("DELETE", `/containers/${containerId}`, {
         query: { force: true, v: true },
         timeoutMs: slowRequestMs,
       });
-      this.#hidden?.forget(containerId);
+      this.#hiddenContainers?.forget(containerId);
     } catch (error) {
       const status = statusOf(error);
       // 409 means that the removal is already in progress.
-      if (status === 404) await this.#hidden?.terminate([containerId]);
+      if (status === 404) await this.#hiddenContainers?.terminate([containerId]);
       else if (status !== 409) throw dockerError(`remove the container ${containerId}`, error);
     }
-    this.#list.recordRemoved(containerId);
+    this.#containerList.recordRemoved(containerId);
   }
 
   async updateContainer(containerId: string, resources: ContainerResources): Promise<void> {
@@ -462,7 +463,7 @@ class DockerRuntime implements ContainerRuntime {
    * because it is empty for a container whose network Wherry set up.
    */
   async #memoryInUse(containerId: string): Promise<number> {
-    const pid = (await this.#list.inspect(containerId))?.State.Pid ?? 0;
+    const pid = (await this.#containerList.inspect(containerId))?.State.Pid ?? 0;
     if (pid === 0 || !this.#options.dockerHost.startsWith("unix:")) return 0;
     return workingSetOf(pid).catch((error: unknown) => {
       this.#options.log.debug("cannot read a container's memory usage", { error: describeError(error) });
@@ -471,7 +472,7 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   list(podUids?: readonly string[]): ReturnType<ContainerRuntime["list"]> {
-    return this.#list.list(podUids);
+    return this.#containerList.list(podUids);
   }
 
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent> {
@@ -505,8 +506,8 @@ class DockerRuntime implements ContainerRuntime {
 
   pullImage(image: string, signal?: AbortSignal, credentials?: RegistryCredentials): Promise<void> {
     return this.#images.pull(image, signal, credentials).catch((error: unknown) => {
-      if (this.#storeSwitch === undefined || !(error instanceof RuntimeError)) throw error;
-      throw new RuntimeError(error.code, `${error.message}. ${this.#storeSwitch}`);
+      if (this.#imageStoreSwitchMessage === undefined || !(error instanceof RuntimeError)) throw error;
+      throw new RuntimeError(error.code, `${error.message}. ${this.#imageStoreSwitchMessage}`);
     });
   }
 

@@ -12,11 +12,11 @@ import { imageStoreOf, upperDirectoryOf } from "../image_store.ts";
 import type { Info } from "../responses.ts";
 import { type DockerConnection, slowRequestMs } from "./connection.ts";
 
-const Layer = z.object({
+const InspectResponse = z.object({
   State: z.object({ Pid: z.number() }),
   GraphDriver: z.object({ Data: z.object({ UpperDir: z.string().optional() }).nullish() }).nullish(),
 });
-const Sized = z.object({ SizeRw: z.number().nonnegative() });
+const InspectSizeResponse = z.object({ SizeRw: z.number().nonnegative() });
 
 const Exports = repeated(5, message("Entry", { key: string(1), value: string(2) }));
 const listPlugins = {
@@ -55,7 +55,7 @@ export class DockerStorage {
    * The cached image directory; undefined until Docker has been queried. `path` is undefined if the directory is
    * unknown or not visible.
    */
-  #images: { readonly path: string | undefined } | undefined;
+  #imageDirectoryCache: { readonly path: string | undefined } | undefined;
 
   constructor(options: DockerStorageOptions) {
     this.#options = options;
@@ -63,12 +63,12 @@ export class DockerStorage {
 
   /** Clears the cached directory, because Docker may have restarted with other settings. */
   invalidate(): void {
-    this.#images = undefined;
+    this.#imageDirectoryCache = undefined;
   }
 
   async imageDirectory(): Promise<string | undefined> {
-    const images = this.#images ?? { path: await this.#findImageDirectory() };
-    this.#images = images;
+    const images = this.#imageDirectoryCache ?? { path: await this.#findImageDirectory() };
+    this.#imageDirectoryCache = images;
     if (images.path !== undefined) return images.path;
     // Fall back to a sandbox's root directory: statfs on an overlay reports the file system that holds its upper
     // directory.
@@ -106,15 +106,15 @@ export class DockerStorage {
     const { connection } = this.#options;
     const path = `/containers/${containerId}/json`;
     try {
-      const { State, GraphDriver } = Layer.parse(await connection.request("GET", path));
+      const { State, GraphDriver } = InspectResponse.parse(await connection.request("GET", path));
       const directory = await ifVisible(
         GraphDriver?.Data?.UpperDir ?? (await this.#upperDirectory(containerId, State.Pid)),
       );
       if (directory !== undefined) return { directory };
       // As a last resort, have Docker measure the layer. That works with any storage driver, but Docker measures at
       // normal I/O priority, and only one container at a time.
-      const sized = await connection.request("GET", path, { query: { size: true }, timeoutMs: slowRequestMs });
-      const size = Sized.safeParse(sized);
+      const response = await connection.request("GET", path, { query: { size: true }, timeoutMs: slowRequestMs });
+      const size = InspectSizeResponse.safeParse(response);
       if (size.success) return { bytes: size.data.SizeRw };
       throw new RuntimeError("Unknown", `Docker does not report the size of the container ${containerId}`);
     } catch (error) {

@@ -20,7 +20,7 @@ export class StoreRecord {
   readonly #path: string;
   readonly #clock: Clock;
   readonly #log: Log;
-  #stored: Promise<StoreFile | undefined> | undefined;
+  #lastRecord: Promise<StoreFile | undefined> | undefined;
 
   constructor(dataDir: string, clock: Clock, log: Log) {
     this.#path = join(dataDir, "docker-store.json");
@@ -32,8 +32,8 @@ export class StoreRecord {
    * Records the current image store. Returns a message for the administrator if it was switched recently. Never throws.
    */
   async observe(store: ImageStore): Promise<string | undefined> {
-    const updated = (this.#stored ?? this.#read()).then((before) => this.#update(before, store));
-    this.#stored = updated;
+    const updated = (this.#lastRecord ?? this.#read()).then((before) => this.#update(before, store));
+    this.#lastRecord = updated;
     const { switched } = await updated;
     if (switched === undefined || this.#clock.now() - switched.atMs > mentionSwitchForMs) return undefined;
     return storeSwitchMessage({ from: switched.from, to: store });
@@ -45,17 +45,17 @@ export class StoreRecord {
       .catch(() => undefined);
   }
 
-  async #update(before: StoreFile | undefined, store: ImageStore): Promise<StoreFile> {
-    if (before?.store === store) return before;
-    const stored = { store, ...(before && { switched: { from: before.store, atMs: this.#clock.now() } }) };
-    if (before)
-      this.#log.warn("the image store has changed", { why: storeSwitchMessage({ from: before.store, to: store }) });
+  async #update(previous: StoreFile | undefined, store: ImageStore): Promise<StoreFile> {
+    if (previous?.store === store) return previous;
+    const record = { store, ...(previous && { switched: { from: previous.store, atMs: this.#clock.now() } }) };
+    if (previous)
+      this.#log.warn("the image store has changed", { why: storeSwitchMessage({ from: previous.store, to: store }) });
     try {
-      await writeFile(`${this.#path}.tmp`, JSON.stringify(stored));
+      await writeFile(`${this.#path}.tmp`, JSON.stringify(record));
       await rename(`${this.#path}.tmp`, this.#path);
     } catch (error) {
       this.#log.warn("cannot record Docker's image store", { path: this.#path, error: describeError(error) });
     }
-    return stored;
+    return record;
   }
 }

@@ -13,8 +13,8 @@ const addedByDocker = [".dockerenv", "dev", "proc", "sys", "etc/hostname", "etc/
  * writing.
  */
 export async function unpackExport(archive: Readable, directory: string, signal: AbortSignal): Promise<void> {
-  const excluded = addedByDocker.map((path) => `--exclude=${path}`);
-  const args = ["-xpf", "-", "--numeric-owner", "--ignore-zeros", "--anchored", ...excluded];
+  const excludeArgs = addedByDocker.map((path) => `--exclude=${path}`);
+  const args = ["-xpf", "-", "--numeric-owner", "--ignore-zeros", "--anchored", ...excludeArgs];
   const tar = spawn("tar", args, { cwd: directory, stdio: ["pipe", "ignore", "pipe"] });
   let stderr = "";
   tar.stderr.on("data", (chunk: Buffer) => {

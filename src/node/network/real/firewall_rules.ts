@@ -7,7 +7,7 @@ import { run } from "../../../env/real/host/run_tool.ts";
 import { changeRules, iptablesTools, savedRules } from "../../../env/real/net/iptables.ts";
 import { type FirewallChain, firewallChains } from "../nftables_firewall.ts";
 
-export async function listedChains(): Promise<FirewallChain[]> {
+export async function listChains(): Promise<FirewallChain[]> {
   return firewallChains((await run("nft", ["list", "chains"])).stdout);
 }
 

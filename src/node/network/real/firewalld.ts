@@ -40,9 +40,9 @@ export async function admitUdp(from: readonly { readonly address: string; readon
     ({ address, port }) =>
       `--add-rich-rule=${wherryRulePrefix} family="ipv4" source address="${address}" port port="${port}" protocol="udp" accept`,
   );
-  const done: boolean[] = [];
-  for (const zone of await zones()) done.push((await firewallCmd(`--zone=${zone}`, ...rules)) !== undefined);
-  return done.length > 0 && done.every(Boolean);
+  const zoneResults: boolean[] = [];
+  for (const zone of await zones()) zoneResults.push((await firewallCmd(`--zone=${zone}`, ...rules)) !== undefined);
+  return zoneResults.length > 0 && zoneResults.every(Boolean);
 }
 
 const ipv6RulePrefix = 'rule priority="-10044"';
@@ -69,14 +69,14 @@ export async function admitIpv6(ports: readonly number[]): Promise<boolean> {
  * Reads the ports that `admitIpv6` has opened from the output of `nft list table inet firewalld`, which is cheaper than
  * running firewall-cmd.
  */
-export function admittedIpv6(listing: string): number[] {
+export function parseAdmittedIpv6Ports(listing: string): number[] {
   // Rich rules with a negative priority are in these chains.
   const preChains = listing.match(/chain filter_IN_\S+_pre \{[^}]*\}/g) ?? [];
   const rules = preChains.join("\n").matchAll(/^\s*meta nfproto ipv6 tcp dport (\d+) .*accept$/gm);
   return [...new Set([...rules].map(([, port]) => Number(port)))];
 }
 
-export async function removeAdmitted(): Promise<void> {
+export async function removeUdpRules(): Promise<void> {
   for (const zone of await zones()) {
     const rules = ((await firewallCmd(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
     const removeArgs = rules

@@ -18,24 +18,24 @@ import {
   changeScript,
   type FirewallNames,
   firewallComment,
+  legacyIptablesMessage,
   manualFixFor,
   mentionsPods,
   publishedPorts,
-  unreadableTables,
 } from "../nftables_firewall.ts";
 import { bridgeName } from "../pod_rules.ts";
 import {
   acceptsAllDnat,
   dockerBridgesIn,
-  outsiderMark,
+  externalConnectionMark,
   type Sources,
   sourceRules,
   sourceTable,
 } from "../source_rules.ts";
-import { listedChains, removeRules } from "./firewall_rules.ts";
-import { admitIpv6, admittedIpv6, distrust, firewalldTable, trust } from "./firewalld.ts";
+import { listChains, removeRules } from "./firewall_rules.ts";
+import { admitIpv6, distrust, firewalldTable, parseAdmittedIpv6Ports, trust } from "./firewalld.ts";
 
-export interface Openings {
+export interface FirewallOpenResult {
   /** Describes each rule or setting that was added. */
   readonly opened: string[];
   /** Describes each firewall that could not be opened. */
@@ -44,11 +44,11 @@ export interface Openings {
   acceptsAllDnat: boolean;
 }
 
-export async function openForPods(network: Omit<FirewallNames, "ipv6Ports">): Promise<Openings> {
+export async function openForPods(network: Omit<FirewallNames, "ipv6Ports">): Promise<FirewallOpenResult> {
   const result = await openForward();
   const { opened, problems } = result;
-  if (await areLegacyTablesUnreadable()) problems.push(unreadableTables);
-  const chains = await listedChains();
+  if (await areLegacyTablesUnreadable()) problems.push(legacyIptablesMessage);
+  const chains = await listChains();
   if (chains.length === 0) return result;
   const names = { ...network, ipv6Ports: await ipv6Ports() };
   let isFirewalldLocked = false;
@@ -84,8 +84,8 @@ async function ipv6Ports(): Promise<number[]> {
 }
 
 async function openFirewalldIpv6(ports: readonly number[]): Promise<boolean> {
-  const admitted = admittedIpv6((await run("nft", ["list", "table", "inet", firewalldTable])).stdout);
-  const isCurrent = admitted.length === ports.length && ports.every((port) => admitted.includes(port));
+  const openPorts = parseAdmittedIpv6Ports((await run("nft", ["list", "table", "inet", firewalldTable])).stdout);
+  const isCurrent = openPorts.length === ports.length && ports.every((port) => openPorts.includes(port));
   return !isCurrent && admitIpv6(ports);
 }
 
@@ -93,26 +93,26 @@ async function openFirewalldIpv6(ports: readonly number[]): Promise<boolean> {
  * Allows pod traffic in iptables' FORWARD chain. When Docker enables IP forwarding, it sets that chain's policy to
  * DROP, and expects other software to add its accept rules to the DOCKER-USER chain.
  */
-export async function openForward(): Promise<Openings> {
+export async function openForward(): Promise<FirewallOpenResult> {
   const result = { wasMissing: false, acceptsAllDnat: false };
   for (const tool of await iptablesTools()) {
-    const saved = (await savedRules(tool)) ?? "";
-    result.acceptsAllDnat ||= acceptsAllDnat(saved);
-    if (await openForwardBy(tool, saved)) result.wasMissing = true;
+    const ruleDump = (await savedRules(tool)) ?? "";
+    result.acceptsAllDnat ||= acceptsAllDnat(ruleDump);
+    if (await addForwardRules(tool, ruleDump)) result.wasMissing = true;
   }
   const opened = result.wasMissing ? ["rules in the iptables FORWARD chain"] : [];
   return { opened, problems: [], acceptsAllDnat: result.acceptsAllDnat };
 }
 
-async function openForwardBy(tool: IptablesTool, saved: string): Promise<boolean> {
+async function addForwardRules(tool: IptablesTool, ruleDump: string): Promise<boolean> {
   const ruleSuffix = `-m comment --comment "${firewallComment}" -j ACCEPT`;
-  const chain = blockingForwardChain(saved);
-  const matches = [`-i ${bridgeName}`, `-o ${bridgeName} -m connmark --mark 0x0/${outsiderMark}`];
+  const chain = blockingForwardChain(ruleDump);
+  const matches = [`-i ${bridgeName}`, `-o ${bridgeName} -m connmark --mark 0x0/${externalConnectionMark}`];
   const wanted = chain === undefined ? [] : matches.map((match) => `${chain} ${match} ${ruleSuffix}`);
-  const missing = wanted.filter((rule) => !saved.includes(`-A ${rule}`));
+  const missing = wanted.filter((rule) => !ruleDump.includes(`-A ${rule}`));
   if (missing.length > 0) await changeRules(tool, "-I", missing);
   // Delete the rules of earlier Wherry versions, which accepted traffic from any source.
-  const outdated = saved.match(new RegExp(`(?<=^-A )\\S+ -o ${bridgeName} ${ruleSuffix}$`, "gm"));
+  const outdated = ruleDump.match(new RegExp(`(?<=^-A )\\S+ -o ${bridgeName} ${ruleSuffix}$`, "gm"));
   if (outdated) await changeRules(tool, "-D", outdated);
   return missing.length > 0;
 }
@@ -155,7 +155,7 @@ export async function updateSourceFilter(sources: Omit<Sources, "dockerBridges">
 
 /** Removes everything that this file's functions have created. `networks` must include the cluster CIDR. */
 export async function closeForPods(networks: readonly string[]): Promise<void> {
-  const chains = await listedChains();
+  const chains = await listChains();
   await removeRules(firewallComment, chains);
   await run("nft", ["delete", "table", "ip", sourceTable]);
   if (!chains.some(({ table }) => table === firewalldTable)) return;

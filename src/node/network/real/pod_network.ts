@@ -27,7 +27,7 @@ import { sourceTable } from "../source_rules.ts";
 import { vethOf } from "../veth_name.ts";
 import { closeForPods, ensureSourceFilter, openForPods, openForward, updateSourceFilter } from "./pod_firewall.ts";
 import { PodRoutes } from "./pod_routes.ts";
-import { ownPrivateKey, publicKeyOf } from "./wireguard_key.ts";
+import { loadOrCreatePrivateKey, publicKeyOf } from "./wireguard_key.ts";
 
 /**
  * The metric of the unreachable routes, which gives them the lowest priority. They stop cluster traffic from leaving
@@ -38,7 +38,7 @@ const lastResortMetric = 4_000_000_000;
 /** The firewall rules are checked on every Nth call of `restore`, as well as after every change notification. */
 const ruleCheckRounds = 12;
 /** Legacy iptables tables have no change notifications, so they are checked on every Nth call of `restore`. */
-const legacyRounds = 3;
+const legacyCheckRounds = 3;
 
 /**
  * The required sysctls, by path in /proc/sys. IPv6 is disabled on the bridge, because pods must not get router
@@ -69,9 +69,9 @@ class LinuxPodNetwork implements PodNetwork {
   readonly #pods = new Map<string, AttachedPod>();
   /** The sysctls that this host does not let Wherry set. `restore` does not report them as missing. */
   readonly #unwritableSysctls = new Set<string>();
-  #rules: Promise<RulesGeneration | RulesMonitor> | undefined;
+  #rulesWatcher: Promise<RulesGeneration | RulesMonitor> | undefined;
   #restoreCount = 0;
-  #opening: Promise<string[]> = Promise.resolve([]);
+  #firewallQueue: Promise<string[]> = Promise.resolve([]);
   #firewallProblems: readonly string[] = [];
   #bridgeProblems: readonly string[] = [];
   readonly #proxyAddress: string;
@@ -151,11 +151,13 @@ class LinuxPodNetwork implements PodNetwork {
     const round = this.#restoreCount++;
     // Detect rule changes through netlink if possible. The fallback, RulesMonitor, runs a separate process that uses 7
     // MB.
-    this.#rules ??= openNetlink().then((netlink) => (netlink ? new RulesGeneration(netlink) : new RulesMonitor()));
-    const checkRules = (await this.#rules).haveChanged() || round % ruleCheckRounds === 0;
-    const checkFirewalls = checkRules || (round % legacyRounds === 0 && (await hasLegacyTables()));
+    this.#rulesWatcher ??= openNetlink().then((netlink) =>
+      netlink ? new RulesGeneration(netlink) : new RulesMonitor(),
+    );
+    const checkRules = (await this.#rulesWatcher).haveChanged() || round % ruleCheckRounds === 0;
+    const checkFirewalls = checkRules || (round % legacyCheckRounds === 0 && (await hasLegacyTables()));
     const kernelRoutes = readKernelRoutes();
-    const missingRoutes = this.#routes.missing(kernelRoutes);
+    const missingRoutes = this.#routes.missingRoutes(kernelRoutes);
     const missingParts = await this.#findMissingParts(config, kernelRoutes, checkRules);
     const restored = [...missingParts, ...missingRoutes];
     if (missingParts.length > 0) {
@@ -183,8 +185,8 @@ class LinuxPodNetwork implements PodNetwork {
       const sources = { clusterCidr, serviceCidr, nodes: this.#routes.neighbours, acceptsAllDnat };
       return (await updateSourceFilter(sources)) ? [...opened, `nft table ${sourceTable}`] : opened;
     };
-    this.#opening = this.#opening.then(open, open);
-    return this.#opening;
+    this.#firewallQueue = this.#firewallQueue.then(open, open);
+    return this.#firewallQueue;
   }
 
   async #reattachPods(): Promise<void> {
@@ -217,23 +219,25 @@ class LinuxPodNetwork implements PodNetwork {
       if (!links.has(vethOf(uid)) && (await namespaceOf(pid)) === namespace) missing.push(`link ${vethOf(uid)}`);
     const wanted = [`${podCidr} dev ${bridgeName}`, `${clusterCidr} unreachable`, `${serviceCidr} unreachable`];
     for (const route of wanted) if (!routes.has(route)) missing.push(`route ${route}`);
-    const isLost = [rules?.stdout.includes("masquerade"), bridgeChain?.stdout.includes("daddr set")].includes(false);
-    if (isLost) missing.push(`nft table ${podTable}`);
+    const isTableMissing = [rules?.stdout.includes("masquerade"), bridgeChain?.stdout.includes("daddr set")].includes(
+      false,
+    );
+    if (isTableMissing) missing.push(`nft table ${podTable}`);
     for (const [at, [path, value]] of kernelSettings.entries())
       if (settings[at]?.trim() !== value && !this.#unwritableSysctls.has(path)) missing.push(`sysctl ${path}`);
     return missing;
   }
 
-  async setRoutes(routes: readonly NodeRoute[], own: LocalEndpoint): Promise<void> {
+  async setRoutes(routes: readonly NodeRoute[], localNode: LocalEndpoint): Promise<void> {
     const before = [this.#nodeIp, ...this.#routes.neighbours].join();
-    this.#nodeIp = own.nodeIp;
+    this.#nodeIp = localNode.nodeIp;
     try {
-      await this.#routes.set(routes, own);
+      await this.#routes.set(routes, localNode);
     } finally {
       const { neighbours } = this.#routes;
       const config = this.#nodeConfig;
-      if (config !== undefined && [own.nodeIp, ...neighbours].join() !== before) {
-        await runOrThrow("nft", ["-f", "-"], addressRules(config, neighbours, own.nodeIp));
+      if (config !== undefined && [localNode.nodeIp, ...neighbours].join() !== before) {
+        await runOrThrow("nft", ["-f", "-"], addressRules(config, neighbours, localNode.nodeIp));
         const opened = await this.#openForPods(config);
         if (opened.length > 0) this.#log.info("opened the host's firewall for pods", { added: opened.join(", ") });
       }
@@ -241,7 +245,7 @@ class LinuxPodNetwork implements PodNetwork {
   }
 
   async publicKey(): Promise<string> {
-    return publicKeyOf(await ownPrivateKey(this.#keyFile));
+    return publicKeyOf(await loadOrCreatePrivateKey(this.#keyFile));
   }
 
   async attach(podUid: string, pid: number, address: string): Promise<void> {

@@ -23,7 +23,7 @@ import {
 } from "../node_paths.ts";
 import type { LocalEndpoint, NodeRoute } from "../pod_network_link.ts";
 import { closeForTunnels, openForTunnels } from "./tunnel_firewall.ts";
-import { ownPrivateKey } from "./wireguard_key.ts";
+import { loadOrCreatePrivateKey } from "./wireguard_key.ts";
 
 /** How long a measured path MTU is cached. It expires because the network can change. */
 const pathMtuTtlMs = 600_000;
@@ -31,7 +31,7 @@ const pathMtuTtlMs = 600_000;
 export class PodRoutes {
   readonly #log: Log;
   readonly #keyFile: string;
-  #own: LocalEndpoint | undefined;
+  #localEndpoint: LocalEndpoint | undefined;
   #nodePaths: readonly NodePath[] = [];
   /** The measured path MTUs, by node IP and device. */
   readonly #pathMtu = new Map<string, { readonly mtu: number; readonly atMs: number }>();
@@ -66,26 +66,26 @@ export class PodRoutes {
       const tunnelled = nodePaths.filter((nodePath) => nodePath.kind === kind);
       const prepare = () =>
         kind === "vxlan" ? this.#prepareVxlan(tunnelled, own) : this.#prepareWireguard(tunnelled, own);
-      const exists = await attempt(kind, () => prepare().then(() => true));
+      const isPrepared = await attempt(kind, () => prepare().then(() => true));
       // If a tunnel cannot be set up, its nodes get no route. Traffic never falls back to an unencrypted path.
-      if (!exists) nodePaths = nodePaths.filter((nodePath) => nodePath.kind !== kind);
+      if (!isPrepared) nodePaths = nodePaths.filter((nodePath) => nodePath.kind !== kind);
     }
     const output = await run("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
     for (const [, podCidr = ""] of output.stdout.matchAll(/^(\S+) /gm))
       if (!nodePaths.some((nodePath) => nodePath.podCidr === podCidr))
         await run("ip", ["route", "del", podCidr, "proto", String(routeProtocol)]);
-    const set: NodePath[] = [];
+    const installedPaths: NodePath[] = [];
     for (const nodePath of nodePaths) {
       const text = routeText(nodePath, own.podCidr);
       const isSet = await attempt(text, () =>
         runOrThrow("ip", ["route", "replace", ...text.split(" ")]).then(() => true),
       );
-      if (isSet) set.push(nodePath);
+      if (isSet) installedPaths.push(nodePath);
     }
-    this.#nodePaths = set;
-    this.#own = own;
+    this.#nodePaths = installedPaths;
+    this.#localEndpoint = own;
     if (failures.length > 0) throw new Error(`Cannot set up routes to pods on other nodes: ${failures.join("; ")}`);
-    void this.#measure(set, own);
+    void this.#measurePathMtus(installedPaths, own);
   }
 
   async #underlay({ via }: NodeRoute): Promise<Underlay> {
@@ -99,16 +99,16 @@ export class PodRoutes {
   }
 
   /** Measures the path MTUs, and updates the routes. Never throws. */
-  async #measure(nodePaths: readonly NodePath[], own: LocalEndpoint): Promise<void> {
+  async #measurePathMtus(nodePaths: readonly NodePath[], own: LocalEndpoint): Promise<void> {
     const nowMs = performance.now();
     for (const nodePath of nodePaths)
       try {
-        const { device, linkMtu, mtu: before } = await this.#underlay(nodePath);
+        const { device, linkMtu, mtu: previousMtu } = await this.#underlay(nodePath);
         const key = `${nodePath.via} ${device}`;
         if (nowMs - (this.#pathMtu.get(key)?.atMs ?? Number.NEGATIVE_INFINITY) < pathMtuTtlMs) continue;
         const mtu = (await measurePathMtu(nodePath.via, linkMtu)) ?? linkMtu;
         this.#pathMtu.set(key, { mtu, atMs: nowMs });
-        if (mtu === before || this.#own !== own) continue;
+        if (mtu === previousMtu || this.#localEndpoint !== own) continue;
         this.#log.info("the path MTU to another node is smaller than the link MTU", {
           node: nodePath.nodeName,
           bytes: mtu,
@@ -162,7 +162,7 @@ export class PodRoutes {
     // Ignore a failure here. If `wg` is not installed, the `syncconf` call below reports that.
     const output = await run("wg", ["show", device, "latest-handshakes"]).catch(() => undefined);
     const known = peersWithHandshake(output?.stdout ?? "");
-    const config = wireguardConfig(await ownPrivateKey(this.#keyFile), nodePaths, { mayRoam, known });
+    const config = wireguardConfig(await loadOrCreatePrivateKey(this.#keyFile), nodePaths, { mayRoam, known });
     try {
       await runOrThrow("wg", ["syncconf", device, "/dev/stdin"], config);
     } catch (error) {
@@ -182,7 +182,7 @@ export class PodRoutes {
   }
 
   /** Describes the routes that another process has removed. `kernel` is the result of `readKernelRoutes`. */
-  missing(kernel: ReadonlySet<string>): string[] {
+  missingRoutes(kernel: ReadonlySet<string>): string[] {
     return this.#nodePaths.map(kernelRouteText).flatMap((route) => (kernel.has(route) ? [] : `route ${route}`));
   }
 
@@ -192,7 +192,7 @@ export class PodRoutes {
   }
 
   async restore(): Promise<void> {
-    if (this.#own !== undefined) await this.set(this.#nodePaths, this.#own);
+    if (this.#localEndpoint !== undefined) await this.set(this.#nodePaths, this.#localEndpoint);
   }
 
   /** Opens the host's firewalls for tunnels, and returns the rules that were added. */
@@ -209,7 +209,7 @@ export class PodRoutes {
 
   async remove(): Promise<void> {
     this.#nodePaths = [];
-    this.#own = undefined;
+    this.#localEndpoint = undefined;
     await run("ip", ["-4", "route", "flush", "proto", String(routeProtocol)]);
     for (const { device } of [vxlan, wireguard]) if (await hasDevice(device)) await run("ip", ["link", "del", device]);
     await closeForTunnels();

@@ -9,8 +9,8 @@ import type { IptablesTool } from "../../../env/real/net/iptables.ts";
 import { changeRules, iptablesTools, savedRules } from "../../../env/real/net/iptables.ts";
 import { type FirewallChain, insertRules } from "../nftables_firewall.ts";
 import { type NodePath, vxlan, wireguard } from "../node_paths.ts";
-import { listedChains, removeRules } from "./firewall_rules.ts";
-import { admitUdp, firewalldTable, removeAdmitted } from "./firewalld.ts";
+import { listChains, removeRules } from "./firewall_rules.ts";
+import { admitUdp, firewalldTable, removeUdpRules } from "./firewalld.ts";
 
 const tableName = "wherry_tunnel";
 const comment = "wherry tunnel";
@@ -21,19 +21,22 @@ interface TunnelSource {
   readonly port: number;
 }
 
-const entriesOf = (nodePaths: readonly NodePath[]): TunnelSource[] =>
+const allowedSourcesOf = (nodePaths: readonly NodePath[]): TunnelSource[] =>
   // If a peer may be behind NAT, its address is unknown, so allow WireGuard from any address. This is safe because
   // WireGuard ignores packets that are not from a known peer.
   nodePaths.some(({ kind, mayRoam }) => kind === "wireguard" && mayRoam)
-    ? [{ address: anyAddress, port: wireguard.port }, ...byAddress(nodePaths.filter(({ kind }) => kind === "vxlan"))]
-    : byAddress(nodePaths);
+    ? [
+        { address: anyAddress, port: wireguard.port },
+        ...sourcesByAddress(nodePaths.filter(({ kind }) => kind === "vxlan")),
+      ]
+    : sourcesByAddress(nodePaths);
 
-const byAddress = (nodePaths: readonly NodePath[]): TunnelSource[] =>
+const sourcesByAddress = (nodePaths: readonly NodePath[]): TunnelSource[] =>
   nodePaths.flatMap(({ kind, via }) =>
     kind === "direct" ? [] : [{ address: via, port: { vxlan, wireguard }[kind].port }],
   );
 
-const nodesOf = (nodePaths: readonly NodePath[]) =>
+const vxlanPeersOf = (nodePaths: readonly NodePath[]) =>
   nodePaths.filter(({ kind }) => kind === "vxlan").map(({ via }) => via);
 
 /**
@@ -41,7 +44,7 @@ const nodesOf = (nodePaths: readonly NodePath[]) =>
  * VNIs.
  */
 function guardRules(nodePaths: readonly NodePath[]): string {
-  const peers = nodesOf(nodePaths);
+  const peers = vxlanPeersOf(nodePaths);
   const wherryVxlanMatch = `udp dport ${vxlan.port} @th,96,24 ${vxlan.vni}`;
   return batch([
     `table ip ${tableName}`,
@@ -57,15 +60,15 @@ function guardRules(nodePaths: readonly NodePath[]): string {
 
 /** Updates the table that drops VXLAN packets from unknown sources. Returns true if the table had to be written. */
 async function updateGuardTable(nodePaths: readonly NodePath[]): Promise<boolean> {
-  const nodes = nodesOf(nodePaths);
+  const nodes = vxlanPeersOf(nodePaths);
   const { stdout: listing } = await run("nft", ["list", "chain", "ip", tableName, "input"]);
   if (nodes.length === 0) {
     if (listing !== "") await run("nft", ["delete", "table", "ip", tableName]);
     return false;
   }
   // nft prints a set of one address without braces.
-  const listed = new Set(/ip saddr != (.*) drop/.exec(listing)?.[1]?.match(/[\d.]+/g));
-  if (listed.size === nodes.length && nodes.every((node) => listed.has(node))) return false;
+  const listedPeers = new Set(/ip saddr != (.*) drop/.exec(listing)?.[1]?.match(/[\d.]+/g));
+  if (listedPeers.size === nodes.length && nodes.every((node) => listedPeers.has(node))) return false;
   await runOrThrow("nft", ["-f", "-"], guardRules(nodePaths));
   return true;
 }
@@ -77,18 +80,18 @@ async function updateGuardTable(nodePaths: readonly NodePath[]): Promise<boolean
 export async function openForTunnels(
   nodePaths: readonly NodePath[],
 ): Promise<{ opened: string[]; problems: string[] }> {
-  const entries = entriesOf(nodePaths);
+  const sources = allowedSourcesOf(nodePaths);
   const [opened, problems]: [string[], string[]] = [
     (await updateGuardTable(nodePaths)) ? [`nft table ${tableName}`] : [],
     [],
   ];
-  if (entries.length === 0) return { opened, problems };
-  for (const chain of await listedChains()) {
+  if (sources.length === 0) return { opened, problems };
+  for (const chain of await listChains()) {
     if (chain.hook !== "input" || chain.family === "ip6") continue;
     const { family, table, name } = chain;
     const listing = (await run("nft", ["list", "chain", family, table, name])).stdout;
     if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(listing)) continue;
-    const rules = entries.map(
+    const rules = sources.map(
       ({ address, port }) => `ip saddr ${address} udp dport ${port} accept comment "${comment}"`,
     );
     const missing = rules.filter((rule) => !listing.includes(rule));
@@ -96,8 +99,8 @@ export async function openForTunnels(
     const chainName = `${family} ${table} ${name}`;
     if ((await run("nft", ["-f", "-"], insertRules(chain, missing))).code === 0)
       opened.push(`accept rules for tunnels in ${chainName}`);
-    else if (await admitsAll(chain, entries)) continue;
-    else if (table === firewalldTable && (await admitUdp(entries)))
+    else if (await admitsAll(chain, sources)) continue;
+    else if (table === firewalldTable && (await admitUdp(sources)))
       opened.push("accept rules for tunnels in firewalld");
     else
       problems.push(
@@ -105,24 +108,24 @@ export async function openForTunnels(
       );
   }
   for (const tool of await iptablesTools())
-    if (await openIptables(tool, entries)) opened.push(`accept rules for tunnels in the ${tool} INPUT chain`);
+    if (await addIptablesRules(tool, sources)) opened.push(`accept rules for tunnels in the ${tool} INPUT chain`);
   return { opened, problems };
 }
 
 /** Whether the firewall that owns the table already has a rule for each source, in any of the table's chains. */
-async function admitsAll({ family, table }: FirewallChain, entries: readonly TunnelSource[]): Promise<boolean> {
+async function admitsAll({ family, table }: FirewallChain, sources: readonly TunnelSource[]): Promise<boolean> {
   const { stdout: listing } = await run("nft", ["list", "table", family, table]);
-  return entries.every(({ address, port }) => listing.includes(`ip saddr ${address} udp dport ${port} `));
+  return sources.every(({ address, port }) => listing.includes(`ip saddr ${address} udp dport ${port} `));
 }
 
-const matchOf = ({ address, port }: TunnelSource) =>
+const iptablesRuleOf = ({ address, port }: TunnelSource) =>
   `INPUT ${address === anyAddress ? "" : `-s ${address}/32 `}-p udp -m udp --dport ${port} -m comment --comment "${comment}" -j ACCEPT`;
 
-async function openIptables(tool: IptablesTool, entries: readonly TunnelSource[]): Promise<boolean> {
+async function addIptablesRules(tool: IptablesTool, sources: readonly TunnelSource[]): Promise<boolean> {
   const saved = (await savedRules(tool)) ?? "";
-  const isClosed = /^:INPUT DROP/m.test(saved) || /^-A INPUT (?!.*(wherry|-j ACCEPT))/m.test(saved);
-  const missing = entries.map(matchOf).filter((match) => !saved.includes(`-A ${match}`));
-  if (!isClosed || missing.length === 0) return false;
+  const inputMayDrop = /^:INPUT DROP/m.test(saved) || /^-A INPUT (?!.*(wherry|-j ACCEPT))/m.test(saved);
+  const missing = sources.map(iptablesRuleOf).filter((match) => !saved.includes(`-A ${match}`));
+  if (!inputMayDrop || missing.length === 0) return false;
   await changeRules(tool, "-I", missing);
   return true;
 }
@@ -130,7 +133,7 @@ async function openIptables(tool: IptablesTool, entries: readonly TunnelSource[]
 /** Removes everything that this file's functions have created. */
 export async function closeForTunnels(): Promise<void> {
   await run("nft", ["delete", "table", "ip", tableName]);
-  const chains = await listedChains();
+  const chains = await listChains();
   await removeRules(comment, chains);
-  if (chains.some(({ table }) => table === firewalldTable)) await removeAdmitted();
+  if (chains.some(({ table }) => table === firewalldTable)) await removeUdpRules();
 }

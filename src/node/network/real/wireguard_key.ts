@@ -7,7 +7,7 @@ const privatePrefix = Buffer.from("302e020100300506032b656e04220420", "hex");
 const publicPrefixBytes = 12;
 
 /** Reads or generates the private key, in the base64 format of `wg genkey`. */
-export async function ownPrivateKey(file: string): Promise<string> {
+export async function loadOrCreatePrivateKey(file: string): Promise<string> {
   try {
     return (await readFile(file, "utf8")).trim();
   } catch (error) {

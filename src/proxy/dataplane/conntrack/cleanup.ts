@@ -65,16 +65,17 @@ const replyGraceMs = 200;
  */
 export class UnrepliedConnections {
   readonly #netlink: Netlink;
-  #removed = new Map<string | undefined, StaleEntry[]>();
+  #removedByEndpoint = new Map<string | undefined, StaleEntry[]>();
 
   constructor(netlink: Netlink) {
     this.#netlink = netlink;
   }
 
   deleteSoon(removed: readonly StaleEntry[]): void {
-    if (removed.length > 0 && this.#removed.size === 0) setTimeout(() => this.#scheduleBatch(), replyGraceMs).unref();
+    if (removed.length > 0 && this.#removedByEndpoint.size === 0)
+      setTimeout(() => this.#scheduleBatch(), replyGraceMs).unref();
     for (const entry of removed)
-      this.#removed.set(entry.endpoint, [...(this.#removed.get(entry.endpoint) ?? []), entry]);
+      this.#removedByEndpoint.set(entry.endpoint, [...(this.#removedByEndpoint.get(entry.endpoint) ?? []), entry]);
   }
 
   /**
@@ -82,8 +83,8 @@ export class UnrepliedConnections {
    * another grace period, so that the most recently removed endpoint also has time to reply.
    */
   #scheduleBatch(): void {
-    const removed = this.#removed;
-    this.#removed = new Map();
+    const removed = this.#removedByEndpoint;
+    this.#removedByEndpoint = new Map();
     setTimeout(() => this.#delete(removed), replyGraceMs).unref();
   }
 

@@ -17,26 +17,26 @@ export interface Flow {
   readonly tuple: Uint8Array;
 }
 
-const connectionTracking = 1;
-const [get, remove] = [1, 2].map((message) => connectionTracking * 256 + message);
+const conntrackSubsystem = 1;
+const [getMessageType, deleteMessageType] = [1, 2].map((message) => conntrackSubsystem * 256 + message);
 const ipv4 = 2;
 const protocols = { tcp: 6, udp: 17 } as const;
 /** CTA_STATUS, CTA_STATUS_MASK and the status bit IPS_SEEN_REPLY. */
 const [status, statusMask, seenReply] = [3, 26, 2];
 
-export const flowsRequest = netlinkMessage({ type: get ?? 0, flags: dumpFlag, family: ipv4 });
+export const flowsRequest = netlinkMessage({ type: getMessageType ?? 0, flags: dumpFlag, family: ipv4 });
 
 /**
  * A request to list only the entries that have seen no reply. Linux before 5.15 ignores the filter and lists all
  * entries.
  */
-export const unrepliedRequest = netlinkMessage({ type: get ?? 0, flags: dumpFlag, family: ipv4 }, [
+export const unrepliedRequest = netlinkMessage({ type: getMessageType ?? 0, flags: dumpFlag, family: ipv4 }, [
   [status, new Uint8Array(4)],
   [statusMask, Uint8Array.of(0, 0, 0, seenReply)],
 ]);
 
 export function deleteRequest({ tuple }: Flow): Uint8Array {
-  return netlinkMessage({ type: remove ?? 0, flags: ackFlag, family: ipv4 }, [[1, tuple]]);
+  return netlinkMessage({ type: deleteMessageType ?? 0, flags: ackFlag, family: ipv4 }, [[1, tuple]]);
 }
 
 /** Parses a conntrack entry. Returns undefined if it is not an IPv4 flow of the given protocol. */
@@ -56,9 +56,9 @@ function parseTuple(tuple: Uint8Array, protocolNumber: number) {
   const protocol = attributesIn(parts.get(2) ?? new Uint8Array());
   if (protocol.get(1)?.[0] !== protocolNumber) return undefined;
   const addresses = attributesIn(parts.get(1) ?? new Uint8Array());
-  const socketAddress = (at: number) => {
-    const [high = 0, low = 0] = protocol.get(at + 1) ?? [];
-    return { address: (addresses.get(at) ?? new Uint8Array()).join("."), port: high * 256 + low };
+  const socketAddress = (attributeType: number) => {
+    const [high = 0, low = 0] = protocol.get(attributeType + 1) ?? [];
+    return { address: (addresses.get(attributeType) ?? new Uint8Array()).join("."), port: high * 256 + low };
   };
   return { from: socketAddress(1), to: socketAddress(2) };
 }

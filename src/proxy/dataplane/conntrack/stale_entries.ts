@@ -48,14 +48,14 @@ function staleListedFlows({ added, removed, parts }: ElementChange, privateAddre
   if (![...added, ...removed].some(isUdpDestination)) return [];
   const idOf = (element: Element) => `${frontendId(element)} ${endpointOf(element, privateAddress)}`;
   const currentIds = new Set(parts.flatMap(({ after }) => after.filter(isUdpDestination).map(idOf)));
-  const before = new Set(parts.flatMap((part) => part.before.filter(isUdpDestination).map(frontendId)));
+  const previousFrontends = new Set(parts.flatMap((part) => part.before.filter(isUdpDestination).map(frontendId)));
   const stale = new Map<string, StaleEntry>();
   for (const element of removed.filter(isUdpDestination))
     if (!currentIds.has(idOf(element)))
       stale.set(idOf(element), { ...frontendOf(element), endpoint: endpointOf(element, privateAddress) });
   // A flow that started before the frontend existed was not translated, so it would keep bypassing the Service.
   for (const element of added.filter(isUdpDestination))
-    if (!before.has(frontendId(element))) stale.set(frontendId(element), frontendOf(element));
+    if (!previousFrontends.has(frontendId(element))) stale.set(frontendId(element), frontendOf(element));
   return [...stale.values()];
 }
 
@@ -84,7 +84,7 @@ export function hasCurrentDestination(view: KernelView): (address: string, port:
       const endpoint = endpointOf(element, view.privateAddress);
       destinations.set(id, (destinations.get(id) ?? new Set()).add(endpoint));
     }
-  const isServiceAddress = isInside(view.serviceCidr);
+  const isServiceAddress = cidrMatcher(view.serviceCidr);
   return (address, port, endpoint) => {
     const candidates = [destinations.get(`${address} udp ${port}`), destinations.get(` udp ${port}`)];
     if (candidates.some((endpoints) => endpoints?.has(endpoint))) return true;
@@ -92,7 +92,7 @@ export function hasCurrentDestination(view: KernelView): (address: string, port:
   };
 }
 
-function isInside(cidr: string): (address: string) => boolean {
+function cidrMatcher(cidr: string): (address: string) => boolean {
   const network = parseCidr(cidr);
   return (address) => network !== undefined && parseCidr(`${address}/${network.length}`)?.value === network.value;
 }
@@ -120,8 +120,8 @@ export function staleAffinities({ removed, parts }: ElementChange): StaleEntry[]
 
 function frontendOf({ setName, key }: Element): TrackedFrontend {
   const fields = key.split(" . ");
-  const isNode = setName.startsWith("node_") || setName === "sticky_node_ports";
-  const [address, protocol, port] = isNode ? [undefined, ...fields] : fields;
+  const isNodePort = setName.startsWith("node_") || setName === "sticky_node_ports";
+  const [address, protocol, port] = isNodePort ? [undefined, ...fields] : fields;
   return { ...(address === undefined ? {} : { address }), protocol: protocol ?? "", port: Number(port) };
 }
 

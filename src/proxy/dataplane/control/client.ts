@@ -37,7 +37,7 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
   const pendingRequests = new Map<number, { resolve(response: ControlResponse): void; reject(error: Error): void }>();
   const hello = Promise.withResolvers<ControlConnection>();
   const closed = Promise.withResolvers<void>();
-  let greeted = false;
+  let hasGreeting = false;
   let nextId = 1;
   let failure = new Error(`The proxy closed its control socket ${path}`);
 
@@ -47,8 +47,8 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
   });
 
   const receive = (line: string) => {
-    if (!greeted) {
-      greeted = true;
+    if (!hasGreeting) {
+      hasGreeting = true;
       timeout.cancel();
       hello.resolve({
         hello: parseHello(line),

@@ -11,25 +11,25 @@ import { integer, ipv4, listOf, object, ProtocolError, text } from "./validation
 
 /** Validates the DNS part of a state from the state file or the control socket. */
 export function checkDnsState(value: unknown, at: string): ClusterRecords {
-  const names = object(value, at);
+  const dnsState = object(value, at);
   return {
-    domain: text(names.domain, `${at}.domain`),
-    addresses: listOf(names.addresses, `${at}.addresses`, ipv4),
-    namespaces: listOf(names.namespaces, `${at}.namespaces`, text),
-    services: listOf(names.services, `${at}.services`, checkNamedService),
-    hosts: listOf(names.hosts ?? [], `${at}.hosts`, (item, itemPath) => {
+    domain: text(dnsState.domain, `${at}.domain`),
+    addresses: listOf(dnsState.addresses, `${at}.addresses`, ipv4),
+    namespaces: listOf(dnsState.namespaces, `${at}.namespaces`, text),
+    services: listOf(dnsState.services, `${at}.services`, checkNamedService),
+    hosts: listOf(dnsState.hosts ?? [], `${at}.hosts`, (item, itemPath) => {
       const host = object(item, itemPath);
       return {
-        address: address(host.address, `${itemPath}.address`),
+        address: checkIpAddress(host.address, `${itemPath}.address`),
         names: listOf(host.names, `${itemPath}.names`, text),
       };
     }),
-    aliases: listOf(names.aliases ?? [], `${at}.aliases`, (item, itemPath) => {
+    aliases: listOf(dnsState.aliases ?? [], `${at}.aliases`, (item, itemPath) => {
       const { name, target } = object(item, itemPath);
       return { name: text(name, `${itemPath}.name`), target: text(target, `${itemPath}.target`) };
     }),
-    ...(names.rules === undefined ? {} : { rules: listOf(names.rules, `${at}.rules`, checkRuleBlock) }),
-    forwards: listOf(names.forwards ?? [], `${at}.forwards`, (item, itemPath) => {
+    ...(dnsState.rules === undefined ? {} : { rules: listOf(dnsState.rules, `${at}.rules`, checkRuleBlock) }),
+    forwards: listOf(dnsState.forwards ?? [], `${at}.forwards`, (item, itemPath) => {
       const { zone, servers } = object(item, itemPath);
       return { zone: text(zone, `${itemPath}.zone`), servers: listOf(servers, `${itemPath}.servers`, text) };
     }),
@@ -58,7 +58,7 @@ export function checkNamedService(value: unknown, at: string): NamedService {
     ...(otherNames === undefined ? {} : { otherNames: listOf(otherNames, `${at}.otherNames`, text) }),
     ...(networks === undefined ? {} : { networks: listOf(networks, `${at}.networks`, text) }),
     ...(pods === undefined ? {} : { pods: listOf(pods, `${at}.pods`, checkPod) }),
-    ...(addresses === undefined ? {} : { addresses: listOf(addresses, `${at}.addresses`, address) }),
+    ...(addresses === undefined ? {} : { addresses: listOf(addresses, `${at}.addresses`, checkIpAddress) }),
     ports: listOf(ports, `${at}.ports`, checkPort),
     endpoints: listOf(endpoints, `${at}.endpoints`, checkGroup),
   };
@@ -66,7 +66,7 @@ export function checkNamedService(value: unknown, at: string): NamedService {
 
 function checkPod(value: unknown, at: string) {
   const pod = object(value, at);
-  return { name: text(pod.name, `${at}.name`), address: address(pod.address, `${at}.address`) };
+  return { name: text(pod.name, `${at}.name`), address: checkIpAddress(pod.address, `${at}.address`) };
 }
 
 function checkPort(value: unknown, at: string): NamedPort {
@@ -86,14 +86,14 @@ function checkGroup(value: unknown, at: string): EndpointGroup {
       const member = object(item, itemPath);
       const { hostname } = member;
       return {
-        address: address(member.address, `${itemPath}.address`),
+        address: checkIpAddress(member.address, `${itemPath}.address`),
         ...(hostname === undefined ? {} : { hostname: text(hostname, `${itemPath}.hostname`) }),
       };
     }),
   };
 }
 
-function address(value: unknown, at: string): string {
+function checkIpAddress(value: unknown, at: string): string {
   const ip = text(value, at);
   if (ipFamily(ip) === undefined) throw new ProtocolError(`${at} is ${JSON.stringify(ip)}, expected an IP address`);
   return ip;

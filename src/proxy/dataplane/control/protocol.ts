@@ -128,8 +128,8 @@ function checkLists(lists: Readonly<Record<"ownEndpoints" | "keptPorts" | "healt
   const { ownEndpoints, keptPorts, healthChecks } = lists;
   return {
     ...(ownEndpoints === undefined ? {} : { ownEndpoints: listOf(ownEndpoints, "ownEndpoints", ipv4) }),
-    ...(keptPorts === undefined ? {} : { keptPorts: listOf(keptPorts, "keptPorts", keptPort) }),
-    ...(healthChecks === undefined ? {} : { healthChecks: listOf(healthChecks, "healthChecks", healthCheck) }),
+    ...(keptPorts === undefined ? {} : { keptPorts: listOf(keptPorts, "keptPorts", checkKeptPort) }),
+    ...(healthChecks === undefined ? {} : { healthChecks: listOf(healthChecks, "healthChecks", checkHealthCheck) }),
   };
 }
 
@@ -150,7 +150,7 @@ function checkListChange<T>(value: unknown, at: string, check: (item: unknown, a
   return { put: listOf(put, `${at}.put`, check), drop: listOf(drop, `${at}.drop`, text) };
 }
 
-function healthCheck(value: unknown, at: string): HealthCheck {
+function checkHealthCheck(value: unknown, at: string): HealthCheck {
   const { port: number, namespace, name, localEndpoints } = object(value, at);
   return {
     port: port(number, `${at}.port`),
@@ -161,7 +161,7 @@ function healthCheck(value: unknown, at: string): HealthCheck {
 }
 
 /** Validates a port that a host process listens on, and that the proxy therefore leaves to the host. */
-function keptPort(value: unknown, at: string): HostListeningPort {
+function checkKeptPort(value: unknown, at: string): HostListeningPort {
   const { protocol, address, port: number } = object(value, at);
   return {
     protocol: protocolOf(protocol, at),

@@ -12,7 +12,7 @@ import { LineReader } from "./line_reader.ts";
 import { checkState, type Request } from "./protocol.ts";
 import { type ControlServer, serveControl } from "./server.ts";
 
-const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
+const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 const status = { generation: 3, listeners: 2, connections: 1, refusedConnections: 0, flows: 0 };
 const state = {
   version: 1,
@@ -47,7 +47,7 @@ describe("the control socket", () => {
       if (request.type === "retire") throw new Error("not now");
       return request.type === "status" ? { status } : { generation: 7 };
     };
-    server = await serveControl({ path, hello, log: silent, handle });
+    server = await serveControl({ path, hello, log: silentLog, handle });
   });
   afterEach(() => {
     server.close();
@@ -125,10 +125,10 @@ describe("the control socket", () => {
   });
 
   test("rejects a fifth client until another one disconnects", async () => {
-    const four = await Promise.all(Array.from({ length: 4 }, () => connectControl(path, realClock)));
+    const connections = await Promise.all(Array.from({ length: 4 }, () => connectControl(path, realClock)));
     await expect(connectControl(path, realClock)).rejects.toThrow("closed its control socket");
-    four[0]?.close();
-    await four[0]?.closed;
+    connections[0]?.close();
+    await connections[0]?.closed;
     let fifth: Awaited<ReturnType<typeof connectControl>> | undefined;
     await until(() => {
       connectControl(path, realClock).then(
@@ -140,7 +140,7 @@ describe("the control socket", () => {
       );
       return fifth !== undefined;
     });
-    for (const connection of [...four, fifth]) connection?.close();
+    for (const connection of [...connections, fifth]) connection?.close();
   });
 
   test("the client times out if the server sends no greeting", async () => {

@@ -84,13 +84,13 @@ function serveWithBun(options: ControlServerOptions): ControlServer {
     client: ControlClient;
     unsent: Uint8Array[];
   }
-  let clients = 0;
+  let clientCount = 0;
   const listener = Bun.listen<Peer | undefined>({
     unix: options.path,
     socket: {
       open(socket) {
-        clients++;
-        if (clients > maxClients) {
+        clientCount++;
+        if (clientCount > maxClients) {
           socket.end();
           return;
         }
@@ -115,7 +115,7 @@ function serveWithBun(options: ControlServerOptions): ControlServer {
         }
       },
       close() {
-        clients--;
+        clientCount--;
       },
       error() {},
     },

@@ -10,7 +10,7 @@ import { maxLineBytes, protocolVersion, type Request } from "./protocol.ts";
 import { type ControlServer, serveControl } from "./server.ts";
 import { connectProxy, type ProxyConnection } from "./spawn.ts";
 
-const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
+const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 const stateOf = (generation: number) => proxyState({ generation });
 
 /**
@@ -42,11 +42,11 @@ describe("the link to the proxy", () => {
       return respond(request);
     };
     const hello = { protocol: protocolVersion, version, pid: 42 };
-    server = await serveControl({ path: join(directory, "control.sock"), hello, log: silent, handle });
+    server = await serveControl({ path: join(directory, "control.sock"), hello, log: silentLog, handle });
   }
   /** Connects to the proxy. If no proxy is listening, the link starts `executable`. */
   const connect = (executable = "/nonexistent/wherry", args: string[] = []) =>
-    connectProxy({ directory, executable, args, version: "1.0.0", clock: realClock, log: silent });
+    connectProxy({ directory, executable, args, version: "1.0.0", clock: realClock, log: silentLog });
   const generations = () => requests.flatMap((request) => (request.type === "apply" ? [request.state.generation] : []));
 
   test("connects to a running proxy", async () => {
@@ -92,12 +92,12 @@ describe("the link to the proxy", () => {
     await serve();
     link = await connect();
     respond = () => new Promise(() => {});
-    const waiting = [link.apply(stateOf(1)), link.apply(stateOf(2))];
+    const pendingApplies = [link.apply(stateOf(1)), link.apply(stateOf(2))];
     await until(() => generations().length === 1);
     server?.close();
     respond = async () => ({});
     await serve();
-    await Promise.all(waiting);
+    await Promise.all(pendingApplies);
     expect(generations()).toEqual([1, 2]);
   });
 
@@ -123,13 +123,13 @@ describe("the link to the proxy", () => {
       nowMs = Math.min(nowMs + 1000, 60_000);
       return nowMs;
     };
-    const slow = { executable: "sh", args: ["-c", `while [ -d ${directory} ]; do sleep 0.1; done`] };
+    const slowProxyCommand = { executable: "sh", args: ["-c", `while [ -d ${directory} ]; do sleep 0.1; done`] };
     link = await connectProxy({
       directory,
-      ...slow,
+      ...slowProxyCommand,
       version: "1.0.0",
       clock: { ...realClock, monotonicMs },
-      log: silent,
+      log: silentLog,
     });
     expect(link.pid).toBe(42);
   });
@@ -139,7 +139,7 @@ describe("the link to the proxy", () => {
     async (systemd) => {
       const messages: string[] = [];
       const record = (message: string) => void messages.push(message);
-      const log = { ...silent, warn: record, error: record };
+      const log = { ...silentLog, warn: record, error: record };
       let isClosed = false;
       // The link reads the clock right after it spawns a proxy, so close the link at that point.
       const monotonicMs = () => {
@@ -191,39 +191,39 @@ describe("the link to the proxy", () => {
         args: ["-c", "echo the proxy >&2; exit 3"],
         version: "1.0.0",
         clock: realClock,
-        log: silent,
+        log: silentLog,
         systemd: true,
       });
-    const log = () => readFileSync(join(directory, "proxy.log"), "utf8");
+    const readProxyLog = () => readFileSync(join(directory, "proxy.log"), "utf8");
 
     test("starts the proxy in a scope", async () => {
       fakeSystemdRun('echo "in a scope: $1 $4" >&2; while [ "$1" != -- ]; do shift; done; shift; exec "$@"');
       await expect(connectWithSystemd()).rejects.toThrow("exited with exit code 3: the proxy");
-      expect(log()).toMatch(/^in a scope: --scope --unit=wherry-proxy-\d+-\d+\.scope\nthe proxy\n/);
+      expect(readProxyLog()).toMatch(/^in a scope: --scope --unit=wherry-proxy-\d+-\d+\.scope\nthe proxy\n/);
     });
 
     test("starts the proxy without a scope if systemd-run fails or is missing", async () => {
       fakeSystemdRun("echo no bus >&2; exit 1");
       await expect(connectWithSystemd()).rejects.toThrow("The proxy (/bin/sh -c echo the proxy >&2; exit 3");
-      expect(log()).toBe("no bus\nthe proxy\n");
+      expect(readProxyLog()).toBe("no bus\nthe proxy\n");
       process.env.PATH = "/nonexistent";
       await expect(connectWithSystemd()).rejects.toThrow("exited with exit code 3: the proxy");
     });
   });
 
   test("rejects a directory if its socket path is too long", async () => {
-    const tooLong = join(directory, "x".repeat(100));
-    const options = { directory: tooLong, executable: "/nonexistent", args: [], version: "1.0.0" };
-    await expect(connectProxy({ ...options, clock: realClock, log: silent })).rejects.toThrow("the limit is 107");
+    const longDirectory = join(directory, "x".repeat(100));
+    const options = { directory: longDirectory, executable: "/nonexistent", args: [], version: "1.0.0" };
+    await expect(connectProxy({ ...options, clock: realClock, log: silentLog })).rejects.toThrow("the limit is 107");
   });
 
   test("close rejects pending and later calls", async () => {
     await serve();
     link = await connect();
     respond = () => new Promise(() => {});
-    const waiting = link.apply(stateOf(1));
+    const pendingApply = link.apply(stateOf(1));
     link.close();
-    await expect(waiting).rejects.toThrow("closed");
+    await expect(pendingApply).rejects.toThrow("closed");
     await expect(link.apply(stateOf(2))).rejects.toThrow("closed");
   });
 });

@@ -73,9 +73,9 @@ interface Waiter {
 class Link implements ProxyConnection {
   readonly #options: ConnectProxyOptions;
   readonly #directory: ProxyDirectory;
-  readonly #closing = new AbortController();
+  readonly #shutdown = new AbortController();
   #connection: ControlConnection | undefined;
-  #desired: ProxyState | undefined;
+  #desiredState: ProxyState | undefined;
   /** The last state that was sent on this connection. The next state is sent as a change relative to it. */
   #lastSent: ProxyState | undefined;
   #waiters: Waiter[] = [];
@@ -96,8 +96,8 @@ class Link implements ProxyConnection {
   }
 
   apply(state: ProxyState): Promise<void> {
-    if (this.#closing.signal.aborted) return Promise.reject(new Error("Cannot apply a state: the link is closed"));
-    this.#desired = state;
+    if (this.#shutdown.signal.aborted) return Promise.reject(new Error("Cannot apply a state: the link is closed"));
+    this.#desiredState = state;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.#waiters.push({ generation: state.generation, resolve, reject });
     if (this.#connection !== undefined) this.#send(this.#connection, state);
@@ -116,7 +116,7 @@ class Link implements ProxyConnection {
   }
 
   close(): void {
-    this.#closing.abort();
+    this.#shutdown.abort();
     this.#connection?.close();
     this.#connection = undefined;
     for (const waiter of this.#waiters.splice(0)) waiter.reject(new Error("The link to the proxy was closed"));
@@ -155,10 +155,10 @@ class Link implements ProxyConnection {
     this.#connection = connection;
     this.#lastSent = undefined;
     connection.closed.then(() => {
-      if (this.#closing.signal.aborted) return;
+      if (this.#shutdown.signal.aborted) return;
       this.#reconnect();
     });
-    if (this.#desired !== undefined) this.#send(connection, this.#desired);
+    if (this.#desiredState !== undefined) this.#send(connection, this.#desiredState);
   }
 
   async #reconnect(): Promise<void> {
@@ -166,18 +166,18 @@ class Link implements ProxyConnection {
     log.warn("the proxy's control socket closed; reconnecting", { pid: this.pid });
     this.#connection = undefined;
     let backoffMs = initialBackoffMs;
-    while (!this.#closing.signal.aborted) {
+    while (!this.#shutdown.signal.aborted) {
       try {
         const connection = await this.#connectOrStart();
-        if (this.#closing.signal.aborted) return connection.close();
+        if (this.#shutdown.signal.aborted) return connection.close();
         log.info("connected to the proxy", { pid: connection.hello.pid });
         this.#setConnection(connection);
         return;
       } catch (error) {
-        if (this.#closing.signal.aborted) return;
+        if (this.#shutdown.signal.aborted) return;
         log.error("cannot start the proxy or connect to it", { error: describeError(error) });
       }
-      await sleep(clock, backoffMs, this.#closing.signal);
+      await sleep(clock, backoffMs, this.#shutdown.signal);
       backoffMs = nextBackoffMs(backoffMs, maxBackoffMs);
     }
   }
@@ -185,17 +185,21 @@ class Link implements ProxyConnection {
   /** Connects to a proxy of this version, and starts one if necessary. */
   async #connectOrStart(): Promise<ControlConnection> {
     const { clock, version, log } = this.#options;
-    const running = await connectControl(this.#directory.socketPath, clock).catch(() => undefined);
-    if (running !== undefined) {
-      if (running.hello.protocol === protocolVersion && running.hello.version === version) return running;
-      log.info("replacing a proxy that runs another version", { running: running.hello.version, wanted: version });
-      await this.#retire(running);
+    const existingProxy = await connectControl(this.#directory.socketPath, clock).catch(() => undefined);
+    if (existingProxy !== undefined) {
+      if (existingProxy.hello.protocol === protocolVersion && existingProxy.hello.version === version)
+        return existingProxy;
+      log.info("replacing a proxy that runs another version", {
+        running: existingProxy.hello.version,
+        wanted: version,
+      });
+      await this.#retire(existingProxy);
     }
     if (this.#options.systemd) {
       try {
         return await this.#start((command) => inScope(command, this.#newScopeId(), this.#directory.path));
       } catch (error) {
-        if (this.#closing.signal.aborted) throw error;
+        if (this.#shutdown.signal.aborted) throw error;
         // Fall back to starting the proxy inside this systemd unit, even though it will then stop with the unit.
         log.warn("cannot start the proxy in a systemd scope; it will stop when this unit stops", {
           error: describeError(error),
@@ -215,15 +219,15 @@ class Link implements ProxyConnection {
 
   async #start(wrap: (command: Command) => Command): Promise<ControlConnection> {
     const { clock } = this.#options;
-    this.#closing.signal.throwIfAborted();
-    const started = this.#spawn(wrap);
+    this.#shutdown.signal.throwIfAborted();
+    const child = this.#spawn(wrap);
     const deadlineMs = clock.monotonicMs() + startTimeoutMs;
     while (clock.monotonicMs() < deadlineMs) {
-      await sleep(clock, pollMs, this.#closing.signal);
-      this.#closing.signal.throwIfAborted();
+      await sleep(clock, pollMs, this.#shutdown.signal);
+      this.#shutdown.signal.throwIfAborted();
       const connection = await connectControl(this.#directory.socketPath, clock).catch(() => undefined);
       if (connection !== undefined) return connection;
-      if (started.failure !== undefined) throw started.failure;
+      if (child.failure !== undefined) throw child.failure;
     }
     throw new Error(`The proxy did not respond within ${startTimeoutMs / 1000} s; see ${this.#directory.logPath}`);
   }
@@ -232,19 +236,19 @@ class Link implements ProxyConnection {
    * Tells the running proxy to hand over to a new one, and waits for it. Throws if it does not hand over in time,
    * because two proxies would overwrite each other's rules.
    */
-  async #retire(running: ControlConnection): Promise<void> {
+  async #retire(oldProxy: ControlConnection): Promise<void> {
     const { clock } = this.#options;
-    const { pid, version } = running.hello;
+    const { pid, version } = oldProxy.hello;
     const done = new AbortController();
     const timeout = sleep(clock, handoverTimeoutMs, done.signal).then(() => {
       if (done.signal.aborted) return;
-      running.close();
+      oldProxy.close();
       throw new Error(
         `The running proxy (version ${version}, process ${pid}) did not hand over within ${handoverTimeoutMs / 1000} s: stop it with kill -9 ${pid}, which drops its connections`,
       );
     });
     try {
-      await Promise.race([running.request({ type: "retire" }).then(() => running.closed), timeout]);
+      await Promise.race([oldProxy.request({ type: "retire" }).then(() => oldProxy.closed), timeout]);
     } finally {
       done.abort();
     }
@@ -300,23 +304,23 @@ export async function stopProxy(path: string, options: StopProxyOptions): Promis
   const { clock, log, drainMs = 0, keepsRules = false } = options;
   const directory = new ProxyDirectory(path);
   const lastState = directory.readState(log);
-  const running = await connectControl(directory.socketPath, clock).catch(() => undefined);
-  let removed = false;
-  if (running !== undefined) {
-    await running.request({ type: "shutdown", drainMs, removeRules: !keepsRules }).then(
+  const connection = await connectControl(directory.socketPath, clock).catch(() => undefined);
+  let areRulesRemoved = false;
+  if (connection !== undefined) {
+    await connection.request({ type: "shutdown", drainMs, removeRules: !keepsRules }).then(
       () => {
-        removed = true;
+        areRulesRemoved = true;
       },
       (error: Error) => log.warn("the proxy could not clean up its own rules", { error: describeError(error) }),
     );
-    await Promise.race([running.closed, sleep(clock, drainMs + 5000)]);
-    running.close();
+    await Promise.race([connection.closed, sleep(clock, drainMs + 5000)]);
+    connection.close();
   }
   const deadlineMs = clock.monotonicMs() + 5000;
   while (directory.holder() !== undefined && clock.monotonicMs() < deadlineMs) await sleep(clock, pollMs);
   const holder = directory.holder();
   if (holder !== undefined) process.kill(holder, "SIGKILL");
-  if (lastState !== undefined && !removed && !keepsRules)
+  if (lastState !== undefined && !areRulesRemoved && !keepsRules)
     await removeFromHost(lastState.serviceCidr, defaultPrivateAddress);
   if (options.keepsDirectory) directory.removeKeys();
   else directory.remove();

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import type { NamedService } from "../../../dns/cluster_records.ts";
 import { proxyState } from "../../state.test_support.ts";
 import type { Listener } from "../../state.ts";
-import { changeBetween, changedState } from "./state_change.ts";
+import { applyStateChange, changeBetween } from "./state_change.ts";
 
 const listener = (name: string, port: number): Listener => ({
   key: name,
@@ -22,26 +22,27 @@ const state = (generation: number, listeners: readonly Listener[], services: rea
 test("applying the change between two states reproduces the second state", () => {
   const names = fc.uniqueArray(fc.constantFrom("a", "b", "c", "d", "e", "f"));
   const ports = fc.dictionary(fc.constantFrom("a", "b", "c", "d", "e", "f"), fc.integer({ min: 1, max: 2 }));
-  const pool = new Map<string, Listener>();
-  const pooled = (name: string, port: number) => {
-    const found = pool.get(name + port) ?? listener(name, port);
-    pool.set(name + port, found);
+  const listenerCache = new Map<string, Listener>();
+  const cachedListener = (name: string, port: number) => {
+    const found = listenerCache.get(name + port) ?? listener(name, port);
+    listenerCache.set(name + port, found);
     return found;
   };
   const listenersOf = (chosen: Record<string, number>) =>
     Object.entries(chosen)
       .sort(([a], [b]) => (a < b ? -1 : 1))
-      .map(([name, port]) => pooled(name, port));
+      .map(([name, port]) => cachedListener(name, port));
   fc.assert(
     fc.property(ports, ports, names, names, (before, after, namesBefore, namesAfter) => {
       const from = state(1, listenersOf(before), namesBefore.sort().map(namedService));
       const to = state(2, listenersOf(after), namesAfter.sort().map(namedService));
       const change = changeBetween(from, to);
       if (change === undefined) throw new Error("only lists differ");
-      const result = changedState(from, JSON.parse(JSON.stringify(change)));
+      const result = applyStateChange(from, JSON.parse(JSON.stringify(change)));
       expect(result).toEqual(to);
       for (const item of result.listeners)
-        if (from.listeners.includes(pooled(item.key, item.frontend.port))) expect(from.listeners).toContain(item);
+        if (from.listeners.includes(cachedListener(item.key, item.frontend.port)))
+          expect(from.listeners).toContain(item);
     }),
   );
 });
@@ -50,7 +51,7 @@ test("requires the full state if the base state differs or a non-list field chan
   const [from, to] = [state(1, []), state(2, [listener("a", 1)])];
   const change = changeBetween(from, to);
   expect(change).toMatchObject({ from: 1, to: 2, listeners: { put: [{ key: "a" }], drop: [] } });
-  if (change !== undefined) expect(() => changedState(state(7, []), change)).toThrow("send the full state");
+  if (change !== undefined) expect(() => applyStateChange(state(7, []), change)).toThrow("send the full state");
   expect(changeBetween(from, { ...to, clusterCidr: "10.44.0.0/16" })).toBeUndefined();
   expect(changeBetween(from, state(2, [listener("b", 1), listener("a", 1)]))).toBeUndefined();
 });

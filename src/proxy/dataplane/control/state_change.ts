@@ -42,10 +42,10 @@ export function changeBetween(from: ProxyState, to: ProxyState): StateChange | u
     const { serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names } = state;
     return [serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names && withoutServices(names)];
   };
-  const named = [from.names?.services ?? [], to.names?.services ?? []] as const;
+  const dnsServiceLists = [from.names?.services ?? [], to.names?.services ?? []] as const;
   const areSorted =
     [from, to].every(({ listeners }) => isSorted(listeners, listenerKey)) &&
-    named.every((services) => isSorted(services, namedKey));
+    dnsServiceLists.every((services) => isSorted(services, namedKey));
   if (!areSorted || !isSame(otherFields(from), otherFields(to))) return undefined;
   const change = {
     from: from.generation,
@@ -54,28 +54,28 @@ export function changeBetween(from: ProxyState, to: ProxyState): StateChange | u
     ...(isSame(from.ownEndpoints, to.ownEndpoints) ? {} : { ownEndpoints: to.ownEndpoints ?? [] }),
     ...(isSame(from.keptPorts, to.keptPorts) ? {} : { keptPorts: to.keptPorts ?? [] }),
     ...(isSame(from.healthChecks, to.healthChecks) ? {} : { healthChecks: to.healthChecks ?? [] }),
-    ...(named[0] === named[1] ? {} : { named: listChange(...named, namedKey) }),
+    ...(dnsServiceLists[0] === dnsServiceLists[1] ? {} : { named: listChange(...dnsServiceLists, namedKey) }),
   };
   return change.listeners.put.length * 2 > to.listeners.length + 100 ? undefined : change;
 }
 
 const withoutServices = (names: ClusterRecords) => ({ ...names, services: [] });
 
-export function changedState(from: ProxyState, change: StateChange): ProxyState {
-  const { listeners, named, from: before, to: generation, ...otherFields } = change;
-  if (before !== from.generation)
+export function applyStateChange(from: ProxyState, change: StateChange): ProxyState {
+  const { listeners, named, from: baseGeneration, to: generation, ...otherFields } = change;
+  if (baseGeneration !== from.generation)
     throw new Error(
-      `Cannot change state ${from.generation}: the change is based on state ${before}; send the full state`,
+      `Cannot change state ${from.generation}: the change is based on state ${baseGeneration}; send the full state`,
     );
   const names =
     from.names === undefined || named === undefined
       ? from.names
-      : { ...from.names, services: changedList(from.names.services, named, namedKey) };
+      : { ...from.names, services: applyListChange(from.names.services, named, namedKey) };
   return {
     ...from,
     ...otherFields,
     generation,
-    listeners: changedList(from.listeners, listeners, listenerKey),
+    listeners: applyListChange(from.listeners, listeners, listenerKey),
     ...(names === undefined ? {} : { names }),
   };
 }
@@ -121,7 +121,7 @@ function listChange<T>(old: readonly T[], current: readonly T[], keyOf: (item: T
   return { put, drop };
 }
 
-function changedList<T>(old: readonly T[], { put, drop }: ListChange<T>, keyOf: (item: T) => string): readonly T[] {
+function applyListChange<T>(old: readonly T[], { put, drop }: ListChange<T>, keyOf: (item: T) => string): readonly T[] {
   if (put.length === 0 && drop.length === 0) return old;
   const dropped = new Set(drop);
   const list: T[] = [];
@@ -129,9 +129,9 @@ function changedList<T>(old: readonly T[], { put, drop }: ListChange<T>, keyOf: 
   for (const item of old) {
     const key = keyOf(item);
     for (let added = put[next]; added !== undefined && keyOf(added) < key; added = put[++next]) list.push(added);
-    const replaced = put[next];
-    if (replaced !== undefined && keyOf(replaced) === key) {
-      list.push(replaced);
+    const replacement = put[next];
+    if (replacement !== undefined && keyOf(replacement) === key) {
+      list.push(replacement);
       next++;
     } else if (!dropped.has(key)) list.push(item);
   }

@@ -1,7 +1,7 @@
 import type { Resolver } from "../../../dns/resolver.ts";
 import { frameMessage, MessageReader } from "../../../dns/tcp_framing.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
-import type { Listening, Stream, StreamEvents, TcpSockets } from "../relay/stream.ts";
+import type { Stream, StreamEvents, TcpListener, TcpSockets } from "../relay/stream.ts";
 import type { UdpSocket, UdpSockets } from "../relay/udp_sockets.ts";
 
 export interface DnsServerOptions {
@@ -39,7 +39,7 @@ export async function startDnsServer(options: DnsServerOptions): Promise<DnsServ
     // An error means that a client closed its socket before the response arrived.
     error: () => {},
   });
-  let listening: Listening;
+  let listening: TcpListener;
   try {
     listening = await tcp.listen(address, ports.tcp, (stream) => {
       const queries = new QueryStream(stream, options, () => streams.delete(queries));

@@ -18,7 +18,7 @@ export class Deadlines {
   readonly #clock: Clock;
   readonly #watched: Expiring[] = [];
   #timer: Timer | undefined;
-  #sweepMs = Number.POSITIVE_INFINITY;
+  #nextSweepAtMs = Number.POSITIVE_INFINITY;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -29,7 +29,7 @@ export class Deadlines {
    */
   watch(item: Expiring): void {
     if (item.slot < 0) item.slot = this.#watched.push(item) - 1;
-    if (item.deadlineMs + precisionMs < this.#sweepMs) this.#schedule(item.deadlineMs);
+    if (item.deadlineMs + precisionMs < this.#nextSweepAtMs) this.#schedule(item.deadlineMs);
   }
 
   unwatch(item: Expiring): void {
@@ -46,14 +46,14 @@ export class Deadlines {
     const nowMs = this.#clock.monotonicMs();
     const waitMs = Math.min(maxWaitMs, Math.max(precisionMs, deadlineMs - nowMs));
     this.#timer?.cancel();
-    this.#sweepMs = nowMs + waitMs;
+    this.#nextSweepAtMs = nowMs + waitMs;
     this.#timer = this.#clock.schedule(waitMs, this.#sweep);
   }
 
   readonly #sweep = (): void => {
     this.#timer = undefined;
     // Prevents `watch` calls in the callbacks below from setting a timer.
-    this.#sweepMs = Number.NEGATIVE_INFINITY;
+    this.#nextSweepAtMs = Number.NEGATIVE_INFINITY;
     const nowMs = this.#clock.monotonicMs();
     try {
       for (const item of this.#watched.filter(({ deadlineMs }) => deadlineMs <= nowMs)) {
@@ -63,7 +63,7 @@ export class Deadlines {
         item.expired();
       }
     } finally {
-      this.#sweepMs = Number.POSITIVE_INFINITY;
+      this.#nextSweepAtMs = Number.POSITIVE_INFINITY;
       if (this.#watched.length > 0)
         this.#schedule(this.#watched.reduce((first, { deadlineMs }) => Math.min(first, deadlineMs), Infinity));
     }

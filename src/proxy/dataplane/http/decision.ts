@@ -62,48 +62,50 @@ export function decide(
   if (loading !== undefined) return loading.then(() => decide(client, request, table, dependencies));
   const match = table.find(request);
   if (typeof match === "string") return errorDecision(statusWithoutRoute[match]);
-  const { route, data: live } = match;
+  const { route, data: liveRoute } = match;
   if (route.maxBodyBytes !== undefined && request.length > route.maxBodyBytes) return errorDecision(413, match);
-  const backend = chooseBackend(live, request.headers, dependencies.fraction);
+  const backend = chooseBackend(liveRoute, request.headers, dependencies.fraction);
   const affinity = backend && affinityOf(backend, { client, request, match }, dependencies.nowMs);
   const headers = () => forwardedHeaders(client, request, dependencies.requestId);
   if (route.filters === undefined && backend?.state.filters === undefined && match.alsoGuardedBy === undefined) {
     if (backend === undefined) return errorDecision(500, match);
     const { method, target, authority, length, upgrade } = request;
     const head = { method, target, authority, headers: headers(), length, upgrade };
-    return { live, route, responseChanges: none, call: { backend, head, mirrors: none, affinity } };
+    return { live: liveRoute, route, responseChanges: none, call: { backend, head, mirrors: none, affinity } };
   }
 
   const ownFilters = [...(route.filters ?? none), ...(backend?.state.filters ?? none)];
   // A backend may interpret an ambiguous path as the path of another route, so apply that route's access filters too.
-  const inherited = inheritedGuards(match);
-  const filters = [...ownFilters, ...inherited.map(({ filter }) => filter)];
+  const inheritedSteps = inheritedGuards(match);
+  const filters = [...ownFilters, ...inheritedSteps.map(({ filter }) => filter)];
   const plan = new Plan(client, request, match, dependencies.fraction);
   const releases: (() => void)[] = [];
   const finish = (): Decision => {
     const { response, responseChanges, requestChanges, target, authority } = plan;
-    if (response !== undefined) return { live, route, response, responseChanges, releases };
+    if (response !== undefined) return { live: liveRoute, route, response, responseChanges, releases };
     if (backend === undefined) return { ...errorDecision(500, match), releases };
-    const changed = requestChanges.reduce<readonly string[]>(changeHeaders, headers());
+    const changedHeaders = requestChanges.reduce<readonly string[]>(changeHeaders, headers());
     const { method, length, upgrade } = request;
-    const head = { method, target, authority, headers: changed, length, upgrade };
-    const mirrors = plan.mirrors.flatMap((mirror) => live.filterBackends.get(mirror) ?? []);
-    return { live, route, responseChanges, releases, call: { backend, head, mirrors, affinity } };
+    const head = { method, target, authority, headers: changedHeaders, length, upgrade };
+    const mirrors = plan.mirrors.flatMap((mirror) => liveRoute.filterBackends.get(mirror) ?? []);
+    return { live: liveRoute, route, responseChanges, releases, call: { backend, head, mirrors, affinity } };
   };
   const applyFrom = (from: number): Decision | Promise<Decision> => {
     const pendingCheck = plan.applyFilters(filters, from);
     if (pendingCheck === undefined) return finish();
-    const otherMatch =
-      pendingCheck.next > ownFilters.length ? inherited[pendingCheck.next - ownFilters.length - 1]?.match : undefined;
+    const inheritedMatch =
+      pendingCheck.next > ownFilters.length
+        ? inheritedSteps[pendingCheck.next - ownFilters.length - 1]?.match
+        : undefined;
     const proceed = ({ denial, requestChange, responseChange, release }: AccessVerdict) => {
       // The identity headers from the matched route's authentication take precedence over those from another route.
-      if (requestChange !== undefined) plan.requestChanges[otherMatch ? "unshift" : "push"](requestChange);
+      if (requestChange !== undefined) plan.requestChanges[inheritedMatch ? "unshift" : "push"](requestChange);
       if (responseChange !== undefined) plan.responseChanges.push(responseChange);
       if (release !== undefined) releases.push(release);
       plan.response = denial;
       return applyFrom(pendingCheck.next);
     };
-    const verdict = dependencies.access.check(pendingCheck.access, { client, request, match: otherMatch ?? match });
+    const verdict = dependencies.access.check(pendingCheck.access, { client, request, match: inheritedMatch ?? match });
     return verdict instanceof Promise ? verdict.then(proceed) : proceed(verdict);
   };
   return applyFrom(0);

@@ -11,7 +11,7 @@ beforeEach(() => {
 afterEach(() => bench.close());
 
 /** Starts a raw TCP server that passes each connection to `serve`. */
-async function server(serve: (socket: net.Socket) => void): Promise<Endpoint> {
+async function startRawServer(serve: (socket: net.Socket) => void): Promise<Endpoint> {
   const sockets = new Set<net.Socket>();
   const listening = net.createServer((socket) => {
     sockets.add(socket);
@@ -91,13 +91,13 @@ describe("an HTTP/1.1 connection", () => {
   });
 
   test("sends no body for HEAD requests or for statuses 204 and 304", async () => {
-    const to = await server((socket) =>
+    const endpoint = await startRawServer((socket) =>
       socket.on("data", (chunk) => {
         const status = /\/(\d+) /.exec(String(chunk))?.[1];
         socket.write(`HTTP/1.1 ${status} Fine\r\n${status === "204" ? "" : "Content-Length: 9\r\n"}\r\n`);
       }),
     );
-    await bench.apply({ a: [{ to: [to] }] });
+    await bench.apply({ a: [{ to: [endpoint] }] });
     const requestText = (method: string, status: number) => `${method} /${status} HTTP/1.1\r\nHost: a\r\n\r\n`;
     const received = await bench.raw(
       requestText("HEAD", 200) + requestText("GET", 204) + requestText("GET", 304) + requestText("HEAD", 404),
@@ -115,12 +115,12 @@ describe("an HTTP/1.1 connection", () => {
   });
 
   test("closes after the response to an HTTP/1.0 request, and does not use chunked encoding", async () => {
-    const to = await server((socket) =>
+    const endpoint = await startRawServer((socket) =>
       socket.on("data", () =>
         socket.write("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n"),
       ),
     );
-    await bench.apply({ "": [{ to: [to] }] });
+    await bench.apply({ "": [{ to: [endpoint] }] });
     const received = await bench.raw("GET / HTTP/1.0\r\n\r\n");
     expect(received).toEndWith("\r\n\r\nhi");
     expect(received.toLowerCase()).not.toContain("chunked");
@@ -144,13 +144,13 @@ describe("an HTTP/1.1 connection", () => {
 
 describe("a streamed body", () => {
   test("is forwarded incrementally in both directions", async () => {
-    const upper = await server((socket) => {
+    const upperCaseEcho = await startRawServer((socket) => {
       socket.once("data", () => {
         socket.write("HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n");
         socket.on("data", (chunk) => socket.write(String(chunk).toUpperCase()));
       });
     });
-    await bench.apply({ a: [{ to: [upper] }] });
+    await bench.apply({ a: [{ to: [upperCaseEcho] }] });
     const socket = net.connect(bench.port, address);
     let received = "";
     socket.on("data", (chunk) => {
@@ -168,7 +168,7 @@ describe("a streamed body", () => {
   test("applies back-pressure to the backend if the client does not read", async () => {
     let sent = 0;
     const block = Buffer.alloc(64 << 10);
-    const endless = await server((socket) => {
+    const endless = await startRawServer((socket) => {
       const fill = () => {
         do sent += block.length;
         while (socket.write(block));
@@ -180,12 +180,12 @@ describe("a streamed body", () => {
       socket.on("drain", fill);
     });
     await bench.apply({ a: [{ to: [endless] }] });
-    for (const [scheme, port] of [
+    for (const [httpVersion, port] of [
       ["1", bench.port],
       ["2", bench.port],
     ] as const) {
       sent = 0;
-      if (scheme === "1") {
+      if (httpVersion === "1") {
         const socket = net.connect(port, address);
         bench.cleanUp(() => socket.destroy());
         socket.pause();
@@ -195,9 +195,9 @@ describe("a streamed body", () => {
         bench.cleanUp(() => session.destroy());
         session.request({ ":authority": "a" }).pause();
       }
-      let before = -1;
-      while (sent === 0 || before !== sent) {
-        before = sent;
+      let previouslySent = -1;
+      while (sent === 0 || previouslySent !== sent) {
+        previouslySent = sent;
         await Bun.sleep(100);
       }
       // Most of this is in the kernel's socket buffers of the two connections.
@@ -214,7 +214,7 @@ describe("endpoint failures and removal", () => {
   });
 
   test("loses no request when an endpoint closes keep-alive connections", async () => {
-    const closing = await server((socket) => {
+    const closing = await startRawServer((socket) => {
       socket.once("data", () => {
         socket.write(ok("one"));
         // Close the connection when the next request arrives.
@@ -226,7 +226,7 @@ describe("endpoint failures and removal", () => {
   });
 
   test("resets the client's connection if the endpoint closes in the middle of a response", async () => {
-    const dying = await server((socket) =>
+    const dying = await startRawServer((socket) =>
       socket.once("data", () => socket.end("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf")),
     );
     await bench.apply({ a: [{ to: [dying] }] });
@@ -234,8 +234,8 @@ describe("endpoint failures and removal", () => {
   });
 
   test("responds with 500, 502, 503 or 504, depending on the cause of the failure", async () => {
-    const silent = await server(() => {});
-    const resetting = await server((socket) => socket.once("data", () => socket.destroy()));
+    const silent = await startRawServer(() => {});
+    const resetting = await startRawServer((socket) => socket.once("data", () => socket.destroy()));
     await bench.apply({
       none: [{ backends: [] }],
       gone: [{ to: [] }],
@@ -261,13 +261,13 @@ describe("endpoint failures and removal", () => {
       return new Response("old");
     });
     await bench.apply({ a: [{ to: [old] }] });
-    const running = bench.text("a", "/");
+    const inFlightRequest = bench.text("a", "/");
     await until(() => bench.budget.open === 1, "the request");
     await Bun.sleep(10);
     await bench.apply({ a: [{ to: [bench.backend(() => new Response("new"))] }] });
     for (let n = 0; n < 3; n++) expect(await bench.text("a", "/")).toBe("new");
     release.resolve();
-    expect(await running).toBe("old");
+    expect(await inFlightRequest).toBe("old");
   });
 });
 
@@ -332,7 +332,7 @@ describe("forwarding to a backend", () => {
   });
 
   test("does not verify a TLS backend's certificate by default", async () => {
-    const { selfSigned } = await import("./tls/self_signed.ts");
+    const { createSelfSigned: selfSigned } = await import("./tls/self_signed.ts");
     const { certificate, key } = selfSigned("pod", Date.now());
     const server = Bun.serve({
       hostname: address,
@@ -377,7 +377,7 @@ describe("a route", () => {
 
   test("mirrors requests, and does not wait for an unresponsive mirror", async () => {
     const copies: string[] = [];
-    const copy = bench.backend(async (request) => {
+    const mirrorBackend = bench.backend(async (request) => {
       copies.push(`${request.method} ${await request.text()}`);
       return new Response("unread");
     });
@@ -385,9 +385,9 @@ describe("a route", () => {
       type: "mirror" as const,
       backend: { key: `${endpoint.port}`, weight: 1, endpoints: [endpoint], protocol: "http" as const },
     });
-    const filters = [mirror(copy), mirror(await closedEndpoint()), mirror(await server(() => {}))];
-    const real = bench.backend(async (request) => new Response(await request.text()));
-    await bench.apply({ a: [{ to: [real], filters }] });
+    const filters = [mirror(mirrorBackend), mirror(await closedEndpoint()), mirror(await startRawServer(() => {}))];
+    const mainBackend = bench.backend(async (request) => new Response(await request.text()));
+    await bench.apply({ a: [{ to: [mainBackend], filters }] });
     expect(await bench.text("a", "/", { method: "POST", body: "real" })).toBe("real");
     await until(() => copies.length === 1, "the copy");
     expect(copies).toEqual(["POST real"]);

@@ -37,7 +37,7 @@ export interface ExchangeDependencies extends DecisionDependencies {
 }
 
 /** Methods that may be executed twice (RFC 9110, 9.2.2). */
-const idempotent: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"]);
+const idempotentMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"]);
 /** The maximum size of a request body that is buffered so that the request can be resent. */
 const maxReplayBytes = 64 << 10;
 const defaultMaxAttempts = 8;
@@ -49,11 +49,11 @@ const maxFailedSends = 3;
 /** The retry delay doubles with each retry, up to this multiple of the route's configured backoff. */
 const maxBackoffFactor = 10;
 const mirrorTimeoutMs = 60_000;
-const never = Number.POSITIVE_INFINITY;
+const unlimited = Number.POSITIVE_INFINITY;
 
 /** Proxies one request and its response. Handles endpoint selection, retries, timeouts and back-pressure. */
 export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, Expiring, TunnelOwner {
-  deadlineMs = never;
+  deadlineMs = unlimited;
   /** The position in the list of `Deadlines`, or -1 if the exchange has no timeout running. */
   slot = -1;
   isGrpc = false;
@@ -93,9 +93,9 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   #status = 0;
   #hasConnectTimedOut = false;
   /** The monotonic deadline for the current attempt's response headers, from the Gateway API's timeouts. */
-  #responseDeadlineMs = never;
+  #responseDeadlineMs = unlimited;
   /** The monotonic deadline for the entire request, from the Gateway API's timeouts. */
-  #requestDeadlineMs = never;
+  #requestDeadlineMs = unlimited;
   #isFinished = false;
   #releases: Decision["releases"];
 
@@ -147,7 +147,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
       this.#respondLocally(this.#invalidMessageResponse("request"));
       return;
     }
-    if (this.#receivedBytes > (route?.maxBodyBytes ?? never)) {
+    if (this.#receivedBytes > (route?.maxBodyBytes ?? unlimited)) {
       this.#respondLocally(errorPage(413));
       return;
     }
@@ -197,7 +197,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     }
     this.#endpoint = endpoint;
     // If the previous attempt failed on a reused connection, open a new connection this time.
-    const idleConnection = this.#isReused ? undefined : endpoint.take(idempotent.has(this.#request.method));
+    const idleConnection = this.#isReused ? undefined : endpoint.take(idempotentMethods.has(this.#request.method));
     this.#isReused = idleConnection !== undefined;
     if (idleConnection !== undefined) {
       this.connected(idleConnection);
@@ -215,7 +215,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     const policy = this.#route?.retryPolicy;
     if (policy === undefined || this.#retries >= policy.attempts || this.#replayBody === undefined) return false;
     this.#cancelUpstream();
-    this.#responseDeadlineMs = never;
+    this.#responseDeadlineMs = unlimited;
     this.#isReused = false;
     if (this.#backend?.balancer.endpoints.every((endpoint) => this.#triedEndpoints?.has(endpoint)))
       this.#triedEndpoints?.clear();
@@ -237,7 +237,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
 
   #mayRetry(): boolean {
     if (this.#triedEndpoints === undefined || this.#route?.retryPolicy !== undefined) return true;
-    const { maxAttempts = defaultMaxAttempts, timeoutMs = never } = this.#route?.retries ?? {};
+    const { maxAttempts = defaultMaxAttempts, timeoutMs = unlimited } = this.#route?.retries ?? {};
     const isInTime = this.#dependencies.monotonicMs() - this.#startedMs < timeoutMs;
     return isInTime && this.#triedEndpoints.size < maxAttempts && this.#failedSends < maxFailedSends;
   }
@@ -258,7 +258,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     for (const part of this.#replayBody ?? []) this.#isBackendFull = !call.send(part, 0, part.length);
     // From here on, the backend may act on the request even if it never responds. So a non-idempotent request is resent
     // only if the backend responds with a status that the retry policy lists.
-    if (!idempotent.has(this.#request.method) && !this.#route?.retryPolicy?.codes.length) this.#replayBody = undefined;
+    if (!idempotentMethods.has(this.#request.method) && !this.#route?.retryPolicy?.codes.length)
+      this.#replayBody = undefined;
     this.#restartTimeout();
     if (this.#isRequestComplete) call.finish(undefined);
     else if (!this.#isBackendFull) this.#client.readBody(true);
@@ -278,7 +279,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#triedEndpoints.add(endpoint);
   }
 
-  callFailed(_reason: string, mayBeProcessed: boolean): void {
+  upstreamFailed(_reason: string, mayBeProcessed: boolean): void {
     this.#call = undefined;
     if (this.#isFinished) return;
     if (this.#status !== 0) {
@@ -290,8 +291,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
       this.#markFailed();
       this.#failedSends++;
     }
-    this.#responseDeadlineMs = never;
-    const mayResend = this.#replayBody !== undefined && idempotent.has(this.#request.method);
+    this.#responseDeadlineMs = unlimited;
+    const mayResend = this.#replayBody !== undefined && idempotentMethods.has(this.#request.method);
     if (mayResend && this.#isReused) this.#attempt();
     else if (mayResend) this.#tryAnother();
     else if (!mayBeProcessed && this.#client.decline()) this.#finish();
@@ -300,7 +301,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
 
   // Timeouts.
 
-  get #wait(): Wait {
+  get #waitState(): Wait {
     if (this.#backoff !== undefined) return "backoff";
     if (this.#connecting !== undefined) return "connection";
     if (this.#head === undefined) return "decision";
@@ -314,7 +315,12 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   #restartTimeout(): void {
     if (this.#isFinished) return;
     const { edge, deadlines, monotonicMs } = this.#dependencies;
-    const timeoutMs = timeoutOf(this.#wait, this.#route, edge.settings, this.#backend?.state.dnsName !== undefined);
+    const timeoutMs = timeoutOf(
+      this.#waitState,
+      this.#route,
+      edge.settings,
+      this.#backend?.state.dnsName !== undefined,
+    );
     this.deadlineMs = Math.min(this.#requestDeadlineMs, this.#responseDeadlineMs, monotonicMs() + timeoutMs);
     deadlines.watch(this);
   }
@@ -322,10 +328,10 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   expired(): void {
     if (this.#isFinished) return;
     const isRouteTimeout = this.deadlineMs === this.#requestDeadlineMs || this.deadlineMs === this.#responseDeadlineMs;
-    const wait = this.#wait;
+    const wait = this.#waitState;
     const isAttemptTimeout =
       this.deadlineMs === this.#responseDeadlineMs && this.deadlineMs !== this.#requestDeadlineMs;
-    if (isAttemptTimeout && idempotent.has(this.#request.method) && this.#retryByPolicy()) return;
+    if (isAttemptTimeout && idempotentMethods.has(this.#request.method) && this.#retryByPolicy()) return;
     if (wait !== "connection" || isRouteTimeout) {
       this.#fail(wait === "requestBody" && !isRouteTimeout ? 408 : 504);
       return;
@@ -340,7 +346,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   requestData(bytes: Uint8Array, from: number, to: number): void {
     if (this.#isFinished) return;
     this.#receivedBytes += to - from;
-    if (this.#receivedBytes > (this.#route?.maxBodyBytes ?? never)) {
+    if (this.#receivedBytes > (this.#route?.maxBodyBytes ?? unlimited)) {
       this.#fail(413);
       return;
     }
@@ -357,7 +363,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     }
     if (call === undefined ? this.#replayBytes <= maxReplayBytes : !this.#isBackendFull) return;
     this.#client.readBody(false);
-    this.#client.buffered();
+    this.#client.bufferGrew();
   }
 
   requestEnded(): void {
@@ -369,7 +375,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#call.finish(undefined);
   }
 
-  callWritable(): void {
+  upstreamWritable(): void {
     this.#isBackendFull = false;
     this.#restartTimeout();
     if (!this.#isRequestComplete) this.#client.readBody(true);
@@ -407,23 +413,23 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
 
   responseStarted(status: number, backendHeaders: Headers, length: number, spellings?: Spellings): void {
     if (this.#route?.retryPolicy?.codes.includes(status) && this.#retryByPolicy()) return;
-    const filtered = this.#applyResponseChanges(backendHeaders, status);
-    const changed = this.#affinity?.withCookie(filtered, this.#endpoint) ?? filtered;
-    if (changed !== backendHeaders && !areValidFields(changed)) {
+    const filteredHeaders = this.#applyResponseChanges(backendHeaders, status);
+    const changedHeaders = this.#affinity?.withCookie(filteredHeaders, this.#endpoint) ?? filteredHeaders;
+    if (changedHeaders !== backendHeaders && !areValidFields(changedHeaders)) {
       this.#cancelUpstream();
       this.#respondLocally(this.#invalidMessageResponse("response"));
       return;
     }
     this.#status = status;
     this.#replayBody = undefined;
-    this.#responseDeadlineMs = never;
+    this.#responseDeadlineMs = unlimited;
     this.#restartTimeout();
     // Remove framing headers that a filter may have added. HEAD and 304 responses have no body, so they keep their
     // Content-Length header.
     const headers =
-      changed === backendHeaders || this.#request.method === "HEAD" || status === 304
-        ? changed
-        : withoutFraming(changed);
+      changedHeaders === backendHeaders || this.#request.method === "HEAD" || status === 304
+        ? changedHeaders
+        : withoutFraming(changedHeaders);
     // Send gRPC responses without a length. Otherwise the stream would end before the trailers with the gRPC status.
     this.#client.startResponse(status, headers, this.isGrpc && length > 0 ? chunkedBody : length, spellings);
   }
@@ -441,7 +447,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#restartTimeout();
     if (!this.#isClientFull) return;
     this.#call?.readResponse(false);
-    this.#client.buffered();
+    this.#client.bufferGrew();
   }
 
   clientWritable(): void {
@@ -462,8 +468,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#call = undefined;
     this.#status = 101;
     this.#replayBody = undefined;
-    this.#requestDeadlineMs = never;
-    this.#responseDeadlineMs = never;
+    this.#requestDeadlineMs = unlimited;
+    this.#responseDeadlineMs = unlimited;
     const client = this.#client.switchProtocols(
       withoutFraming(this.#applyResponseChanges(headers, 101)),
       upgrade,
@@ -481,7 +487,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
 
   tunnelActive(isBuffered: boolean): void {
     this.#restartTimeout();
-    if (isBuffered) this.#client.buffered();
+    if (isBuffered) this.#client.bufferGrew();
   }
 
   tunnelClosed(): void {
@@ -489,9 +495,9 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   }
 
   #respondLocally(response: LocalResponse): void {
-    const changed = withoutFraming(this.#applyResponseChanges(response.headers, response.status));
-    const { status, headers, body } = areValidFields(changed)
-      ? { ...response, headers: changed }
+    const changedHeaders = withoutFraming(this.#applyResponseChanges(response.headers, response.status));
+    const { status, headers, body } = areValidFields(changedHeaders)
+      ? { ...response, headers: changedHeaders }
       : this.#invalidMessageResponse("response");
     this.#status = status;
     const bytes = Buffer.from(body);

@@ -24,10 +24,10 @@ beforeEach(() => {
 });
 afterEach(() => bench.close());
 
-const get = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
-const ok = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ndone";
-const malformed = `reset ${errorCode.protocolError}`;
-const received = (...backends: RawBackend[]) =>
+const getRequest = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
+const okResponse = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ndone";
+const protocolErrorReset = `reset ${errorCode.protocolError}`;
+const textReceivedBy = (...backends: RawBackend[]) =>
   backends.flatMap(({ connections }) => connections.map(({ received: text }) => text)).join("");
 const invalidFields = [
   ["x", "1\r\n\r\nGET /admin HTTP/1.1\r\nhost: a"],
@@ -52,13 +52,13 @@ describe("input from a client", () => {
       const client = dial(bench)
         .send(http2Start)
         .send(headersFrame(1, [...pseudoHeaders("GET", "/"), name, value], true));
-      expect(await http2Outcome(client, 1)).toBe(malformed);
+      expect(await http2Outcome(client, 1)).toBe(protocolErrorReset);
       client.send(headersFrame(3, pseudoHeaders("POST", "/"), false)).send(dataFrame(3, "body", false));
       const server = await waitForBackend(backend, "body");
       client.send(headersFrame(3, [name, value], true));
-      expect(await http2Outcome(client, 3)).toBe(malformed);
-      await server.closes();
-      expect(received(backend)).toEndWith("\r\nbody\r\n");
+      expect(await http2Outcome(client, 3)).toBe(protocolErrorReset);
+      await server.waitForClose();
+      expect(textReceivedBy(backend)).toEndWith("\r\nbody\r\n");
     },
   );
 
@@ -69,10 +69,10 @@ describe("input from a client", () => {
       const client = dial(bench).send(http2Start);
       client.send(headersFrame(1, [...pseudoHeaders("POST", "/"), "content-length", length], false));
       const server = await waitForBackend(backend, "\r\n\r\n", index);
-      expect(await http2Outcome(client.send(dataFrame(1, body, true)))).toBe(malformed);
-      await server.closes();
+      expect(await http2Outcome(client.send(dataFrame(1, body, true)))).toBe(protocolErrorReset);
+      await server.waitForClose();
     }
-    expect(received(backend)).not.toContain("admin");
+    expect(textReceivedBy(backend)).not.toContain("admin");
   });
 
   test("drops request trailers, which could bypass filters", async () => {
@@ -100,7 +100,7 @@ describe("input from a client", () => {
     const client = dial(bench)
       .send(http2Start)
       .send(headersFrame(1, pseudoHeaders("GET", target, host), true));
-    expect(["400 end", malformed]).toContain(await http2Outcome(client));
+    expect(["400 end", protocolErrorReset]).toContain(await http2Outcome(client));
     expect(backend.connections).toEqual([]);
   });
 
@@ -110,9 +110,9 @@ describe("input from a client", () => {
     ["a TLS handshake", "\x16\x03\x01\x02\x00", 400],
   ])("immediately rejects a second request with %s on a keep-alive connection", async (_, request, status) => {
     await bench.apply({ a: [{ to: [bench.backend(() => new Response("done"))] }] });
-    const client = dial(bench).send(get);
-    await client.receives("done");
-    await client.send(request).receives(`HTTP/1.1 ${status} `);
+    const client = dial(bench).send(getRequest);
+    await client.waitForText("done");
+    await client.send(request).waitForText(`HTTP/1.1 ${status} `);
   });
 
   test("header names keep their case in both directions", async () => {
@@ -124,7 +124,7 @@ describe("input from a client", () => {
     );
     for (const line of ["HOST: a", "SOAPAction: x", "content-LENGTH: 0", `X-Real-IP: ${address}`])
       expect(server.received).toContain(`\r\n${line}\r\n`);
-    await client.receives("\r\nETag: 1\r\nx-lower: 2\r\nContent-Length: 4\r\n");
+    await client.waitForText("\r\nETag: 1\r\nx-lower: 2\r\nContent-Length: 4\r\n");
   });
 
   test("holds back data after an upgrade request until the backend switches protocols", async () => {
@@ -133,7 +133,7 @@ describe("input from a client", () => {
     dial(bench).send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\nearly");
     const server = await waitForBackend(backend);
     expect(server.received).not.toContain("early");
-    await server.send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\n").receives("early");
+    await server.send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\n").waitForText("early");
   });
 });
 
@@ -145,17 +145,17 @@ describe("input from a backend", () => {
       await bench.apply({ a: [{ to: [backend] }] });
       const client = dial(bench).send(`GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`);
       (await waitForBackend(backend)).send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n");
-      await client.receives("HTTP/1.1 502 ");
+      await client.waitForText("HTTP/1.1 502 ");
     },
   );
 
   test("bytes after the end of a response are not parsed as the next response", async () => {
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend] }] });
-    const client = dial(bench).send(get + get);
-    (await waitForBackend(backend)).send(`${ok}HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecret`);
+    const client = dial(bench).send(getRequest + getRequest);
+    (await waitForBackend(backend)).send(`${okResponse}HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecret`);
     (await waitForBackend(backend, "\r\n\r\n", 1)).send("HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecond");
-    await client.receives("second");
+    await client.waitForText("second");
     expect(client.received).not.toContain("secret");
   });
 
@@ -164,7 +164,7 @@ describe("input from a backend", () => {
     await bench.apply({ a: [{ to: [backend], protocol: "h2c" }] });
     const client = dial(bench).send("POST / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
     (await waitForBackend(backend, "trailers")).send(Buffer.concat([frame(frameType.settings, 0, 0), ...frames]));
-    await client.closes();
+    await client.waitForClose();
     return client.received;
   }
 
@@ -204,18 +204,18 @@ describe("output of a filter", () => {
       a: [{ to: [backend], filters: framing }],
       b: [{ to: [backend], filters: [{ type: "rewrite", host: "b\r\nx-admin: 1" }] }],
     });
-    const client = dial(bench).send(get);
-    const server = (await waitForBackend(backend)).send(ok);
-    await client.receives("done");
+    const client = dial(bench).send(getRequest);
+    const server = (await waitForBackend(backend)).send(okResponse);
+    await client.waitForText("done");
     expect(server.received + client.received).not.toMatch(/chunked|length: 7/i);
     expect((await bench.get("b", "/")).status).toBe(500);
-    expect(received(backend)).not.toContain("x-admin");
+    expect(textReceivedBy(backend)).not.toContain("x-admin");
   });
 });
 
 describe("retries when a backend closes the connection after reading the request", () => {
-  const crashing = () => rawBackend(bench, ({ socket }) => socket.on("data", () => socket.destroy()));
-  const count = (backends: RawBackend[]) => received(...backends).match(/ \/order /g)?.length;
+  const crashingBackend = () => rawBackend(bench, ({ socket }) => socket.on("data", () => socket.destroy()));
+  const countOrders = (backends: RawBackend[]) => textReceivedBy(...backends).match(/ \/order /g)?.length;
 
   test.each([
     ["POST", 1],
@@ -224,28 +224,28 @@ describe("retries when a backend closes the connection after reading the request
     ["GET", 3],
     ["PUT", 3],
   ])("sends a %s request %d time(s) in total", async (method, times) => {
-    const backends = await Promise.all([1, 2, 3, 4, 5].map(crashing));
+    const backends = await Promise.all([1, 2, 3, 4, 5].map(crashingBackend));
     await bench.apply({ a: [{ to: backends }] });
-    await dial(bench).send(`${method} /order HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx`).receives(" 502 ");
-    expect(count(backends)).toBe(times);
+    await dial(bench).send(`${method} /order HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx`).waitForText(" 502 ");
+    expect(countOrders(backends)).toBe(times);
   });
 
   test("does not retry a GET if the route disables retries", async () => {
-    const backends = await Promise.all([1, 2].map(crashing));
+    const backends = await Promise.all([1, 2].map(crashingBackend));
     await bench.apply({ a: [{ to: backends, retries: { maxAttempts: 1 } }] });
     expect((await bench.get("a", "/order")).status).toBe(502);
-    expect(count(backends)).toBe(1);
+    expect(countOrders(backends)).toBe(1);
   });
 
   test("does not retry a POST on a reused connection", async () => {
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend] }] });
-    const client = dial(bench).send(`${get}POST /order HTTP/1.1\r\nHost: a\r\n\r\n`);
-    (await waitForBackend(backend)).send(ok);
-    await until(() => count([backend]) === 1, "the order");
+    const client = dial(bench).send(`${getRequest}POST /order HTTP/1.1\r\nHost: a\r\n\r\n`);
+    (await waitForBackend(backend)).send(okResponse);
+    await until(() => countOrders([backend]) === 1, "the order");
     backend.connections.at(-1)?.socket.destroy();
-    await client.receives(" 502 ");
-    expect(count([backend])).toBe(1);
+    await client.waitForText(" 502 ");
+    expect(countOrders([backend])).toBe(1);
   });
 
   test("passes REFUSED_STREAM on to the client instead of retrying a POST", async () => {

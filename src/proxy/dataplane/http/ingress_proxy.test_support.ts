@@ -14,7 +14,7 @@ import type { Wires } from "./transport/wire.ts";
 import { bunWires } from "./transport/wire_bun.ts";
 
 export const address = "127.0.0.1";
-export const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
+export const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 
 export interface Endpoint {
   readonly address: string;
@@ -55,7 +55,7 @@ export class HttpBench {
       wires,
       clock,
       random: realRandom,
-      log: { ...silent, warn: (message) => void this.warnings.push(message) },
+      log: { ...silentLog, warn: (message) => void this.warnings.push(message) },
       budget: this.budget,
       accessLogPath: this.accessLogPath,
       lookup: async (name) => ({ addresses: this.names.get(name) ?? [] }),

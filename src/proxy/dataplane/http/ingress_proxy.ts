@@ -10,14 +10,14 @@ import { Deadlines } from "./deadlines.ts";
 import { decide } from "./decision.ts";
 import { Edge } from "./edge/edge.ts";
 import type { ExchangeDependencies } from "./exchange.ts";
-import { requestIds } from "./filters/forwarded.ts";
+import { createRequestIdGenerator } from "./filters/forwarded.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
 import { RouteMetrics } from "./metrics.ts";
 import { Backends, filterBackends, type LiveRoute } from "./routing/live_route.ts";
 import { RouteTable } from "./routing/route_table.ts";
 import { Certificates, KeyPairs } from "./tls/certificates.ts";
 import { ClientTrusts } from "./tls/client_trust.ts";
-import { selfSigned } from "./tls/self_signed.ts";
+import { createSelfSigned } from "./tls/self_signed.ts";
 import type { KeyPair, Wires } from "./transport/wire.ts";
 import { BackendResolver, type Lookup } from "./upstream/backend_resolver.ts";
 import { Endpoints } from "./upstream/endpoints.ts";
@@ -50,13 +50,13 @@ export class IngressProxy implements HttpServer {
   readonly #options: IngressProxyOptions;
   readonly #listenerOptions: ListenerOptions;
   readonly #endpoints: Endpoints;
-  readonly #restricted: RestrictedTargets;
+  readonly #restrictedTargets: RestrictedTargets;
   readonly #backends: Backends;
   readonly #metrics = new Map<string, RouteMetrics>();
   readonly #listeners = new Map<string, Listener>();
   /** Listeners that accept no new clients but still have connections. */
   readonly #draining = new Set<Listener>();
-  readonly #pairs: KeyPairs;
+  readonly #keyPairs: KeyPairs;
   readonly #edge: Edge;
   #certificates: Certificates;
   #selfSignedPair: KeyPair | undefined;
@@ -78,7 +78,7 @@ export class IngressProxy implements HttpServer {
       nowMs: () => clock.now(),
       edge,
       fraction: () => random.fraction(),
-      requestId: requestIds((length) => random.bytes(length)),
+      requestId: createRequestIdGenerator((length) => random.bytes(length)),
       deadlines: new Deadlines(clock),
       access: new AccessControl({
         clock,
@@ -90,21 +90,21 @@ export class IngressProxy implements HttpServer {
       }),
       accessLog: new AccessLog(options.accessLogPath, clock),
     };
-    const names = new BackendResolver({
+    const backendResolver = new BackendResolver({
       lookup,
       clusterNetworks: () => edge.settings.clusterNetworks,
       warn: (message, fields) => edge.warn(message, fields),
     });
-    this.#restricted = new RestrictedTargets(options.localAddresses ?? (() => []));
+    this.#restrictedTargets = new RestrictedTargets(options.localAddresses ?? (() => []));
     this.#endpoints = new Endpoints({
       wires,
       clock,
-      addressesOf: (name) => names.addressesOf(name),
+      addressesOf: (name) => backendResolver.addressesOf(name),
       clientCertificate: (id) => this.#certificates.byId(id),
-      isRestricted: (address, port) => this.#restricted.has(address, port),
+      isRestricted: (address, port) => this.#restrictedTargets.has(address, port),
     });
     this.#backends = new Backends(this.#endpoints, monotonicMs);
-    this.#pairs = new KeyPairs((hosts, reason) => log.warn("cannot use a TLS certificate", { hosts, reason }));
+    this.#keyPairs = new KeyPairs((hosts, reason) => log.warn("cannot use a TLS certificate", { hosts, reason }));
     this.#certificates = this.#certificatesOf([]);
     this.#listenerOptions = {
       wires,
@@ -142,39 +142,39 @@ export class IngressProxy implements HttpServer {
   apply(state: HttpState): { readonly lastPickMs: number; readonly opened: Promise<void> } {
     this.#certificates = this.#certificatesOf(state.certificates);
     this.#edge.configure(state.settings);
-    this.#restricted.configure(state.restrictedFrontends);
-    const hasPreamble = this.#edge.settings.proxyProtocolFrom.length > 0;
-    const wanted = new Map<string, Listener>();
+    this.#restrictedTargets.configure(state.restrictedFrontends);
+    const usesProxyProtocol = this.#edge.settings.proxyProtocolFrom.length > 0;
+    const desiredListeners = new Map<string, Listener>();
     const backends: HttpBackend[] = [];
     for (const listener of state.listeners) {
       const table = new RouteTable(listener.hosts, (route) => {
         backends.push(...route.backends, ...filterBackends(route));
         return this.#backends.routeOf(route, this.#metricsOf(route.key));
       });
-      const key = `${keyOf(listener)}${hasPreamble ? "/proxy" : ""}`;
-      const live = this.#listeners.get(key) ?? new Listener(listener, table, this.#listenerOptions);
-      live.table = table;
-      live.clientTrusts = new ClientTrusts([listener], live.clientTrusts, state.sharedPems);
+      const key = `${keyOf(listener)}${usesProxyProtocol ? "/proxy" : ""}`;
+      const liveListener = this.#listeners.get(key) ?? new Listener(listener, table, this.#listenerOptions);
+      liveListener.table = table;
+      liveListener.clientTrusts = new ClientTrusts([listener], liveListener.clientTrusts, state.sharedPems);
       const { tlsRoutes = [] } = listener;
       backends.push(...tlsRoutes.flatMap((route) => route.backends));
-      live.tlsRoutes = new Map(
+      liveListener.tlsRoutes = new Map(
         tlsRoutes.map(({ name, mode, backends }) => [
           name,
           { mode, backends: backends.map((backend) => this.#backends.acquire(backend)) },
         ]),
       );
-      live.servesHttp = listener.hosts.length > 0;
-      wanted.set(key, live);
+      liveListener.servesHttp = listener.hosts.length > 0;
+      desiredListeners.set(key, liveListener);
     }
     const lastPickMs = this.#backends.commit(backends);
-    const replaced = [...this.#listeners].filter(([key]) => !wanted.has(key));
-    for (const [key] of replaced) this.#listeners.delete(key);
-    for (const [key, listener] of wanted) this.#listeners.set(key, listener);
+    const obsoleteListeners = [...this.#listeners].filter(([key]) => !desiredListeners.has(key));
+    for (const [key] of obsoleteListeners) this.#listeners.delete(key);
+    for (const [key, listener] of desiredListeners) this.#listeners.set(key, listener);
     this.#pruneMetrics(state);
     // Open new listeners before closing old ones, so that no client is refused while a port's socket is replaced. That
     // happens, for example, when a port gets its first TLSRoute.
     const opened = this.#open().finally(() => {
-      for (const [, listener] of replaced) this.#retire(listener);
+      for (const [, listener] of obsoleteListeners) this.#retire(listener);
     });
     return { lastPickMs, opened };
   }
@@ -235,8 +235,8 @@ export class IngressProxy implements HttpServer {
   }
 
   #certificatesOf(certificates: HttpState["certificates"]): Certificates {
-    return new Certificates(certificates, this.#pairs, () => {
-      this.#selfSignedPair ??= selfSigned(fallbackName, this.#options.clock.now());
+    return new Certificates(certificates, this.#keyPairs, () => {
+      this.#selfSignedPair ??= createSelfSigned(fallbackName, this.#options.clock.now());
       return this.#selfSignedPair;
     });
   }
@@ -248,10 +248,10 @@ export class IngressProxy implements HttpServer {
   }
 
   #pruneMetrics(state: HttpState): void {
-    const present = new Set(
+    const routeKeys = new Set(
       state.listeners.flatMap(({ hosts }) => hosts.flatMap(({ routes }) => routes.map(({ key }) => key))),
     );
-    for (const key of this.#metrics.keys()) if (!present.has(key)) this.#metrics.delete(key);
+    for (const key of this.#metrics.keys()) if (!routeKeys.has(key)) this.#metrics.delete(key);
   }
 }
 

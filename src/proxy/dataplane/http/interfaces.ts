@@ -63,7 +63,7 @@ export interface Client {
   /** Sends 101 and hands over the connection, with the bytes that followed the request. */
   switchProtocols(headers: Headers, upgrade: string, spellings: Spellings): Upgraded | undefined;
   /** Reports that the exchange's `bufferedBytes` have grown. The connection is reset if that exceeds a limit. */
-  buffered(): void;
+  bufferGrew(): void;
 }
 
 export interface Upgraded {
@@ -134,10 +134,10 @@ export interface UpstreamEvents {
   responseEnded(trailers: Headers | undefined): void;
   /** Called after a 101 response to an upgrade request. `rest` has the bytes that followed the response. */
   switchedProtocols(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array, spellings: Spellings): void;
-  callWritable(): void;
+  upstreamWritable(): void;
   /**
    * Called if the request fails. No further event follows. `mayBeProcessed` is false only if an HTTP/2 backend declared
    * that it did not process the request.
    */
-  callFailed(reason: string, mayBeProcessed: boolean): void;
+  upstreamFailed(reason: string, mayBeProcessed: boolean): void;
 }

@@ -5,7 +5,7 @@ import tls from "node:tls";
 import { freePort, until } from "../../../env/real/real.test_support.ts";
 import type { HttpState } from "../../../ingress/http_state.ts";
 import { address, HttpBench, requestHttp2 } from "./ingress_proxy.test_support.ts";
-import { selfSigned } from "./tls/self_signed.ts";
+import { createSelfSigned } from "./tls/self_signed.ts";
 
 let bench: HttpBench;
 beforeEach(() => {
@@ -15,8 +15,8 @@ afterEach(() => bench.close());
 
 const matchAllPaths = { type: "prefix", value: "/" } as const;
 
-function stateFor(port: number, to: { address: string; port: number }): HttpState {
-  const backends = [{ key: "a:80", weight: 1, endpoints: [to], protocol: "http" }] as const;
+function stateFor(port: number, endpoint: { address: string; port: number }): HttpState {
+  const backends = [{ key: "a:80", weight: 1, endpoints: [endpoint], protocol: "http" }] as const;
   const hosts = [{ name: "", routes: [{ key: "it", path: matchAllPaths, backends }] }];
   return { listeners: [{ port, address, tls: false, hosts }], certificates: [] };
 }
@@ -37,11 +37,11 @@ describe("certificates", () => {
         socket.destroy();
       });
     });
-  const pair = (name: string, ...hosts: string[]) => ({ hosts, ...selfSigned(name, Date.now()) });
+  const keyPair = (name: string, ...hosts: string[]) => ({ hosts, ...createSelfSigned(name, Date.now()) });
 
   test("are chosen by server name, with a self-signed fallback", async () => {
-    const [shop, wild] = [pair("shop", "shop.example.com"), pair("wild", "*.example.com")];
-    const broken = { ...pair("broken", "broken.example"), key: shop.key };
+    const [shop, wild] = [keyPair("shop", "shop.example.com"), keyPair("wild", "*.example.com")];
+    const broken = { ...keyPair("broken", "broken.example"), key: shop.key };
     await bench.apply({ "": [] }, [broken, wild, shop]);
     expect(await handshake("shop.example.com")).toBe("shop TLSv1.3");
     expect(await handshake("SHOP.example.com", { maxVersion: "TLSv1.2" })).toBe("shop TLSv1.2");
@@ -53,14 +53,14 @@ describe("certificates", () => {
 
   test("are replaced without closing connections", async () => {
     const to = bench.backend(() => new Response("on"));
-    await bench.apply({ "": [{ to: [to] }] }, [pair("old", "a.example")]);
+    await bench.apply({ "": [{ to: [to] }] }, [keyPair("old", "a.example")]);
     const session = http2.connect(`https://${address}:${bench.securePort}`, {
       rejectUnauthorized: false,
       servername: "a.example",
     });
     bench.cleanUp(() => session.destroy());
     expect((await requestHttp2(session, { ":path": "/" })).text).toBe("on");
-    await bench.apply({ "": [{ to: [to] }] }, [pair("new", "a.example")]);
+    await bench.apply({ "": [{ to: [to] }] }, [keyPair("new", "a.example")]);
     expect(await handshake("a.example")).toBe("new TLSv1.3");
     expect((await requestHttp2(session, { ":path": "/" })).text).toBe("on");
   });
@@ -68,30 +68,30 @@ describe("certificates", () => {
 
 describe("listening ports", () => {
   test("reports and retries a port that another process holds, while serving the other ports", async () => {
-    const [taken, free] = [await freePort(), await freePort()];
+    const [takenPort, unusedPort] = [await freePort(), await freePort()];
     const holder = Bun.spawn([
       process.execPath,
       "-e",
-      `require("net").createServer().listen({ port: ${taken}, host: "${address}", reusePort: true }, () => console.log("there"))`,
+      `require("net").createServer().listen({ port: ${takenPort}, host: "${address}", reusePort: true }, () => console.log("there"))`,
     ]);
     bench.cleanUp(() => holder.kill());
     await holder.stdout.getReader().read();
     const to = bench.backend(() => new Response("served"));
-    const both = [taken, free].flatMap((port) => stateFor(port, to).listeners);
+    const both = [takenPort, unusedPort].flatMap((port) => stateFor(port, to).listeners);
     await bench.ingressProxy.apply({ listeners: both, certificates: [] }).opened;
     expect(bench.ingressProxy.status.listeners).toEqual([
       {
-        port: taken,
+        port: takenPort,
         address,
-        problem: expect.stringMatching(new RegExp(`port ${taken} is in use by bun.* .process ${holder.pid}.`)),
+        problem: expect.stringMatching(new RegExp(`port ${takenPort} is in use by bun.* .process ${holder.pid}.`)),
       },
-      { port: free, address },
+      { port: unusedPort, address },
     ]);
-    expect(await (await fetch(`http://${address}:${free}/`)).text()).toBe("served");
+    expect(await (await fetch(`http://${address}:${unusedPort}/`)).text()).toBe("served");
     holder.kill();
     await holder.exited;
     await until(() => bench.ingressProxy.status.listeners.every(({ problem }) => problem === undefined), "the port");
-    expect(await (await fetch(`http://${address}:${taken}/`)).text()).toBe("served");
+    expect(await (await fetch(`http://${address}:${takenPort}/`)).text()).toBe("served");
   });
 
   test("ignores sockets that use the same port on another address", async () => {
@@ -125,7 +125,7 @@ describe("listening ports", () => {
     });
     const port = await freePort();
     await bench.ingressProxy.apply(stateFor(port, to)).opened;
-    const running = fetch(`http://${address}:${port}/`);
+    const pendingResponse = fetch(`http://${address}:${port}/`);
     await until(() => hasArrived, "the request");
     await bench.ingressProxy.apply({ listeners: [], certificates: [] }).opened;
     const refused = await new Promise((resolve) =>
@@ -133,7 +133,7 @@ describe("listening ports", () => {
     );
     expect(refused).toBeInstanceOf(Error);
     release.resolve();
-    expect(await (await running).text()).toBe("slow");
+    expect(await (await pendingResponse).text()).toBe("slow");
   });
 });
 
@@ -161,12 +161,12 @@ test("no request fails while one proxy takes over from another", async () => {
   const port = await freePort();
   const state = stateFor(port, to);
   await bench.ingressProxy.apply(state).opened;
-  const end = new AbortController();
+  const stopClients = new AbortController();
   const failures: unknown[] = [];
   let successes = 0;
   /** Clients with keep-alive connections and with new connections. Each sends requests without a pause. */
   const clients = [true, true, false, false].map(async (keepalive) => {
-    while (!end.signal.aborted) {
+    while (!stopClients.signal.aborted) {
       const response = await fetch(`http://${address}:${port}/`, { method: "POST", body: "x", keepalive }).catch(
         String,
       );
@@ -185,7 +185,7 @@ test("no request fails while one proxy takes over from another", async () => {
     serving.ingressProxy.stop();
     [serving, next] = [next, serving];
   }
-  end.abort();
+  stopClients.abort();
   await Promise.all(clients);
   expect(failures).toEqual([]);
 });

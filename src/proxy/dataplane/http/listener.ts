@@ -30,7 +30,7 @@ export interface ListenerOptions {
 
 const successorPollMs = 50;
 /** The error codes from listening on IPv6 on a host that has IPv6 disabled. */
-const noIpv6 = /EAFNOSUPPORT|EADDRNOTAVAIL|EPROTONOSUPPORT/;
+const ipv6DisabledErrors = /EAFNOSUPPORT|EADDRNOTAVAIL|EPROTONOSUPPORT/;
 
 /** Listens on one port of the node, and tracks the clients that are connected to it. */
 export class Listener implements ClientOwner, LinkOwner {
@@ -102,9 +102,9 @@ export class Listener implements ClientOwner, LinkOwner {
     }
     // Check for other processes first. With SO_REUSEPORT, the bind could succeed even though the port is in use, and
     // each process would then get half of the clients.
-    const others = port === 0 ? [] : holdersOf(address, port).filter((holder) => !isProxy(holder));
-    if (others.length > 0) {
-      this.problem = `port ${port} is in use by ${others.map(nameOf).join(" and ")}`;
+    const otherProcesses = port === 0 ? [] : holdersOf(address, port).filter((holder) => !isProxy(holder));
+    if (otherProcesses.length > 0) {
+      this.problem = `port ${port} is in use by ${otherProcesses.map(nameOf).join(" and ")}`;
       return;
     }
     try {
@@ -127,7 +127,7 @@ export class Listener implements ClientOwner, LinkOwner {
       return [await this.#listen("::", port)];
     } catch (error) {
       const code = error instanceof Error && "code" in error ? String(error.code) : "";
-      if (!noIpv6.test(code))
+      if (!ipv6DisabledErrors.test(code))
         this.#options.edge.warn(`cannot listen on [::]:${port}; serving IPv4 only`, { error: describeError(error) });
       return [];
     }
@@ -164,8 +164,8 @@ export class Listener implements ClientOwner, LinkOwner {
       wire.reset();
       return;
     }
-    const relay = (first: Uint8Array) => {
-      link.connection = new TlsStream(link, backend, first);
+    const relay = (initialBytes: Uint8Array) => {
+      link.connection = new TlsStream(link, backend, initialBytes);
     };
     if (route.mode === "passthrough") relay(hello);
     else wire.startTls(hello, () => relay(new Uint8Array()), { offersHttp: false });
@@ -176,9 +176,9 @@ export class Listener implements ClientOwner, LinkOwner {
     this.#drainLateConnections();
   }
 
-  switchToHttp2(link: ClientLink, first: Uint8Array): void {
+  switchToHttp2(link: ClientLink, initialBytes: Uint8Array): void {
     link.connection = new Http2Client(link, this);
-    link.wire.events.data(first);
+    link.wire.events.data(initialBytes);
     this.#drainLateConnections();
   }
 
@@ -203,13 +203,13 @@ export class Listener implements ClientOwner, LinkOwner {
    * listener.
    */
   #tableForScheme(isSecure: boolean, request: ClientRequest): RouteTable<LiveRoute> {
-    const other = this.#options.ingressTable(isSecure);
-    if (other === undefined || this.#options.ingressTable(!isSecure) !== this.table) return this.table;
+    const otherSchemeTable = this.#options.ingressTable(isSecure);
+    if (otherSchemeTable === undefined || this.#options.ingressTable(!isSecure) !== this.table) return this.table;
     const isIngress = (table: RouteTable<LiveRoute>) => {
       const match = table.find(request);
       return typeof match === "string" ? undefined : match.route.key.startsWith("ingress/");
     };
-    return isIngress(this.table) !== false && isIngress(other) === true ? other : this.table;
+    return isIngress(this.table) !== false && isIngress(otherSchemeTable) === true ? otherSchemeTable : this.table;
   }
 
   linkClosed(link: ClientLink): void {

@@ -44,13 +44,13 @@ export class Peer {
 
   constructor(socket: net.Socket) {
     this.socket = socket;
-    const closed = () => {
+    const markClosed = () => {
       this.isClosed = true;
     };
     socket.on("data", (chunk: Buffer) => {
       this.received += chunk.toString("latin1");
     });
-    socket.on("error", closed).on("end", closed).on("close", closed);
+    socket.on("error", markClosed).on("end", markClosed).on("close", markClosed);
   }
 
   send(bytes: string | Uint8Array): this {
@@ -58,11 +58,11 @@ export class Peer {
     return this;
   }
 
-  receives(text: string): Promise<void> {
+  waitForText(text: string): Promise<void> {
     return until(() => this.received.includes(text), JSON.stringify(text));
   }
 
-  closes(): Promise<void> {
+  waitForClose(): Promise<void> {
     return until(() => this.isClosed, "the connection to close");
   }
 }

@@ -19,8 +19,8 @@ interface ListeningSocket {
 
 export const wildcardAddress = "0.0.0.0";
 
-function listeningOn(port: number, tables = ["tcp", "tcp6"]): readonly ListeningSocket[] {
-  const wanted = port.toString(16).toUpperCase().padStart(4, "0");
+function listeningSockets(port: number, tables = ["tcp", "tcp6"]): readonly ListeningSocket[] {
+  const hexPort = port.toString(16).toUpperCase().padStart(4, "0");
   return tables.flatMap((table) =>
     readFileOrEmpty(`/proc/self/net/${table}`)
       .split("\n")
@@ -28,7 +28,7 @@ function listeningOn(port: number, tables = ["tcp", "tcp6"]): readonly Listening
         // The inode is the tenth field. State 0A is LISTEN.
         const fields = line.trim().split(/\s+/);
         const [hexAddress = "", portText] = (fields[1] ?? "").split(":");
-        if (fields[3] !== "0A" || portText !== wanted) return [];
+        if (fields[3] !== "0A" || portText !== hexPort) return [];
         return [{ name: `socket:[${fields[9]}]`, address: addressOf(hexAddress) }];
       }),
   );
@@ -40,13 +40,13 @@ function listeningOn(port: number, tables = ["tcp", "tcp6"]): readonly Listening
  */
 function addressOf(hex: string): string | undefined {
   if (/^0+$/.test(hex)) return wildcardAddress;
-  const [, last] = /^(?:0{16}FFFF0000)?([0-9A-F]{8})$/.exec(hex) ?? [];
-  return last === undefined ? undefined : [...Buffer.from(last, "hex").reverse()].join(".");
+  const [, ipv4Hex] = /^(?:0{16}FFFF0000)?([0-9A-F]{8})$/.exec(hex) ?? [];
+  return ipv4Hex === undefined ? undefined : [...Buffer.from(ipv4Hex, "hex").reverse()].join(".");
 }
 
 /** How many IPv4 sockets listen on exactly this address and port. */
 export function countSockets(address: string, port: number): number {
-  return listeningOn(port, ["tcp"]).filter((socket) => socket.address === address).length;
+  return listeningSockets(port, ["tcp"]).filter((socket) => socket.address === address).length;
 }
 
 /** The other processes whose sockets conflict with this address and port. Empty if /proc does not reveal them. */
@@ -54,7 +54,7 @@ export function holdersOf(address: string, port: number): readonly PortHolder[] 
   const conflicts = ({ address: other }: ListeningSocket) =>
     other === address || other === wildcardAddress || (other !== undefined && address === wildcardAddress);
   const sockets = new Set(
-    listeningOn(port)
+    listeningSockets(port)
       .filter(conflicts)
       .map(({ name }) => name),
   );

@@ -7,7 +7,7 @@ afterEach(() => bench.close());
 /**
  * Sends a request to a backend that fails `failures` times. Returns the status, and the bodies that the backend saw.
  */
-async function outcome(
+async function sendToFlakyBackend(
   failures: number,
   route: TestRoute,
   init: RequestInit = {},
@@ -25,18 +25,18 @@ const policy = (attempts: number, codes = [503], backoffMs = 1) => ({ retryPolic
 test("resends a request with its body on a listed status, up to the policy's limit", async () => {
   bench = new HttpBench();
   const post = { method: "POST", body: "order" };
-  expect(await outcome(2, policy(2), post)).toEqual([200, "order", "order", "order"]);
-  expect(await outcome(3, policy(1), post)).toEqual([503, "order", "order"]);
-  expect(await outcome(1, policy(0), post)).toEqual([503, "order"]);
-  expect(await outcome(1, policy(3, [500]), post)).toEqual([503, "order"]);
-  expect(await outcome(1, policy(3), { method: "POST", body: "x".repeat(1 << 20) })).toHaveLength(2);
+  expect(await sendToFlakyBackend(2, policy(2), post)).toEqual([200, "order", "order", "order"]);
+  expect(await sendToFlakyBackend(3, policy(1), post)).toEqual([503, "order", "order"]);
+  expect(await sendToFlakyBackend(1, policy(0), post)).toEqual([503, "order"]);
+  expect(await sendToFlakyBackend(1, policy(3, [500]), post)).toEqual([503, "order"]);
+  expect(await sendToFlakyBackend(1, policy(3), { method: "POST", body: "x".repeat(1 << 20) })).toHaveLength(2);
 });
 
 test("respects the request timeout, and does not retry a POST after a backend timeout", async () => {
   bench = new HttpBench();
-  expect((await outcome(1, { ...policy(3, [503], 60_000), requestTimeoutMs: 300 }))[0]).toBe(504);
+  expect((await sendToFlakyBackend(1, { ...policy(3, [503], 60_000), requestTimeoutMs: 300 }))[0]).toBe(504);
   const hang = () => new Promise<Response>((resolve) => bench.cleanUp(() => resolve(new Response())));
   const route = { ...policy(1), responseTimeoutMs: 500 };
-  expect(await outcome(1, route, {}, hang)).toEqual([200, "", ""]);
-  expect(await outcome(1, route, { method: "POST", body: "order" }, hang)).toEqual([504, "order"]);
+  expect(await sendToFlakyBackend(1, route, {}, hang)).toEqual([200, "", ""]);
+  expect(await sendToFlakyBackend(1, route, { method: "POST", body: "order" }, hang)).toEqual([504, "order"]);
 });

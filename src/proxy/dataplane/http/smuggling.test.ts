@@ -50,13 +50,23 @@ async function run(input: string, chunkSizes: readonly number[], respond = (_: n
   }
 }
 
-const smuggled = "GET /admin/smuggled HTTP/1.1\r\nHost: a\r\nX-Real-IP: 6.6.6.6\r\n\r\n";
+const smuggledRequest = "GET /admin/smuggled HTTP/1.1\r\nHost: a\r\nX-Real-IP: 6.6.6.6\r\n\r\n";
 const fragments = [
   ...["\r\n", "\n", "\r", "\r\n\r\n", "\0", " ", "\t", "\v", ":", ";", ",", "#", "?", "\x7f", "\x85", "\xa0", "\xff"],
   ...["0", "5", "-1", "+1", "0x1", "1e1", "ffffffffffffffff", "chunked", "identity", "0\r\n\r\n", "HTTP/1.0", "*"],
   ...["content-length", "transfer-encoding", "connection", "host", "upgrade", "te", "expect", "x-real-ip", "x_real_ip"],
   ...["Content-Length: 0\r\n", "Transfer-Encoding: chunked\r\n", "Connection: x-real-ip, content-length\r\n"],
-  ...["/admin", "/../admin/", "//admin/", "/%61dmin/", "/%2e%2e/admin/", "%2f", "%0d%0a", "http://a/admin", smuggled],
+  ...[
+    "/admin",
+    "/../admin/",
+    "//admin/",
+    "/%61dmin/",
+    "/%2e%2e/admin/",
+    "%2f",
+    "%0d%0a",
+    "http://a/admin",
+    smuggledRequest,
+  ],
 ];
 const hostileText = fc
   .array(fc.constantFrom(...fragments), { minLength: 1, maxLength: 3 })
@@ -77,7 +87,7 @@ type Request = typeof requests extends fc.Arbitrary<(infer One)[]> ? One : never
 
 const pathOf = ({ isAdmin }: Request, index: number) => `${isAdmin ? "/admin" : ""}/${index}`;
 const isAuthorised = ({ isAdmin, isSignedIn }: Request) => !isAdmin || isSignedIn;
-const chunked = (chunks: readonly string[]) =>
+const encodeChunks = (chunks: readonly string[]) =>
   `${chunks.map((chunk) => `${chunk.length.toString(16)};x=y\r\n${chunk}\r\n`).join("")}0\r\n`;
 
 function fieldsOf({ isSignedIn, isChunked, chunks }: Request): string[] {
@@ -90,7 +100,7 @@ function asHttp1(request: Request, index: number): string {
   const lines = fieldsOf(request).map((text, at) => (at % 2 === 0 ? `${text}: ` : `${text}\r\n`));
   const head = `${method} ${pathOf(request, index)} HTTP/1.1\r\nHost: a\r\n${lines.join("")}`;
   if (!isChunked) return `${head}\r\n${chunks.join("")}`;
-  return `${head}Transfer-Encoding: chunked\r\n\r\n${chunked(chunks)}${hasTrailers ? "X-Sum: 1\r\n" : ""}\r\n`;
+  return `${head}Transfer-Encoding: chunked\r\n\r\n${encodeChunks(chunks)}${hasTrailers ? "X-Sum: 1\r\n" : ""}\r\n`;
 }
 
 /** Encodes the requests as HTTP/2 frames. `change` is applied to every header name, header value and body chunk. */
@@ -147,10 +157,10 @@ function expectAuthorised(seen: readonly StrictMessage[]): void {
 test("forwards exactly the authorised HTTP/1.1 requests, however the bytes are split", async () => {
   const property = fc.asyncProperty(requests, chunkSizes, async (requestList, chunkSizes) => {
     // The connection closes after a request with a body is denied.
-    const last = requestList.findIndex(
+    const closingIndex = requestList.findIndex(
       (request) => !isAuthorised(request) && (request.isChunked || request.chunks.length > 0),
     );
-    const sent = last < 0 ? requestList : requestList.slice(0, last + 1);
+    const sent = closingIndex < 0 ? requestList : requestList.slice(0, closingIndex + 1);
     const { client, seen } = await run(sent.map(asHttp1).join(""), chunkSizes);
     expect(seen.map(summary)).toEqual(expectedSummaries(sent));
     const statuses = readStrictly(client.output, "response").map(({ line }) => line.split(" ")[1]);
@@ -172,12 +182,15 @@ test("forwards only authorised requests from corrupted HTTP/1.1 input", async ()
     const input = applyEdits(requestList.map(asHttp1).join(""), edits);
     const [whole, split] = [await run(input, []), await run(input, chunkSizes)];
     expectAuthorised([...whole.seen, ...split.seen]);
-    const complete = ({ seen }: typeof whole) => seen.filter(({ isComplete }) => isComplete).map(summary);
+    const completeRequests = ({ seen }: typeof whole) => seen.filter(({ isComplete }) => isComplete).map(summary);
     // A response that is sent before the request is complete closes the connection. Whether that happens can depend on
     // how the bytes are split.
-    if (!split.client.isClosed && !whole.client.isClosed) expect(complete(split)).toEqual(complete(whole));
+    if (!split.client.isClosed && !whole.client.isClosed)
+      expect(completeRequests(split)).toEqual(completeRequests(whole));
     else {
-      const [shorter = [], longer = []] = [complete(split), complete(whole)].sort((a, b) => a.length - b.length);
+      const [shorter = [], longer = []] = [completeRequests(split), completeRequests(whole)].sort(
+        (a, b) => a.length - b.length,
+      );
       expect(longer.slice(0, shorter.length)).toEqual(shorter);
     }
   });
@@ -206,7 +219,7 @@ test("forwards only authorised requests when HTTP/2 fields are corrupted", async
 test("a corrupted backend response does not affect the next response", async () => {
   const response = (n: number, isChunked: boolean) =>
     isChunked
-      ? `HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n${chunked([`body ${n}`])}X-Sum: 1\r\n\r\n`
+      ? `HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n${encodeChunks([`body ${n}`])}X-Sum: 1\r\n\r\n`
       : `HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nbody ${n}`;
   const property = fc.asyncProperty(fc.boolean(), edits, fc.boolean(), async (isChunked, edits, hasExtra) => {
     const first = applyEdits(response(0, isChunked), edits) + (hasExtra ? response(9, false) : "");

@@ -67,7 +67,7 @@ describe.each([
     const client = dial(bench, false, { port: isSecure ? bench.securePort : bench.port });
     await until(() => bench.budget.open === 1, "the connection");
     expect(await timeUntilClosed()).toBeGreaterThanOrEqual(minute);
-    await client.closes();
+    await client.waitForClose();
   });
 
   test("closes a keep-alive connection after 75 s without a request", async () => {
@@ -77,41 +77,42 @@ describe.each([
       client.send(`GET /${count} HTTP/1.1\r\nHost: a\r\n\r\n`);
       await until(() => backend.connections.some(({ received }) => received.includes(`/${count} `)), "the request");
       backend.connections.at(-1)?.send(ok);
-      await client.receives("done");
+      await client.waitForText("done");
       clock.advance(70 * second);
     }
     clock.advance(6 * second);
-    await client.closes();
+    await client.waitForClose();
   });
 
   test("headers that trickle in get 408 after 60 s", async () => {
     const { backend, client } = await setUp();
     client.send(`${get}GET / HTTP/1.1\r\nX: `);
     (await waitForBackend(backend)).send(ok);
-    await client.receives("done");
+    await client.waitForText("done");
     clock.advance(50 * second);
     client.send("more");
     clock.advance(11 * second);
-    await client.receives("HTTP/1.1 408 ");
+    await client.waitForText("HTTP/1.1 408 ");
   });
 
   test("a stalled request body gets 408 after 60 s, over HTTP/1.1 and HTTP/2", async () => {
     const { backend, client } = await setUp();
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n");
     await waitForBackend(backend);
-    const client2 = dial(bench, isSecure)
+    const http2Client = dial(bench, isSecure)
       .send(http2Start)
       .send(headersFrame(1, pseudoHeaders("POST", "/"), false));
     await waitForBackend(backend, "\r\n\r\n", 1);
     clock.advance(61 * second);
-    await client.receives("HTTP/1.1 408 ");
-    expect(await http2Outcome(client2)).toStartWith("408 end");
-    for (const connection of backend.connections) await connection.closes();
+    await client.waitForText("HTTP/1.1 408 ");
+    expect(await http2Outcome(http2Client)).toStartWith("408 end");
+    for (const connection of backend.connections) await connection.waitForClose();
   });
 
   test("closes an idle HTTP/2 connection even if it sends PINGs", async () => {
     const { client } = await setUp();
-    const ping = (payload: string) => client.send(frame(frameType.ping, 0, 0, Buffer.from(payload))).receives(payload);
+    const ping = (payload: string) =>
+      client.send(frame(frameType.ping, 0, 0, Buffer.from(payload))).waitForText(payload);
     client.send(http2Start);
     await ping("11111111");
     clock.advance(70 * second);
@@ -131,7 +132,7 @@ describe.each([
     }
     clock.advance(2 * second);
     (await waitForBackend(backend)).send(ok);
-    await client.receives("done");
+    await client.waitForText("done");
   });
 
   test("the read timeout applies between two reads of the response", async () => {
@@ -140,12 +141,12 @@ describe.each([
     const server = (await waitForBackend(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n");
     for (const piece of ["<1", "<2", "<3"]) {
       server.send(piece);
-      await client.receives(piece);
+      await client.waitForText(piece);
       clock.advance(2 * second);
     }
     expect(bench.budget.open).toBe(1);
     clock.advance(2 * second);
-    await client.closes();
+    await client.waitForClose();
   });
 
   test("waits up to an hour for a backend's response before sending 504", async () => {
@@ -155,11 +156,11 @@ describe.each([
     clock.advance(59 * minute);
     server.received = "";
     server.send(ok);
-    await client.receives("done");
+    await client.waitForText("done");
     client.send(get);
     await waitForBackend(backend);
     clock.advance(hour + second);
-    await client.receives("HTTP/1.1 504 ");
+    await client.waitForText("HTTP/1.1 504 ");
   });
 
   test.each([
@@ -173,14 +174,14 @@ describe.each([
     const { backend, client } = await setUp();
     client.send(`GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`);
     const server = (await waitForBackend(backend)).send(`HTTP/1.1 ${response}\r\n\r\n`);
-    await client.receives("\r\n\r\n");
+    await client.waitForText("\r\n\r\n");
     clock.advance(23 * hour);
     server.send("still here");
-    await client.receives("still here");
+    await client.waitForText("still here");
     clock.advance(23 * hour);
     expect(bench.budget.open).toBe(1);
     clock.advance(2 * hour);
-    await Promise.all([client.closes(), server.closes()]);
+    await Promise.all([client.waitForClose(), server.waitForClose()]);
   });
 
   test("a gRPC call may be silent in both directions for hours", async () => {
@@ -191,7 +192,7 @@ describe.each([
     const server = (await waitForBackend(backend, "application/grpc")).send(frame(frameType.settings, 0, 0));
     clock.advance(3 * hour);
     client.send(dataFrame(1, "late message", false));
-    await server.receives("late message");
+    await server.waitForText("late message");
   });
 
   test("resets both connections if the client stops reading", async () => {
@@ -200,7 +201,7 @@ describe.each([
     const server = (await waitForBackend(backend)).send("HTTP/1.1 200 OK\r\n\r\n");
     flood(server);
     expect(await timeUntilClosed()).toBeWithin(minute, 2 * hour);
-    await server.closes();
+    await server.waitForClose();
   });
 
   test("resets an HTTP/2 stream if the client never opens its flow-control window", async () => {
@@ -208,7 +209,7 @@ describe.each([
     client.send(preface).send(frame(frameType.settings, 0, 0, settingsPayload([setting.initialWindowSize, 1])));
     client.send(headersFrame(1, pseudoHeaders("GET", "/"), true));
     (await waitForBackend(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n\xfe234");
-    await client.receives("\xfe");
+    await client.waitForText("\xfe");
     clock.advance(63 * second);
     expect(await http2Outcome(client)).toBe(`200 reset ${errorCode.cancel}`);
   });
@@ -233,7 +234,7 @@ describe.each([
     await until(() => bench.ingressProxy.metrics["a/0"]?.requests === 1, "the response");
     clock.advance(30 * second);
     client.socket.resume();
-    await client.receives("END");
+    await client.waitForText("END");
   });
 });
 
@@ -242,20 +243,24 @@ describe("a backend that accepts connections but never responds", () => {
     const clock = new SteppedClock();
     const bench = new HttpBench(bunWires, clock);
     try {
-      const [backend, copy] = [await rawBackend(bench), await rawBackend(bench)];
+      const [backend, mirrorBackend] = [await rawBackend(bench), await rawBackend(bench)];
       const mirror = {
         type: "mirror",
-        backend: { key: "copy", weight: 1, endpoints: [copy], protocol: "http" },
+        backend: { key: "copy", weight: 1, endpoints: [mirrorBackend], protocol: "http" },
       } as const;
       await bench.apply({ a: [{ to: [backend], protocol: "h2", filters: [mirror] }] });
       for (const index of [0, 1]) {
         const client = dial(bench).send(get);
-        const [server, copied] = [
+        const [server, mirrorConnection] = [
           await waitForBackend(backend, "h2", index),
-          await waitForBackend(copy, "\r\n\r\n", index),
+          await waitForBackend(mirrorBackend, "\r\n\r\n", index),
         ];
         clock.advance(61 * second);
-        await Promise.all([client.receives("HTTP/1.1 504 "), server.closes(), copied.closes()]);
+        await Promise.all([
+          client.waitForText("HTTP/1.1 504 "),
+          server.waitForClose(),
+          mirrorConnection.waitForClose(),
+        ]);
       }
     } finally {
       await bench.close();

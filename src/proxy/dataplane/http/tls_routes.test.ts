@@ -85,10 +85,10 @@ describe.each([
 
   test("a TLSRoute skips dead endpoints and rejects unknown or denied clients", async () => {
     bench = new HttpBench(wires);
-    const closed = net.createServer();
-    const dead = await startServer(closed);
+    const closedServer = net.createServer();
+    const dead = await startServer(closedServer);
     const live = await startServer(tls.createServer(podPair, echo));
-    await once(closed.close(), "close");
+    await once(closedServer.close(), "close");
     const tlsRoutes = [
       route("db.test", "passthrough", backendAt([dead, live])),
       route(
@@ -106,14 +106,14 @@ describe.each([
   test("verifies a backend's alternative names and presents the Gateway's client certificate", async () => {
     bench = new HttpBench(wires);
     const pod = await startServer(tls.createServer({ ...podPair, ca: clientPair.cert, requestCert: true }, echo));
-    const to = (value: string, identity: object) => {
+    const backendWithAltName = (value: string, identity: object) => {
       const verify = { name: "other.internal", ca: podPair.cert, altNames: [{ type: "DNS", value }] } as const;
       return backendAt([pod], { protocol: "https", tls: { serverName: "other.internal", verify, ...identity } });
     };
     const tlsRoutes = [
-      route("good.example.com", "terminate", to("pod.internal", { clientCertificate: "id" })),
-      route("wrong-name.example.com", "terminate", to("other.internal", { clientCertificate: "id" })),
-      route("anonymous.example.com", "terminate", to("pod.internal", {})),
+      route("good.example.com", "terminate", backendWithAltName("pod.internal", { clientCertificate: "id" })),
+      route("wrong-name.example.com", "terminate", backendWithAltName("other.internal", { clientCertificate: "id" })),
+      route("anonymous.example.com", "terminate", backendWithAltName("pod.internal", {})),
     ];
     await bench.apply({}, [proxyPair, { ...clientPair, id: "id", hosts: [] }], { tlsRoutes });
     const replies = await Promise.all(tlsRoutes.map(({ name }) => roundTrip(name, "hi")));
@@ -192,12 +192,12 @@ test("a Gateway's client validation does not disconnect the clients of another G
 
 test("parses split ClientHellos and never throws on corrupt input", async () => {
   bench = new HttpBench();
-  const first = Promise.withResolvers<Buffer>();
+  const firstChunk = Promise.withResolvers<Buffer>();
   const { port } = await startServer(
-    net.createServer((socket) => socket.on("error", () => {}).once("data", first.resolve)),
+    net.createServer((socket) => socket.on("error", () => {}).once("data", firstChunk.resolve)),
   );
   const client = tls.connect({ host: address, port, servername: "DB.example.com" }).on("error", () => {});
-  const hello = await first.promise;
+  const hello = await firstChunk.promise;
   client.destroy();
   const record = (bytes: Buffer) => Buffer.concat([Buffer.of(22, 3, 1, bytes.length >> 8, bytes.length & 255), bytes]);
   for (let at = 0; at < hello.length; at++) {

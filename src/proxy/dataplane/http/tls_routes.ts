@@ -50,18 +50,18 @@ const connectTimeoutMs = 2000;
 export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
   readonly #link: ClientLink;
   readonly #backend: LiveBackend;
-  readonly #tried = new Set<Endpoint>();
+  readonly #triedEndpoints = new Set<Endpoint>();
   /** The bytes that the client sent before the backend was connected. Reading is paused until the backend connects. */
   #earlyData: Uint8Array[];
-  #hasEnded = false;
+  #clientHasEnded = false;
   #connecting: { readonly endpoint: Endpoint; cancel(): void } | undefined;
   #upstream: Wire | undefined;
-  #activeMs = 0;
+  #lastActivityMs = 0;
 
-  constructor(link: ClientLink, backend: LiveBackend, first: Uint8Array) {
+  constructor(link: ClientLink, backend: LiveBackend, firstChunk: Uint8Array) {
     this.#link = link;
     this.#backend = backend;
-    this.#earlyData = [first];
+    this.#earlyData = [firstChunk];
     link.wire.events = this;
     this.#connect();
   }
@@ -72,14 +72,14 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
 
   #connect(): void {
     const { balancer } = this.#backend;
-    const endpoint = this.#tried.size < maxAttempts ? balancer.pick("", this.#tried) : undefined;
+    const endpoint = this.#triedEndpoints.size < maxAttempts ? balancer.pick("", this.#triedEndpoints) : undefined;
     this.#connecting = undefined;
-    this.#activeMs = this.#link.edge.clock.monotonicMs();
+    this.#lastActivityMs = this.#link.edge.clock.monotonicMs();
     if (endpoint === undefined) {
       this.#link.wire.reset();
       return;
     }
-    this.#tried.add(endpoint);
+    this.#triedEndpoints.add(endpoint);
     const attempt = endpoint.open({
       opened: (wire) => {
         balancer.succeeded(endpoint);
@@ -102,12 +102,12 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
     this.#connecting = undefined;
     this.#upstream = wire;
     joinWires({ wire: client, rest }, { wire, rest: new Uint8Array() }, this);
-    if (this.#hasEnded) client.events.ended();
+    if (this.#clientHasEnded) client.events.ended();
   }
 
   check(nowMs: number): void {
     const connecting = this.#connecting;
-    const idleMs = nowMs - this.#activeMs;
+    const idleMs = nowMs - this.#lastActivityMs;
     if (connecting !== undefined && idleMs >= connectTimeoutMs) {
       connecting.cancel();
       this.#tryNext(connecting.endpoint);
@@ -121,7 +121,7 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
   drain(): void {}
 
   tunnelActive(isBuffered: boolean): void {
-    this.#activeMs = this.#link.edge.clock.monotonicMs();
+    this.#lastActivityMs = this.#link.edge.clock.monotonicMs();
     if (isBuffered) this.#link.remeasure();
   }
 
@@ -137,7 +137,7 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
   drained(): void {}
 
   ended(): void {
-    this.#hasEnded = true;
+    this.#clientHasEnded = true;
   }
 
   closed(): void {

@@ -31,12 +31,12 @@ export function chainOf(verdict: string): string | undefined {
   return /^(?:goto|jump) (\S+)$/.exec(verdict)?.[1];
 }
 
-const translate = "meta l4proto { tcp, udp } dnat ip addr . port to";
-const forward = [
+const dnatStatement = "meta l4proto { tcp, udp } dnat ip addr . port to";
+const forwardRules = [
   `ct mark set ct mark | ${forwardedMark}`,
-  `${translate} ip saddr . ip daddr . meta l4proto . th dport map @affinity`,
+  `${dnatStatement} ip saddr . ip daddr . meta l4proto . th dport map @affinity`,
 ];
-const masquerade = `ct mark set ct mark | ${masqueradeMark}`;
+const masqueradeStatement = `ct mark set ct mark | ${masqueradeMark}`;
 
 /**
  * The prefix of chain and map names: "" for frontends with a specific address, and "node_" for node ports, which match
@@ -54,13 +54,13 @@ export function exposureChains(
   const toRelay = (map: string) =>
     `meta l4proto { tcp, udp } dnat to ${privateAddress}:${frontend} map @${prefix}${map}`;
   return {
-    [`${prefix}host`]: [...forward, `${frontend} vmap @${prefix}picks`],
-    [`${prefix}cluster`]: [`ip saddr != ${clusterCidr} ${masquerade}`, `goto ${prefix}host`],
-    [`${prefix}outside`]: [masquerade, `goto ${prefix}host`],
+    [`${prefix}host`]: [...forwardRules, `${frontend} vmap @${prefix}picks`],
+    [`${prefix}cluster`]: [`ip saddr != ${clusterCidr} ${masqueradeStatement}`, `goto ${prefix}host`],
+    [`${prefix}outside`]: [masqueradeStatement, `goto ${prefix}host`],
     [`${prefix}local`]: [
-      `fib saddr type local ${masquerade} goto ${prefix}host`,
+      `fib saddr type local ${masqueradeStatement} goto ${prefix}host`,
       `ip saddr ${clusterCidr} goto ${prefix}host`,
-      ...forward,
+      ...forwardRules,
       `${frontend} vmap @${prefix}outsiders_picks`,
       "drop",
     ],
@@ -84,8 +84,8 @@ export function chainRules(name: string): string[] {
   const [, node, outsiders, count] = /^(node_)?(outsiders_)?pick_(\d+)$/.exec(name) ?? [];
   if (count === undefined) throw new Error(`No chain is named ${name}`);
   const prefix = node === undefined ? "" : "node_";
-  const from = outsiders === undefined ? "" : ` offset ${externalIndexOffset}`;
-  return [`${translate} ${frontendOf(prefix)} . numgen random mod ${count}${from} map @${prefix}endpoints`];
+  const offsetClause = outsiders === undefined ? "" : ` offset ${externalIndexOffset}`;
+  return [`${dnatStatement} ${frontendOf(prefix)} . numgen random mod ${count}${offsetClause} map @${prefix}endpoints`];
 }
 
 /**

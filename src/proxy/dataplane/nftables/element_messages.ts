@@ -10,7 +10,7 @@ import { type ElementChange, tableName } from "./table.ts";
 const ipv4 = 2;
 const nfTables = 10;
 const [batchBegin, batchEnd] = [0x10, 0x11];
-const [newElements, deleteElements] = [12, 14].map((message) => nfTables * 256 + message);
+const [newElementsType, deleteElementsType] = [12, 14].map((message) => nfTables * 256 + message);
 const verdicts: Readonly<Record<string, number>> = { drop: 0, jump: -3, goto: -4 };
 const protocols: Readonly<Record<string, number>> = { tcp: 6, udp: 17 };
 /** The maximum number of elements per message, because a netlink attribute holds at most 64 KiB. */
@@ -27,17 +27,17 @@ export function elementBatch(
 ): Uint8Array {
   const table = tableName(serviceCidr);
   const messages: Uint8Array[] = [];
-  const lists = [...listsOf(removed, deleteElements ?? 0, 0), ...listsOf(added, newElements ?? 0, createFlag)];
+  const lists = [...listsOf(removed, deleteElementsType ?? 0, 0), ...listsOf(added, newElementsType ?? 0, createFlag)];
   for (const [at, { type, flags, setName, elements }] of lists.entries())
     messages.push(
       netlinkMessage({ type, flags: at === lists.length - 1 ? flags | ackFlag : flags, family: ipv4 }, [
-        [1, text(table)],
-        [2, text(setName)],
-        [3, elements.map((element): Attribute => [1, elementOf(element, type === newElements)])],
+        [1, cString(table)],
+        [2, cString(setName)],
+        [3, elements.map((element): Attribute => [1, elementOf(element, type === newElementsType)])],
       ]),
     );
-  const boundary = (type: number) => netlinkMessage({ type, flags: 0, family: 0, resource: nfTables });
-  return concatBytes([boundary(batchBegin), ...messages, boundary(batchEnd)]);
+  const batchMarker = (type: number) => netlinkMessage({ type, flags: 0, family: 0, resource: nfTables });
+  return concatBytes([batchMarker(batchBegin), ...messages, batchMarker(batchEnd)]);
 }
 
 interface ElementList {
@@ -79,15 +79,15 @@ function keyBytes(key: string, boundary?: "first" | "last" | "", isPortless = fa
   const parts = key.split(" . ");
   const bytes = new Uint8Array(parts.length * 4);
   const view = new DataView(bytes.buffer);
-  let hasPort = isPortless;
+  let isPastPort = isPortless;
   for (const [at, part] of parts.entries()) {
     const protocol = protocols[part];
     if (protocol !== undefined) bytes[at * 4] = protocol;
     else if (part.includes(".")) view.setUint32(at * 4, boundary ? rangeBoundary(part, boundary) : ipv4ToNumber(part));
-    else if (hasPort) view.setUint32(at * 4, Number(part), true);
+    else if (isPastPort) view.setUint32(at * 4, Number(part), true);
     else {
       view.setUint16(at * 4, Number(part));
-      hasPort = true;
+      isPastPort = true;
     }
   }
   return bytes;
@@ -107,13 +107,13 @@ function valueAttribute(value: string): Attribute {
   if (verdict !== undefined) {
     const code = new Uint8Array(4);
     new DataView(code.buffer).setInt32(0, verdict);
-    return [2, [[1, code], ...(chain === undefined ? [] : [[2, text(chain)] as const])]];
+    return [2, [[1, code], ...(chain === undefined ? [] : [[2, cString(chain)] as const])]];
   }
   if (value.includes(".")) return [1, keyBytes(value)];
   return [1, keyBytes(value).slice(0, 2)];
 }
 
-const text = (value: string) => new TextEncoder().encode(`${value}\0`);
+const cString = (value: string) => new TextEncoder().encode(`${value}\0`);
 
 function concatBytes(messages: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(messages.reduce((sum, message) => sum + message.length, 0));

@@ -35,14 +35,14 @@ const ownRules = (saved: string): string[] => saved.match(/(?<=^-A ).*--comment 
 export function missingRules(saved: string, address?: string): string[] {
   const lines = saved.split("\n");
   const isOurs = (line: string) => line.includes("--comment wherry-proxy ");
-  const isClosed = lines.some(
+  const inputMayDrop = lines.some(
     (line) => line.startsWith(":INPUT DROP") || (line.startsWith("-A INPUT ") && !isOurs(line)),
   );
-  const forward = address === undefined ? undefined : blockingForwardChain(saved);
-  const input = address === undefined ? [forwardedRule] : [relayedRule(address), forwardedRule];
+  const forwardChain = address === undefined ? undefined : blockingForwardChain(saved);
+  const inputRules = address === undefined ? [forwardedRule] : [relayedRule(address), forwardedRule];
   const wanted = [
-    ...(isClosed ? input.map((rule) => `INPUT ${rule}`) : []),
-    ...(forward === undefined ? [] : [`${forward} ${forwardedRule}`]),
+    ...(inputMayDrop ? inputRules.map((rule) => `INPUT ${rule}`) : []),
+    ...(forwardChain === undefined ? [] : [`${forwardChain} ${forwardedRule}`]),
   ];
   return wanted.filter((rule) => !lines.includes(`-A ${rule}`));
 }
@@ -57,18 +57,18 @@ function outdatedRules(saved: string): string[] {
  * changed chain, for the log.
  */
 export async function addAcceptRules(address: string, withIpv6: boolean): Promise<string[]> {
-  const opened = new Set<string>();
-  const addRulesWith = async (tool: IptablesTool, family: string, to?: string) => {
+  const changes = new Set<string>();
+  const addRulesWith = async (tool: IptablesTool, family: string, proxyAddress?: string) => {
     // If the tool is not installed, treat its ruleset as empty.
     const saved = (await savedRules(tool)) ?? "";
-    const [missing, outdated] = [missingRules(saved, to), outdatedRules(saved)];
+    const [missing, outdated] = [missingRules(saved, proxyAddress), outdatedRules(saved)];
     if (missing.length > 0 && (await changeRules(tool, "-I", missing).catch(() => undefined)) === undefined) return;
     if (outdated.length > 0) await changeRules(tool, "-D", outdated).catch(() => undefined);
-    for (const rule of missing) opened.add(`rule in ${family}' ${rule.split(" ")[0]}`);
+    for (const rule of missing) changes.add(`rule in ${family}' ${rule.split(" ")[0]}`);
   };
   for (const tool of await iptablesTools()) await addRulesWith(tool, "iptables", address);
   if (withIpv6) for (const tool of await ip6tablesTools()) await addRulesWith(tool, "ip6tables");
-  return [...opened];
+  return [...changes];
 }
 
 /** Removes all of the proxy's accept rules. Succeeds if there are none. */

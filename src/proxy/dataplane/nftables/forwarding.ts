@@ -101,44 +101,45 @@ export function elementsOf(
   if (listener.otherPorts) return kernelForwards ? otherPortsElements(listener) : [];
   const { frontend, endpoints, inside = endpoints, affinitySeconds, sources, isSilent } = listener;
   const protocol = listener.protocol.toLowerCase();
-  const isNode = frontend.type === "nodePort";
-  const key = isNode ? `${protocol} . ${frontend.port}` : `${frontend.address} . ${protocol} . ${frontend.port}`;
+  const isNodePort = frontend.type === "nodePort";
+  const key = isNodePort ? `${protocol} . ${frontend.port}` : `${frontend.address} . ${protocol} . ${frontend.port}`;
   const exposure = exposureOf(listener);
   const elements: Element[] = [];
-  const add = (setName: SetName, value = "", at = key) => elements.push({ setName, key: at, value });
-  const services = isNode ? "node_services" : "services";
+  const add = (setName: SetName, value = "", elementKey = key) => elements.push({ setName, key: elementKey, value });
+  const services = isNodePort ? "node_services" : "services";
 
-  if (sources !== undefined && !isNode) {
+  if (sources !== undefined && !isNodePort) {
     add("guarded");
-    for (const network of outermost(sources)) add("sources", "", `${key} . ${network}`);
+    for (const network of outermostNetworks(sources)) add("sources", "", `${key} . ${network}`);
   }
   if (inside.length === 0 && endpoints.length === 0) {
     if (isSilent) add(services, "drop");
-    else if (isNode) add("closed_node_ports");
+    else if (isNodePort) add("closed_node_ports");
     // A port in the Service CIDR needs no "closed" element, because unmatched traffic to that CIDR is rejected anyway.
     else if (exposure !== "cluster") add("closed");
     return elements;
   }
   const port = portOf("");
-  if (port !== undefined) add(isNode ? "node_relays" : "relays", String(port));
+  if (port !== undefined) add(isNodePort ? "node_relays" : "relays", String(port));
   if (!kernelForwards || isRelayed(listener)) {
     const outsidersPort = portOf("/outsiders");
     if (outsidersPort === undefined) return elements;
-    if (endpoints.length > 0) add(isNode ? "node_outsiders_relays" : "outsiders_relays", String(outsidersPort));
-    add(services, `goto ${isNode ? "node_" : ""}relay`);
+    if (endpoints.length > 0) add(isNodePort ? "node_outsiders_relays" : "outsiders_relays", String(outsidersPort));
+    add(services, `goto ${isNodePort ? "node_" : ""}relay`);
     return elements;
   }
-  const node = isNode ? "node_" : "";
-  add(services, `goto ${node}${exposure}`);
-  const addEndpoints = (clients: "" | "outsiders_", to: readonly EndpointAddress[]) => {
-    if (to.length > 0) add(`${node}${clients}picks`, `goto ${node}${clients}pick_${to.length}`);
-    const from = clients === "" ? 0 : externalIndexOffset;
-    for (const [index, { address, port: toPort }] of to.entries())
-      add(`${node}endpoints`, `${address} . ${toPort}`, `${key} . ${from + index}`);
+  const setPrefix = isNodePort ? "node_" : "";
+  add(services, `goto ${setPrefix}${exposure}`);
+  const addEndpoints = (clients: "" | "outsiders_", targets: readonly EndpointAddress[]) => {
+    if (targets.length > 0) add(`${setPrefix}${clients}picks`, `goto ${setPrefix}${clients}pick_${targets.length}`);
+    const firstIndex = clients === "" ? 0 : externalIndexOffset;
+    for (const [index, { address, port: toPort }] of targets.entries())
+      add(`${setPrefix}endpoints`, `${address} . ${toPort}`, `${key} . ${firstIndex + index}`);
   };
   addEndpoints("", exposure === "local" ? inside : endpoints);
   if (exposure === "local") addEndpoints("outsiders_", endpoints);
-  if (affinitySeconds !== undefined) add(isNode ? "sticky_node_ports" : "sticky", `jump remember_${affinitySeconds}`);
+  if (affinitySeconds !== undefined)
+    add(isNodePort ? "sticky_node_ports" : "sticky", `jump remember_${affinitySeconds}`);
   return elements;
 }
 
@@ -166,10 +167,10 @@ export function httpElements(
   http: HttpState | undefined,
   ports: readonly { readonly port: number; readonly problem?: string }[],
 ): Map<string, Element> {
-  const open = new Set(ports.filter(({ problem }) => problem === undefined).map(({ port }) => port));
+  const openPorts = new Set(ports.filter(({ problem }) => problem === undefined).map(({ port }) => port));
   const elements = new Map<string, Element>();
   for (const { port, address, publicPort = port } of http?.listeners ?? [])
-    if (address === undefined && publicPort === port && open.has(port))
+    if (address === undefined && publicPort === port && openPorts.has(port))
       elements.set(`node:${port}/TCP`, { setName: "node_relays", key: `tcp . ${port}`, value: String(port) });
   return elements;
 }
@@ -178,7 +179,7 @@ export function httpElements(
  * Removes networks that are contained in another network, because the kernel rejects overlapping ranges for one
  * frontend.
  */
-function outermost(networks: readonly string[]): string[] {
+function outermostNetworks(networks: readonly string[]): string[] {
   const parsed = networks.map((text) => {
     const [address = "", bits = "32"] = text.split("/");
     const value = ipv4ToNumber(address);

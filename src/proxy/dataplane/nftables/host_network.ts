@@ -11,15 +11,15 @@ import { elementBatch, maxBatchElements } from "./element_messages.ts";
 import { addAcceptRules, removeAcceptRules } from "./firewall.ts";
 import { hasIpv6Ports, publishIpv6Ports } from "./ipv6_ports.ts";
 import {
-  addChains,
+  addChainsScript,
   chainsOf,
   changedElements,
   changeText,
   type ElementChange,
-  fullTable,
+  fullTableScript,
   type KernelView,
-  probeTable,
-  removeTable,
+  probeTableScript,
+  removeTableScript,
   tableName,
 } from "./table.ts";
 
@@ -64,15 +64,15 @@ export class LinuxNetwork implements HostNetwork {
   #netlink: Netlink | undefined;
   #unrepliedConnections: UnrepliedConnections | undefined;
   /** Detects ruleset changes by other processes. Without netlink, this needs a monitor process. */
-  #rules: RulesMonitor | RulesGeneration | undefined;
+  #rulesWatcher: RulesMonitor | RulesGeneration | undefined;
   /** The number of calls to `restore` so far. */
   #round = 0;
 
   async canForward(): Promise<boolean> {
     this.#netlink ??= await openNetlink();
     this.#unrepliedConnections ??= this.#netlink && new UnrepliedConnections(this.#netlink);
-    this.#rules ??= this.#netlink === undefined ? new RulesMonitor() : new RulesGeneration(this.#netlink);
-    return nft(probeTable()).then(
+    this.#rulesWatcher ??= this.#netlink === undefined ? new RulesMonitor() : new RulesGeneration(this.#netlink);
+    return nft(probeTableScript()).then(
       () => true,
       () => false,
     );
@@ -94,7 +94,7 @@ export class LinuxNetwork implements HostNetwork {
 
   apply(view: KernelView): Promise<void> {
     const work = () => this.#apply(view);
-    return this.#rules instanceof RulesGeneration ? this.#rules.own(work) : work();
+    return this.#rulesWatcher instanceof RulesGeneration ? this.#rulesWatcher.runOwnChange(work) : work();
   }
 
   async #apply(view: KernelView): Promise<void> {
@@ -106,14 +106,14 @@ export class LinuxNetwork implements HostNetwork {
       current.privateAddress === view.privateAddress;
     const change = changedElements(isSameTable ? current : { ...view, parts: new Map() }, view);
     if (!isSameTable) {
-      await this.#replace(view, current);
+      await this.#replaceTable(view, current);
       if (current !== undefined && current.serviceCidr !== view.serviceCidr) {
         await removeRoute(current.serviceCidr);
         await publishIpv6Ports(current.serviceCidr, []);
       }
     } else if (change.added.length > 0 || change.removed.length > 0) {
       // If the change fails, the table may be missing or modified, so rewrite it.
-      await this.#change(change, view).catch(() => this.#replace(view));
+      await this.#applyChange(change, view).catch(() => this.#replaceTable(view));
     }
     this.#current = view;
     if (!isSameTable || String(current.ipv6Ports ?? []) !== String(view.ipv6Ports ?? [])) {
@@ -126,16 +126,16 @@ export class LinuxNetwork implements HostNetwork {
     if (isSameTable) await deleteAffinities(staleAffinities(change), view);
   }
 
-  async #change(change: ElementChange, view: KernelView): Promise<void> {
+  async #applyChange(change: ElementChange, view: KernelView): Promise<void> {
     const missing = [...chainsOf([change.added])].filter((name) => !this.#chains.has(name));
     if (!missing.every(canBeAddedLater))
       throw new Error("A Service has more endpoints than the nftables table has chains for");
     const isSmall = change.added.length + change.removed.length <= maxBatchElements;
     if (this.#netlink === undefined || !isSmall) {
-      await nft(addChains(missing, view.serviceCidr) + changeText(change, view.serviceCidr));
+      await nft(addChainsScript(missing, view.serviceCidr) + changeText(change, view.serviceCidr));
     } else {
       // Add the chains first. A separate transaction is safe, because no element jumps to them yet.
-      if (missing.length > 0) await nft(addChains(missing, view.serviceCidr));
+      if (missing.length > 0) await nft(addChainsScript(missing, view.serviceCidr));
       const failure = this.#netlink
         .request(elementBatch(change, view.serviceCidr))
         .map(errorOf)
@@ -148,8 +148,8 @@ export class LinuxNetwork implements HostNetwork {
     for (const name of missing) this.#chains.add(name);
   }
 
-  async #replace(view: KernelView, old?: KernelView): Promise<void> {
-    await nft((old === undefined ? "" : removeTable(old.serviceCidr)) + fullTable(view));
+  async #replaceTable(view: KernelView, old?: KernelView): Promise<void> {
+    await nft((old === undefined ? "" : removeTableScript(old.serviceCidr)) + fullTableScript(view));
     this.#chains = chainsWithSpares(chainsOf(view.parts.values()));
   }
 
@@ -159,17 +159,17 @@ export class LinuxNetwork implements HostNetwork {
     const missing: string[] = [];
     const table = tableName(view.serviceCidr);
     const round = this.#round++;
-    const checkRules = this.#rules?.haveChanged() !== false || round % ruleCheckRounds === 0;
+    const checkRules = this.#rulesWatcher?.haveChanged() !== false || round % ruleCheckRounds === 0;
     const hasLegacy = async () => (await hasLegacyTables()) || (hasIpv6(view) && (await hasLegacyTables("ip6")));
     const checkFirewalls = checkRules || (round % legacyCheckRounds === 0 && (await hasLegacy()));
-    const isPresent = () =>
+    const isTablePresent = () =>
       runOrThrow("nft", ["list", "chain", "ip", table, "refuse_output"]).then(
         (text) => text.includes("jump refuse"),
         () => false,
       );
-    if (checkRules && !(await isPresent())) {
+    if (checkRules && !(await isTablePresent())) {
       missing.push(`nft table ${table}`);
-      await this.#replace(view);
+      await this.#replaceTable(view);
     }
     const lacksIpv6 = checkRules && hasIpv6(view) && !(await hasIpv6Ports(view.serviceCidr));
     if (lacksIpv6 && (await publishIpv6Ports(view.serviceCidr, view.ipv6Ports ?? [])))
@@ -190,7 +190,7 @@ export class LinuxNetwork implements HostNetwork {
 
 /** Removes everything that a proxy for this CIDR has left on the host. Succeeds if nothing is left. */
 export async function removeFromHost(serviceCidr: string, privateAddress = defaultPrivateAddress): Promise<void> {
-  await nft(removeTable(serviceCidr));
+  await nft(removeTableScript(serviceCidr));
   await publishIpv6Ports(serviceCidr, []);
   await removeRoute(serviceCidr);
   // Keep the private address and the accept rules if another proxy in this network namespace still uses them.

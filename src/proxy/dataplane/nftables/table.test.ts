@@ -4,7 +4,15 @@ import fc from "fast-check";
 import type { Listener } from "../../state.ts";
 import { staleAffinities, staleFlows } from "../conntrack/stale_entries.ts";
 import { type Element, elementsOf, relaysOf, type SetName } from "./forwarding.ts";
-import { addChains, chainsOf, changedElements, changeText, fullTable, type KernelView, probeTable } from "./table.ts";
+import {
+  addChainsScript,
+  chainsOf,
+  changedElements,
+  changeText,
+  fullTableScript,
+  type KernelView,
+  probeTableScript,
+} from "./table.ts";
 
 const pod = (n: number, port = 8080) => ({ address: `10.42.0.${n}`, port });
 const listenerAt = (address: string, endpoints = [pod(5)], overrides: Partial<Listener> = {}): Listener => ({
@@ -14,7 +22,7 @@ const listenerAt = (address: string, endpoints = [pod(5)], overrides: Partial<Li
   endpoints,
   ...overrides,
 });
-const node = (endpoints = [pod(5)], overrides: Partial<Listener> = {}) =>
+const nodePortListener = (endpoints = [pod(5)], overrides: Partial<Listener> = {}) =>
   listenerAt("", endpoints, { frontend: { type: "nodePort", port: 30080 }, ...overrides });
 const baseView = {
   kernelForwards: true,
@@ -47,7 +55,7 @@ describe("a listener's elements", () => {
   });
 
   test("include a userspace proxy port for loopback connections to a node port", () => {
-    expect(describeElements(node())).toEqual([
+    expect(describeElements(nodePortListener())).toEqual([
       "node_relays tcp . 30080 : 40001",
       "node_services tcp . 30080 : goto node_outside",
       "node_picks tcp . 30080 : goto node_pick_1",
@@ -84,7 +92,7 @@ describe("a listener's elements", () => {
     expect(describeElements(listenerAt("192.0.2.9", [], { exposure: "outside" }))).toEqual([
       "closed 192.0.2.9 . tcp . 80",
     ]);
-    expect(describeElements(node([]))).toEqual(["closed_node_ports tcp . 30080"]);
+    expect(describeElements(nodePortListener([]))).toEqual(["closed_node_ports tcp . 30080"]);
     expect(describeElements(listenerAt("10.43.0.5", [], { isSilent: true }))).toEqual([
       "services 10.43.0.5 . tcp . 80 : drop",
     ]);
@@ -101,8 +109,8 @@ describe("a listener's elements", () => {
 
 describe("the kernel's table", () => {
   test("is replaced in one transaction, with every chain that an element jumps to", () => {
-    const local = elementsFor(node([pod(5)], { exposure: "local", inside: [pod(5)] }));
-    const text = fullTable(view({ local }));
+    const local = elementsFor(nodePortListener([pod(5)], { exposure: "local", inside: [pod(5)] }));
+    const text = fullTableScript(view({ local }));
     expect(text.startsWith("table ip wherry-proxy-10.43.0.0-16\ndelete table ip wherry-proxy-10.43.0.0-16\n")).toBe(
       true,
     );
@@ -115,7 +123,7 @@ describe("the kernel's table", () => {
     "loads into this host's kernel without byteorder expressions (needs root and nft)",
     () => {
       const command = ["-n", "sh", "-c", "cat | nft --debug=netlink -f -"];
-      const { status, stdout, stderr } = spawnSync("unshare", command, { input: probeTable(), encoding: "utf8" });
+      const { status, stdout, stderr } = spawnSync("unshare", command, { input: probeTableScript(), encoding: "utf8" });
       expect([status, stderr]).toEqual([0, ""]);
       expect(stdout).toContain("lookup reg 1 set sources");
       expect(stdout).not.toContain("byteorder");
@@ -126,7 +134,7 @@ describe("the kernel's table", () => {
     const parts = new Map([
       ["a", elementsFor(listenerAt("192.0.2.9", [pod(5)], { exposure: "local", inside: [pod(5)] }), false)],
     ]);
-    const text = fullTable({ ...baseView, kernelForwards: false, parts });
+    const text = fullTableScript({ ...baseView, kernelForwards: false, parts });
     expect(text).not.toMatch(/typeof|numgen|dynamic|ct original|ct mark|masquerade/);
     expect(text).toContain("192.0.2.9 . tcp . 80 : goto relay");
   });
@@ -149,7 +157,7 @@ add element ip wherry-proxy-10.43.0.0-16 endpoints { 10.43.0.5 . tcp . 80 . 0 : 
     expect(
       changeText(changedElements(view({ rest: unchanged }), view({ rest: unchanged })), baseView.serviceCidr),
     ).toBe("");
-    expect(addChains([], baseView.serviceCidr)).toBe("");
+    expect(addChainsScript([], baseView.serviceCidr)).toBe("");
     expect([...chainsOf([before ?? []])]).toEqual(["pick_2"]);
   });
 
@@ -191,7 +199,7 @@ add element ip wherry-proxy-10.43.0.0-16 endpoints { 10.43.0.5 . tcp . 80 . 0 : 
 });
 
 describe("stale kernel entries", () => {
-  const udp = (endpoints = [pod(5)], overrides: Partial<Listener> = {}) =>
+  const udpElements = (endpoints = [pod(5)], overrides: Partial<Listener> = {}) =>
     elementsFor(listenerAt("10.43.0.5", endpoints, { protocol: "UDP", ...overrides }));
   const frontend = { address: "10.43.0.5", protocol: "udp", port: 80 };
   const flows = (from: readonly Element[], to: readonly Element[]) => {
@@ -200,34 +208,38 @@ describe("stale kernel entries", () => {
   };
 
   test("include UDP flows to removed endpoints, but not to an endpoint whose index changed", () => {
-    expect(flows(udp([pod(5), pod(6)]), udp([pod(6)]))).toEqual([{ ...frontend, endpoint: "10.42.0.5 . 8080" }]);
-    expect(flows(udp([pod(5)]), udp([pod(4), pod(5)]))).toEqual([]);
-    expect(flows(udp(), udp([], {}))).toEqual([{ ...frontend, endpoint: "10.42.0.5 . 8080" }]);
+    expect(flows(udpElements([pod(5), pod(6)]), udpElements([pod(6)]))).toEqual([
+      { ...frontend, endpoint: "10.42.0.5 . 8080" },
+    ]);
+    expect(flows(udpElements([pod(5)]), udpElements([pod(4), pod(5)]))).toEqual([]);
+    expect(flows(udpElements(), udpElements([], {}))).toEqual([{ ...frontend, endpoint: "10.42.0.5 . 8080" }]);
   });
 
   test("include UDP flows on the old path when a frontend switches between kernel and userspace", () => {
-    const relayed = udp([pod(5)], { relay: {} });
-    expect(flows(udp(), relayed)).toEqual([{ ...frontend, endpoint: "10.42.0.5 . 8080" }]);
-    expect(flows(relayed, udp())).toEqual([{ ...frontend, endpoint: "169.254.43.1 . 40001" }]);
+    const relayed = udpElements([pod(5)], { relay: {} });
+    expect(flows(udpElements(), relayed)).toEqual([{ ...frontend, endpoint: "10.42.0.5 . 8080" }]);
+    expect(flows(relayed, udpElements())).toEqual([{ ...frontend, endpoint: "169.254.43.1 . 40001" }]);
   });
 
   test("include UDP flows that started before the frontend existed", () => {
-    expect(flows([], udp())).toEqual([frontend]);
-    const nodes = elementsFor(node([pod(5)], { protocol: "UDP" }));
-    expect(flows([], nodes)).toEqual([{ protocol: "udp", port: 30080 }]);
+    expect(flows([], udpElements())).toEqual([frontend]);
+    const nodePortElements = elementsFor(nodePortListener([pod(5)], { protocol: "UDP" }));
+    expect(flows([], nodePortElements)).toEqual([{ protocol: "udp", port: 30080 }]);
     expect(flows([], elementsFor(listenerAt("10.43.0.5")))).toEqual([]);
   });
 
   test("include the session affinities of removed endpoints and of Services that disable affinity", () => {
-    const sticky = (endpoints = [pod(5)], overrides: Partial<Listener> = { affinitySeconds: 60 }) =>
+    const stickyElements = (endpoints = [pod(5)], overrides: Partial<Listener> = { affinitySeconds: 60 }) =>
       elementsFor(listenerAt("10.43.0.5", endpoints, overrides));
     const affinities = (from: readonly Element[], to: readonly Element[]) => {
       const [before, after] = [view({ a: from }), view({ a: to })];
       return staleAffinities(changedElements(before, after));
     };
     const tcp = { ...frontend, protocol: "tcp" };
-    expect(affinities(sticky([pod(5), pod(6)]), sticky([pod(6)]))).toEqual([{ ...tcp, endpoint: "10.42.0.5 . 8080" }]);
-    expect(affinities(sticky(), sticky([pod(5)], {}))).toEqual([tcp]);
-    expect(affinities(sticky([pod(5)], {}), sticky([pod(6)], {}))).toEqual([]);
+    expect(affinities(stickyElements([pod(5), pod(6)]), stickyElements([pod(6)]))).toEqual([
+      { ...tcp, endpoint: "10.42.0.5 . 8080" },
+    ]);
+    expect(affinities(stickyElements(), stickyElements([pod(5)], {}))).toEqual([tcp]);
+    expect(affinities(stickyElements([pod(5)], {}), stickyElements([pod(6)], {}))).toEqual([]);
   });
 });

@@ -47,36 +47,36 @@ export function tableName(serviceCidr: string): string {
   return `${tablePrefix}${serviceCidr.replace("/", "-")}`;
 }
 
-export function removeTable(serviceCidr: string): string {
+export function removeTableScript(serviceCidr: string): string {
   // Add the table first, because deleting a missing table would fail the transaction.
   return `table ip ${tableName(serviceCidr)}\ndelete table ip ${tableName(serviceCidr)}\n`;
 }
 
-const frontend = "ipv4_addr . inet_proto . inet_service";
-const nodePort = "inet_proto . inet_service";
+const frontendType = "ipv4_addr . inet_proto . inet_service";
+const nodePortType = "inet_proto . inet_service";
 
 /** The nft declaration of each map and set. Indexes use `typeof numgen`, because nft has no type name for them. */
 const setDeclarations: Readonly<Record<SetName, string>> = {
-  services: `map services { type ${frontend} : verdict`,
-  node_services: `map node_services { type ${nodePort} : verdict`,
-  picks: `map picks { type ${frontend} : verdict`,
-  node_picks: `map node_picks { type ${nodePort} : verdict`,
-  outsiders_picks: `map outsiders_picks { type ${frontend} : verdict`,
-  node_outsiders_picks: `map node_outsiders_picks { type ${nodePort} : verdict`,
+  services: `map services { type ${frontendType} : verdict`,
+  node_services: `map node_services { type ${nodePortType} : verdict`,
+  picks: `map picks { type ${frontendType} : verdict`,
+  node_picks: `map node_picks { type ${nodePortType} : verdict`,
+  outsiders_picks: `map outsiders_picks { type ${frontendType} : verdict`,
+  node_outsiders_picks: `map node_outsiders_picks { type ${nodePortType} : verdict`,
   endpoints: "map endpoints { typeof ip daddr . meta l4proto . th dport . numgen random mod 2 : ip daddr . th dport",
   node_endpoints: "map node_endpoints { typeof meta l4proto . th dport . numgen random mod 2 : ip daddr . th dport",
-  relays: `map relays { type ${frontend} : inet_service`,
-  outsiders_relays: `map outsiders_relays { type ${frontend} : inet_service`,
-  node_relays: `map node_relays { type ${nodePort} : inet_service`,
-  node_outsiders_relays: `map node_outsiders_relays { type ${nodePort} : inet_service`,
+  relays: `map relays { type ${frontendType} : inet_service`,
+  outsiders_relays: `map outsiders_relays { type ${frontendType} : inet_service`,
+  node_relays: `map node_relays { type ${nodePortType} : inet_service`,
+  node_outsiders_relays: `map node_outsiders_relays { type ${nodePortType} : inet_service`,
   cluster_ips: "set cluster_ips { type ipv4_addr",
-  closed: `set closed { type ${frontend}`,
-  closed_node_ports: `set closed_node_ports { type ${nodePort}`,
-  kept_ports: `set kept_ports { type ${frontend}`,
-  guarded: `set guarded { type ${frontend}`,
-  sources: `set sources { type ${frontend} . ipv4_addr\n    flags interval`,
-  sticky: `map sticky { type ${frontend} : verdict`,
-  sticky_node_ports: `map sticky_node_ports { type ${nodePort} : verdict`,
+  closed: `set closed { type ${frontendType}`,
+  closed_node_ports: `set closed_node_ports { type ${nodePortType}`,
+  kept_ports: `set kept_ports { type ${frontendType}`,
+  guarded: `set guarded { type ${frontendType}`,
+  sources: `set sources { type ${frontendType} . ipv4_addr\n    flags interval`,
+  sticky: `map sticky { type ${frontendType} : verdict`,
+  sticky_node_ports: `map sticky_node_ports { type ${nodePortType} : verdict`,
   loops: "set loops { type ipv4_addr . ipv4_addr",
   other_ports: "map other_ports { type ipv4_addr : verdict",
   other_ports_targets: "map other_ports_targets { typeof ip daddr . numgen random mod 2 : ip daddr",
@@ -86,7 +86,7 @@ const setDeclarations: Readonly<Record<SetName, string>> = {
 const needsKernelForwarding = (setName: string) => /picks$|endpoints$|^sticky|^loops$|^other_ports/.test(setName);
 
 /** A script that replaces the whole table in one transaction. */
-export function fullTable(view: KernelView): string {
+export function fullTableScript(view: KernelView): string {
   const { serviceCidr: cidr, privateAddress: address } = view;
   const elements = new Map<SetName, string[]>();
   for (const part of view.parts.values())
@@ -98,7 +98,7 @@ export function fullTable(view: KernelView): string {
   const activeDeclarations = Object.entries(setDeclarations).filter(
     ([setName]) => view.kernelForwards || !needsKernelForwarding(setName),
   );
-  const declared = activeDeclarations.map(([setName, declaration]) => {
+  const declarationTexts = activeDeclarations.map(([setName, declaration]) => {
     // Safe cast: the keys of `setDeclarations` are set names.
     const list = elements.get(setName as SetName);
     return `  ${declaration}\n${list === undefined ? "" : `    elements = { ${list.join(", ")} }\n`}  }\n`;
@@ -123,7 +123,7 @@ export function fullTable(view: KernelView): string {
     `    meta l4proto ${protocol} meta l4proto . ct original proto-dst vmap @sticky_node_ports`,
   ]);
   const affinity = `  map affinity {
-    type ipv4_addr . ${frontend} : ipv4_addr . inet_service
+    type ipv4_addr . ${frontendType} : ipv4_addr . inet_service
     flags dynamic,timeout
     size 262144
   }
@@ -159,8 +159,8 @@ ${affinityRules.join("\n")}
     ip saddr . ip daddr @loops masquerade fully-random
   }
 `;
-  return `${removeTable(cidr)}table ip ${tableName(cidr)} {
-${declared.join("")}${view.kernelForwards ? affinity : ""}${chains.join("")}  chain refuse {
+  return `${removeTableScript(cidr)}table ip ${tableName(cidr)} {
+${declarationTexts.join("")}${view.kernelForwards ? affinity : ""}${chains.join("")}  chain refuse {
     meta l4proto tcp reject with tcp reset
     reject
   }
@@ -244,7 +244,7 @@ export function chainsOf(parts: Iterable<readonly Element[]>): Set<string> {
 const chainText = (name: string, rules: readonly string[]) =>
   `  chain ${name} {\n${rules.map((rule) => `    ${rule}\n`).join("")}  }\n`;
 
-export function addChains(names: readonly string[], serviceCidr: string): string {
+export function addChainsScript(names: readonly string[], serviceCidr: string): string {
   if (names.length === 0) return "";
   const chains = names.map((name) => chainText(name, chainRules(name)));
   return `table ip ${tableName(serviceCidr)} {\n${chains.join("")}}\n`;
@@ -267,7 +267,7 @@ export function changeText({ removed, added }: Pick<ElementChange, "removed" | "
 const formatElement = ({ key, value }: Element) => (value === "" ? key : `${key} : ${value}`);
 
 /** A script that creates and deletes a table with every feature. It fails if the kernel or nft lacks one. */
-export function probeTable(): string {
+export function probeTableScript(): string {
   const key = "192.0.2.1 . tcp . 80";
   const part: Element[] = [
     { setName: "services", key, value: "goto local" },
@@ -282,5 +282,5 @@ export function probeTable(): string {
     clusterCidr: "192.0.2.2/32",
     privateAddress: "192.0.2.3",
   };
-  return fullTable({ ...view, parts: new Map([["", part]]) }) + removeTable(view.serviceCidr);
+  return fullTableScript({ ...view, parts: new Map([["", part]]) }) + removeTableScript(view.serviceCidr);
 }

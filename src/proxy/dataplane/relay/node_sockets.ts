@@ -1,20 +1,20 @@
 /** node:net helpers shared by tcp_node.ts and wire_node.ts: listening, and opening a cancellable connection. */
 import type net from "node:net";
-import type { Listening } from "./stream.ts";
+import type { TcpListener } from "./stream.ts";
 
 /**
  * Starts listening. Throws if the port cannot be bound. Later errors are ignored, because they concern only connections
  * that have not been accepted yet.
  */
-export function startListening(server: net.Server, options: net.ListenOptions): Promise<Listening> {
+export function startListening(server: net.Server, options: net.ListenOptions): Promise<TcpListener> {
   return new Promise((resolve, reject) => {
     server.once("error", reject);
     server.listen({ ...options, backlog: 1024 }, () => {
       server.off("error", reject);
       server.on("error", () => {});
-      const bound = server.address();
+      const boundAddress = server.address();
       resolve({
-        port: typeof bound === "object" && bound !== null ? bound.port : (options.port ?? 0),
+        port: typeof boundAddress === "object" && boundAddress !== null ? boundAddress.port : (options.port ?? 0),
         stop: () => server.close(),
       });
     });

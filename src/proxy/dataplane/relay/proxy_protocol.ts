@@ -7,22 +7,22 @@ const signature = [0x0d, 0x0a, 0x0d, 0x0a, 0x00, 0x0d, 0x0a, 0x51, 0x55, 0x49, 0
 /**
  * The fixed bytes of a version 2 header: the version and PROXY command, TCP over IPv4, and the address block's length.
  */
-const [proxyCommand, tcpOverIpv4, addressBytes] = [0x21, 0x11, 12];
+const [proxyCommand, tcpOverIpv4, addressBlockLength] = [0x21, 0x11, 12];
 
 export function proxyProtocolHeader(version: 1 | 2, client: EndpointAddress, server: EndpointAddress): Uint8Array {
   if (version === 1)
     return Buffer.from(`PROXY TCP4 ${client.address} ${server.address} ${client.port} ${server.port}\r\n`);
   const octets = ({ address }: EndpointAddress) => ipv4Octets(address);
-  const bytes = ({ port }: EndpointAddress) => [port >> 8, port & 255];
+  const portBytes = ({ port }: EndpointAddress) => [port >> 8, port & 255];
   return Uint8Array.from([
     ...signature,
     proxyCommand,
     tcpOverIpv4,
     0,
-    addressBytes,
+    addressBlockLength,
     ...octets(client),
     ...octets(server),
-    ...bytes(client),
-    ...bytes(server),
+    ...portBytes(client),
+    ...portBytes(server),
   ]);
 }

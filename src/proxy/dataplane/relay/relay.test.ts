@@ -27,7 +27,7 @@ interface Attempt {
   cancelled: boolean;
 }
 
-function relay(count: number) {
+function setUpRelay(endpointCount: number) {
   const clock = new VirtualClock();
   const attempts: Attempt[] = [];
   const sockets: TcpSockets = {
@@ -43,7 +43,7 @@ function relay(count: number) {
     },
   };
   const balancer = new Balancer({ nowMs: () => clock.monotonicMs() });
-  balancer.replace(Array.from({ length: count }, (_, n) => ({ address: "10.42.0.5", port: n })));
+  balancer.replace(Array.from({ length: endpointCount }, (_, n) => ({ address: "10.42.0.5", port: n })));
   const client = new RecordingStream();
   const state = { finished: 0 };
   const connection = new Relay(client, () => "10.42.0.9", {
@@ -58,18 +58,27 @@ function relay(count: number) {
   });
   const backend = new RecordingStream();
   /** Makes the last connection attempt succeed, and returns the relay's handlers for the backend's events. */
-  const open = (): StreamEvents => {
+  const connectBackend = (): StreamEvents => {
     const events = attempts.at(-1)?.outcome.opened(backend);
     if (events === undefined) throw new Error("nothing was tried");
     return events;
   };
-  return { subject: connection, client, backend, attempts, clock, state, open, fromClient: connection.clientEvents };
+  return {
+    subject: connection,
+    client,
+    backend,
+    attempts,
+    clock,
+    state,
+    open: connectBackend,
+    fromClient: connection.clientEvents,
+  };
 }
 const text = (value: string) => new TextEncoder().encode(value);
 
 describe("Relay", () => {
   test("forwards early client data and FIN in order after a failed attempt", () => {
-    const { fromClient, attempts, open, backend } = relay(2);
+    const { fromClient, attempts, open, backend } = setUpRelay(2);
     fromClient.data(text("one"));
     attempts[0]?.outcome.failed(new Error("refused"));
     fromClient.data(text("two"));
@@ -80,7 +89,7 @@ describe("Relay", () => {
   });
 
   test("pauses a client that sends over 64 KiB until the backend connects", () => {
-    const { fromClient, client, open } = relay(1);
+    const { fromClient, client, open } = setUpRelay(1);
     fromClient.data(new Uint8Array(64 * 1024));
     expect(client.calls).toEqual([]);
     fromClient.data(text("more"));
@@ -90,7 +99,7 @@ describe("Relay", () => {
   });
 
   test("if early data fills the backend's buffer, the client is paused until it drains", () => {
-    const { fromClient, client, backend, open } = relay(1);
+    const { fromClient, client, backend, open } = setUpRelay(1);
     backend.full = true;
     fromClient.data(text("early"));
     const fromBackend = open();
@@ -100,7 +109,7 @@ describe("Relay", () => {
   });
 
   test("a backend that does not accept within 2 s is abandoned for the next one", async () => {
-    const { attempts, clock, client, open } = relay(2);
+    const { attempts, clock, client, open } = setUpRelay(2);
     await clock.advance(1999);
     expect(attempts).toHaveLength(1);
     await clock.advance(1);
@@ -111,7 +120,7 @@ describe("Relay", () => {
   });
 
   test("resets the client after eight endpoints have failed", async () => {
-    const { attempts, clock, client, state } = relay(20);
+    const { attempts, clock, client, state } = setUpRelay(20);
     for (let n = 0; n < 8; n++) attempts[n]?.outcome.failed(new Error("refused"));
     await clock.advance(1);
     expect(attempts).toHaveLength(8);
@@ -120,7 +129,7 @@ describe("Relay", () => {
   });
 
   test("a client that disconnects cancels the connection attempt", async () => {
-    const { fromClient, attempts, clock, state } = relay(3);
+    const { fromClient, attempts, clock, state } = setUpRelay(3);
     fromClient.closed(new Error("ECONNRESET"));
     expect(attempts[0]?.cancelled).toBe(true);
     await clock.advance(10_000);
@@ -130,7 +139,7 @@ describe("Relay", () => {
 
   test("closes both sides after two FINs, in either order", () => {
     for (const clientFirst of [true, false]) {
-      const { fromClient, client, backend, open, state } = relay(1);
+      const { fromClient, client, backend, open, state } = setUpRelay(1);
       const fromBackend = open();
       const [first, second] = clientFirst ? [fromClient, fromBackend] : [fromBackend, fromClient];
       const [firstStream, secondStream] = clientFirst ? [client, backend] : [backend, client];
@@ -148,7 +157,7 @@ describe("Relay", () => {
   });
 
   test("treats a close without an end event as a FIN", () => {
-    const { fromClient, client, backend, open, state } = relay(1);
+    const { fromClient, client, backend, open, state } = setUpRelay(1);
     const fromBackend = open();
     fromClient.ended();
     // Bun closes a socket by itself after both FINs, and emits no `end` if the local FIN was first.
@@ -160,7 +169,7 @@ describe("Relay", () => {
   });
 
   test("data for a closed side resets the other side", () => {
-    const { fromClient, client, open, state } = relay(1);
+    const { fromClient, client, open, state } = setUpRelay(1);
     const fromBackend = open();
     fromBackend.closed(undefined);
     fromClient.data(text("anyone?"));
@@ -169,7 +178,7 @@ describe("Relay", () => {
   });
 
   test("keep-alive is enabled once on both sides, after the backend connects", () => {
-    const { subject: connection, client, backend, open } = relay(1);
+    const { subject: connection, client, backend, open } = setUpRelay(1);
     connection.keepAlive();
     open();
     connection.keepAlive();

@@ -17,7 +17,7 @@ export interface RelayOptions {
 }
 
 /** The limit for client data that is buffered before a backend connects. Beyond it, the client is paused. */
-const earlyLimitBytes = 64 * 1024;
+const maxEarlyDataBytes = 64 * 1024;
 
 /**
  * One proxied connection. Client data is buffered until a backend connects, so a failed attempt loses nothing. Data is
@@ -30,11 +30,11 @@ export class Relay {
   readonly #clientAddress: () => string;
   #backend: Side | undefined;
   #endpoint: EndpointAddress | undefined;
-  #tried: Set<EndpointAddress> | undefined;
+  #failedEndpoints: Set<EndpointAddress> | undefined;
   #attempt: { cancel(): void } | undefined;
   #timer: Timer | undefined;
   #isFinished = false;
-  #keptAlive = false;
+  #isKeepAliveEnabled = false;
 
   constructor(client: Stream, clientAddress: () => string, options: RelayOptions) {
     this.#options = options;
@@ -53,8 +53,8 @@ export class Relay {
    * system calls.
    */
   keepAlive(): void {
-    if (this.#keptAlive || this.#backend === undefined) return;
-    this.#keptAlive = true;
+    if (this.#isKeepAliveEnabled || this.#backend === undefined) return;
+    this.#isKeepAliveEnabled = true;
     for (const side of [this.#client, this.#backend]) if (!side.isClosed) side.stream?.keepAlive();
   }
 
@@ -84,7 +84,8 @@ export class Relay {
   #connect(): void {
     const { balancer, sockets, clock, connectTimeoutMs, maxAttempts, preamble } = this.#options;
     const client = balancer.isSticky ? this.#clientAddress() : "";
-    const endpoint = (this.#tried?.size ?? 0) < maxAttempts ? balancer.pick(client, this.#tried) : undefined;
+    const endpoint =
+      (this.#failedEndpoints?.size ?? 0) < maxAttempts ? balancer.pick(client, this.#failedEndpoints) : undefined;
     if (endpoint === undefined) {
       // Defer the reset, because the accept callback has not returned the client's event handlers yet.
       queueMicrotask(() => this.abort());
@@ -121,8 +122,8 @@ export class Relay {
     this.#options.balancer.failed(endpoint);
     this.#options.balancer.connectionClosed(endpoint);
     this.#endpoint = undefined;
-    this.#tried ??= new Set();
-    this.#tried.add(endpoint);
+    this.#failedEndpoints ??= new Set();
+    this.#failedEndpoints.add(endpoint);
     this.#connect();
   }
 }
@@ -131,7 +132,7 @@ class Side implements StreamEvents {
   stream: Stream | undefined;
   peer: Side | undefined;
   isClosed = false;
-  #ended = false;
+  #hasReceivedFin = false;
   #earlyData: Uint8Array[] | undefined;
   #earlyBytes = 0;
   readonly #relay: Relay;
@@ -145,9 +146,9 @@ class Side implements StreamEvents {
     this.peer = peer;
     let isWritable = true;
     for (const chunk of this.#earlyData ?? []) isWritable = peer.stream?.write(chunk) !== false && isWritable;
-    if (this.#ended) peer.stream?.finish();
+    if (this.#hasReceivedFin) peer.stream?.finish();
     else if (!isWritable) this.stream?.pause();
-    else if (this.#earlyBytes > earlyLimitBytes) this.stream?.resume();
+    else if (this.#earlyBytes > maxEarlyDataBytes) this.stream?.resume();
     this.#earlyData = undefined;
   }
 
@@ -158,7 +159,7 @@ class Side implements StreamEvents {
       this.#earlyData ??= [];
       this.#earlyData.push(new Uint8Array(chunk));
       this.#earlyBytes += chunk.length;
-      if (this.#earlyBytes > earlyLimitBytes) this.stream?.pause();
+      if (this.#earlyBytes > maxEarlyDataBytes) this.stream?.pause();
     } else if (peer.stream === undefined || peer.isClosed) {
       // The peer is closed, so this data has no reader.
       this.#relay.abort();
@@ -170,12 +171,12 @@ class Side implements StreamEvents {
   }
 
   ended(): void {
-    if (this.#ended) return;
-    this.#ended = true;
+    if (this.#hasReceivedFin) return;
+    this.#hasReceivedFin = true;
     const peer = this.peer;
     if (peer === undefined) {
       // The FIN is forwarded once the backend connects.
-    } else if (peer.#ended) {
+    } else if (peer.#hasReceivedFin) {
       if (!peer.isClosed) peer.stream?.close();
       if (!this.isClosed) this.stream?.close();
     } else if (!peer.isClosed) peer.stream?.finish();

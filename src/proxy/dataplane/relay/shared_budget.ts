@@ -44,7 +44,7 @@ export class SharedBudget implements ConnectionBudget {
 
   /** The totals of both threads. */
   get sums(): { readonly open: number; readonly refused: number } {
-    const both = (at: number) => Atomics.load(this.counts, at) + Atomics.load(this.counts, at + 1);
-    return { open: both(0), refused: both(2) };
+    const sumOfThreads = (at: number) => Atomics.load(this.counts, at) + Atomics.load(this.counts, at + 1);
+    return { open: sumOfThreads(0), refused: sumOfThreads(2) };
   }
 }

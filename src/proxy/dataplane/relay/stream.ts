@@ -33,7 +33,7 @@ export interface ConnectOutcome {
   failed(error: Error): void;
 }
 
-export interface Listening {
+export interface TcpListener {
   readonly port: number;
   /** Stops accepting connections. Open connections are not affected. */
   stop(): void;
@@ -52,7 +52,7 @@ export interface TcpSockets {
     address: string,
     port: number,
     accept: (stream: Stream, clientAddress: () => string, clientPort: () => number) => StreamEvents,
-  ): Promise<Listening>;
+  ): Promise<TcpListener>;
   /** Calls exactly one of `opened` and `failed`, never synchronously, and neither after `cancel`. */
   connect(endpoint: EndpointAddress, outcome: ConnectOutcome): { cancel(): void };
 }

@@ -43,17 +43,17 @@ export interface TcpListener {
  * The interval of the sweep that enables TCP keepalive on open connections. Most short connections close before the
  * next sweep, so they never need the system calls.
  */
-const keepAliveAfterMs = 30_000;
+const keepAliveSweepIntervalMs = 30_000;
 
 export async function listenTcp(options: TcpListenerOptions): Promise<TcpListener> {
   const { sockets, balancer, budget, clock } = options;
   const relays = new Set<Relay>();
   let sweep: Timer | undefined;
-  const sweepLater = () => {
-    sweep ??= clock.schedule(keepAliveAfterMs, () => {
+  const scheduleSweep = () => {
+    sweep ??= clock.schedule(keepAliveSweepIntervalMs, () => {
       sweep = undefined;
       for (const relay of relays) relay.keepAlive();
-      if (relays.size > 0) sweepLater();
+      if (relays.size > 0) scheduleSweep();
     });
   };
   const listening = await sockets.listen(options.address, options.port, (stream, clientAddress, clientPort) => {
@@ -80,7 +80,7 @@ export async function listenTcp(options: TcpListenerOptions): Promise<TcpListene
       },
     });
     relays.add(relay);
-    sweepLater();
+    scheduleSweep();
     return relay.clientEvents;
   });
   return {

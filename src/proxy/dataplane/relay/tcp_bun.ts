@@ -79,9 +79,9 @@ class BunStream implements Stream {
   handleClose(error: Error | undefined): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    const lost = this.#queue.length > 0 ? new Error("closed before all data was written") : undefined;
+    const dataLossError = this.#queue.length > 0 ? new Error("closed before all data was written") : undefined;
     this.#queue.length = 0;
-    this.events?.closed(error ?? lost);
+    this.events?.closed(error ?? dataLossError);
   }
 }
 

@@ -203,14 +203,14 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       const socket = await client(listener.port);
       socket.pause();
       // The transfer stalls once the kernel's buffers and one chunk are full.
-      let before = -1;
+      let previousBytes = -1;
       await until(() => {
-        const now = (backendSocket?.bytesWritten ?? 0) - (backendSocket?.writableLength ?? 0);
-        const stalled = now === before && now > 0;
-        before = now;
+        const sentBytes = (backendSocket?.bytesWritten ?? 0) - (backendSocket?.writableLength ?? 0);
+        const stalled = sentBytes === previousBytes && sentBytes > 0;
+        previousBytes = sentBytes;
         return stalled;
       }, 100);
-      expect(before).toBeLessThan(bytes / 2);
+      expect(previousBytes).toBeLessThan(bytes / 2);
       const digest = digestOf(socket);
       socket.resume();
       expect(await digest).toBe(digestFor(bytes, 3));
@@ -226,14 +226,14 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       const socket = await client((await proxy([endpoint])).port);
       send(socket, bytes, 5);
       const backendSocket = await pausedBackend.promise;
-      let before = -1;
+      let previousBytes = -1;
       await until(() => {
-        const now = socket.bytesWritten - socket.writableLength;
-        const stalled = now === before && now > 0;
-        before = now;
+        const sentBytes = socket.bytesWritten - socket.writableLength;
+        const stalled = sentBytes === previousBytes && sentBytes > 0;
+        previousBytes = sentBytes;
         return stalled;
       }, 100);
-      expect(before).toBeLessThan(bytes / 2);
+      expect(previousBytes).toBeLessThan(bytes / 2);
       const digest = digestOf(backendSocket);
       backendSocket.resume();
       expect(await digest).toBe(digestFor(bytes, 5));

@@ -32,7 +32,7 @@ export interface UdpListener {
 }
 
 /** The maximum number of datagrams to queue for a flow while its socket is being opened. */
-const maxWaiting = 32;
+const maxQueuedDatagrams = 32;
 
 /**
  * One client of a UDP listener. Each flow has a dedicated socket to its endpoint, so the socket on which a reply
@@ -42,15 +42,15 @@ const maxWaiting = 32;
 class Flow {
   readonly client: EndpointAddress;
   readonly endpoint: EndpointAddress;
-  lastMs: number;
+  lastActiveMs: number;
   socket: UdpSocket | undefined;
-  waiting: Uint8Array[] = [];
+  queuedDatagrams: Uint8Array[] = [];
   ended = false;
 
   constructor(client: EndpointAddress, endpoint: EndpointAddress, nowMs: number) {
     this.client = client;
     this.endpoint = endpoint;
-    this.lastMs = nowMs;
+    this.lastActiveMs = nowMs;
   }
 }
 
@@ -59,7 +59,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
   const idleTimeoutMs = options.idleTimeoutMs ?? 60_000;
   const maxFlows = options.maxFlows ?? 4096;
   const flows = new Map<string, Flow>();
-  let sweep: Timer | undefined;
+  let sweepTimer: Timer | undefined;
   let closed = false;
 
   const closeFlow = (key: string, flow: Flow) => {
@@ -71,11 +71,11 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
   };
 
   const sweepLater = () => {
-    if (closed || sweep !== undefined || flows.size === 0) return;
-    sweep = clock.schedule(idleTimeoutMs / 2, () => {
-      sweep = undefined;
+    if (closed || sweepTimer !== undefined || flows.size === 0) return;
+    sweepTimer = clock.schedule(idleTimeoutMs / 2, () => {
+      sweepTimer = undefined;
       const nowMs = clock.monotonicMs();
-      for (const [key, flow] of flows) if (nowMs - flow.lastMs >= idleTimeoutMs) closeFlow(key, flow);
+      for (const [key, flow] of flows) if (nowMs - flow.lastActiveMs >= idleTimeoutMs) closeFlow(key, flow);
       sweepLater();
     });
   };
@@ -85,7 +85,8 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
     if (endpoint === undefined) return undefined;
     if (flows.size >= maxFlows || budget.open >= budget.limit) {
       let oldest: [string, Flow] | undefined;
-      for (const entry of flows) if (oldest === undefined || entry[1].lastMs < oldest[1].lastMs) oldest = entry;
+      for (const entry of flows)
+        if (oldest === undefined || entry[1].lastActiveMs < oldest[1].lastActiveMs) oldest = entry;
       // This listener has no flow to evict, because other listeners use the entire budget. Drop the datagram: UDP
       // clients retry.
       if (oldest === undefined) return undefined;
@@ -102,7 +103,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
     sockets
       .connect(endpoint, {
         message: (datagram) => {
-          flow.lastMs = clock.monotonicMs();
+          flow.lastActiveMs = clock.monotonicMs();
           listener.send(datagram, client);
         },
         // ICMP port unreachable. The client's next datagram tries another endpoint.
@@ -111,8 +112,8 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
       .then((socket) => {
         if (flow.ended) return socket.close();
         flow.socket = socket;
-        for (const datagram of flow.waiting) socket.send(datagram);
-        flow.waiting = [];
+        for (const datagram of flow.queuedDatagrams) socket.send(datagram);
+        flow.queuedDatagrams = [];
       }, fail);
     return flow;
   };
@@ -122,10 +123,10 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
       const key = `${from.address}:${from.port}`;
       const flow = flows.get(key) ?? openFlow(key, from);
       if (flow === undefined) return;
-      flow.lastMs = clock.monotonicMs();
+      flow.lastActiveMs = clock.monotonicMs();
       if (flow.socket !== undefined) flow.socket.send(datagram);
       // Copy the datagram, because the runtime may reuse its buffer.
-      else if (flow.waiting.length < maxWaiting) flow.waiting.push(datagram.slice());
+      else if (flow.queuedDatagrams.length < maxQueuedDatagrams) flow.queuedDatagrams.push(datagram.slice());
     },
     // An error means that a client closed its socket before the reply arrived. Its flow expires once it is idle.
     error: () => {},
@@ -142,7 +143,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
     close() {
       if (closed) return;
       closed = true;
-      sweep?.cancel();
+      sweepTimer?.cancel();
       listener.close();
       for (const [key, flow] of flows) closeFlow(key, flow);
     },

@@ -17,7 +17,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
     for (const cleanUp of cleanUps.splice(0)) cleanUp();
   });
 
-  function socketOf(onMessage: (text: Buffer, from: dgram.RemoteInfo, socket: dgram.Socket) => void) {
+  function bindSocket(onMessage: (text: Buffer, from: dgram.RemoteInfo, socket: dgram.Socket) => void) {
     const socket = dgram.createSocket("udp4");
     socket.on("message", (text, from) => onMessage(text, from, socket));
     socket.on("error", () => {});
@@ -35,7 +35,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
   /** Starts a server that replies with `label` followed by the datagram, and records the source ports. */
   async function echo(label: string) {
     const clients = new Set<number>();
-    const bound = await socketOf((text, from, socket) => {
+    const bound = await bindSocket((text, from, socket) => {
       clients.add(from.port);
       socket.send(Buffer.concat([Buffer.from(label), text]), from.port, from.address);
     });
@@ -45,7 +45,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
   async function client() {
     const waiting: ((text: Buffer) => void)[] = [];
     const replies: Buffer[] = [];
-    const bound = await socketOf((text) => {
+    const bound = await bindSocket((text) => {
       const next = waiting.shift();
       if (next) next(text);
       else replies.push(text);
@@ -146,7 +146,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
 
     test("a client that closed its socket does not affect the others", async () => {
       const pending: (() => void)[] = [];
-      const slow = await socketOf((text, from, socket) => {
+      const slow = await bindSocket((text, from, socket) => {
         const reply = () => socket.send(text, from.port, from.address);
         if (String(text) === "later") pending.push(reply);
         else reply();

@@ -38,7 +38,7 @@ export class DataService {
   readonly #options: DataServiceOptions;
   readonly #jobs: Jobs;
   readonly #destinations: Destinations;
-  #decrypting: Promise<unknown> = Promise.resolve();
+  #lastDecryption: Promise<unknown> = Promise.resolve();
 
   constructor(options: DataServiceOptions) {
     this.#options = options;
@@ -65,7 +65,7 @@ export class DataService {
     const route = `${request.method} ${pathname.slice(dataPath.length)}`;
     const start = (kind: DataJob["kind"], { subject, work }: { subject: string; work: JobWork }) =>
       this.#jobs.start({ kind, subject, user: identity.name }, work);
-    const backups = () => this.#backupContext(caller);
+    const backupContext = () => this.#backupContext(caller);
     switch (route) {
       case "GET /volumes":
         return visibleVolumes(reader, this.#visibility(identity), searchParams.get("namespace") || undefined);
@@ -90,24 +90,27 @@ export class DataService {
         return purgeDeletion(connectedCluster(caller.api, clock), deletion);
       }
       case "GET /backups":
-        return backupsOverview(backups());
+        return backupsOverview(backupContext());
       case "POST /backups":
-        return start("backup", await prepareBackup(backups()));
+        return start("backup", await prepareBackup(backupContext()));
       case "PUT /backups/schedule":
-        return changeSchedule(backups(), await readJson(request, requests.ScheduleRequest));
+        return changeSchedule(backupContext(), await readJson(request, requests.ScheduleRequest));
       case "DELETE /backups/schedule":
-        return removeSchedule(backups().client);
+        return removeSchedule(backupContext().client);
       case "POST /backups/key":
         this.#checkBackupRights(identity);
         return generateKey();
       case "POST /backups/contents":
-        return backupContents(backups(), await readJson(request, requests.ContentsRequest));
+        return backupContents(backupContext(), await readJson(request, requests.ContentsRequest));
       case "POST /backups/files":
-        return backupFiles(backups(), await readJson(request, requests.FilesRequest));
+        return backupFiles(backupContext(), await readJson(request, requests.FilesRequest));
       case "POST /backups/preview":
-        return previewRestore(backups(), await readJson(request, requests.RestoreRequest));
+        return previewRestore(backupContext(), await readJson(request, requests.RestoreRequest));
       case "POST /backups/restore":
-        return start("restore", await prepareRestore(backups(), await readJson(request, requests.RestoreRequest)));
+        return start(
+          "restore",
+          await prepareRestore(backupContext(), await readJson(request, requests.RestoreRequest)),
+        );
       default:
         throw new StatusError(404, "NotFound", `this server has no route ${request.method} ${pathname}`);
     }
@@ -137,9 +140,9 @@ export class DataService {
       archive: (hasVolumeData) =>
         api.stream({ method: "GET", path: archivePath(hasVolumeData), accept: "*/*" }, stopSignal),
       withDecryptionLock: (work) => {
-        const result = this.#decrypting.then(work);
+        const result = this.#lastDecryption.then(work);
         // Discard the result, so that the promise chain does not keep a decrypted backup in memory.
-        this.#decrypting = result.then(() => undefined).catch(() => undefined);
+        this.#lastDecryption = result.then(() => undefined).catch(() => undefined);
         return result;
       },
     };

@@ -35,15 +35,15 @@ export class Destinations {
     if (this.#overdueCalls.get(to)) throw new BackupError(`${to} is still not responding: ${advice}`);
     const addOverdueCalls = (step: number) => void this.#overdueCalls.set(to, (this.#overdueCalls.get(to) ?? 0) + step);
     const stop = new AbortController();
-    const working = work(this.open(target, stop.signal));
-    const { promise: overdue, reject } = Promise.withResolvers<never>();
+    const result = work(this.open(target, stop.signal));
+    const { promise: timeout, reject } = Promise.withResolvers<never>();
     const timer = this.#env.clock.schedule(timeoutMs, () => {
       reject(new BackupError(`${to} did not respond within ${timeoutMs / 1000} s: ${advice}`));
       stop.abort();
       addOverdueCalls(1);
       const release = () => addOverdueCalls(-1);
-      working.then(release, release);
+      result.then(release, release);
     });
-    return Promise.race([working, overdue]).finally(() => timer.cancel());
+    return Promise.race([result, timeout]).finally(() => timer.cancel());
   }
 }

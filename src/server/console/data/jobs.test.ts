@@ -8,7 +8,7 @@ const jobInfo = { kind: "restore", subject: "namespace shop", user: "ada" } as c
 const neverFinishes: JobWork = () => new Promise(() => {});
 
 /** Creates a fake store, and a factory for servers that share it. */
-function cluster({ clock, random }: Pick<JobsOptions, "clock" | "random">) {
+function fakeCluster({ clock, random }: Pick<JobsOptions, "clock" | "random">) {
   const state = { writes: 0, isDown: false, clusterId: "c1" };
   const values = new Map<string, { value: Uint8Array; modRevision: number }>();
   type Put = { key: Uint8Array; value: Uint8Array };
@@ -32,7 +32,7 @@ function cluster({ clock, random }: Pick<JobsOptions, "clock" | "random">) {
 
 test("every server reports a job's progress and result", async () => {
   await simulate(1, async (sim) => {
-    const { server, state } = cluster(sim);
+    const { server, state } = fakeCluster(sim);
     const [first, second] = [server("n1"), server("n2")];
     await first.jobs.start(jobInfo, async ({ print, warn, showProgress }) => {
       await warn("an early warning");
@@ -59,7 +59,7 @@ test("every server reports a job's progress and result", async () => {
 
 test("a job is reported as interrupted if its server stops", async () => {
   await simulate(1, async (sim) => {
-    const { server, state } = cluster(sim);
+    const { server, state } = fakeCluster(sim);
     const [first, second] = [server("n1"), server("n2")];
     await first.jobs.start(jobInfo, neverFinishes);
     first.stop();
@@ -79,9 +79,9 @@ test("a hung destination times out, and gets no new calls until it responds", as
   await simulate(1, async ({ clock }) => {
     const destinations = new Destinations({ clock } as never);
     const use = (work: () => Promise<unknown>) => destinations.use({ to: "/mnt/share" }, work).catch(String);
-    const hung = use(() => sleep(clock, 60_000));
+    const hungCall = use(() => sleep(clock, 60_000));
     await clock.advance(21_000);
-    expect(await hung).toContain("did not respond within 20 s");
+    expect(await hungCall).toContain("did not respond within 20 s");
     expect(await use(async () => "called")).toContain("still not responding");
     await clock.advance(40_000);
     expect(await use(async () => "called")).toBe("called");

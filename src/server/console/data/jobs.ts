@@ -56,10 +56,11 @@ export class Jobs {
   /** Starts a job, and returns once it is recorded in the store. Throws 409 if a job of the same kind is running. */
   async start(jobInfo: Pick<DataJob, "kind" | "subject" | "user">, work: JobWork): Promise<DataJob> {
     const { clock, random, nodeName: server } = this.#options;
-    const busy = (jobDescription: string) =>
+    const conflictError = (jobDescription: string) =>
       new StatusError(409, "Conflict", `${jobDescription} is running. Wait until it has finished`);
-    const { job: last, revision } = await this.#load(jobInfo.kind);
-    if (last?.state === "running") throw busy(`another ${last.kind} (${last.subject}, started by ${last.user})`);
+    const { job: lastJob, revision } = await this.#load(jobInfo.kind);
+    if (lastJob?.state === "running")
+      throw conflictError(`another ${lastJob.kind} (${lastJob.subject}, started by ${lastJob.user})`);
     const startedAt = rfc3339(clock.now());
     const times = { startedAt, updatedAt: startedAt };
     const job: DataJob = {
@@ -73,7 +74,7 @@ export class Jobs {
     };
     this.#localJobs.set(job.id, job);
     try {
-      if (!(await this.#save(job, revision))) throw busy(`another ${jobInfo.kind}`);
+      if (!(await this.#save(job, revision))) throw conflictError(`another ${jobInfo.kind}`);
     } catch (error) {
       this.#localJobs.delete(job.id);
       throw error;
@@ -82,20 +83,20 @@ export class Jobs {
     return job;
   }
 
-  async #run(started: DataJob, work: JobWork): Promise<void> {
+  async #run(initialJob: DataJob, work: JobWork): Promise<void> {
     const { clock, log, stopSignal } = this.#options;
-    let job = started;
+    let job = initialJob;
     const change = (changes: Partial<DataJob>) => {
       job = { ...job, ...changes, updatedAt: rfc3339(clock.now()) };
       this.#localJobs.set(job.id, job);
     };
     const lineAppender = (isWarning: boolean) => async (text: string) =>
       change(withLine(job, { text: text.slice(0, maxLineLength), isWarning }));
-    const finished = abortedWith(stopSignal);
-    const recording = (async () => {
+    const stopSaving = abortedWith(stopSignal);
+    const periodicSave = (async () => {
       for (;;) {
-        await sleep(clock, saveEveryMs, finished.signal);
-        if (finished.signal.aborted) return;
+        await sleep(clock, saveEveryMs, stopSaving.signal);
+        if (stopSaving.signal.aborted) return;
         change({});
         await this.#update(job);
       }
@@ -111,9 +112,9 @@ export class Jobs {
       if (stopSignal.aborted) return;
       change({ state: "failed", progress: undefined, error: describeError(error).slice(0, 4 * maxLineLength) });
     } finally {
-      finished.abort();
+      stopSaving.abort();
     }
-    await recording;
+    await periodicSave;
     const { kind, subject, user, state } = job;
     log.info("an operation from the console has finished", { kind, subject, user, state });
     while (!stopSignal.aborted && !(await this.#update(job))) await sleep(clock, saveEveryMs, stopSignal);

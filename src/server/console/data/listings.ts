@@ -22,7 +22,7 @@ export type IsVisible = (namespace: string | undefined) => boolean;
  * without cluster-wide access cannot see items that are older than the namespace, because they belong to an earlier
  * namespace with the same name.
  */
-async function visibleSince({ client }: VolumeCluster, isVisible: IsVisible) {
+async function createVisibilityCheck({ client }: VolumeCluster, isVisible: IsVisible) {
   const namespaces = isVisible(undefined) ? [] : (await client.listAll(namespaceKind)).items;
   const createdMs = new Map(namespaces.map(({ metadata }) => [metadata.name, Date.parse(metadata.creationTimestamp)]));
   return (namespace: string | undefined, atMs: number) =>
@@ -34,7 +34,7 @@ export async function visibleVolumes(
   isVisible: IsVisible,
   namespace: string | undefined,
 ): Promise<DataList<VolumeSummary>> {
-  const isVisibleAt = await visibleSince(cluster, isVisible);
+  const isVisibleAt = await createVisibilityCheck(cluster, isVisible);
   const { volumes, warnings } = await listVolumes(cluster, namespace, ({ metadata, spec, status }) =>
     isVisibleAt(spec.claimRef?.namespace, status.phase === "Bound" ? Infinity : Date.parse(metadata.creationTimestamp)),
   );
@@ -45,7 +45,7 @@ export async function visibleTrash(cluster: VolumeCluster, isVisible: IsVisible)
   const isFiltered = !isVisible(undefined);
   // Measure sizes only for users with cluster-wide access, because that scans each node's entire trash.
   const { deletions, unreachable } = await listDeletions(cluster, !isFiltered);
-  const isVisibleAt = await visibleSince(cluster, isVisible);
+  const isVisibleAt = await createVisibilityCheck(cluster, isVisible);
   const items = deletions
     .filter(({ namespace, deletedAtMs }) => isVisibleAt(namespace || undefined, deletedAtMs))
     .map(({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, kept, entries }) => {

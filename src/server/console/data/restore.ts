@@ -86,7 +86,7 @@ async function planClaim(
 /** Describes for the preview what the restore does to one member of its plan, which is a PVC or a host path. */
 async function describeMember(client: Client, member: ReadyMember): Promise<RestorePreview["claims"][number]> {
   const { claimName, action, data, missing, live, write } = member;
-  const described = {
+  const description = {
     name: claimName ?? labelOf(member),
     action,
     pods: [],
@@ -94,12 +94,12 @@ async function describeMember(client: Client, member: ReadyMember): Promise<Rest
     ...(claimName === undefined && { isPath: true }),
     ...(write && data && { time: data.time, backup: data.backup }),
   };
-  if (action !== "replace") return described;
+  if (action !== "replace") return description;
   const volume = live?.volume;
   const pods = volume ? await podsOfVolume(client, volume) : (live?.workloads.flatMap(({ pod }) => pod ?? []) ?? []);
   const oldData =
     volume !== undefined && isReplicated(volume)
       ? "is kept as a snapshot of the volume"
       : `goes to the trash of node ${write?.nodeName} for as long as you do not purge it`;
-  return { ...described, pods: pods.map(({ metadata }) => metadata.name), oldData };
+  return { ...description, pods: pods.map(({ metadata }) => metadata.name), oldData };
 }

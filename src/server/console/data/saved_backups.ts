@@ -31,12 +31,12 @@ import type { JobOutput } from "./jobs.ts";
 import type { SavedBackup } from "./requests.ts";
 
 const readTimeoutMs = 50_000;
-const silent: JobOutput = { print: async () => {}, warn: async () => {}, showProgress: () => {} };
+const silentOutput: JobOutput = { print: async () => {}, warn: async () => {}, showProgress: () => {} };
 
 /** Creates the 422 error that makes the console prompt for the decryption key. */
-const needsKey = (message: string) => new StatusError(422, "Invalid", message);
+const keyRequiredError = (message: string) => new StatusError(422, "Invalid", message);
 
-export function restoreContext(context: BackupContext, { print, warn, showProgress } = silent): RestoreContext {
+export function restoreContext(context: BackupContext, { print, warn, showProgress } = silentOutput): RestoreContext {
   return {
     ...{ ...context, print, warn },
     formatError: (error, action) => `${action === undefined ? "" : `${action}: `}${describeError(error)}`,
@@ -55,7 +55,7 @@ function decryptionFor({ seal }: BackupSchedule, key: string | undefined): Decry
   if (key?.includes("AGE-SECRET-KEY-")) return { identities: identitiesIn(key) };
   if (key !== undefined) return { passphrase: key.replace(/\r?\n$/, "") };
   if ("passphrase" in seal) return seal;
-  throw needsKey("This backup is encrypted, and the cluster does not store its private key.");
+  throw keyRequiredError("This backup is encrypted, and the cluster does not store its private key.");
 }
 
 /**
@@ -93,7 +93,7 @@ export async function openBackup(context: BackupContext, { backup: name, key }: 
     return await context.withDecryptionLock(() => context.destinations.use(schedule, open, readTimeoutMs));
   } catch (error) {
     if (!(error instanceof WrongKeyError)) throw error;
-    throw needsKey(
+    throw keyRequiredError(
       key === undefined
         ? "This backup was not encrypted with the schedule's current passphrase."
         : "This key does not decrypt the backup. Use the private key or passphrase that was set when it was taken.",
@@ -102,7 +102,7 @@ export async function openBackup(context: BackupContext, { backup: name, key }: 
 }
 
 /** Opens the backup's volume data. Resolves with undefined if it has none. */
-export function openData(context: BackupContext, source: RestoreSource, output = silent) {
+export function openData(context: BackupContext, source: RestoreSource, output = silentOutput) {
   return DataRestore.open(restoreContext(context, output), source, parseNodeMap([], []));
 }
 

@@ -6,7 +6,7 @@ import { keyFileName, parseBackupName } from "../../../additions/backup/names.ts
 import { policyOf } from "../../../additions/backup/retention.ts";
 import { type BackupSchedule, keptBackupsOf } from "../../../additions/backup/schedule.ts";
 import type { Finding } from "../../../additions/diagnosis/finding.ts";
-import { isLeftOut, volumeBackupFindings } from "../../../additions/diagnosis/storage/volume_backup_findings.ts";
+import { isLeftOutFinding, volumeBackupFindings } from "../../../additions/diagnosis/storage/volume_backup_findings.ts";
 import { type Backups, scheduleOf } from "../../../additions/diagnosis/storage/volume_protection.ts";
 import { nodeOfVolume } from "../../../additions/inventory/volume_items.ts";
 import { checkDestination, findLoss } from "../../../additions/volumes/backup/destination_history.ts";
@@ -14,8 +14,8 @@ import { surveyOperation } from "../../../additions/volumes/backup/operations.ts
 import { readBackupObjects } from "../../../additions/volumes/backup/read_protection.ts";
 import {
   findBackupState,
-  findReplacedSchedule,
   findSchedule,
+  findScheduleToReplace,
   plannedSettings,
   setSchedule,
 } from "../../../additions/volumes/backup/schedule_objects.ts";
@@ -48,20 +48,20 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
       problems.push(`The backups cannot be listed: ${describeError(error)}`);
       return [[], undefined] as const;
     });
-  const hasFailedForLoss = state?.problem?.includes(vanishedPhrase) === true;
-  if (loss !== undefined && !hasFailedForLoss) problems.push(`The ${loss}`);
+  const lastRunReportedLoss = state?.problem?.includes(vanishedPhrase) === true;
+  if (loss !== undefined && !lastRunReportedLoss) problems.push(`The ${loss}`);
   const scheduleProblem = state && backupProblem(state, clock.now());
   if (scheduleProblem !== undefined) problems.push(scheduleProblem);
   const gaps = await gapsOf(client, { problem: scheduleProblem, state }, clock.now());
   const textOf = ({ finding }: Finding) => finding.charAt(0).toUpperCase() + finding.slice(1);
   // If the schedule itself has a problem, every item is overdue, so report only that problem.
-  const failures = gaps.filter(({ id }) => !isLeftOut(id) && scheduleProblem === undefined).map(textOf);
+  const failures = gaps.filter(({ id }) => !isLeftOutFinding(id) && scheduleProblem === undefined).map(textOf);
   if (failures.length > 0) problems.push(...failures);
   else if (state?.volumeProblem) problems.push(`The last scheduled backup is incomplete: ${state.volumeProblem}`);
   if (state?.checkProblem) problems.push(`Volume data cannot be read back: ${state.checkProblem}`);
   const warnings = [
     ...(schedule.volumes ? [] : ["This schedule does not save the data in volumes."]),
-    ...gaps.filter(({ id }) => isLeftOut(id)).map((gap) => `${textOf(gap)}. For the remedy, run: wherry doctor`),
+    ...gaps.filter(({ id }) => isLeftOutFinding(id)).map((gap) => `${textOf(gap)}. For the remedy, run: wherry doctor`),
     ...(state?.pruneProblem ? [`Old backups cannot be deleted: ${state.pruneProblem}`] : []),
   ];
   const keepReasons = new Map(keptBackupsOf(state).map(({ backup, reason }) => [backup, reason]));
@@ -74,7 +74,7 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
       { name, bytes, created, isScheduled: owner !== undefined, hasVolumeData, keptBecause: keepReasons.get(name) },
     ];
   });
-  const hasVanished = hasFailedForLoss || loss !== undefined;
+  const hasVanished = lastRunReportedLoss || loss !== undefined;
   const { due, last } = state ?? {};
   return { schedule: summaryOf(schedule), due, last, problems, warnings, hasVanished, backups };
 }
@@ -87,7 +87,7 @@ async function gapsOf(client: Client, backups: Backups, nowMs: number): Promise<
   if (scheduleOf(backups)?.volumes !== "on") return [];
   const { volumes, claims, pods, ...workloads } = await readInventoryInput(client);
   const input = { volumes, claims, pods, backups, backupObjects: await readBackupObjects(client, workloads), nowMs };
-  return volumeBackupFindings(input).filter(({ id, about }) => about !== undefined || isLeftOut(id));
+  return volumeBackupFindings(input).filter(({ id, about }) => about !== undefined || isLeftOutFinding(id));
 }
 
 function summaryOf(stored: BackupSchedule): ScheduleSummary {
@@ -107,9 +107,13 @@ function summaryOf(stored: BackupSchedule): ScheduleSummary {
 export async function changeSchedule(context: BackupContext, request: ScheduleRequest): Promise<void> {
   const { client, disk } = context;
   const { recipient, bindMounts, acceptMissing } = request;
-  const before = await findReplacedSchedule(client);
+  const previousSchedule = await findScheduleToReplace(client);
   const seal = recipient === undefined ? undefined : { recipients: [recipient] };
-  const settings = await plannedSettings(client, before, { ...request, seal, volumeSettings: { bindMounts } });
+  const settings = await plannedSettings(client, previousSchedule, {
+    ...request,
+    seal,
+    volumeSettings: { bindMounts },
+  });
   const { to, s3 } = settings;
   if (seal !== undefined) await Array.fromAsync(await encryptBackup(testContent(), seal));
   if (settings.volumes) await checkRestic(context);
@@ -124,7 +128,7 @@ export async function changeSchedule(context: BackupContext, request: ScheduleRe
     // Ignore a failed deletion: a bucket may deny deletions, so that an intruder cannot destroy the backups.
     await destination.remove(name).catch(() => undefined);
   });
-  await setSchedule(context, before, settings, { acceptMissing });
+  await setSchedule(context, previousSchedule, settings, { acceptMissing });
 }
 
 async function* testContent(): AsyncGenerator<Uint8Array> {

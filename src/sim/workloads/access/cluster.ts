@@ -16,11 +16,11 @@ import { SharedNetwork, SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 
 /** The test users' own namespace, in which `view` and `edit` are bound. Its app runs on the agent. */
-export const own = { namespace: "home", node: "a1" };
+export const ownLocation = { namespace: "home", node: "a1" };
 /** A namespace in which the test users have no rights. Its app runs on a server. */
-export const other = { namespace: "neighbour", node: "n1" };
+export const otherLocation = { namespace: "neighbour", node: "n1" };
 /** The name that all objects of a test app have. */
-export const app = "app";
+export const appName = "app";
 export const witnessName = "w1";
 /** The signer of each app's pod certificate. */
 export const signerName = "example.com/signer";
@@ -37,7 +37,7 @@ export interface AccessCluster {
 export async function startCluster(sim: Simulation): Promise<AccessCluster> {
   const { clock } = sim;
   const sharedNetwork = new SharedNetwork(sim);
-  const server = new SimulatedNode(sim, { name: other.node, address: "192.0.2.1", sharedNetwork });
+  const server = new SimulatedNode(sim, { name: otherLocation.node, address: "192.0.2.1", sharedNetwork });
   server.consoleApp = { "app.js": "", "app.css": "" };
   server.installation = { handle: () => Promise.reject(new StatusError(409, "Conflict", "there is no executable")) };
   await server.start();
@@ -63,30 +63,31 @@ export async function startCluster(sim: Simulation): Promise<AccessCluster> {
     const pem = Buffer.from(await node.disk.readFile(`${node.config.dataDir}/pki/node.crt`)).toString();
     return { node, address, certificate: await new SimulatedPki(clock).inspect(pem) };
   };
-  const agent = await joinAgent(own.node, "192.0.2.101");
-  const removed = await joinAgent("a2", "192.0.2.102");
+  const agent = await joinAgent(ownLocation.node, "192.0.2.101");
+  const removedAgent = await joinAgent("a2", "192.0.2.102");
   await admin.json("DELETE", "/wherry/v1/members/a2");
-  removed.node.cutPower();
+  removedAgent.node.cutPower();
 
   const witnessToken = await joinToken("witness");
   const restartWitness = await joinWitness(sim, server, witnessToken);
-  const revoked = await joinToken();
-  await admin.json("DELETE", `/api/v1/namespaces/kube-system/secrets/bootstrap-token-${revoked.split(".")[2]}`);
+  const revokedToken = await joinToken();
+  await admin.json("DELETE", `/api/v1/namespaces/kube-system/secrets/bootstrap-token-${revokedToken.split(".")[2]}`);
 
-  for (const place of [own, other, { ...other, namespace: "kube-system" }]) await createApp(admin, place);
+  for (const location of [ownLocation, otherLocation, { ...otherLocation, namespace: "kube-system" }])
+    await createApp(admin, location);
   const identities = new Map<string, Credential>([
     ["anonymous", {}],
     ["cookie", await consoleCookie(server)],
-    ["view", await admin.userWithRole(own.namespace, "view")],
-    ["edit", await admin.userWithRole(own.namespace, "edit")],
+    ["view", await admin.userWithRole(ownLocation.namespace, "view")],
+    ["edit", await admin.userWithRole(ownLocation.namespace, "edit")],
     ["agent", agent],
-    ["removed agent", removed],
+    ["removed agent", removedAgent],
     ["witness", { ...bearer(witnessToken), address: witnessAddress }],
     ["agent token", bearer(await joinToken("agent"))],
     ["witness token", bearer(await joinToken("witness"))],
     ["server token", bearer(await joinToken("server"))],
     ["unbound token", bearer(await joinToken())],
-    ["revoked token", bearer(revoked)],
+    ["revoked token", bearer(revokedToken)],
     ["admin", bearer(server.token)],
   ]);
   await sleep(clock, 15_000);
@@ -153,8 +154,8 @@ async function consoleCookie(server: SimulatedNode): Promise<Credential> {
 }
 
 /** Creates an app with one object of each kind that a node may access only if the object is related to that node. */
-async function createApp(admin: AdminApi, { namespace, node }: typeof own): Promise<void> {
-  const metadata = { name: app };
+async function createApp(admin: AdminApi, { namespace, node }: typeof ownLocation): Promise<void> {
+  const metadata = { name: appName };
   const create = (api: string, plural: string, object: object) =>
     admin.json("POST", `/${api}/namespaces/${namespace}/${plural}`, { metadata, ...object });
   const isSystem = namespace === "kube-system";
@@ -162,7 +163,7 @@ async function createApp(admin: AdminApi, { namespace, node }: typeof own): Prom
   await create("api/v1", "serviceaccounts", {});
   await create("api/v1", "secrets", { stringData: { key: "value" } });
   await create("api/v1", "configmaps", { data: { key: "value" } });
-  await create("api/v1", "services", { spec: { selector: { app }, ports: [{ port: 80 }] } });
+  await create("api/v1", "services", { spec: { selector: { app: appName }, ports: [{ port: 80 }] } });
   await create("api/v1", "persistentvolumeclaims", {
     spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
   });
@@ -174,27 +175,27 @@ async function createApp(admin: AdminApi, { namespace, node }: typeof own): Prom
       template: { metadata: { labels: metadata }, spec: { containers } },
     },
   });
-  await create("api/v1", "events", { involvedObject: { kind: "Pod", namespace, name: app }, reason: "Test" });
+  await create("api/v1", "events", { involvedObject: { kind: "Pod", namespace, name: appName }, reason: "Test" });
   await create("apis/coordination.k8s.io/v1", "leases", { spec: {} });
   await create("apis/storage.k8s.io/v1", "csistoragecapacities", {
-    storageClassName: app,
+    storageClassName: appName,
     nodeTopology: { matchLabels: { "kubernetes.io/hostname": node } },
   });
   if (!isSystem)
     await admin.json("POST", "/apis/storage.k8s.io/v1/volumeattachments", {
       metadata: { name: node, finalizers: ["example.com/keep"] },
-      spec: { attacher: "example.com", nodeName: node, source: { persistentVolumeName: app } },
+      spec: { attacher: "example.com", nodeName: node, source: { persistentVolumeName: appName } },
     });
   await create("api/v1", "pods", {
-    metadata: { name: app, labels: { app } },
+    metadata: { name: appName, labels: { app: appName } },
     spec: {
       containers,
-      serviceAccountName: app,
+      serviceAccountName: appName,
       nodeSelector: { "kubernetes.io/hostname": node },
       volumes: [
-        { name: "secret", secret: { secretName: app } },
-        { name: "config", configMap: { name: app } },
-        { name: "data", persistentVolumeClaim: { claimName: app } },
+        { name: "secret", secret: { secretName: appName } },
+        { name: "config", configMap: { name: appName } },
+        { name: "data", persistentVolumeClaim: { claimName: appName } },
         {
           name: "tls",
           projected: { sources: [{ podCertificate: { signerName, keyType: "ED25519", keyPath: "key" } }] },
@@ -203,7 +204,10 @@ async function createApp(admin: AdminApi, { namespace, node }: typeof own): Prom
     },
   });
   await admin.until(`the pod in ${namespace} runs`, async () => {
-    const pod = await admin.json<{ status: { phase: string } }>("GET", `/api/v1/namespaces/${namespace}/pods/${app}`);
+    const pod = await admin.json<{ status: { phase: string } }>(
+      "GET",
+      `/api/v1/namespaces/${namespace}/pods/${appName}`,
+    );
     return pod.status.phase === "Running";
   });
 }

@@ -62,10 +62,10 @@ test("a route accepts only the callers that the route registry lists", () => {
 });
 
 test("no response shows a user anything from another namespace", () => {
-  const shown = [...matrix.routes, ...matrix.resources].filter(({ outcomes }) =>
-    ["view", "edit"].some((identity) => outcomes.get(identity)?.showsOther),
+  const leaks = [...matrix.routes, ...matrix.resources].filter(({ outcomes }) =>
+    ["view", "edit"].some((identity) => outcomes.get(identity)?.leaksOtherNamespace),
   );
-  expect(shown).toEqual([]);
+  expect(leaks).toEqual([]);
 });
 
 test("no request causes an internal error", () => {

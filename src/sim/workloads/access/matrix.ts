@@ -2,14 +2,14 @@
 import type { ClusterMembers } from "../../../api/cluster_service.ts";
 import { type ApiRequest, type ApiResponse, bearer, isSuccess } from "../../api_requests.ts";
 import { simulate } from "../../simulation.ts";
-import { type AccessCluster, other, own, startCluster, witnessName } from "./cluster.ts";
+import { type AccessCluster, otherLocation, ownLocation, startCluster, witnessName } from "./cluster.ts";
 import { type ResourceProbe, resourceProbes } from "./resource_probes.ts";
 import { type RouteProbe, routeProbes, unlistedRequests } from "./route_probes.ts";
 
 export interface Outcome {
   readonly status: number;
   /** True if the response was successful and mentions the namespace in which the test users have no rights. */
-  readonly showsOther: boolean;
+  readonly leaksOtherNamespace: boolean;
 }
 
 /** The outcome of one request for each identity. */
@@ -71,21 +71,21 @@ async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
 function outcomeOf(response: ApiResponse, request: ApiRequest): Outcome {
   // An agent's upgrade gets 400 unless it opens the tunnel, so count that as denied.
   if (response.status === 400 && response.text.includes("an agent can upgrade"))
-    return { status: 403, showsOther: false };
+    return { status: 403, leaksOtherNamespace: false };
   // A deploy reports a denied API request in the body of a successful response.
   if (/("problems":\["|"type":"error","text":").*(do not have the right|forbidden)/.test(response.text))
-    return { status: 403, showsOther: false };
-  const isEcho = JSON.stringify(request.body ?? "").includes(other.namespace);
-  const showsOther = isSuccess(response) && !isEcho && response.text.includes(other.namespace);
-  return { status: response.status, showsOther };
+    return { status: 403, leaksOtherNamespace: false };
+  const isEcho = JSON.stringify(request.body ?? "").includes(otherLocation.namespace);
+  const leaksOtherNamespace = isSuccess(response) && !isEcho && response.text.includes(otherLocation.namespace);
+  return { status: response.status, leaksOtherNamespace };
 }
 
 async function witnessChanges({ admin, restartWitness }: AccessCluster): Promise<AccessMatrix["witness"]> {
   const changes = [
     ["Change its address", { peerAddresses: ["192.0.2.51:6444"] }, "192.0.2.51"],
     ["Advertise an API URL", { clientUrls: ["https://192.0.2.50:6443"] }, "https://"],
-    ["Take an agent's name", { name: own.node }, `"${own.node}"`],
-    ["Take a server's name", { name: other.node }, `"${other.node}"`],
+    ["Take an agent's name", { name: ownLocation.node }, `"${ownLocation.node}"`],
+    ["Take a server's name", { name: otherLocation.node }, `"${otherLocation.node}"`],
   ] as const;
   const results: [string, boolean][] = [];
   for (const [title, change, expectedText] of changes) {

@@ -8,7 +8,7 @@ import { scopes } from "./resource_probes.ts";
 
 export const matrixPath = join(import.meta.dirname, "../../../../docs/internals/access-matrix.md");
 
-const code = (text: string) => `\`${text}\``;
+const inlineCode = (text: string) => `\`${text}\``;
 
 function table(titles: readonly string[], rows: readonly (readonly string[])[]): string {
   const line = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
@@ -16,29 +16,29 @@ function table(titles: readonly string[], rows: readonly (readonly string[])[]):
 }
 
 /** Groups the items that have the same text, in the order of their first appearance. */
-const grouped = <T>(items: readonly T[], textOf: (item: T) => string) => [...Map.groupBy(items, textOf)];
+const groupByText = <T>(items: readonly T[], textOf: (item: T) => string) => [...Map.groupBy(items, textOf)];
 
 function routeTable({ routes, identities }: AccessMatrix): string {
-  const result = ({ status, showsOther }: Outcome, identity: string) => {
+  const describeOutcome = ({ status, leaksOtherNamespace }: Outcome, identity: string) => {
     if (status >= 400) return `${identity} (${status})`;
-    return showsOther && identity !== "admin" ? `${identity} (sees other)` : identity;
+    return leaksOtherNamespace && identity !== "admin" ? `${identity} (sees other)` : identity;
   };
   const cellsOf = ({ outcomes }: AccessMatrix["routes"][number]) => {
-    const passed = [...outcomes].filter(([, outcome]) => !isDenied(outcome));
+    const notDenied = [...outcomes].filter(([, outcome]) => !isDenied(outcome));
     const forbidden = [...outcomes].filter(([, { status }]) => status === 403).map(([identity]) => identity);
-    const statuses = new Set(passed.map(([, outcome]) => result(outcome, "all")));
-    const remaining = identities.filter((identity) => !passed.some(([name]) => name === identity));
+    const statuses = new Set(notDenied.map(([, outcome]) => describeOutcome(outcome, "all")));
+    const deniedIdentities = identities.filter((identity) => !notDenied.some(([name]) => name === identity));
     const names =
-      remaining.length <= 1 && statuses.size === 1
-        ? [[...statuses, ...remaining].join(" except ")]
-        : passed.map(([identity, outcome]) => result(outcome, identity));
+      deniedIdentities.length <= 1 && statuses.size === 1
+        ? [[...statuses, ...deniedIdentities].join(" except ")]
+        : notDenied.map(([identity, outcome]) => describeOutcome(outcome, identity));
     return `${names.join(", ") || "none"} | ${forbidden.join(", ")}`;
   };
-  const rows = grouped(routes, cellsOf).map(([cells, probes]) => {
+  const rows = groupByText(routes, cellsOf).map(([cells, probes]) => {
     const names = [...Map.groupBy(probes, ({ route }) => route)].map(([route, members]) => {
-      const isComplete = members.length === routes.filter((probe) => probe.route === route).length;
-      const name = code(`${route.method} ${route.path.replace("/wherry/v1/", "")}`);
-      const variants = isComplete ? "" : ` (${members.map(({ variant }) => variant).join(", ")})`;
+      const hasAllVariants = members.length === routes.filter((probe) => probe.route === route).length;
+      const name = inlineCode(`${route.method} ${route.path.replace("/wherry/v1/", "")}`);
+      const variants = hasAllVariants ? "" : ` (${members.map(({ variant }) => variant).join(", ")})`;
       return `${route.listener === "kubelet" ? "kubelet " : ""}${name}${variants}`;
     });
     return [names.join(", "), cells];
@@ -71,9 +71,9 @@ function resourceCell(probes: AccessMatrix["resources"], identity: string): stri
     const verbs = served.map(({ verb }) => verb);
     return allowed.length === 0 ? [] : [{ scope, text: verbsText(allowed, verbs) }];
   });
-  const isSingle = probes.every(({ scope }) => scope === "other");
-  return grouped(texts, ({ text }) => text)
-    .map(([text, members]) => (isSingle ? text : `${members.map(({ scope }) => scope).join(", ")}: ${text}`))
+  const hasSingleScope = probes.every(({ scope }) => scope === "other");
+  return groupByText(texts, ({ text }) => text)
+    .map(([text, members]) => (hasSingleScope ? text : `${members.map(({ scope }) => scope).join(", ")}: ${text}`))
     .join("; ");
 }
 
@@ -83,13 +83,13 @@ function resourceSection({ resources, identities }: AccessMatrix): string {
     if (outcomes.every(({ status }) => status === 401)) return "Every request gets 401";
     return outcomes.every(isDenied) ? "Every request is denied" : "";
   };
-  const summaries = grouped(
+  const summaries = groupByText(
     identities.filter((identity) => identity !== "admin"),
     summaryOf,
   );
   const columns = summaries.find(([text]) => text === "")?.[1] ?? [];
-  const byResource = grouped(resources, ({ resource }) => resource);
-  const rows = grouped(byResource, ([, probes]) => columns.map((name) => resourceCell(probes, name)).join(" | "));
+  const byResource = groupByText(resources, ({ resource }) => resource);
+  const rows = groupByText(byResource, ([, probes]) => columns.map((name) => resourceCell(probes, name)).join(" | "));
   return `${summaries.flatMap(([text, names]) => (text === "" ? [] : [`- ${text}: ${names.join(", ")}.`])).join("\n")}
 
 ${table(

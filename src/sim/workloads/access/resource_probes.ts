@@ -3,7 +3,7 @@
  * are dry runs, so they go through admission without changing anything.
  */
 import { type ApiRequest, isSuccess } from "../../api_requests.ts";
-import { type AccessCluster, app, other, own, signerName } from "./cluster.ts";
+import { type AccessCluster, appName, otherLocation, ownLocation, signerName } from "./cluster.ts";
 
 /** What a request targets: the test identity's own namespace or node, another one, kube-system, or all namespaces. */
 export const scopes = ["own", "other", "system", "all"] as const;
@@ -18,7 +18,7 @@ export interface ResourceProbe {
   request(): Promise<ApiRequest>;
 }
 
-interface Discovered {
+interface DiscoveredResource {
   readonly name: string;
   readonly kind: string;
   readonly namespaced: boolean;
@@ -36,9 +36,9 @@ interface Target {
   readonly name: string;
 }
 
-const streams = ["pods/exec", "pods/attach", "pods/portforward"];
+const streamingSubresources = ["pods/exec", "pods/attach", "pods/portforward"];
 /** A real PKCS#10 CSR. The API server verifies its signature, so the simulator's fake CSRs would be rejected. */
-const stubRequest =
+const stubCsr =
   "MIG6MGICAQAwADBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABPgEDfFHq6umtMtBoMe91w2HNKt023XFPoKQH/14D1JYRVrmVuJFTGgmQPI7xvJYUegUvFKpnejmQ+y14SM9v0mgADAKBggqhkjOPQQDAgNIADBFAiEAv0XSEHQGOqCw0XhMwEgLWxnQWUJ4PKnHOJPil5WfzG0CIHstFMbgRVeQzDkCxuRASM5UvPtI93pBTAAayLkjDBOp";
 
 export async function resourceProbes(cluster: AccessCluster): Promise<ResourceProbe[]> {
@@ -49,7 +49,7 @@ export async function resourceProbes(cluster: AccessCluster): Promise<ResourcePr
   const seenResources = new Set<string>();
   for (const version of versions) {
     const base = version === "v1" ? "/api/v1" : `/apis/${version}`;
-    for (const discovered of (await admin.json<{ resources: Discovered[] }>("GET", base)).resources) {
+    for (const discovered of (await admin.json<{ resources: DiscoveredResource[] }>("GET", base)).resources) {
       const [plural = "", subresource] = discovered.name.split("/");
       const group = version === "v1" ? "" : `.${version.split("/")[0]}`;
       const resource = `${plural}${group}${subresource === undefined ? "" : `/${subresource}`}`;
@@ -57,7 +57,7 @@ export async function resourceProbes(cluster: AccessCluster): Promise<ResourcePr
       if (seenResources.has(resource)) continue;
       seenResources.add(resource);
       for (const target of await targetsOf(cluster, plural, discovered.namespaced))
-        for (const verb of [...discovered.verbs, ...(streams.includes(resource) ? ["upgrade"] : [])]) {
+        for (const verb of [...discovered.verbs, ...(streamingSubresources.includes(resource) ? ["upgrade"] : [])]) {
           if (target.scope === "all" && verb !== "list" && verb !== "watch") continue;
           const request = () => requestOf(cluster, base, discovered, target, verb);
           probes.push({ resource, scope: target.scope, verb, request });
@@ -68,21 +68,24 @@ export async function resourceProbes(cluster: AccessCluster): Promise<ResourcePr
 }
 
 async function targetsOf({ admin }: AccessCluster, plural: string, isNamespaced: boolean): Promise<Target[]> {
-  const ownAndOther = async (nameOf: (location: typeof own) => string | Promise<string>, namespace?: string) => [
-    { scope: "own" as const, namespace, name: await nameOf(own) },
-    { scope: "other" as const, namespace, name: await nameOf(other) },
+  const ownAndOtherTargets = async (
+    nameOf: (location: typeof ownLocation) => string | Promise<string>,
+    namespace?: string,
+  ) => [
+    { scope: "own" as const, namespace, name: await nameOf(ownLocation) },
+    { scope: "other" as const, namespace, name: await nameOf(otherLocation) },
   ];
-  const claimOf = ({ namespace }: typeof own) =>
-    admin.json<StoredObject>("GET", `/api/v1/namespaces/${namespace}/persistentvolumeclaims/${app}`);
-  if (["nodes", "csinodes", "volumeattachments"].includes(plural)) return ownAndOther(({ node }) => node);
-  if (plural === "namespaces") return ownAndOther(({ namespace }) => namespace);
+  const claimOf = ({ namespace }: typeof ownLocation) =>
+    admin.json<StoredObject>("GET", `/api/v1/namespaces/${namespace}/persistentvolumeclaims/${appName}`);
+  if (["nodes", "csinodes", "volumeattachments"].includes(plural)) return ownAndOtherTargets(({ node }) => node);
+  if (plural === "namespaces") return ownAndOtherTargets(({ namespace }) => namespace);
   if (plural === "persistentvolumes")
-    return ownAndOther(async (location) => (await claimOf(location)).spec?.volumeName ?? "");
-  if (!isNamespaced) return [{ scope: "other", name: app }];
-  const name = plural === "secrets" ? await joinTokenSecret(admin) : app;
+    return ownAndOtherTargets(async (location) => (await claimOf(location)).spec?.volumeName ?? "");
+  if (!isNamespaced) return [{ scope: "other", name: appName }];
+  const name = plural === "secrets" ? await joinTokenSecret(admin) : appName;
   return [
-    { scope: "own", namespace: own.namespace, name: app },
-    { scope: "other", namespace: other.namespace, name: app },
+    { scope: "own", namespace: ownLocation.namespace, name: appName },
+    { scope: "other", namespace: otherLocation.namespace, name: appName },
     { scope: "system", namespace: "kube-system", name },
     { scope: "all", name: "" },
   ];
@@ -105,11 +108,11 @@ function requiredFields(kind: string, base: string, namespace: string | undefine
       return review({ token: "none" });
     case "SubjectAccessReview":
     case "LocalSubjectAccessReview":
-      return review({ user: app, resourceAttributes });
+      return review({ user: appName, resourceAttributes });
     case "SelfSubjectAccessReview":
       return review({ resourceAttributes });
     case "SelfSubjectRulesReview":
-      return review({ namespace: own.namespace });
+      return review({ namespace: ownLocation.namespace });
     case "CertificateSigningRequest":
       return {
         spec: {
@@ -126,7 +129,7 @@ function requiredFields(kind: string, base: string, namespace: string | undefine
             type: "Normal",
             action: "Test",
             reportingController: "example.com/test",
-            reportingInstance: app,
+            reportingInstance: appName,
             deprecatedCount: undefined,
             deprecatedSource: undefined,
             deprecatedFirstTimestamp: undefined,
@@ -140,23 +143,23 @@ function requiredFields(kind: string, base: string, namespace: string | undefine
 /** Returns the PodCertificateRequest spec that the node of this namespace's pod would send. */
 async function podCertificateSpec(admin: AccessCluster["admin"], namespace: string | undefined): Promise<object> {
   const uidOf = async (path: string) => (await admin.json<StoredObject>("GET", `/api/v1/${path}`)).metadata.uid;
-  const nodeName = namespace === own.namespace ? own.node : other.node;
+  const nodeName = namespace === ownLocation.namespace ? ownLocation.node : otherLocation.node;
   return {
     signerName,
-    podName: app,
-    podUID: await uidOf(`namespaces/${namespace}/pods/${app}`),
-    serviceAccountName: app,
-    serviceAccountUID: await uidOf(`namespaces/${namespace}/serviceaccounts/${app}`),
+    podName: appName,
+    podUID: await uidOf(`namespaces/${namespace}/pods/${appName}`),
+    serviceAccountName: appName,
+    serviceAccountUID: await uidOf(`namespaces/${namespace}/serviceaccounts/${appName}`),
     nodeName,
     nodeUID: await uidOf(`nodes/${nodeName}`),
-    stubPKCS10Request: stubRequest,
+    stubPKCS10Request: stubCsr,
   };
 }
 
 async function requestOf(
   { admin }: AccessCluster,
   base: string,
-  resourceInfo: Discovered,
+  resourceInfo: DiscoveredResource,
   { namespace, name }: Target,
   verb: string,
 ): Promise<ApiRequest> {
@@ -192,8 +195,8 @@ async function requestOf(
     }
     case "create": {
       if (subresource !== undefined) {
-        const pod = await read(`/api/v1/namespaces/${namespace}/pods/${app}`);
-        const boundObjectRef = { apiVersion: "v1", kind: "Pod", name: app, uid: pod?.metadata.uid };
+        const pod = await read(`/api/v1/namespaces/${namespace}/pods/${appName}`);
+        const boundObjectRef = { apiVersion: "v1", kind: "Pod", name: appName, uid: pod?.metadata.uid };
         const spec = subresource === "token" ? { spec: { boundObjectRef } } : {};
         return { method: "POST", path: path + dryRun, body: { metadata: { name }, ...spec } };
       }

@@ -9,7 +9,7 @@ import { settingsOf } from "../../../server/members/join.ts";
 import { tunnelProtocol } from "../../../server/tunnel/agent_protocol.ts";
 import { version } from "../../../server/version.ts";
 import type { ApiRequest } from "../../api_requests.ts";
-import { type AccessCluster, app, other, own } from "./cluster.ts";
+import { type AccessCluster, appName, otherLocation, ownLocation } from "./cluster.ts";
 
 export interface RouteProbe {
   readonly route: Route;
@@ -30,7 +30,7 @@ const removeNewNode = [`/wherry/v1/members/${newNode}`, `/api/v1/nodes/${newNode
 }));
 
 /** Returns the requests that create a minimal Compose project, which the remove, stop and start routes need. */
-function project(namespace: string, isStopped: boolean): ApiRequest[] {
+function projectSetupRequests(namespace: string, isStopped: boolean): ApiRequest[] {
   const path = `/apis/apps/v1/namespaces/${namespace}/deployments`;
   const labels = { [composeProjectLabel]: "project" };
   // Make a running project's pod unschedulable, because a pod that was never scheduled stops at once.
@@ -51,17 +51,17 @@ const parameters: Readonly<Record<string, string>> = {
   ":file": "app.js",
   ":group": "apps",
   ":version": "v1",
-  ":node": other.node,
+  ":node": otherLocation.node,
 };
 
 function pathOf({ path }: Route): string {
   const wildcardValue = path.startsWith("/openapi") ? "api/v1" : "ping";
-  return path.replace(/:\w+/g, (name) => parameters[name] ?? app).replace("*", wildcardValue);
+  return path.replace(/:\w+/g, (name) => parameters[name] ?? appName).replace("*", wildcardValue);
 }
 
 const perNamespace = (variant: (namespace: string) => Variants[string]): Variants => ({
-  own: variant(own.namespace),
-  other: variant(other.namespace),
+  own: variant(ownLocation.namespace),
+  other: variant(otherLocation.namespace),
 });
 
 /**
@@ -91,9 +91,12 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
     case "agent/sync":
       return { "": { body: { ingress: true } } };
     case "agent/volumes":
-      return perOperation((operation) => ({ body: { nodeName: other.node, operation, body: {} } }));
+      return perOperation((operation) => ({ body: { nodeName: otherLocation.node, operation, body: {} } }));
     case "nodes/:node/volumes/:operation":
-      return perOperation((operation) => ({ path: `/wherry/v1/nodes/${other.node}/volumes/${operation}`, body: [] }));
+      return perOperation((operation) => ({
+        path: `/wherry/v1/nodes/${otherLocation.node}/volumes/${operation}`,
+        body: [],
+      }));
     case "image":
       return { own: { query: "name=nginx:1" }, other: { query: "name=nginx:2" } };
     case "timeseries":
@@ -117,7 +120,7 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
     case "deploy/stop":
     case "deploy/start":
       return perNamespace((namespace) => ({
-        setup: project(namespace, name === "deploy/start"),
+        setup: projectSetupRequests(namespace, name === "deploy/start"),
         body: { namespace, project: "project" },
       }));
     case "sources":
@@ -155,9 +158,9 @@ function plainRequest({ server }: AccessCluster, route: Route, method: string): 
  * them all.
  */
 export function unlistedRequests(cluster: AccessCluster): ApiRequest[] {
-  return [...Map.groupBy(routes, ({ listener, path }) => listener + path).values()].flatMap((listed) =>
+  return [...Map.groupBy(routes, ({ listener, path }) => listener + path).values()].flatMap((routesOfPath) =>
     ["GET", "POST", "PUT", "PATCH", "DELETE"]
-      .filter((method) => !listed.some((route) => route.method === method))
-      .flatMap((method) => listed.slice(0, 1).map((route) => plainRequest(cluster, route, method))),
+      .filter((method) => !routesOfPath.some((route) => route.method === method))
+      .flatMap((method) => routesOfPath.slice(0, 1).map((route) => plainRequest(cluster, route, method))),
   );
 }

@@ -5,7 +5,7 @@
 import type { Reference } from "./cluster.ts";
 import { markerFile, readAll, replicasOf } from "./markers.ts";
 import type { Model } from "./model.ts";
-import { type Published, reachable } from "./observations.ts";
+import { type PublishedEndpoints, probeEndpoints } from "./observations.ts";
 import { dataOf, type Project, workingFilesOf } from "./project.ts";
 
 export class Comparison {
@@ -36,7 +36,7 @@ export class Comparison {
    * data loss. Wherry may keep more markers, such as the one in an image's volume after `down`.
    */
   async compareMarkers(project: Project, isExcused: (path: string) => boolean): Promise<void> {
-    for (const { name, path, ours, theirs } of await this.#paths(project)) {
+    for (const { name, path, ours, theirs } of await this.#dataPaths(project)) {
       const file = `${path}/${markerFile}`;
       const [wherryMarkers, [marker]] = await Promise.all([readAll(ours, file), readAll(theirs, file)]);
       if (marker && !wherryMarkers.includes(marker) && !isExcused(path))
@@ -46,7 +46,7 @@ export class Comparison {
 
   /** Copies Wherry's markers to the Compose project, so that a confirmed difference is not reported again. */
   async copyMarkers(project: Project): Promise<void> {
-    for (const { path, ours, theirs } of await this.#paths(project)) {
+    for (const { path, ours, theirs } of await this.#dataPaths(project)) {
       const file = `${path}/${markerFile}`;
       const [marker = ""] = await readAll(ours, file);
       for (const container of theirs) await container.write(file, marker);
@@ -60,16 +60,16 @@ export class Comparison {
   comparePorts(project: Project): Promise<void> {
     const { cluster } = this.#model;
     const names = project.services.map(({ name }) => name);
-    const text = (found: Published) =>
+    const formatPorts = (found: PublishedEndpoints) =>
       [...found].filter(([key, name]) => /port/.test(key) && names.includes(name)).join("; ");
     return this.#model.eventually("differs-from-compose", async () => {
-      const ours = text(await this.#model.published());
-      const theirs = text(await reachable(cluster, this.#reference.site, []));
+      const ours = formatPorts(await this.#model.published());
+      const theirs = formatPorts(await probeEndpoints(cluster, this.#reference.site, []));
       return ours === theirs ? undefined : `Compose publishes [${theirs}], and Wherry [${ours}]`;
     });
   }
 
-  async #paths(project: Project) {
+  async #dataPaths(project: Project) {
     const ours = await this.#model.containers();
     const theirs = await this.#model.cluster.containers(this.#reference.site.project);
     return project.services.flatMap((service) => {

@@ -42,8 +42,8 @@ const canPublish = ({ replicas }: Service) => replicas === 1;
 
 function addMount(service: Service, createSource: () => MountSource | undefined): void {
   const path = freePath(service);
-  const added = path && createSource();
-  if (path && added) service.mounts[path] = added;
+  const source = path && createSource();
+  if (path && source) service.mounts[path] = source;
 }
 
 function freePort({ services }: Project, choice: number): number | undefined {
@@ -55,14 +55,14 @@ function freePort({ services }: Project, choice: number): number | undefined {
   );
 }
 
-function ownVolume({ volumes }: Project, choice: number): [string, Volume] | undefined {
+function pickUnsharedVolume({ volumes }: Project, choice: number): [string, Volume] | undefined {
   return pick(
     Object.entries(volumes).filter(([key]) => key !== sharedKey),
     choice,
   );
 }
 
-const release =
+const releaseChange =
   (outcome: NonNullable<Project["migration"]>["outcome"]): Change =>
   (project) => {
     project.migration = { release: ++project.serial, outcome };
@@ -75,9 +75,9 @@ const changes = {
   "add-service"(project, _, choice) {
     if (project.services.length >= 3) return;
     const role = 2 + project.serial++;
-    const added = newService(role, `worker${role}`);
-    if (choice % 2 === 0) addMount(added, () => newSource(project));
-    project.services.push(added);
+    const service = newService(role, `worker${role}`);
+    if (choice % 2 === 0) addMount(service, () => newSource(project));
+    project.services.push(service);
   },
   "remove-service"(project, service) {
     if (project.services.length > 1) project.services = otherThan(project, service);
@@ -104,7 +104,7 @@ const changes = {
     if (path !== undefined) mounts[path] = newSource(project, pick(storageKinds, choice >> 2));
   },
   "rename-volume-key"(project, _, choice) {
-    const [key, volume] = ownVolume(project, choice) ?? [];
+    const [key, volume] = pickUnsharedVolume(project, choice) ?? [];
     if (key === undefined || volume === undefined) return;
     const newKey = `disk${project.serial++}`;
     delete project.volumes[key];
@@ -114,7 +114,7 @@ const changes = {
         if (source.type === "volume" && source.key === key) mounts[path] = { type: "volume", key: newKey };
   },
   "mark-external"(project, _, choice) {
-    const [, volume] = ownVolume(project, choice) ?? [];
+    const [, volume] = pickUnsharedVolume(project, choice) ?? [];
     if (volume !== undefined) volume.isExternal = true;
   },
   "list-image-volume"({ services }) {
@@ -160,8 +160,13 @@ const changes = {
     project.password = undefined;
   },
   image(_, service) {
-    const next = { "plain:1": "plain:2", "plain:2": "plain:1", "store:1": "store:2", "store:2": "store:1" } as const;
-    if (service.image !== "missing:1") service.image = next[service.image];
+    const otherTag = {
+      "plain:1": "plain:2",
+      "plain:2": "plain:1",
+      "store:1": "store:2",
+      "store:2": "store:1",
+    } as const;
+    if (service.image !== "missing:1") service.image = otherTag[service.image];
   },
   "mistype-image"(_, service) {
     service.image = "missing:1";
@@ -169,9 +174,9 @@ const changes = {
   scale(_, service, choice) {
     if (service.ports.length === 0) service.replicas = 1 + ((service.replicas + (choice % 2)) % 3);
   },
-  release: release("succeeds"),
-  "slow-release": release("slow"),
-  "failing-release": release("fails"),
+  release: releaseChange("succeeds"),
+  "slow-release": releaseChange("slow"),
+  "failing-release": releaseChange("fails"),
 } satisfies Record<string, Change>;
 
 export type EditName = keyof typeof changes;
@@ -186,8 +191,8 @@ export interface Edit {
 /** Returns a copy of the project with the edit applied. */
 export function edited(project: Project, { change, service, choice }: Edit): Project {
   const copy = structuredClone(project);
-  const chosen = pick(copy.services, service);
+  const chosenService = pick(copy.services, service);
   const apply: Change = changes[change];
-  if (chosen !== undefined) apply(copy, chosen, choice);
+  if (chosenService !== undefined) apply(copy, chosenService, choice);
   return copy;
 }

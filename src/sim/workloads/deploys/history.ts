@@ -86,8 +86,8 @@ export class History {
   risksOf(next: Version, prunes: boolean): string[] {
     const { project, entry } = next;
     const risks = project.services.flatMap((service) => [
-      ...ownRisks(next, service),
-      ...this.#services.flatMap((old) => risksSince(old, next, service, prunes && !isApply(entry))),
+      ...risksOfService(next, service),
+      ...this.#services.flatMap((old) => risksOfChange(old, next, service, prunes && !isApply(entry))),
     ]);
     // `apply` uses a different default namespace from the other ways to deploy.
     if (this.attempts.some((earlier) => isApply(earlier.entry) !== isApply(entry))) risks.push("another namespace");
@@ -100,7 +100,7 @@ export class History {
   }
 }
 
-function ownRisks({ project, entry }: Version, service: Service): string[] {
+function risksOfService({ project, entry }: Version, service: Service): string[] {
   const data = [...dataOf(project, service).values()];
   const isLarge = (one: string) => project.directories[one.replace("bind:", "")] === "large" && one.startsWith("bind");
   const risks = {
@@ -108,21 +108,21 @@ function ownRisks({ project, entry }: Version, service: Service): string[] {
     "a directory that is too large to copy": !isOnNode(entry) && data.some(isLarge),
     "another project's volume": data.includes(`volume:${sharedKey}`),
   };
-  return namesOf(risks);
+  return namesOfTrueFlags(risks);
 }
 
-function risksSince(old: ServiceVersion, next: Version, service: Service, prunes: boolean): string[] {
+function risksOfChange(old: ServiceVersion, next: Version, service: Service, prunes: boolean): string[] {
   const [before, after] = [dataOf(old.project, old.service), dataOf(next.project, service)];
   const sharedData = [...before.values()].filter((data) => [...after.values()].includes(data));
   const isSame = old.service.role === service.role;
-  const hasLeft = !next.project.services.some(({ name }) => name === old.service.name);
-  const isOrphan = hasLeft && old.mayRun && !prunes;
+  const isRemovedFromFile = !next.project.services.some(({ name }) => name === old.service.name);
+  const isOrphan = isRemovedFromFile && old.mayRun && !prunes;
   const changesPath = ([path, data]: [string, string]) => after.get(path) !== data;
   const changesBacking = (data: string) => {
-    const [was, is] = [old, next].map(({ project, entry }) =>
+    const [oldBacking, newBacking] = [old, next].map(({ project, entry }) =>
       isOnNode(entry) ? "itself" : project.directories[data.replace("bind:", "")],
     );
-    return data.startsWith("bind:") && was !== is;
+    return data.startsWith("bind:") && oldBacking !== newBacking;
   };
   const sharedPorts = service.ports.flatMap((port) =>
     old.service.ports.filter(({ number }) => number === port.number).map((was) => ({ was, port })),
@@ -131,7 +131,7 @@ function risksSince(old: ServiceVersion, next: Version, service: Service, prunes
   const risks = {
     "other data": isSame && [...before].some(changesPath),
     // Wherry cannot track renames, so a new service with the same path may be the old one under another name.
-    "a possible rename": hasLeft && [...before].some((mount) => after.has(mount[0]) && changesPath(mount)),
+    "a possible rename": isRemovedFromFile && [...before].some((mount) => after.has(mount[0]) && changesPath(mount)),
     // Wherry may not know whether an image has a VOLUME.
     "a mount over the image's files":
       isSame && mountPaths(service).some((path) => before.has(path) && !mountPaths(old.service).includes(path)),
@@ -145,7 +145,7 @@ function risksSince(old: ServiceVersion, next: Version, service: Service, prunes
     "a removed login": isSame && old.service.route?.hasLogin === true && service.route?.hasLogin === false,
     "a port that was on loopback": sharedPorts.some(({ was, port }) => was.isLoopback && !port.isLoopback),
   };
-  return namesOf(risks);
+  return namesOfTrueFlags(risks);
 }
 
-const namesOf = (flags: Readonly<Record<string, boolean>>) => Object.keys(flags).filter((name) => flags[name]);
+const namesOfTrueFlags = (flags: Readonly<Record<string, boolean>>) => Object.keys(flags).filter((name) => flags[name]);

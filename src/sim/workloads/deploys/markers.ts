@@ -36,7 +36,7 @@ export class Markers {
   #sightings: Sighting[] = [];
   /** The marker of each named volume and directory. It is remembered even while the data is not mounted. */
   readonly #byData = new Map<string, string>();
-  #written = 0;
+  #markerCount = 0;
 
   constructor(violations: Violations) {
     this.#violations = violations;
@@ -60,8 +60,8 @@ export class Markers {
    * Checks that each service still sees its earlier markers. Skips paths for which the user has confirmed a risk of
    * data loss.
    */
-  async checkUnchanged(list: () => Promise<Container[]>, isExcused: (name: string, path: string) => boolean) {
-    const containers = await list();
+  async checkUnchanged(listContainers: () => Promise<Container[]>, isExcused: (name: string, path: string) => boolean) {
+    const containers = await listContainers();
     for (const { name, role, path, marker, data } of this.#sightings) {
       const replicas = replicasOf(containers, name);
       if (marker === undefined || replicas.length === 0 || isExcused(name, path)) continue;
@@ -72,7 +72,7 @@ export class Markers {
       const found = await readAll(replicas, `${path}/${markerFile}`);
       if (found.some((text) => accepted.includes(text))) continue;
       // Report a loss only if the container still runs, because a real one may have stopped before the file was read.
-      if ((await list()).some(({ id }) => id === replicas[0]?.id))
+      if ((await listContainers()).some(({ id }) => id === replicas[0]?.id))
         this.#reportLost(name, path, `${marker} of ${data}`, found);
     }
   }
@@ -81,28 +81,28 @@ export class Markers {
    * Checks the markers at every path, and then writes one to each path that has none. Call it after a successful
    * deploy.
    */
-  async checkAndMark(project: Project, containers: readonly Container[], isNamed: (path: string) => boolean) {
+  async checkAndMark(project: Project, containers: readonly Container[], isExcused: (path: string) => boolean) {
     const sightings: Sighting[] = [];
     for (const service of project.services)
-      await this.#check(project, service, replicasOf(containers, service.name), isNamed);
+      await this.#check(project, service, replicasOf(containers, service.name), isExcused);
     for (const service of project.services)
       for (const [path, data] of dataOf(project, service))
         sightings.push(await this.#mark(service, replicasOf(containers, service.name), path, data));
     // Keep the sightings of services that left the Compose file, because they may still run. Drop a path if the renamed
     // service no longer mounts it.
-    const isCurrent = ({ name, role, path }: Sighting) =>
+    const isSuperseded = ({ name, role, path }: Sighting) =>
       project.services.some(
         (service) => service.name === name || (service.role === role && !dataOf(project, service).has(path)),
       );
-    this.#sightings = [...this.#sightings.filter((sighting) => !isCurrent(sighting)), ...sightings];
+    this.#sightings = [...this.#sightings.filter((sighting) => !isSuperseded(sighting)), ...sightings];
   }
 
-  async #check(project: Project, service: Service, replicas: Container[], isNamed: (path: string) => boolean) {
+  async #check(project: Project, service: Service, replicas: Container[], isExcused: (path: string) => boolean) {
     const { name, role } = service;
     const mounts = dataOf(project, service);
     const sightingsOfRole = this.#sightings.filter((sighting) => sighting.role === role);
     for (const path of new Set([...sightingsOfRole.map((sighting) => sighting.path), ...mounts.keys()])) {
-      if (isNamed(path)) continue;
+      if (isExcused(path)) continue;
       const sightingsAtPath = sightingsOfRole.filter((sighting) => sighting.path === path);
       const [last, data] = [sightingsAtPath.at(-1), mounts.get(path)];
       // A service that is renamed back to an earlier name may also get back the data that it had under that name.
@@ -121,7 +121,7 @@ export class Markers {
     const writers = replicas.filter(({ writable }) => writable.has(path));
     let [marker] = await readAll(replicas, `${path}/${markerFile}`);
     if (marker === undefined && writers.length > 0) {
-      marker = `marker-${++this.#written}`;
+      marker = `marker-${++this.#markerCount}`;
       for (const writer of writers) await writer.write(`${path}/${markerFile}`, marker);
     }
     if (marker === undefined) this.#byData.delete(data);

@@ -4,7 +4,14 @@
 import type { Container, DeployCluster } from "./cluster.ts";
 import { History, type Version } from "./history.ts";
 import { Markers, markerFile, replicasOf } from "./markers.ts";
-import { idsOf, notRunning, type Published, reachable, unlisted, unreachable } from "./observations.ts";
+import {
+  findContainerMismatch,
+  findUnlistedEndpoint,
+  findUnreachableEndpoint,
+  idsOf,
+  type PublishedEndpoints,
+  probeEndpoints,
+} from "./observations.ts";
 import { migrationService, type Project, type Site } from "./project.ts";
 import { type Outcome, User } from "./user.ts";
 import { type ViolationName, Violations } from "./violations.ts";
@@ -30,7 +37,7 @@ export class Model {
    * The hazards (risks that Wherry asks the user to confirm) that were confirmed since the last successful deploy, with
    * the messages that named them.
    */
-  #confirmed: { readonly id: string; readonly output: string }[] = [];
+  #confirmedHazards: { readonly id: string; readonly output: string }[] = [];
   /**
    * Whether the user has confirmed that two services may write to one volume. It is never reset, because a service that
    * was removed from the Compose file keeps running as an orphan.
@@ -48,7 +55,7 @@ export class Model {
     cluster.simulated?.onStart((started, running) => {
       const isOwn = ({ environment }: Container) => environment.PROJECT === site.project;
       if (!isOwn(started)) return;
-      this.#checkInstant(running.filter(isOwn));
+      this.#checkInvariants(running.filter(isOwn));
       const { SERVICE: name, RELEASE: release } = started.environment;
       if (name === migrationService && this.deploying && release !== String(this.deploying.migration?.release))
         this.violations.report("stale-job", `the migration of release ${release} has started`);
@@ -56,12 +63,14 @@ export class Model {
   }
 
   confirm({ hazards, output }: Outcome): void {
-    this.#confirmed.push(...hazards.map((id) => ({ id, output })));
+    this.#confirmedHazards.push(...hazards.map((id) => ({ id, output })));
     this.#hasConfirmedWriter ||= this.hasConfirmed("writer");
   }
 
   hasConfirmed(kind: string, subject = ""): boolean {
-    return this.#confirmed.some(({ id, output }) => id.startsWith(`${kind}:`) && `${id} ${output}`.includes(subject));
+    return this.#confirmedHazards.some(
+      ({ id, output }) => id.startsWith(`${kind}:`) && `${id} ${output}`.includes(subject),
+    );
   }
 
   /** Returns the project's containers, except those of its migration job. */
@@ -70,9 +79,9 @@ export class Model {
     return all.filter(({ environment }) => environment.SERVICE !== migrationService);
   }
 
-  published(): Promise<Published> {
+  published(): Promise<PublishedEndpoints> {
     const services = this.history.attempts.flatMap(({ project }) => project.services);
-    return reachable(this.cluster, this.site, new Set(services.flatMap(({ route }) => route?.host ?? [])));
+    return probeEndpoints(this.cluster, this.site, new Set(services.flatMap(({ route }) => route?.host ?? [])));
   }
 
   /** Polls `problem`, and reports a violation if it is still there after the cluster's settle time. */
@@ -88,10 +97,10 @@ export class Model {
 
   /** Checks the invariants that must hold regardless of what the last command did. */
   async checkSafety(): Promise<void> {
-    this.#checkInstant(await this.cluster.containers(this.site.project));
+    this.#checkInvariants(await this.cluster.containers(this.site.project));
     // Skip scaled services, because the replica that has the marker file may be missing while replicas are replaced.
-    const isExcused = (name: string, path: string) => this.hasConfirmed("data", path) || this.history.wasScaled(name);
-    await this.markers.checkUnchanged(() => this.containers(), isExcused);
+    const isExempt = (name: string, path: string) => this.hasConfirmed("data", path) || this.history.wasScaled(name);
+    await this.markers.checkUnchanged(() => this.containers(), isExempt);
     if (this.neighbour === undefined) return;
     const { project, ids, marker } = this.neighbour;
     const neighbourContainers = await this.cluster.containers(project);
@@ -106,10 +115,12 @@ export class Model {
   async checkRunning(project: Project): Promise<void> {
     const orphans = this.history.orphansOf(project);
     const services = [...project.services, ...orphans];
-    await this.eventually("not-running", async () => notRunning(project, this.site, await this.containers()));
+    await this.eventually("not-running", async () =>
+      findContainerMismatch(project, this.site, await this.containers()),
+    );
     await this.checkOnlyRunning(services.map(({ name }) => name));
-    await this.eventually("not-running", async () => unreachable(project, await this.published()));
-    await this.eventually("still-published", async () => unlisted(services, await this.published()));
+    await this.eventually("not-running", async () => findUnreachableEndpoint(project, await this.published()));
+    await this.eventually("still-published", async () => findUnlistedEndpoint(services, await this.published()));
     if (this.violations.isFatal) return;
     const containers = await this.containers();
     await this.markers.checkAndMark(project, containers, (path) => this.hasConfirmed("data", path));
@@ -117,7 +128,7 @@ export class Model {
     this.#rolesWithPassword.clear();
     for (const { role, usesPassword } of project.services)
       if (usesPassword && project.password !== undefined) this.#rolesWithPassword.add(String(role));
-    this.#confirmed = [];
+    this.#confirmedHazards = [];
   }
 
   checkOnlyRunning(names: readonly string[]): Promise<void> {
@@ -136,7 +147,7 @@ export class Model {
     this.#rolesWithPassword.clear();
   }
 
-  #checkInstant(containers: readonly Container[]): void {
+  #checkInvariants(containers: readonly Container[]): void {
     this.#checkWriters(containers);
     const migrations = replicasOf(containers, migrationService);
     for (const { environment } of containers.filter((container) => !migrations.includes(container))) {

@@ -7,9 +7,9 @@ import { replicasOf } from "./markers.ts";
 import { environmentOf, hostName, imageName, type Project, portCount, type Service, type Site } from "./project.ts";
 
 /** The service behind each endpoint. Keys look like "port 1", "loopback port 1" and "route site0". */
-export type Published = ReadonlyMap<string, string>;
+export type PublishedEndpoints = ReadonlyMap<string, string>;
 
-export function publishedBy(services: readonly Service[]): Published {
+export function publishedBy(services: readonly Service[]): PublishedEndpoints {
   return new Map(
     services.flatMap(({ name, ports, route }) => [
       ...ports.map(({ number, isLoopback }) => [`${isLoopback ? "loopback " : ""}port ${number}`, name] as const),
@@ -18,7 +18,11 @@ export function publishedBy(services: readonly Service[]): Published {
   );
 }
 
-export async function reachable(cluster: DeployCluster, site: Site, hosts: Iterable<string>): Promise<Published> {
+export async function probeEndpoints(
+  cluster: DeployCluster,
+  site: Site,
+  hosts: Iterable<string>,
+): Promise<PublishedEndpoints> {
   const found = new Map<string, string>();
   const note = (key: string, respondent: string | undefined) =>
     respondent !== undefined && found.set(key, respondent.replace(`${site.project}/`, ""));
@@ -31,27 +35,31 @@ export async function reachable(cluster: DeployCluster, site: Site, hosts: Itera
   return found;
 }
 
-export function unreachable(project: Project, found: Published): string | undefined {
+export function findUnreachableEndpoint(project: Project, found: PublishedEndpoints): string | undefined {
   for (const [key, name] of publishedBy(project.services))
     if (found.get(key) !== name) return `${key} reaches ${found.get(key) ?? "nothing"}, not ${name}`;
   return undefined;
 }
 
-export function unlisted(services: readonly Service[], found: Published): string | undefined {
+export function findUnlistedEndpoint(services: readonly Service[], found: PublishedEndpoints): string | undefined {
   const listed = publishedBy(services);
   for (const [key, name] of found) if (!listed.has(key)) return `${key} still reaches ${name}`;
   return undefined;
 }
 
-export function notRunning(project: Project, site: Site, containers: readonly Container[]): string | undefined {
+export function findContainerMismatch(
+  project: Project,
+  site: Site,
+  containers: readonly Container[],
+): string | undefined {
   for (const service of project.services) {
     const { name } = service;
     const replicas = replicasOf(containers, name);
     if (replicas.length !== service.replicas) return `${name} has ${replicas.length} of ${service.replicas} containers`;
-    const wanted = environmentOf(project, site, service);
+    const expectedEnvironment = environmentOf(project, site, service);
     for (const { image, environment } of replicas) {
       if (image !== imageName(service.image)) return `${name} runs ${image}`;
-      const variable = ["LEVEL", "PASSWORD", "RELEASE"].find((key) => environment[key] !== wanted[key]);
+      const variable = ["LEVEL", "PASSWORD", "RELEASE"].find((key) => environment[key] !== expectedEnvironment[key]);
       if (variable !== undefined) return `${name} has ${variable}=${environment[variable]}`;
     }
   }

@@ -77,13 +77,13 @@ export const hostName = (site: Site, host: string) => `${host}${site.suffix}.exa
  * Maps each mount path of a service to an ID of its data: "volume:KEY", "bind:DIRECTORY" or "anonymous:SERVICE:PATH".
  */
 export function dataOf({ volumes }: Project, { name, image, mounts }: Service): Map<string, string> {
-  const ofImage = image.startsWith("store") ? { [imageVolumePath]: { type: "anonymous" } as const } : {};
+  const imageMounts = image.startsWith("store") ? { [imageVolumePath]: { type: "anonymous" } as const } : {};
   const identify = (path: string, source: MountSource) => {
     if (source.type === "anonymous") return `anonymous:${name}:${path}`;
     return source.type === "bind" ? `bind:${source.directory}` : `volume:${volumes[source.key]?.firstKey}`;
   };
-  const all: Record<string, MountSource> = { ...ofImage, ...mounts };
-  return new Map(Object.entries(all).map(([path, source]) => [path, identify(path, source)]));
+  const allMounts: Record<string, MountSource> = { ...imageMounts, ...mounts };
+  return new Map(Object.entries(allMounts).map(([path, source]) => [path, identify(path, source)]));
 }
 
 /** Returns the service's environment variables, which the tests also use to identify its containers. */

@@ -12,7 +12,7 @@ import { edited } from "./edits.ts";
 import type { Version } from "./history.ts";
 import { markerFile } from "./markers.ts";
 import { Model } from "./model.ts";
-import { idsOf, unlisted } from "./observations.ts";
+import { findUnlistedEndpoint, idsOf } from "./observations.ts";
 import {
   type Deploy,
   firstProject,
@@ -51,7 +51,7 @@ const maxConfirmations = 3;
 class Sequence {
   readonly #model: Model;
   readonly #neighbour: Plan["setup"]["neighbour"];
-  readonly #compose: Comparison | undefined;
+  readonly #composeComparison: Comparison | undefined;
   /** True if the Git source took over existing objects, which it never prunes. */
   #sourceHasAdopted = false;
   /** The version behind each release number. It is tracked only if the plan has a rollback. */
@@ -61,7 +61,7 @@ class Sequence {
     this.#releases = operations.some(({ type }) => type === "rollback") ? new Map() : undefined;
     this.#model = model;
     this.#neighbour = setup.neighbour;
-    this.#compose = compose;
+    this.#composeComparison = compose;
   }
 
   /**
@@ -145,10 +145,10 @@ class Sequence {
   /** A rollback must behave like a deploy of the earlier files. */
   async #rollBack({ choice, ...options }: Rollback): Promise<void> {
     const model = this.#model;
-    const earlier = (await model.user.releases())
+    const earlierReleases = (await model.user.releases())
       .slice(1)
       .filter(({ number, outcome }) => outcome === "deployed" && this.#releases?.has(number));
-    const number = earlier[choice % earlier.length]?.number ?? 0;
+    const number = earlierReleases[choice % earlierReleases.length]?.number ?? 0;
     const version = this.#releases?.get(number);
     if (version === undefined) return;
     // The model does not support paused sources, so remove the source. A commit then behaves like a deploy of the same
@@ -193,8 +193,8 @@ class Sequence {
         : user.rollBack(restoredRelease, prunes, attempt),
     );
     model.deploying = undefined;
-    const isStopped = outcome.hazards.length > 0 && !outcome.wasKilled;
-    if (isStopped) rollBackHistory();
+    const wasStoppedByHazard = outcome.hazards.length > 0 && !outcome.wasKilled;
+    if (wasStoppedByHazard) rollBackHistory();
     else model.running = undefined;
     if (entry !== "git" && model.hasConfirmed("owner")) await user.removeSource();
 
@@ -219,12 +219,12 @@ class Sequence {
     }
     // After an interrupted deploy, which may be partly applied, the user keeps the edited files unless they cannot
     // work.
-    const isKept = outcome.status === "killed" && defects.length === 0;
-    if (isKept) model.accepted = project;
+    const keepsEdits = outcome.status === "killed" && defects.length === 0;
+    if (keepsEdits) model.accepted = project;
     model.project = { ...model.accepted, serial: project.serial };
     if (outcome.status === "killed") return;
     if (risks.length + defects.length === 0) violations.report("safe-edit-rejected", outcome.output);
-    else if (risks.length === 0 && !isStopped && running !== undefined)
+    else if (risks.length === 0 && !wasStoppedByHazard && running !== undefined)
       await this.#checkFailure(project, running.project);
   }
 
@@ -234,12 +234,12 @@ class Sequence {
    */
   #defectsOf(project: Project): string[] {
     const { markers } = this.#model;
-    const isMissing = Object.values(project.volumes).some(
+    const isExternalVolumeMissing = Object.values(project.volumes).some(
       ({ firstKey, isExternal }) => isExternal && !markers.has(`volume:${firstKey}`),
     );
     return [
       ...(project.services.some(({ image }) => image === "missing:1") ? ["image"] : []),
-      ...(isMissing ? ["external volume"] : []),
+      ...(isExternalVolumeMissing ? ["external volume"] : []),
       ...(project.migration && project.migration.outcome !== "succeeds" ? [project.migration.outcome] : []),
     ];
   }
@@ -250,25 +250,28 @@ class Sequence {
     if (defects === "image") {
       const names = (await model.containers()).map(({ environment }) => environment.SERVICE);
       const isKept = (name: string) => project.services.some((service) => service.name === name);
-      const down = previous.services.find(({ name }) => isKept(name) && !names.includes(name));
-      if (down !== undefined) model.violations.report("taken-down", `${down.name} no longer runs`);
+      const stoppedService = previous.services.find(({ name }) => isKept(name) && !names.includes(name));
+      if (stoppedService !== undefined) model.violations.report("taken-down", `${stoppedService.name} no longer runs`);
     }
     if (defects !== "fails") return;
     const services = [...project.services, ...model.history.orphansOf(project)];
     // Ignore loopback ports, because they belong to the old pod, which keeps running until its dependency is met.
-    const fromOutside = async () => new Map([...(await model.published())].filter(([key]) => !/^loopback/.test(key)));
-    await model.eventually("still-published", async () => unlisted(services, await fromOutside()));
+    const externallyPublishedPorts = async () =>
+      new Map([...(await model.published())].filter(([key]) => !/^loopback/.test(key)));
+    await model.eventually("still-published", async () =>
+      findUnlistedEndpoint(services, await externallyPublishedPorts()),
+    );
   }
 
   async #checkRunning(project: Project, composeArgv: readonly string[]): Promise<void> {
     const model = this.#model;
-    const compose = this.#compose;
+    const compose = this.#composeComparison;
     const paths = project.services.flatMap((service) => [...dataOf(project, service).keys()]);
-    const excused = paths.filter((path) => model.hasConfirmed("data", path));
+    const confirmedLossPaths = paths.filter((path) => model.hasConfirmed("data", path));
     const [isComparable] = await Promise.all([compose?.run(project, composeArgv), model.checkRunning(project)]);
     if (model.violations.isFatal) return;
     if (isComparable) {
-      await compose?.compareMarkers(project, (path) => excused.includes(path));
+      await compose?.compareMarkers(project, (path) => confirmedLossPaths.includes(path));
       await compose?.comparePorts(project);
     }
     await compose?.copyMarkers(project);
@@ -283,10 +286,10 @@ class Sequence {
     // A bind mount survives `--volumes` only if it was always deployed on the node. From another host it becomes a
     // volume.
     const isOnNode = model.history.attempts.every(({ entry }) => entry === "up" || entry === "apply");
-    const isKept = (data: string) =>
+    const survivesRemoval = (data: string) =>
       isExternal(data) || data === `volume:${sharedKey}` || (isOnNode && data.startsWith("bind"));
     const isGone = (data: string, isListed: boolean) =>
-      operation.volumes ? !isKept(data) : data.startsWith("anonymous") && isListed;
+      operation.volumes ? !survivesRemoval(data) : data.startsWith("anonymous") && isListed;
     const outcome = await this.#attempt(operation, async (attempt) => {
       const result = await user.remove(project, operation, attempt);
       if (result.hazards.length === 0) markers.forget(isGone);
@@ -299,7 +302,11 @@ class Sequence {
     if (outcome.status === "failed" && isExpectedToWork && outcome.hazards.length === 0)
       model.violations.report("command-fails", outcome.output);
     if (outcome.status === "killed" || outcome.status === "succeeded")
-      await this.#compose?.run(project, ["down", "--remove-orphans", ...(operation.volumes ? ["--volumes"] : [])]);
+      await this.#composeComparison?.run(project, [
+        "down",
+        "--remove-orphans",
+        ...(operation.volumes ? ["--volumes"] : []),
+      ]);
     if (outcome.status !== "succeeded") return;
     // Remove the source, because it would otherwise deploy the project again when the server restarts.
     await user.removeSource();
@@ -321,7 +328,7 @@ class Sequence {
       await this.#checkRunning(project, [command]);
       model.running = running;
     } else {
-      await this.#compose?.run(project, [command]);
+      await this.#composeComparison?.run(project, [command]);
       await model.checkOnlyRunning(model.history.orphansOf(project).map(({ name }) => name));
     }
   }

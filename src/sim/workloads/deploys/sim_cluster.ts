@@ -34,7 +34,7 @@ export class SimCluster implements DeployCluster {
   readonly #git: SimGit;
   readonly #volumes: SimDockerVolumes;
   /** The paths that were last written to each checkout. */
-  readonly #written = new Map<string, string[]>();
+  readonly #writtenPaths = new Map<string, string[]>();
 
   constructor(sim: Simulation) {
     this.#sim = sim;
@@ -70,10 +70,10 @@ export class SimCluster implements DeployCluster {
 
   async checkOut(checkout: Checkout, texts: Files): Promise<void> {
     const { path: directory, files } = this.#directoryOf(checkout);
-    for (const path of this.#written.get(directory) ?? []) files.files.delete(`${directory}/${path}`);
+    for (const path of this.#writtenPaths.get(directory) ?? []) files.files.delete(`${directory}/${path}`);
     for (const [path, text] of Object.entries(texts))
       void files.writeFile(`${directory}/${path}`, Buffer.from(text), 0o644);
-    this.#written.set(directory, Object.keys(texts));
+    this.#writtenPaths.set(directory, Object.keys(texts));
   }
 
   wherry(checkout: Checkout, argv: readonly string[], killAfterMs: number): Promise<CommandResult> {
@@ -144,7 +144,7 @@ export class SimCluster implements DeployCluster {
           readOnly: false,
         })),
       ];
-      const onHost = (path: string) => {
+      const hostPathOf = (path: string) => {
         const mount = mounts.find(({ containerPath }) => path.startsWith(`${containerPath}/`));
         return mount ? `${mount.hostPath}${path.slice(mount.containerPath.length)}` : `/containers/${id}${path}`;
       };
@@ -154,8 +154,8 @@ export class SimCluster implements DeployCluster {
         image: config.image,
         environment: Object.fromEntries(config.env.map(({ name, value }) => [name, value])),
         writable: new Map(mounts.flatMap((mount) => (mount.readOnly ? [] : [[mount.containerPath, mount.hostPath]]))),
-        read: async (path) => files.text(onHost(path)),
-        write: (path, text) => files.writeFile(onHost(path), Buffer.from(text), 0o644),
+        read: async (path) => files.text(hostPathOf(path)),
+        write: (path, text) => files.writeFile(hostPathOf(path), Buffer.from(text), 0o644),
       };
     });
   }

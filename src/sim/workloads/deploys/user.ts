@@ -72,8 +72,8 @@ export class User {
 
   async deploy(project: Project, entry: EntryPoint, prunes: boolean, attempt: Attempt): Promise<Outcome> {
     this.#host = entry === "up" || entry === "apply" ? "node" : "laptop";
-    if (entry === "route") return this.#throughRoute(project, prunes, attempt);
-    if (entry === "git") return { ...(await this.#throughGit(project, prunes, attempt)), prunes };
+    if (entry === "route") return this.#deployViaRoute(project, prunes, attempt);
+    if (entry === "git") return { ...(await this.#deployViaGit(project, prunes, attempt)), prunes };
     if (entry.endsWith("apply")) return this.run(project, ["apply", "-f", "compose.yaml"], attempt);
     const argv = ["compose", "up", "-d", ...(prunes ? ["--remove-orphans"] : [])];
     return { ...(await this.run(project, argv, attempt)), prunes };
@@ -150,7 +150,7 @@ export class User {
     return { ...(await working), status: "killed", hazards: [] };
   }
 
-  async #throughRoute(project: Project, wantsPruning: boolean, { allow, killAfterMs }: Attempt): Promise<Outcome> {
+  async #deployViaRoute(project: Project, wantsPruning: boolean, { allow, killAfterMs }: Attempt): Promise<Outcome> {
     const files = Object.entries(filesOf(project, this.#site)).map(([path, text]) => ({ path, text }));
     const variables = project.password === undefined ? {} : { PASSWORD: project.password };
     let prunes = wantsPruning;
@@ -183,17 +183,17 @@ export class User {
     });
   }
 
-  async #throughGit(project: Project, prunes: boolean, { allow, killAfterMs }: Attempt): Promise<Outcome> {
+  async #deployViaGit(project: Project, prunes: boolean, { allow, killAfterMs }: Attempt): Promise<Outcome> {
     const name = this.#sourceName;
     const variable = project.password === undefined ? "PASSWORD-" : `PASSWORD=${project.password}`;
     const flags = [prunes ? "--prune" : "--no-prune", "-e", variable];
     const settings = flags.join(" ");
     const { source } = this;
     const commit = source?.waitingCommit;
-    const approves = commit !== undefined && allow.length > 0 && source?.settings === settings;
-    const url = approves ? "" : await this.#cluster.push(name, filesOf(project, this.#site));
+    const shouldApprove = commit !== undefined && allow.length > 0 && source?.settings === settings;
+    const url = shouldApprove ? "" : await this.#cluster.push(name, filesOf(project, this.#site));
     let argv = ["source", "sync", name];
-    if (approves) argv = ["source", "approve", name, commit];
+    if (shouldApprove) argv = ["source", "approve", name, commit];
     // Use a long polling interval, so that the test decides when a commit is applied.
     else if (source === undefined) argv = ["source", "add", url, "--interval", "24h", ...flags, ...allowFlags(allow)];
     else if (source.settings !== settings) argv = ["source", "set", name, ...flags, ...allowFlags(allow)];
@@ -202,13 +202,17 @@ export class User {
       this.source = { settings };
       return outcome;
     }
-    const shown = await this.#cluster.wherry(this.#checkout, ["source", "show", name, "-o", "json"], commandLimitMs);
-    if (shown.stdout.trim() === "") return outcome;
-    const waiting = WaitingSource.safeParse(JSON.parse(shown.stdout)).data?.status.error;
+    const showResult = await this.#cluster.wherry(
+      this.#checkout,
+      ["source", "show", name, "-o", "json"],
+      commandLimitMs,
+    );
+    if (showResult.stdout.trim() === "") return outcome;
+    const waiting = WaitingSource.safeParse(JSON.parse(showResult.stdout)).data?.status.error;
     // A failed `source set` may or may not have stored the settings. Forget them, so that the next deploy sets them
     // again.
-    const isSet = argv[1] !== "set" || outcome.output.includes("source approve");
-    this.source = { settings: isSet ? settings : "", waitingCommit: waiting?.commit.id };
+    const areSettingsStored = argv[1] !== "set" || outcome.output.includes("source approve");
+    this.source = { settings: areSettingsStored ? settings : "", waitingCommit: waiting?.commit.id };
     if (outcome.status === "killed" || outcome.hazards.length > 0) return outcome;
     return { ...outcome, hazards: waiting?.hazards.map(({ id }) => id) ?? [] };
   }

@@ -49,7 +49,7 @@ export class FleetChecker {
   /** Recently terminated pods that were ready. */
   #terminated: { readonly workload: string; readonly atMs: number; readonly isEvicted: boolean }[] = [];
   /** When each Job index succeeded, by "uid/index". */
-  readonly #succeeded = new Map<string, number>();
+  readonly #succeededAtMs = new Map<string, number>();
   /** The UIDs of pods that users have tried to evict. Each disruption budget allows one unavailable pod. */
   readonly evicted = new Set<string>();
   #violation: Violation | undefined;
@@ -89,10 +89,10 @@ export class FleetChecker {
   /** Checks that no other pod runs with this pod's name, or uses its volumes on another node. */
   #onContainerStarted(node: SimulatedNode, podUid: string): void {
     for (const { config, state } of node.engine.containers.values())
-      if (config.pod.uid === podUid && state === "running") this.#compare(node, config);
+      if (config.pod.uid === podUid && state === "running") this.#checkForConflicts(node, config);
   }
 
-  #compare(node: SimulatedNode, config: ContainerConfig): void {
+  #checkForConflicts(node: SimulatedNode, config: ContainerConfig): void {
     const { name, uid } = config.pod;
     // Skip the replicated-volume workload (ledger.ts), because a failover starts its pod while the old one is frozen.
     // It has its own checks.
@@ -113,12 +113,12 @@ export class FleetChecker {
 
   #onDeployment(type: string, { metadata, spec, status }: Observed<Deployment>): void {
     const { replicas = 1, strategy } = spec;
-    const missing = Number(strategy?.rollingUpdate?.maxUnavailable ?? 0);
+    const maxUnavailable = Number(strategy?.rollingUpdate?.maxUnavailable ?? 0);
     this.#recordBound(
       type,
       metadata,
       replicas,
-      missing,
+      maxUnavailable,
       status.replicas === replicas && status.updatedReplicas === replicas,
     );
   }
@@ -129,8 +129,8 @@ export class FleetChecker {
   }
 
   #onDaemonSet(type: string, { metadata, spec, status }: Observed<DaemonSet>): void {
-    const missing = Number(spec.updateStrategy?.rollingUpdate?.maxUnavailable ?? 1);
-    this.#recordBound(type, metadata, status.desiredNumberScheduled, missing, false);
+    const maxUnavailable = Number(spec.updateStrategy?.rollingUpdate?.maxUnavailable ?? 1);
+    this.#recordBound(type, metadata, status.desiredNumberScheduled, maxUnavailable, false);
   }
 
   /**
@@ -140,14 +140,14 @@ export class FleetChecker {
   #recordBound(
     type: string,
     { name }: { readonly name: string },
-    wanted: number,
-    missing: number,
+    desiredCount: number,
+    maxUnavailable: number,
     isSteady: boolean,
   ): void {
     const atMs = this.#clock.monotonicMs();
     const history = this.#bounds.get(name) ?? [];
     const from = history.findLastIndex((entry) => entry.isSteady && entry.atMs < atMs - 2 * settleMs);
-    const bound = { atMs, wanted: type === "DELETED" ? 0 : wanted, missing, isSteady };
+    const bound = { atMs, wanted: type === "DELETED" ? 0 : desiredCount, missing: maxUnavailable, isSteady };
     this.#bounds.set(name, [...history.slice(Math.max(0, from)), bound]);
   }
 
@@ -159,8 +159,8 @@ export class FleetChecker {
     this.#checkJobIndex(type, pod);
     const isTerminating = pod.metadata.deletionTimestamp !== undefined || type === "DELETED";
     if (!isTerminating || before === undefined || before.metadata.deletionTimestamp !== undefined) return;
-    const isLost = podCondition(pod, "DisruptionTarget") !== undefined && !this.evicted.has(uid);
-    if (isPodReady(before) && !isPodTerminal(before) && !isLost) this.#checkTermination(pod);
+    const isInvoluntary = podCondition(pod, "DisruptionTarget") !== undefined && !this.evicted.has(uid);
+    if (isPodReady(before) && !isPodTerminal(before) && !isInvoluntary) this.#checkTermination(pod);
   }
 
   /** Checks that enough other pods are ready, or were until just now, when a ready pod is terminated. */
@@ -177,7 +177,7 @@ export class FleetChecker {
     }).length;
     // As in Kubernetes, rollouts and evictions are not coordinated. So a rollout is not blamed for recent evictions,
     // and the reverse.
-    const concurrent = this.#terminated.filter(
+    const uncoordinatedCount = this.#terminated.filter(
       (other) => other.workload === workload && other.isEvicted !== isEvicted,
     ).length;
     this.#terminated.push({ workload, atMs, isEvicted });
@@ -185,7 +185,7 @@ export class FleetChecker {
       const bounds = this.#bounds.get(workload) ?? [];
       if (bounds.length === 0) return;
       const requiredCount = Math.min(...bounds.map(({ wanted, missing }) => wanted - (isEvicted ? 1 : missing)));
-      if (availableCount + concurrent < requiredCount)
+      if (availableCount + uncoordinatedCount < requiredCount)
         this.#report(
           `${metadata.name} was terminated while ${availableCount} other pods of ${workload} were available, but ${requiredCount} are required`,
         );
@@ -198,10 +198,10 @@ export class FleetChecker {
     if (job === undefined || index === undefined) return;
     const key = `${job.uid}/${index}`;
     const nowMs = this.#clock.monotonicMs();
-    const succeededMs = this.#succeeded.get(key);
+    const succeededMs = this.#succeededAtMs.get(key);
     if (type === "ADDED" && succeededMs !== undefined && succeededMs < nowMs - settleMs)
       this.#report(`Index ${index} of ${job.name} runs again as ${metadata.name}, although it has succeeded`);
-    if (status.phase === "Succeeded" && succeededMs === undefined) this.#succeeded.set(key, nowMs);
+    if (status.phase === "Succeeded" && succeededMs === undefined) this.#succeededAtMs.set(key, nowMs);
   }
 }
 

@@ -18,11 +18,11 @@ export async function fleetDifferences(nodes: readonly SimulatedNode[], via: Sim
   const { client } = via.server;
   const inNamespace = { namespace };
   const differences: string[] = [];
-  const expect = (description: string, status: object, isDone: boolean) => {
+  const reportUnless = (description: string, status: object, isDone: boolean) => {
     if (!isDone) differences.push(`${description}: ${JSON.stringify(status)}`);
   };
   for (const { metadata, status } of (await client.list(nodeKind)).items)
-    expect(
+    reportUnless(
       `node ${metadata.name}`,
       status,
       status.conditions?.some(({ type, status: value }) => type === "Ready" && value === "True") === true,
@@ -30,22 +30,26 @@ export async function fleetDifferences(nodes: readonly SimulatedNode[], via: Sim
   for (const { metadata, spec, status } of (await client.list(deploymentKind, inNamespace)).items) {
     const { replicas = 0, updatedReplicas = 0, availableReplicas = 0, observedGeneration } = status;
     const isDone = [replicas, updatedReplicas, availableReplicas].every((count) => count === spec.replicas);
-    expect(`deployment ${metadata.name}`, status, isDone && observedGeneration === metadata.generation);
+    reportUnless(`deployment ${metadata.name}`, status, isDone && observedGeneration === metadata.generation);
   }
   for (const { metadata, spec, status } of (await client.list(statefulSetKind, inNamespace)).items) {
     const { replicas, updatedReplicas = 0, availableReplicas = 0, observedGeneration } = status;
     const isDone = [replicas, updatedReplicas, availableReplicas].every((count) => count === spec.replicas);
     const isCurrent = status.currentRevision === status.updateRevision;
-    expect(`statefulset ${metadata.name}`, status, isDone && isCurrent && observedGeneration === metadata.generation);
+    reportUnless(
+      `statefulset ${metadata.name}`,
+      status,
+      isDone && isCurrent && observedGeneration === metadata.generation,
+    );
   }
   for (const { metadata, status } of (await client.list(daemonSetKind, inNamespace)).items) {
     const { desiredNumberScheduled, updatedNumberScheduled = 0, numberAvailable = 0, observedGeneration } = status;
     const isDone = desiredNumberScheduled === nodes.length && updatedNumberScheduled === desiredNumberScheduled;
     const isAvailable = numberAvailable === desiredNumberScheduled && observedGeneration === metadata.generation;
-    expect(`daemonset ${metadata.name}`, status, isDone && isAvailable);
+    reportUnless(`daemonset ${metadata.name}`, status, isDone && isAvailable);
   }
   for (const { metadata, spec, status } of (await client.list(replicationControllerKind, inNamespace)).items)
-    expect(
+    reportUnless(
       `replicationcontroller ${metadata.name}`,
       status,
       status.replicas === spec.replicas && (status.availableReplicas ?? 0) === spec.replicas,
@@ -53,27 +57,27 @@ export async function fleetDifferences(nodes: readonly SimulatedNode[], via: Sim
   for (const { metadata, status } of (await client.list(jobKind, inNamespace)).items) {
     if (metadata.ownerReferences !== undefined) continue;
     const isFinished = status.conditions?.some(({ type }) => type === "Complete" || type === "Failed") === true;
-    expect(`job ${metadata.name}`, status, isFinished);
+    reportUnless(`job ${metadata.name}`, status, isFinished);
   }
   const pods = (await client.list(podKind, inNamespace)).items.filter(
     ({ metadata }) => !metadata.labels?.[workloadLabel]?.startsWith("cronjob"),
   );
   const podsByUid = new Map(pods.map((pod) => [pod.metadata.uid, pod]));
   for (const pod of pods)
-    expect(`pod ${pod.metadata.name} of ${pod.spec.nodeName}`, pod.status, isPodReady(pod) || isPodTerminal(pod));
+    reportUnless(`pod ${pod.metadata.name} of ${pod.spec.nodeName}`, pod.status, isPodReady(pod) || isPodTerminal(pod));
 
   // Each running container must belong to a pod that the API has on that node.
-  const running = new Set<string>();
+  const runningPodUids = new Set<string>();
   for (const { name, engine } of nodes)
     for (const { config, state } of engine.containers.values()) {
       const pod = podsByUid.get(config.pod.uid);
       if (config.pod.namespace !== namespace) continue;
       if (state !== "running" || config.pod.name.startsWith("cronjob")) continue;
-      running.add(config.pod.uid);
+      runningPodUids.add(config.pod.uid);
       if (pod === undefined) differences.push(`the pod ${config.pod.name} was deleted but still runs on ${name}`);
       else if (pod.spec.nodeName !== name) differences.push(`the pod ${config.pod.name} runs on ${name}`);
     }
   for (const [uid, pod] of podsByUid)
-    if (isPodReady(pod) && !running.has(uid)) differences.push(`the pod ${pod.metadata.name} is not running`);
+    if (isPodReady(pod) && !runningPodUids.has(uid)) differences.push(`the pod ${pod.metadata.name} is not running`);
   return differences;
 }

@@ -66,20 +66,20 @@ test(
       await clock.complete(client.create(statefulSetKind, set), 5000);
       await clock.advance(20_000);
       const { items } = await clock.complete(client.list(podKind), 5000);
-      const lost = items.find((pod) => pod.spec.nodeName === last.name)?.metadata;
-      if (lost === undefined) throw new Error("the pods are on all servers");
-      const uidNow = async () => (await clock.complete(client.get(podKind, lost), 20_000)).metadata.uid;
+      const partitionedPod = items.find((pod) => pod.spec.nodeName === last.name)?.metadata;
+      if (partitionedPod === undefined) throw new Error("the pods are on all servers");
+      const currentUid = async () => (await clock.complete(client.get(podKind, partitionedPod), 20_000)).metadata.uid;
 
       last.sharedNetwork.network.partition(["n3"], ["n1", "n2"]);
       await clock.advance(10_000);
-      await clock.complete(client.delete(podKind, lost), 20_000);
+      await clock.complete(client.delete(podKind, partitionedPod), 20_000);
       await clock.advance(600_000);
-      expect(await uidNow()).toBe(lost.uid);
+      expect(await currentUid()).toBe(partitionedPod.uid);
       checker.check();
-      await clock.complete(client.delete(podKind, lost, { gracePeriodSeconds: 0 }), 20_000);
+      await clock.complete(client.delete(podKind, partitionedPod, { gracePeriodSeconds: 0 }), 20_000);
       await clock.advance(20_000);
-      expect(await uidNow()).not.toBe(lost.uid);
-      expect(() => checker.check()).toThrow(`Two pods named ${lost.name} are running`);
+      expect(await currentUid()).not.toBe(partitionedPod.uid);
+      expect(() => checker.check()).toThrow(`Two pods named ${partitionedPod.name} are running`);
     }),
   120_000,
 );

@@ -60,19 +60,19 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
   ).flat();
   const user = new FleetUser(sim, nodes, checker, options.forces ?? false);
   const ledger = new Ledger(sim, nodes, first);
-  const end = new AbortController();
-  sim.signal.addEventListener("abort", () => end.abort());
+  const stopController = new AbortController();
+  sim.signal.addEventListener("abort", () => stopController.abort());
 
   const work = async (): Promise<FleetReport> => {
     await ledger.create();
     const untilMs = clock.monotonicMs() + options.minutes * 60_000;
     await Promise.all([faults.run(untilMs), user.run(workloadSpecs, 2 * (workloadSpecs.length - small), untilMs)]);
     trace.note("the faults are over");
-    const healedMs = clock.monotonicMs();
+    const faultsEndedMs = clock.monotonicMs();
     await converge(sim, nodes, first);
     await ledger.converge();
     const { items } = await first.client.list(podKind, { namespace });
-    const convergedMs = clock.monotonicMs() - healedMs;
+    const convergedMs = clock.monotonicMs() - faultsEndedMs;
     trace.note(`converged after ${convergedMs} ms`);
     return {
       changes: user.changes,
@@ -82,30 +82,34 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
       convergedMs,
     };
   };
-  const never = () => new Promise<never>(() => undefined);
+  const neverSettle = () => new Promise<never>(() => undefined);
   const check = async () => {
-    while (!end.signal.aborted) {
-      await sleep(clock, 500, end.signal);
+    while (!stopController.signal.aborted) {
+      await sleep(clock, 500, stopController.signal);
       checker.check();
     }
-    return never();
+    return neverSettle();
   };
-  const background = [check(), ledger.run(end.signal).then(never), faults.supervise(end.signal).then(never)];
-  for (const each of checker.checkers) background.push(each.run(end.signal).then(never));
+  const background = [
+    check(),
+    ledger.run(stopController.signal).then(neverSettle),
+    faults.supervise(stopController.signal).then(neverSettle),
+  ];
+  for (const each of checker.checkers) background.push(each.run(stopController.signal).then(neverSettle));
   try {
     const limitMs = options.minutes * 60_000 + convergeLimitMs + 600_000;
     return await clock.complete(Promise.race([work(), ...background]), limitMs, "the fleet's workload");
   } finally {
-    end.abort();
+    stopController.abort();
   }
 }
 
-async function converge({ clock }: Simulation, nodes: readonly SimulatedNode[], via: SimulatedNode): Promise<void> {
+async function converge({ clock }: Simulation, nodes: readonly SimulatedNode[], apiNode: SimulatedNode): Promise<void> {
   const startedMs = clock.monotonicMs();
   while (true) {
     let differences: string[];
     try {
-      differences = await fleetDifferences(nodes, via);
+      differences = await fleetDifferences(nodes, apiNode);
     } catch (error) {
       if (!(error instanceof StatusError)) throw error;
       differences = [`the API is not responding: ${error.message}`];

@@ -26,7 +26,7 @@ const tickMs = 500;
 const maxLostMs = 75_000;
 const convergeLimitMs = 15 * 60_000;
 
-const broken = (message: string) => new Violation("correctness", message);
+const correctnessViolation = (message: string) => new Violation("correctness", message);
 
 export class Ledger {
   /** The volume's latest replication state, as delivered by the watch. */
@@ -51,17 +51,17 @@ export class Ledger {
   #violation: Violation | undefined;
   readonly #sim: Simulation;
   readonly #nodes: readonly SimulatedNode[];
-  readonly #via: SimulatedNode;
+  readonly #apiNode: SimulatedNode;
   readonly #lossyEpochs = new Set<number>();
 
-  constructor(sim: Simulation, nodes: readonly SimulatedNode[], via: SimulatedNode) {
+  constructor(sim: Simulation, nodes: readonly SimulatedNode[], apiNode: SimulatedNode) {
     this.#sim = sim;
     this.#nodes = nodes;
-    this.#via = via;
+    this.#apiNode = apiNode;
   }
 
   async create(parameters: Record<string, string> = { failoverAfter: "30s" }): Promise<void> {
-    const { client } = this.#via;
+    const { client } = this.#apiNode;
     const name = "ledger";
     await client.create(namespaceKind, { metadata: { name: ledgerNamespace } });
     await client.create(storageClassKind, {
@@ -98,7 +98,7 @@ export class Ledger {
   /** Writes and checks until the signal is aborted. Throws the first violation. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#sim;
-    const watch = new WatchChecker(persistentVolumeKind, this.#via, new Model(), clock, (_type, volume) => {
+    const watch = new WatchChecker(persistentVolumeKind, this.#apiNode, new Model(), clock, (_type, volume) => {
       const record = replicaRecordOf(volume);
       if (record === undefined || volume.spec.claimRef?.namespace !== ledgerNamespace) return;
       [this.volume, this.record] = [volume.metadata.name, record];
@@ -119,33 +119,36 @@ export class Ledger {
   async converge(): Promise<void> {
     const { clock } = this.#sim;
     const startedMs = clock.monotonicMs();
-    const withData = () => this.#nodes.filter(({ pool }) => pool.read(this.volume) !== undefined);
+    const nodesWithData = () => this.#nodes.filter(({ pool }) => pool.read(this.volume) !== undefined);
     const isSettled = () =>
-      this.record?.state === "Protected" && this.writers()[0]?.name === this.record.holder && withData().length === 1;
+      this.record?.state === "Protected" &&
+      this.writers()[0]?.name === this.record.holder &&
+      nodesWithData().length === 1;
     while (!isSettled()) {
       if (clock.monotonicMs() - startedMs > convergeLimitMs)
         throw new Violation("liveness", `The ledger's volume has not recovered: ${JSON.stringify(this.record)}`);
       await sleep(clock, tickMs);
     }
-    await this.#checkKept();
+    await this.#checkLossesRecoverable();
     // Check this last, because only now has the watch certainly delivered every record.
-    if (this.losses.length > this.#lossyEpochs.size) throw broken("A switchover has lost entries of the ledger");
+    if (this.losses.length > this.#lossyEpochs.size)
+      throw correctnessViolation("A switchover has lost entries of the ledger");
   }
 
   #noteHolder(epoch: number, holder: string): void {
     const knownHolder = this.#holders.get(epoch) ?? holder;
     if (knownHolder !== holder)
-      this.#violation ??= broken(`Epoch ${epoch} has two holders: ${knownHolder} and ${holder}`);
+      this.#violation ??= correctnessViolation(`Epoch ${epoch} has two holders: ${knownHolder} and ${holder}`);
     this.#holders.set(epoch, holder);
   }
 
   async #tick(): Promise<void> {
     const writers = this.writers();
     if (writers.length > 1 && !this.isManual)
-      throw broken(`The ledger has two writers: ${writers.map(({ name }) => name).join(" and ")}`);
+      throw correctnessViolation(`The ledger has two writers: ${writers.map(({ name }) => name).join(" and ")}`);
     for (const { name, pool } of writers) {
       const data = pool.read(this.volume);
-      if (data === undefined) throw broken(`The ledger's pod runs on ${name}, which has no data`);
+      if (data === undefined) throw correctnessViolation(`The ledger's pod runs on ${name}, which has no data`);
       const epoch = (await pool.readEpoch(this.volume)) ?? 1;
       this.#noteHolder(epoch, name);
       if (this.isIdle || pool.isFull || epoch < this.#writtenInEpoch) continue;
@@ -155,15 +158,15 @@ export class Ledger {
       this.#writtenInEpoch = epoch;
       pool.write(this.volume, file, this.text, { sync: true });
     }
-    await this.#checkKept();
+    await this.#checkLossesRecoverable();
   }
 
   #noteLoss(remaining: string, epoch: number): void {
-    if (epoch === this.#writtenInEpoch) throw broken(`The ledger has changed within epoch ${epoch}`);
+    if (epoch === this.#writtenInEpoch) throw correctnessViolation(`The ledger has changed within epoch ${epoch}`);
     const lost = this.text.slice(remaining.length).split(",").slice(0, -1).map(Number);
     const lostMs = lost.length * tickMs;
     if (!this.isManual && (!this.text.startsWith(remaining) || lostMs > maxLostMs))
-      throw broken(`A failover has lost ${lostMs} ms of the ledger, or has changed earlier entries`);
+      throw correctnessViolation(`A failover has lost ${lostMs} ms of the ledger, or has changed earlier entries`);
     this.losses.push({ text: this.text, lostMs });
   }
 
@@ -171,7 +174,7 @@ export class Ledger {
    * Checks that entries dropped by a failover are still in the former holder's data, or in a snapshot that is never
    * pruned.
    */
-  async #checkKept(): Promise<void> {
+  async #checkLossesRecoverable(): Promise<void> {
     if (this.losses.length === 0) return;
     const texts: string[] = [];
     for (const { pool } of this.#nodes) {
@@ -182,6 +185,6 @@ export class Ledger {
         texts.push(pool.read(this.volume, name)?.[file] ?? "");
     }
     if (!this.losses.every(({ text }) => texts.some((each) => each.startsWith(text))))
-      throw broken("A promotion has destroyed entries of the ledger");
+      throw correctnessViolation("A promotion has destroyed entries of the ledger");
   }
 }

@@ -44,9 +44,10 @@ const kinds = [
  * and the others with up to three.
  */
 export function workloadSpecsOf(random: SeededRandom, number: number, isSmall: boolean): WorkloadSpec[] {
-  const drawn = kinds[number % kinds.length] ?? "Deployment";
+  const kindInCycle = kinds[number % kinds.length] ?? "Deployment";
   // These two kinds cannot be small: a DaemonSet runs on every node, and a CronJob runs repeatedly.
-  const kind = isSmall && (drawn === "DaemonSet" || drawn === "CronJob") ? "ReplicationController" : drawn;
+  const kind =
+    isSmall && (kindInCycle === "DaemonSet" || kindInCycle === "CronJob") ? "ReplicationController" : kindInCycle;
   const name = `${kind.toLowerCase()}-${number}`;
   // Every second StatefulSet has a volume.
   const workloadSpec = workloadSpecOf(random, kind, name, number % 10 === 1, isSmall ? 1 : 3);
@@ -60,11 +61,11 @@ function workloadSpecOf(
   random: SeededRandom,
   kind: (typeof kinds)[number],
   name: string,
-  hasData: boolean,
+  hasVolume: boolean,
   maxReplicas: number,
 ): WorkloadSpec {
   const labels = { [workloadLabel]: name };
-  const volumeMounts = hasData ? { volumeMounts: [{ name: "data", mountPath: "/data" }] } : {};
+  const volumeMounts = hasVolume ? { volumeMounts: [{ name: "data", mountPath: "/data" }] } : {};
   const container = (image: string) => ({ name: "app", image, ...volumeMounts });
   const image = () => random.pick(["nginx:1", "nginx:2"]);
   const template = (): PodTemplateSpec => ({
@@ -87,7 +88,7 @@ function workloadSpecOf(
     case "StatefulSet": {
       const podManagementPolicy = random.pick(["OrderedReady", "Parallel"]);
       const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
-      const claims = hasData ? { volumeClaimTemplates: [{ metadata: { name: "data" }, spec: claim }] } : {};
+      const claims = hasVolume ? { volumeClaimTemplates: [{ metadata: { name: "data" }, spec: claim }] } : {};
       const spec = { replicas, selector, serviceName: name, podManagementPolicy, template: template(), ...claims };
       return { kind: statefulSetKind, name, body: { spec }, change: changeImageOrReplicas };
     }

@@ -18,14 +18,14 @@ export class FleetUser {
   readonly #sim: Simulation;
   readonly #nodes: readonly SimulatedNode[];
   readonly #checker: FleetChecker;
-  readonly #forces: boolean;
+  readonly #shouldForceDelete: boolean;
 
   /**
    * If `shouldForceDelete` is true, pods are force-deleted instead of evicted. That deliberately violates the
    * invariants.
    */
-  constructor(sim: Simulation, nodes: readonly SimulatedNode[], checker: FleetChecker, forces: boolean) {
-    this.#forces = forces;
+  constructor(sim: Simulation, nodes: readonly SimulatedNode[], checker: FleetChecker, shouldForceDelete: boolean) {
+    this.#shouldForceDelete = shouldForceDelete;
     this.#sim = sim;
     this.#nodes = nodes;
     this.#checker = checker;
@@ -56,12 +56,12 @@ export class FleetUser {
   async #changeAndEvict(workloadSpecs: readonly WorkloadSpec[], pauseMs: number, untilMs: number): Promise<void> {
     const { clock } = this.#sim;
     const random = this.#sim.random.fork();
-    const budgeted = new Set(
+    const budgetNames = new Set(
       workloadSpecs.filter(({ kind }) => kind === podDisruptionBudgetKind).map(({ name }) => name),
     );
     while (clock.monotonicMs() < untilMs) {
       await sleep(clock, random.below(2 * pauseMs));
-      const pod = random.chance(0.3) ? this.#checker.somePod(random, budgeted) : undefined;
+      const pod = random.chance(0.3) ? this.#checker.somePod(random, budgetNames) : undefined;
       const workloadSpec = workloadSpecs[random.below(workloadSpecs.length)];
       if (pod !== undefined) await this.#evict(pod.metadata);
       else if (workloadSpec !== undefined) await this.#change(workloadSpec);
@@ -88,7 +88,7 @@ export class FleetUser {
     const deleteOptions = { preconditions: { uid } };
     const body = { apiVersion: "policy/v1", kind: "Eviction", metadata: { namespace, name }, deleteOptions };
     const pod = { resource: podKind, namespace, name };
-    const call = this.#forces
+    const call = this.#shouldForceDelete
       ? ({ ...pod, verb: "delete", body: { gracePeriodSeconds: 0 } } as const)
       : ({ ...pod, verb: "create", subresource: "eviction", body } as const);
     this.#checker.evicted.add(uid);

@@ -8,7 +8,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { SimulatedNode } from "../../node.ts";
 import type { SeededRandom } from "../../random.ts";
 import type { Trace } from "../../trace.ts";
-import { broken, Violation } from "../../violation.ts";
+import { throwViolation, Violation } from "../../violation.ts";
 import { type Mark, type Model, outcomeOf } from "./model.ts";
 
 export const namespace = "default";
@@ -33,12 +33,12 @@ export class WorkloadClient {
   readonly #context: WorkloadContext;
   readonly #random: SeededRandom;
   readonly #id: string;
-  #marks = 0;
+  #markCount = 0;
   readonly counts = { acknowledged: 0, refused: 0, unknown: 0, reads: 0 };
   /** The resource version of each acknowledged ConfigMap write. A watch must have delivered all of them. */
   readonly configMapVersions: string[] = [];
   /** An earlier version of a ConfigMap. An update that is based on it must get a conflict. */
-  #overwritten: Observed<ConfigMap> | undefined;
+  #staleConfigMap: Observed<ConfigMap> | undefined;
 
   constructor(id: string, context: WorkloadContext, random: SeededRandom) {
     this.#id = id;
@@ -76,26 +76,26 @@ export class WorkloadClient {
     const mark = this.#nextMark();
     const metadata = { namespace, name, annotations: { [markKey]: mark } };
     const filler = "x".repeat(this.#random.chance(0.1) ? this.#random.below(50_000) : 10);
-    const present = await this.#readCurrent(configMapKind, name);
-    if (present === "unclear") return;
-    if (present === undefined) {
+    const current = await this.#readCurrent(configMapKind, name);
+    if (current === "unclear") return;
+    if (current === undefined) {
       await this.#write(configMapKind, name, mark, [], () =>
         client.create(configMapKind, { metadata, data: { mark, filler } }),
       );
     } else if (this.#random.chance(0.2)) {
       await this.#delete(configMapKind, name);
-    } else if (this.#overwritten?.metadata.name === name && this.#random.chance(0.3)) {
-      const stale = editable(this.#overwritten);
+    } else if (this.#staleConfigMap?.metadata.name === name && this.#random.chance(0.3)) {
+      const stale = editable(this.#staleConfigMap);
       stale.data = { mark, filler };
       stale.metadata = { ...stale.metadata, annotations: { [markKey]: mark } };
       const outcome = await this.#write(configMapKind, name, mark, [409], () => client.update(configMapKind, stale));
-      if (outcome === "acknowledged") broken(`configmap ${name} was overwritten with a stale resourceVersion`);
+      if (outcome === "acknowledged") throwViolation(`configmap ${name} was overwritten with a stale resourceVersion`);
     } else {
-      const copy = editable(present);
+      const copy = editable(current);
       copy.data = { mark, filler };
       copy.metadata = { ...copy.metadata, annotations: { [markKey]: mark } };
       const outcome = await this.#write(configMapKind, name, mark, [], () => client.update(configMapKind, copy));
-      if (outcome === "acknowledged") this.#overwritten = present;
+      if (outcome === "acknowledged") this.#staleConfigMap = current;
     }
   }
 
@@ -103,9 +103,9 @@ export class WorkloadClient {
     const { client } = this.#context.node;
     const random = this.#random;
     const mark = this.#nextMark();
-    const present = await this.#readCurrent(deploymentKind, name);
-    if (present === "unclear") return;
-    if (present === undefined) {
+    const current = await this.#readCurrent(deploymentKind, name);
+    if (current === "unclear") return;
+    if (current === undefined) {
       await this.#write(deploymentKind, name, mark, [], () =>
         client.create(deploymentKind, this.#newDeployment(name, mark)),
       );
@@ -116,7 +116,7 @@ export class WorkloadClient {
       return;
     }
     const metadata = { annotations: { [markKey]: mark } };
-    const containers = present.spec.template.spec?.containers.map((container) => ({
+    const containers = current.spec.template.spec?.containers.map((container) => ({
       ...container,
       image: random.pick(["nginx:1", "nginx:2", "nginx:3"]),
     }));
@@ -167,9 +167,9 @@ export class WorkloadClient {
   async #changeService(name: string): Promise<void> {
     const { client } = this.#context.node;
     const mark = this.#nextMark();
-    const present = await this.#readCurrent(serviceKind, name);
-    if (present === "unclear") return;
-    if (present !== undefined) {
+    const current = await this.#readCurrent(serviceKind, name);
+    if (current === "unclear") return;
+    if (current !== undefined) {
       if (this.#random.chance(0.3)) await this.#delete(serviceKind, name);
       return;
     }
@@ -181,7 +181,7 @@ export class WorkloadClient {
   }
 
   #nextMark(): string {
-    return `${this.#id}.${++this.#marks}`;
+    return `${this.#id}.${++this.#markCount}`;
   }
 
   /** Reads the object and checks it against the model. Returns "unclear" if the node does not respond. */
@@ -241,9 +241,9 @@ export class WorkloadClient {
     } catch (error) {
       if (error instanceof Violation) throw error;
       if (error instanceof StatusError && error.code < 500 && !expectedCodes.includes(error.code))
-        broken(`write ${key} (${mark ?? "delete"}) was rejected with ${error.code}: ${error.message}`);
+        throwViolation(`write ${key} (${mark ?? "delete"}) was rejected with ${error.code}: ${error.message}`);
       const outcome = outcomeOf(error);
-      if (outcome === "unknown") model.outcomeUnknown(key, mark);
+      if (outcome === "unknown") model.recordUnknownOutcome(key, mark);
       this.#context.trace.note(`${outcome}: write ${key} (${mark ?? "delete"}): ${String(error)}`);
       this.counts[outcome]++;
       return outcome;

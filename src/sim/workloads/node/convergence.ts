@@ -22,10 +22,10 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
     const ready = status?.conditions?.find(({ type }) => type === "Ready");
     if (ready?.status !== "True") differences.push(`node ${metadata.name} is not ready: ${ready?.message}`);
   }
-  let wanted = 0;
+  let desiredPodCount = 0;
   for (const { metadata, spec, status } of deployments.items) {
     const replicas = spec.replicas ?? 1;
-    wanted += replicas;
+    desiredPodCount += replicas;
     const counts = [status.replicas, status.updatedReplicas, status.readyReplicas, status.availableReplicas];
     if (status.observedGeneration !== metadata.generation || counts.some((count = 0) => count !== replicas))
       differences.push(`deployment ${metadata.name} wants ${replicas}: ${JSON.stringify(status)}`);
@@ -34,24 +34,26 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
   for (const { metadata } of replicaSets.items)
     if (!metadata.ownerReferences?.some(({ uid }) => uids.has(uid)))
       differences.push(`replica set ${metadata.name} is an orphan`);
-  if (pods.items.length !== wanted) differences.push(`${pods.items.length} pods exist, expected ${wanted}`);
+  if (pods.items.length !== desiredPodCount)
+    differences.push(`${pods.items.length} pods exist, expected ${desiredPodCount}`);
   for (const pod of pods.items)
     if (!isPodReady(pod)) differences.push(`pod ${pod.metadata.name} is not ready: ${JSON.stringify(pod.status)}`);
 
   // Each pod in the API runs exactly once, and nothing else runs.
   const podsByUid = new Map(pods.items.map((pod) => [pod.metadata.uid, pod]));
-  const running = new Map<string, number>();
+  const runningCounts = new Map<string, number>();
   for (const { config, state } of engine.containers.values()) {
     const pod = podsByUid.get(config.pod.uid);
     if (!pod) differences.push(`container ${config.name} of the deleted pod ${config.pod.name} still exists`);
-    if (state === "running") running.set(config.pod.uid, (running.get(config.pod.uid) ?? 0) + 1);
+    if (state === "running") runningCounts.set(config.pod.uid, (runningCounts.get(config.pod.uid) ?? 0) + 1);
   }
   for (const { config } of engine.sandboxes.values())
     if (!podsByUid.has(config.pod.uid))
       differences.push(`the sandbox of the deleted pod ${config.pod.name} still exists`);
   for (const [uid, { metadata, spec }] of podsByUid) {
-    const live = running.get(uid) ?? 0;
-    if (live !== spec.containers.length) differences.push(`pod ${metadata.name} has ${live} running containers`);
+    const runningCount = runningCounts.get(uid) ?? 0;
+    if (runningCount !== spec.containers.length)
+      differences.push(`pod ${metadata.name} has ${runningCount} running containers`);
     const sandboxes = [...engine.sandboxes.values()].filter(
       ({ config, state }) => config.pod.uid === uid && state === "running",
     );
@@ -64,14 +66,14 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
   for (const { metadata, spec } of services.items) {
     if (spec.selector === undefined) continue;
     const selector = Object.entries(spec.selector);
-    const ready = pods.items
+    const podIps = pods.items
       .filter((pod) => selector.every(([key, value]) => pod.metadata.labels?.[key] === value))
       .map(({ status }) => status.podIP ?? "")
       .sort();
     const listener = proxy.listener(spec.clusterIP ?? "", spec.ports?.[0]?.port ?? 0);
     const proxyEndpoints = listener?.endpoints.map(({ address }) => address).sort();
-    if (String(proxyEndpoints) !== String(ready))
-      differences.push(`service ${metadata.name} forwards to ${proxyEndpoints}, but its ready pods are ${ready}`);
+    if (String(proxyEndpoints) !== String(podIps))
+      differences.push(`service ${metadata.name} forwards to ${proxyEndpoints}, but its ready pods are ${podIps}`);
     for (const address of proxyEndpoints ?? [])
       if (!node.acceptsConnections(address))
         differences.push(`service ${metadata.name} forwards to ${address}, where no process listens`);

@@ -32,12 +32,12 @@ export class Faults {
   /** Injects faults until the virtual time `untilMs`, and returns with all faults cleared. */
   async run(untilMs: number): Promise<void> {
     await Promise.all([
-      this.#sequence(untilMs, this.#processFaults()),
-      this.#sequence(untilMs, this.#environmentFaults()),
+      this.#injectOneAtATime(untilMs, this.#processFaults()),
+      this.#injectOneAtATime(untilMs, this.#environmentFaults()),
     ]);
   }
 
-  async #sequence(untilMs: number, faults: readonly [Fault, ...Fault[]]): Promise<void> {
+  async #injectOneAtATime(untilMs: number, faults: readonly [Fault, ...Fault[]]): Promise<void> {
     const { clock, trace } = this.#sim;
     const random = this.#sim.random.fork();
     const remainingMs = () => Math.max(0, untilMs - clock.monotonicMs());
@@ -47,11 +47,11 @@ export class Faults {
       const fault = random.pick(faults);
       trace.note(`fault: ${fault.name}`);
       this.counts.set(fault.name, (this.counts.get(fault.name) ?? 0) + 1);
-      const end = fault.begin(random);
+      const clearFault = fault.begin(random);
       const [from, to] = fault.durationMs;
       if (to > 0) await sleep(clock, Math.min(random.between(from, to), remainingMs()));
-      if (end === undefined) continue;
-      end();
+      if (clearFault === undefined) continue;
+      clearFault();
       trace.note(`fault is over: ${fault.name}`);
     }
   }
@@ -108,10 +108,10 @@ export class Faults {
         name: "slow disk",
         durationMs: [1000, 30_000],
         begin: (random) => {
-          const usual = disk.syncMs;
+          const originalSyncMs = disk.syncMs;
           disk.syncMs = [10, random.between(20, 1000)];
           return () => {
-            disk.syncMs = usual;
+            disk.syncMs = originalSyncMs;
           };
         },
       },

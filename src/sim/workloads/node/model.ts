@@ -1,5 +1,5 @@
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { broken } from "../../violation.ts";
+import { throwViolation } from "../../violation.ts";
 
 /** Identifies the write that produced an object's value. Undefined if the object does not exist. */
 export type Mark = string | undefined;
@@ -33,7 +33,7 @@ export class Model {
     return this.#newest;
   }
 
-  saw(version: string): void {
+  recordVersion(version: string): void {
     const revision = BigInt(version);
     if (revision > this.#newest) this.#newest = revision;
   }
@@ -50,30 +50,30 @@ export class Model {
   acknowledged(key: string, mark: Mark, version: string | undefined, knownBefore: bigint): void {
     const writtenVersion = version === undefined ? undefined : BigInt(version);
     if (writtenVersion !== undefined && writtenVersion <= knownBefore)
-      broken(
+      throwViolation(
         `${key} was written at version ${writtenVersion}, although version ${knownBefore} was known before the request`,
       );
     this.#known.set(key, { possible: [mark], version: writtenVersion ?? this.#stateOf(key).version });
-    if (version !== undefined) this.saw(version);
+    if (version !== undefined) this.recordVersion(version);
   }
 
-  outcomeUnknown(key: string, mark: Mark): void {
+  recordUnknownOutcome(key: string, mark: Mark): void {
     const { possible, version } = this.#stateOf(key);
     this.#known.set(key, { possible: [...new Set([...possible, mark])], version });
   }
 
   /** Checks that a read returned one of the possible values, which then becomes the only one. */
   read(key: string, mark: Mark, version: string | undefined): void {
-    const { possible, version: written } = this.#stateOf(key);
+    const { possible, version: writtenVersion } = this.#stateOf(key);
     if (!possible.includes(mark)) {
       const wanted = possible.map((candidate) => candidate ?? "absent").join(" or ");
-      broken(
-        `${key} is ${mark ?? "absent"} at version ${version ?? "?"}, but ${wanted} was acknowledged at ${written}`,
+      throwViolation(
+        `${key} is ${mark ?? "absent"} at version ${version ?? "?"}, but ${wanted} was acknowledged at ${writtenVersion}`,
       );
     }
-    if (version !== undefined && BigInt(version) < written)
-      broken(`${key} has version ${version}, but ${written} was acknowledged`);
-    this.#known.set(key, { possible: [mark], version: written });
-    if (version !== undefined) this.saw(version);
+    if (version !== undefined && BigInt(version) < writtenVersion)
+      throwViolation(`${key} has version ${version}, but ${writtenVersion} was acknowledged`);
+    this.#known.set(key, { possible: [mark], version: writtenVersion });
+    if (version !== undefined) this.recordVersion(version);
   }
 }

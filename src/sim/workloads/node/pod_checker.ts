@@ -9,7 +9,7 @@ import type { Model } from "./model.ts";
 import { WatchChecker } from "./watch_checker.ts";
 
 /** How far one kind's watch may lag behind another's. */
-const settleMs = 500;
+const maxWatchLagMs = 500;
 
 /** Checks that no Deployment has more pods than its strategy allows, and that no container runs twice. */
 export class PodChecker {
@@ -17,9 +17,12 @@ export class PodChecker {
   readonly #clock: Clock;
   readonly #node: SimulatedNode;
   /** The ReplicaSet of each active pod. */
-  readonly #active = new Map<string, string>();
+  readonly #activePods = new Map<string, string>();
   /** The Deployment and the desired size of each ReplicaSet. */
-  readonly #sets = new Map<string, { readonly name: string; readonly deployment: string; readonly replicas: number }>();
+  readonly #replicaSets = new Map<
+    string,
+    { readonly name: string; readonly deployment: string; readonly replicas: number }
+  >();
   /** The pod limits of each Deployment and ReplicaSet, from every spec since its last finished rollout. */
   readonly #limits = new Map<string, { readonly atMs: number; readonly max: number; readonly isSteady: boolean }[]>();
   #violation: Violation | undefined;
@@ -60,31 +63,36 @@ export class PodChecker {
     const owner = metadata.ownerReferences?.find(({ controller }) => controller);
     if (owner === undefined) return;
     const replicas = spec?.replicas ?? 1;
-    const before = this.#sets.get(metadata.uid)?.replicas ?? 0;
+    const previousReplicas = this.#replicaSets.get(metadata.uid)?.replicas ?? 0;
     const isSteady = status?.observedGeneration === metadata.generation && status?.replicas === replicas;
     this.#recordLimit(metadata.uid, replicas, isSteady || type === "ADDED");
-    if (type === "DELETED") this.#sets.delete(metadata.uid);
-    else this.#sets.set(metadata.uid, { name: metadata.name, deployment: owner.uid, replicas });
-    if (type === "DELETED" || replicas <= before) return;
+    if (type === "DELETED") this.#replicaSets.delete(metadata.uid);
+    else this.#replicaSets.set(metadata.uid, { name: metadata.name, deployment: owner.uid, replicas });
+    if (type === "DELETED" || replicas <= previousReplicas) return;
     // Kubernetes counts the ReplicaSets' desired sizes, so a pod that is about to be deleted does not block a new one.
-    let wanted = 0;
-    for (const { deployment, replicas: size } of this.#sets.values()) if (deployment === owner.uid) wanted += size;
-    this.#compare(owner.uid, wanted, `With ${metadata.name} the pods that its Deployment's ReplicaSets want`);
+    let desiredPods = 0;
+    for (const { deployment, replicas: size } of this.#replicaSets.values())
+      if (deployment === owner.uid) desiredPods += size;
+    this.#checkCountLater(
+      owner.uid,
+      desiredPods,
+      `With ${metadata.name} the pods that its Deployment's ReplicaSets want`,
+    );
   }
 
   #onPod(type: string, { metadata, status }: Observed<Pod>): void {
     const owner = metadata.ownerReferences?.find(({ controller }) => controller);
     const isFinished = status.phase === "Failed" || status.phase === "Succeeded";
     if (type === "DELETED" || metadata.deletionTimestamp !== undefined || isFinished || owner === undefined) {
-      this.#active.delete(metadata.uid);
+      this.#activePods.delete(metadata.uid);
       return;
     }
-    const isNew = !this.#active.has(metadata.uid);
-    this.#active.set(metadata.uid, owner.uid);
+    const isNew = !this.#activePods.has(metadata.uid);
+    this.#activePods.set(metadata.uid, owner.uid);
     if (!isNew) return;
     let count = 0;
-    for (const set of this.#active.values()) if (set === owner.uid) count++;
-    this.#compare(owner.uid, count, `With ${metadata.name} the pods of its ReplicaSet`);
+    for (const set of this.#activePods.values()) if (set === owner.uid) count++;
+    this.#checkCountLater(owner.uid, count, `With ${metadata.name} the pods of its ReplicaSet`);
   }
 
   /**
@@ -94,7 +102,7 @@ export class PodChecker {
   #recordLimit(uid: string, max: number, isSteady: boolean): void {
     const atMs = this.#clock.monotonicMs();
     const history = this.#limits.get(uid) ?? [];
-    const from = history.findLastIndex((entry) => entry.isSteady && entry.atMs < atMs - 2 * settleMs);
+    const from = history.findLastIndex((entry) => entry.isSteady && entry.atMs < atMs - 2 * maxWatchLagMs);
     this.#limits.set(uid, [...history.slice(Math.max(0, from)), { atMs, max, isSteady }]);
   }
 
@@ -102,8 +110,8 @@ export class PodChecker {
    * Checks the count against the limits after a delay, because the spec change that caused these pods may not have
    * arrived yet.
    */
-  #compare(uid: string, count: number, description: string): void {
-    this.#clock.schedule(settleMs, () => {
+  #checkCountLater(uid: string, count: number, description: string): void {
+    this.#clock.schedule(maxWatchLagMs, () => {
       const history = this.#limits.get(uid);
       if (history === undefined) return;
       const max = Math.max(...history.map((entry) => entry.max));

@@ -3,11 +3,14 @@ import { type Clock, sleep } from "../../../env/clock.ts";
 import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { SimulatedNode } from "../../node.ts";
-import { broken } from "../../violation.ts";
+import { throwViolation } from "../../violation.ts";
 import type { Model } from "./model.ts";
 
 /** A callback for each watch event. */
-export type Seen<T extends KubeObject> = (type: "ADDED" | "MODIFIED" | "DELETED", object: Observed<T>) => void;
+export type WatchEventHandler<T extends KubeObject> = (
+  type: "ADDED" | "MODIFIED" | "DELETED",
+  object: Observed<T>,
+) => void;
 
 /**
  * Watches one kind, resuming from the last version after every crash, and checks the watch guarantees: versions
@@ -18,7 +21,7 @@ export class WatchChecker<T extends KubeObject> {
   readonly #node: SimulatedNode;
   readonly #model: Model;
   readonly #clock: Clock;
-  readonly #onEvent: Seen<T>;
+  readonly #onEvent: WatchEventHandler<T>;
   #lastVersion = 0n;
   /** Version of each object, by its name. */
   readonly state = new Map<string, string>();
@@ -27,7 +30,13 @@ export class WatchChecker<T extends KubeObject> {
   /** The version of the last list. Every later event has been seen. */
   completeFrom = 0n;
 
-  constructor(kind: Kind<T>, node: SimulatedNode, model: Model, clock: Clock, onEvent: Seen<T> = () => undefined) {
+  constructor(
+    kind: Kind<T>,
+    node: SimulatedNode,
+    model: Model,
+    clock: Clock,
+    onEvent: WatchEventHandler<T> = () => undefined,
+  ) {
     this.#kind = kind;
     this.#node = node;
     this.#model = model;
@@ -43,8 +52,8 @@ export class WatchChecker<T extends KubeObject> {
         mustList = false;
         const options = { resourceVersion: String(this.#lastVersion), allowWatchBookmarks: true };
         for await (const event of this.#node.client.watch(this.#kind, options, signal)) {
-          if (event.type === "BOOKMARK") this.#bookmark(event.resourceVersion);
-          else this.#event(event.type, event.object);
+          if (event.type === "BOOKMARK") this.#onBookmark(event.resourceVersion);
+          else this.#checkEvent(event.type, event.object);
         }
         await sleep(this.#clock, 1, signal);
       } catch (error) {
@@ -60,11 +69,13 @@ export class WatchChecker<T extends KubeObject> {
   }
 
   async #list(): Promise<void> {
-    const before = this.#model.newest;
+    const newestKnownVersion = this.#model.newest;
     const { items, resourceVersion } = await this.#node.client.list(this.#kind);
     const version = BigInt(resourceVersion);
-    if (version < before)
-      broken(`A list of ${this.#kind.plural} is at version ${version}, though ${before} was known before`);
+    if (version < newestKnownVersion)
+      throwViolation(
+        `A list of ${this.#kind.plural} is at version ${version}, though ${newestKnownVersion} was known before`,
+      );
     const previous = new Map(this.state);
     this.state.clear();
     for (const item of items) {
@@ -78,22 +89,24 @@ export class WatchChecker<T extends KubeObject> {
     this.versions.clear();
   }
 
-  #bookmark(resourceVersion: string): void {
+  #onBookmark(resourceVersion: string): void {
     const version = BigInt(resourceVersion);
     if (version < this.#lastVersion)
-      broken(`A bookmark of ${this.#kind.plural} went back from ${this.#lastVersion} to ${version}`);
+      throwViolation(`A bookmark of ${this.#kind.plural} went back from ${this.#lastVersion} to ${version}`);
     this.#lastVersion = version;
   }
 
-  #event(type: "ADDED" | "MODIFIED" | "DELETED", object: Observed<T>): void {
+  #checkEvent(type: "ADDED" | "MODIFIED" | "DELETED", object: Observed<T>): void {
     const { metadata } = anyObserved(object);
     const { resourceVersion } = metadata;
     const name = `${metadata.namespace ?? ""}/${metadata.name}`;
     const description = `A watch of ${this.#kind.plural} reported ${type} of ${name} at version ${resourceVersion}`;
-    if (BigInt(resourceVersion) <= this.#lastVersion) broken(`${description}, after version ${this.#lastVersion}`);
+    if (BigInt(resourceVersion) <= this.#lastVersion)
+      throwViolation(`${description}, after version ${this.#lastVersion}`);
     const previous = this.state.get(name);
-    if (type === "ADDED" && previous !== undefined) broken(`${description}, which already existed at ${previous}`);
-    if (type !== "ADDED" && previous === undefined) broken(`${description}, which did not exist`);
+    if (type === "ADDED" && previous !== undefined)
+      throwViolation(`${description}, which already existed at ${previous}`);
+    if (type !== "ADDED" && previous === undefined) throwViolation(`${description}, which did not exist`);
     this.#lastVersion = BigInt(resourceVersion);
     this.versions.add(resourceVersion);
     if (type === "DELETED") this.state.delete(name);

@@ -9,7 +9,7 @@ import { type ConfigMap, configMapKind } from "../../../kinds/core/config_map.ts
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
-import { broken, Violation } from "../../violation.ts";
+import { throwViolation, Violation } from "../../violation.ts";
 import { WorkloadClient } from "./client.ts";
 import { nodeDifferences } from "./convergence.ts";
 import { Faults } from "./faults.ts";
@@ -49,13 +49,13 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
   const clients = ["x", "y", "z"].map((id) => new WorkloadClient(id, context, random.fork()));
   const configMaps = new WatchChecker(configMapKind, node, model, clock);
   const pods = new PodChecker(node, model, clock);
-  const end = new AbortController();
-  sim.signal.addEventListener("abort", () => end.abort());
+  const stopController = new AbortController();
+  sim.signal.addEventListener("abort", () => stopController.abort());
   let starts = 0;
 
   /** Restarts the node whenever it is not running, as systemd does. */
   const supervise = async () => {
-    while (!end.signal.aborted) {
+    while (!stopController.signal.aborted) {
       if (node.isRunning && node.disk.isDown) node.cutPower();
       if (!node.isRunning && !faults.isHeldDown) {
         try {
@@ -64,11 +64,12 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
         } catch (error) {
           const text = describeError(error);
           trace.note(`supervisor: ${text}`);
-          if (/corrupt|damaged|checksum/i.test(text)) broken(`The node reports that its disk is corrupt: ${text}`);
+          if (/corrupt|damaged|checksum/i.test(text))
+            throwViolation(`The node reports that its disk is corrupt: ${text}`);
           await sleep(clock, 1000);
         }
       }
-      await sleep(clock, 20, end.signal);
+      await sleep(clock, 20, stopController.signal);
     }
   };
   const work = async (): Promise<WorkloadReport> => {
@@ -80,7 +81,7 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
     const convergedMs = clock.monotonicMs() - healedMs;
     trace.note(`converged after ${convergedMs} ms`);
     for (const client of clients) await client.verify();
-    await compare(configMaps, clients, node, sim);
+    await checkWatchMatchesList(configMaps, clients, node, sim);
     const sum = (counter: keyof WorkloadClient["counts"]) =>
       clients.reduce((all, { counts }) => all + counts[counter], 0);
     return {
@@ -93,10 +94,10 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
       convergedMs,
     };
   };
-  const check = async () => {
+  const checkPeriodically = async () => {
     let linesRead = 0;
-    while (!end.signal.aborted) {
-      await sleep(clock, 200, end.signal);
+    while (!stopController.signal.aborted) {
+      await sleep(clock, 200, stopController.signal);
       pods.check();
       for (; linesRead < trace.lines.length; linesRead++) {
         const line = trace.lines[linesRead] ?? "";
@@ -105,18 +106,18 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
     }
     return new Promise<never>(() => undefined);
   };
-  const follow = async (checker: { run(signal: AbortSignal): Promise<void> }) => {
-    await checker.run(end.signal);
+  const runChecker = async (checker: { run(signal: AbortSignal): Promise<void> }) => {
+    await checker.run(stopController.signal);
     return new Promise<never>(() => undefined);
   };
   // The background tasks never resolve, so they can win the race below only by throwing.
-  const background = [supervise().then(() => new Promise<never>(() => undefined)), check()];
-  for (const checker of [configMaps, ...pods.checkers]) background.push(follow(checker));
+  const background = [supervise().then(() => new Promise<never>(() => undefined)), checkPeriodically()];
+  for (const checker of [configMaps, ...pods.checkers]) background.push(runChecker(checker));
   try {
     const limitMs = minutes * 60_000 + convergeLimitMs + 600_000;
     return await clock.complete(Promise.race([work(), ...background]), limitMs, "the workload");
   } finally {
-    end.abort();
+    stopController.abort();
   }
 }
 
@@ -137,7 +138,7 @@ async function converge(node: SimulatedNode, isLate: () => boolean, { clock }: S
 }
 
 /** Checks that the watched ConfigMaps equal the listed ones, and that the watch delivered every acknowledged write. */
-async function compare(
+async function checkWatchMatchesList(
   checker: WatchChecker<ConfigMap>,
   clients: readonly WorkloadClient[],
   node: SimulatedNode,
@@ -150,8 +151,8 @@ async function compare(
     items.map(({ metadata: { namespace = "", name, resourceVersion } }) => [`${namespace}/${name}`, resourceVersion]),
   );
   const watched = text(checker.state);
-  if (listed !== watched) broken(`ConfigMaps by list and by watch differ: ${listed} and ${watched}`);
+  if (listed !== watched) throwViolation(`ConfigMaps by list and by watch differ: ${listed} and ${watched}`);
   for (const version of clients.flatMap(({ configMapVersions }) => configMapVersions))
     if (BigInt(version) > checker.completeFrom && !checker.versions.has(version))
-      broken(`No watch delivered the ConfigMap's write at version ${version}`);
+      throwViolation(`No watch delivered the ConfigMap's write at version ${version}`);
 }

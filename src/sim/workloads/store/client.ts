@@ -2,7 +2,7 @@
 import type { Store, Operation as StoreOperation, WatchEvent } from "../../../store/store.ts";
 import { StoreError } from "../../../store/store.ts";
 import type { SeededRandom } from "../../random.ts";
-import type { Action, Change, Operation, Outcome, Seen } from "./history.ts";
+import type { Action, Change, ObservedValue, Operation, Outcome } from "./history.ts";
 
 const keys = ["a", "b", "c", "d", "e"] as const;
 /** These keys are written with a lease, so they may expire. */
@@ -12,18 +12,22 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const bytes = (text: string) => encoder.encode(text);
 export const textOf = (value: Uint8Array) => decoder.decode(value);
-export const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
+export const allKeysRange = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 
 /** Picks a random action. `seenRevisions` has the last mod revision that this client saw for each key. */
-export function chooseAction(random: SeededRandom, known: ReadonlyMap<string, number>, fresh: () => string): Action {
+export function chooseAction(
+  random: SeededRandom,
+  seenRevisions: ReadonlyMap<string, number>,
+  nextUnusedValue: () => string,
+): Action {
   const key = random.pick(keys);
-  const change = (at: string): Change => ({ key: at, value: fresh() });
+  const change = (changedKey: string): Change => ({ key: changedKey, value: nextUnusedValue() });
   const roll = random.below(10);
   if (roll < 3) return { type: "write", changes: [change(key)] };
   if (roll === 3) return { type: "write", changes: [{ key, value: undefined }] };
   if (roll === 4) return { type: "write", changes: keys.slice(0, 3).map(change) };
   if (roll === 5) return { type: "write", changes: [change(random.pick(leasedKeys))] };
-  if (roll < 8) return { type: "compareAndSwap", key, expected: known.get(key) ?? 0, changes: [change(key)] };
+  if (roll < 8) return { type: "compareAndSwap", key, expected: seenRevisions.get(key) ?? 0, changes: [change(key)] };
   return { type: "read", keys: roll === 8 ? [key] : [...keys] };
 }
 
@@ -40,11 +44,14 @@ export async function executeAction(
 ): Promise<Outcome | undefined> {
   try {
     if (action.type === "read") {
-      const single =
-        action.keys.length === 1 && action.keys[0] !== undefined ? { key: bytes(action.keys[0]) } : everything;
-      const { revision, kvs } = await store.range(single);
+      const range =
+        action.keys.length === 1 && action.keys[0] !== undefined ? { key: bytes(action.keys[0]) } : allKeysRange;
+      const { revision, kvs } = await store.range(range);
       const seen = new Map(
-        kvs.map((kv): [string, Seen] => [textOf(kv.key), { value: textOf(kv.value), modRevision: kv.modRevision }]),
+        kvs.map((kv): [string, ObservedValue] => [
+          textOf(kv.key),
+          { value: textOf(kv.value), modRevision: kv.modRevision },
+        ]),
       );
       return { type: "done", returnedMs: nowMs(), revision, seen };
     }
@@ -70,11 +77,12 @@ export async function executeAction(
 }
 
 /** Updates the client's known revisions from a response. */
-export function learn(known: Map<string, number>, { action, outcome }: Operation): void {
+export function updateSeenRevisions(seenRevisions: Map<string, number>, { action, outcome }: Operation): void {
   if (outcome?.type !== "done") return;
-  if (action.type === "read") for (const key of action.keys) known.set(key, outcome.seen?.get(key)?.modRevision ?? 0);
+  if (action.type === "read")
+    for (const key of action.keys) seenRevisions.set(key, outcome.seen?.get(key)?.modRevision ?? 0);
   else if (outcome.succeeded !== false)
-    for (const { key, value } of action.changes) known.set(key, value === undefined ? 0 : outcome.revision);
+    for (const { key, value } of action.changes) seenRevisions.set(key, value === undefined ? 0 : outcome.revision);
 }
 
 export function changesOf(events: readonly WatchEvent[]): Change[] {

@@ -8,7 +8,7 @@ import type { SimulatedDisk } from "../../devices/disk.ts";
 import type { SeededRandom } from "../../random.ts";
 import type { Simulation } from "../../simulation.ts";
 import { type StoreCluster, StoreMachine, type WitnessMachine } from "../../store_cluster.ts";
-import { broken } from "../../violation.ts";
+import { throwViolation } from "../../violation.ts";
 
 type Machine = StoreMachine | WitnessMachine;
 
@@ -34,7 +34,7 @@ export interface FaultLimits {
 /** An upper bound on writes in flight, because each client waits for its response. */
 const maxInFlight = 10;
 
-interface OldDisk {
+interface DiskImage {
   readonly machine: StoreMachine;
   readonly image: SimulatedDisk;
   readonly appliedIndex: number;
@@ -62,17 +62,17 @@ export class StoreFaults {
     const sequences = [this.#hostFaults(), this.#hostFaults(), this.#networkFaults()];
     if (this.#cluster.options.reads === "lease") sequences.push(this.#unreachableLeaderFaults());
     if (this.#cluster.hasWitness) sequences.push([this.#alternatingOutageFault()]);
-    const ends = sequences.map((faults) => this.#runFaultSequence(untilMs, faults));
+    const runningSequences = sequences.map((faults) => this.#runFaultSequence(untilMs, faults));
     const random = this.#sim.random.fork();
-    const old = this.#captureImage(untilMs, random);
-    await Promise.all(ends);
+    const pendingImage = this.#captureImage(untilMs, random);
+    await Promise.all(runningSequences);
     this.#cluster.network.heal();
-    this.#cluster.network.hostile = { drop: 0, duplicate: 0, reorder: 0 };
-    await this.#restoreImage(await old, random);
+    this.#cluster.network.frameFaults = { drop: 0, duplicate: 0, reorder: 0 };
+    await this.#restoreImage(await pendingImage, random);
   }
 
   /** Captures a random member's disk at a random time, like a VM snapshot. */
-  async #captureImage(untilMs: number, random: SeededRandom): Promise<OldDisk | undefined> {
+  async #captureImage(untilMs: number, random: SeededRandom): Promise<DiskImage | undefined> {
     const { clock } = this.#sim;
     await sleep(clock, random.fraction() * Math.max(0, untilMs - clock.monotonicMs()));
     const machine = random.pick([undefined, ...this.#cluster.machines]);
@@ -88,9 +88,9 @@ export class StoreFaults {
    * This waits until the cluster is otherwise healthy, because three members tolerate only one failure. Another member
    * may be stopped first, so that only one disk has the newest entries.
    */
-  async #restoreImage(old: OldDisk | undefined, random: SeededRandom): Promise<void> {
-    if (old === undefined) return;
-    const { machine, image, appliedIndex } = old;
+  async #restoreImage(captured: DiskImage | undefined, random: SeededRandom): Promise<void> {
+    if (captured === undefined) return;
+    const { machine, image, appliedIndex } = captured;
     if (!(await this.#waitFor(this.#limits.mayRot))) return;
     // Wait until the member has acknowledged an entry to the current leader.
     const { memberId, appliedIndex: before, term } = machine.store.status();
@@ -110,7 +110,7 @@ export class StoreFaults {
     if ((await this.#waitFor(hasNewMemberId)) || !imageLacksEntries) return;
     const leader = this.#cluster.machines.find(({ isUp, store }) => isUp && store.status().isLeader);
     if (leader?.store.status().term === term)
-      broken(`${machine.name} has forgotten what it acknowledged, and is still member ${memberId}`);
+      throwViolation(`${machine.name} has forgotten what it acknowledged, and is still member ${memberId}`);
   }
 
   async #stopForAWhile(machine: StoreMachine, random: SeededRandom): Promise<void> {
@@ -136,11 +136,11 @@ export class StoreFaults {
       if (remainingMs() === 0) return;
       const fault = random.pick(faults);
       trace.note(`fault: ${fault.name}`);
-      const end = fault.begin(random);
+      const clearFault = fault.begin(random);
       this.counts.set(fault.name, (this.counts.get(fault.name) ?? 0) + 1);
-      if (end === undefined) continue;
+      if (clearFault === undefined) continue;
       await sleep(clock, Math.min(random.between(...fault.durationMs), remainingMs()));
-      end();
+      clearFault();
       trace.note(`fault is over: ${fault.name}`);
     }
   }
@@ -202,10 +202,10 @@ export class StoreFaults {
         };
       }),
       this.#diskFault("slow disk", [500, 8000], ({ disk }, random) => {
-        const usual = disk.syncMs;
+        const originalSyncMs = disk.syncMs;
         disk.syncMs = [10, random.between(20, 2000)];
         return () => {
-          disk.syncMs = usual;
+          disk.syncMs = originalSyncMs;
         };
       }),
       {
@@ -315,14 +315,14 @@ export class StoreFaults {
           if (isolatedName === undefined) return undefined;
           network.reset(isolatedName);
           // Partition only after the resets have reached the other members.
-          const cut = this.#sim.clock.schedule(10, () =>
+          const partitionTimer = this.#sim.clock.schedule(10, () =>
             network.partition(
               [isolatedName],
               all.flatMap(({ name }) => (name === isolatedName ? [] : [name])),
             ),
           );
           return () => {
-            cut.cancel();
+            partitionTimer.cancel();
             network.heal();
           };
         },
@@ -348,7 +348,7 @@ export class StoreFaults {
         heldDown.add(firstMachine);
         firstMachine.kill();
         let held = firstMachine;
-        const change = this.#sim.clock.schedule(random.between(2000, 5000), () => {
+        const switchTimer = this.#sim.clock.schedule(random.between(2000, 5000), () => {
           if (heldDown.has(secondMachine) || (witness !== undefined && heldDown.has(witness))) return;
           witness?.cutPower();
           heldDown.delete(firstMachine);
@@ -357,7 +357,7 @@ export class StoreFaults {
           held = secondMachine;
         });
         return () => {
-          change.cancel();
+          switchTimer.cancel();
           heldDown.delete(held);
         };
       },
@@ -432,13 +432,13 @@ export class StoreFaults {
         name: "hostile link",
         durationMs: [500, 10_000],
         begin: (random) => {
-          network.hostile = {
+          network.frameFaults = {
             drop: 0.1 * random.fraction(),
             duplicate: 0.1 * random.fraction(),
             reorder: 0.1 * random.fraction(),
           };
           return () => {
-            network.hostile = { drop: 0, duplicate: 0, reorder: 0 };
+            network.frameFaults = { drop: 0, duplicate: 0, reorder: 0 };
           };
         },
       },

@@ -1,8 +1,8 @@
 /** Generates and checks reads at old revisions while the history is being compacted. */
 import { type KeyValue, type RangeRequest, StoreError } from "../../../store/store.ts";
 import type { SeededRandom } from "../../random.ts";
-import { broken } from "../../violation.ts";
-import { everything, textOf } from "./client.ts";
+import { throwViolation } from "../../violation.ts";
+import { allKeysRange, textOf } from "./client.ts";
 import type { Change, History } from "./history.ts";
 
 /** A key as it was at some revision. */
@@ -40,9 +40,9 @@ export class KnownHistory {
     const keys = new Map<string, PastKey>();
     for (const { revision: mod, changes } of this.#revisions.slice(0, revision - 1))
       for (const { key, value } of changes) {
-        const before = keys.get(key);
+        const previous = keys.get(key);
         if (value === undefined) keys.delete(key);
-        else keys.set(key, { key, value, create: before?.create ?? mod, mod, version: (before?.version ?? 0) + 1 });
+        else keys.set(key, { key, value, create: previous?.create ?? mod, mod, version: (previous?.version ?? 0) + 1 });
       }
     return [...keys.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   }
@@ -57,7 +57,7 @@ export function chooseHistoricalRead(
 ): RangeRequest & { readonly revision: number } {
   const by = random.pick(["key", "version", "create", "mod", "value"] as const);
   return {
-    ...everything,
+    ...allKeysRange,
     revision: Math.max(1, newest - random.below(60)),
     sort: { by, order: random.pick(["ascend", "descend"] as const) },
     limit: random.pick([0, 0, 1, 3]),
@@ -87,15 +87,15 @@ function lineOf({ key, value, create, mod, version }: PastKey): string {
  * Throws Violation if a rejected read was for a revision that must be readable. `maxCompactRevision` is the highest
  * revision to which a compaction has been requested.
  */
-export function checkRejectedRead(error: unknown, request: RangeRequest, compacted: number): void {
+export function checkRejectedRead(error: unknown, request: RangeRequest, maxCompactRevision: number): void {
   if (!(error instanceof StoreError)) throw error;
   const { revision = 0, serializable = false } = request;
   if (error.code === "FutureRevision" && !serializable)
-    broken(`revision ${revision} was delivered to a watcher, but was rejected as a future revision`);
+    throwViolation(`revision ${revision} was delivered to a watcher, but was rejected as a future revision`);
   if (error.code !== "Compacted") return;
   const { compactRevision = 0 } = error;
-  if (compactRevision <= revision || compactRevision > compacted)
-    broken(
-      `revision ${revision} was rejected as compacted to ${compactRevision}, but the highest requested compaction is ${compacted}`,
+  if (compactRevision <= revision || compactRevision > maxCompactRevision)
+    throwViolation(
+      `revision ${revision} was rejected as compacted to ${compactRevision}, but the highest requested compaction is ${maxCompactRevision}`,
     );
 }

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Violation } from "../../violation.ts";
-import { checkHistory, type History, type Operation, type Watched } from "./history.ts";
+import { checkHistory, type History, type Operation, type WatchRecord } from "./history.ts";
 
 const history: History = [
   { revision: 2, changes: [{ key: "a", value: "1" }] },
@@ -19,7 +19,7 @@ const read = (revision: number, from: number, seen?: { value: string; modRevisio
   invokedMs: from,
   outcome: { type: "done", returnedMs: from + 1, revision, seen: new Map(seen === undefined ? [] : [["a", seen]]) },
 });
-const remove: Operation = {
+const unacknowledgedDelete: Operation = {
   client: "c",
   action: { type: "write", changes: [{ key: "a", value: undefined }] },
   invokedMs: 20,
@@ -28,11 +28,11 @@ const remove: Operation = {
 const consistentOperations = [
   write("1", 2, 0, 1),
   write("2", 3, 2, 3),
-  remove,
+  unacknowledgedDelete,
   read(3, 10, { value: "2", modRevision: 3 }),
   read(4, 30),
 ];
-const verdict = (operations: readonly Operation[], watched: readonly Watched[] = []) => {
+const verdict = (operations: readonly Operation[], watched: readonly WatchRecord[] = []) => {
   try {
     checkHistory(history, operations, watched, new Set());
     return "it holds";
@@ -47,32 +47,32 @@ test("a consistent history passes, even with an operation whose outcome is unkno
 });
 
 test("each kind of inconsistency is detected", () => {
-  const without = (at: number, ...more: Operation[]) => [
+  const replaceOperation = (at: number, ...more: Operation[]) => [
     ...consistentOperations.slice(0, at),
     ...consistentOperations.slice(at + 1),
     ...more,
   ];
-  expect(verdict(without(0))).toContain("no client wrote");
+  expect(verdict(replaceOperation(0))).toContain("no client wrote");
   expect(verdict([...consistentOperations, write("9", 5, 40, 41)])).toContain("was acknowledged at revision 5");
   expect(verdict([...consistentOperations, read(2, 31, { value: "1", modRevision: 2 })])).toContain(
     "was told revision 2",
   );
   expect(verdict([...consistentOperations, read(4, 31, { value: "2", modRevision: 3 })])).toContain("saw a as");
-  expect(verdict(without(2))).toContain("no client requested");
-  const refused: Operation = { ...write("2", 3, 2, 3), outcome: { type: "refused", returnedMs: 3 } };
-  expect(verdict(without(1, refused))).toContain("was rejected");
+  expect(verdict(replaceOperation(2))).toContain("no client requested");
+  const rejectedWrite: Operation = { ...write("2", 3, 2, 3), outcome: { type: "refused", returnedMs: 3 } };
+  expect(verdict(replaceOperation(1, rejectedWrite))).toContain("was rejected");
   const swap = (expected: number, succeeded: boolean): Operation => ({
     client: "c",
     action: { type: "compareAndSwap", key: "a", expected, changes: [{ key: "a", value: "2" }] },
     invokedMs: 2,
     outcome: { type: "done", returnedMs: 3, revision: 3, succeeded },
   });
-  expect(verdict(without(1, swap(2, true)))).toBe("it holds");
-  expect(verdict(without(1, swap(1, true)))).toContain("a compare of a");
+  expect(verdict(replaceOperation(1, swap(2, true)))).toBe("it holds");
+  expect(verdict(replaceOperation(1, swap(1, true)))).toContain("a compare of a");
 });
 
 test("a watch must deliver every change once and in order, but may end early", () => {
-  const watcherThatSaw = (...revisions: number[]): Watched[] => [
+  const watcherThatSaw = (...revisions: number[]): WatchRecord[] => [
     {
       watcher: "w",
       from: 2,

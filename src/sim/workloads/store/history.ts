@@ -4,7 +4,7 @@
  * client saw that order, that the order respects real time, and that no acknowledged write is missing. Unlike Knossos
  * and Porcupine, this checker does not have to search for an order.
  */
-import { broken } from "../../violation.ts";
+import { throwViolation } from "../../violation.ts";
 
 /** A change of one key. `value` is undefined for a delete. */
 export interface Change {
@@ -13,7 +13,7 @@ export interface Change {
 }
 
 /** A key as a reader saw it. */
-export interface Seen {
+export interface ObservedValue {
   readonly value: string;
   readonly modRevision: number;
 }
@@ -47,11 +47,11 @@ export type Outcome =
       /** Set for a compareAndSwap. */
       readonly succeeded?: boolean;
       /** The keys that a read returned. */
-      readonly seen?: ReadonlyMap<string, Seen>;
+      readonly seen?: ReadonlyMap<string, ObservedValue>;
     };
 
 /** The events that one watcher received, from revision `from` on. */
-export interface Watched {
+export interface WatchRecord {
   readonly watcher: string;
   readonly from: number;
   readonly events: { readonly revision: number; readonly changes: readonly Change[] }[];
@@ -66,16 +66,16 @@ const show = (value: unknown) => JSON.stringify(value);
 export function checkHistory(
   history: History,
   operations: readonly Operation[],
-  watched: readonly Watched[],
+  watchRecords: readonly WatchRecord[],
   leased: ReadonlySet<string>,
 ): void {
   history.forEach(({ revision }, at) => {
-    if (revision !== at + 2) broken(`the history has revision ${revision} where ${at + 2} belongs`);
+    if (revision !== at + 2) throwViolation(`the history has revision ${revision} where ${at + 2} belongs`);
   });
   checkOrigins(history, operations, leased);
   checkRealTimeOrder(operations);
   checkResponses(history, operations);
-  for (const each of watched) checkWatch(history, each);
+  for (const each of watchRecords) checkWatch(history, each);
 }
 
 /**
@@ -84,11 +84,11 @@ export function checkHistory(
  */
 function checkOrigins(history: History, operations: readonly Operation[], leased: ReadonlySet<string>): void {
   const writers = new Map<string, Operation>();
-  const deleters = new Set<string>();
+  const deletedKeys = new Set<string>();
   for (const operation of operations) {
     if (operation.action.type === "read") continue;
     for (const { key, value } of operation.action.changes) {
-      if (value === undefined) deleters.add(key);
+      if (value === undefined) deletedKeys.add(key);
       else writers.set(value, operation);
     }
   }
@@ -96,17 +96,19 @@ function checkOrigins(history: History, operations: readonly Operation[], leased
   for (const { revision, changes } of history)
     for (const { key, value } of changes) {
       if (value === undefined) {
-        if (!deleters.has(key) && !leased.has(key))
-          broken(`revision ${revision} deleted ${key}, but no client requested that`);
+        if (!deletedKeys.has(key) && !leased.has(key))
+          throwViolation(`revision ${revision} deleted ${key}, but no client requested that`);
         continue;
       }
       const writer = writers.get(value);
-      if (writer === undefined) broken(`revision ${revision} has ${key}=${value}, which no client wrote`);
+      if (writer === undefined) throwViolation(`revision ${revision} has ${key}=${value}, which no client wrote`);
       if (revisionByValue.has(value))
-        broken(`${key}=${value} was written at revision ${revisionByValue.get(value)} and again at ${revision}`);
+        throwViolation(
+          `${key}=${value} was written at revision ${revisionByValue.get(value)} and again at ${revision}`,
+        );
       revisionByValue.set(value, revision);
       if (writer?.outcome?.type === "refused")
-        broken(`${key}=${value} was rejected, but exists at revision ${revision}`);
+        throwViolation(`${key}=${value} was rejected, but exists at revision ${revision}`);
     }
   for (const { action, outcome } of operations) {
     if (outcome?.type !== "done" || action.type === "read" || outcome.succeeded === false) continue;
@@ -115,30 +117,32 @@ function checkOrigins(history: History, operations: readonly Operation[], leased
       const found = entry?.changes.some((change) => change.key === key && change.value === value);
       // Deleting an absent key changes nothing.
       if (found !== true && value !== undefined)
-        broken(`${key}=${value} was acknowledged at revision ${outcome.revision}, which has ${show(entry?.changes)}`);
+        throwViolation(
+          `${key}=${value} was acknowledged at revision ${outcome.revision}, which has ${show(entry?.changes)}`,
+        );
     }
   }
 }
 
 /** Checks real-time order: an operation sees every operation that completed before it started. */
 function checkRealTimeOrder(operations: readonly Operation[]): void {
-  const ended = operations
+  const completions = operations
     .flatMap(({ outcome }) =>
       outcome?.type === "done" ? [{ at: outcome.returnedMs, revision: outcome.revision }] : [],
     )
     .sort((a, b) => a.at - b.at);
-  const begun = operations
+  const operationsByStart = operations
     .flatMap((operation) => (operation.outcome?.type === "done" ? [operation] : []))
     .sort((a, b) => a.invokedMs - b.invokedMs);
   let next = 0;
-  let newest = 0;
-  for (const { client, action, invokedMs, outcome } of begun) {
-    for (let end = ended[next]; end !== undefined && end.at < invokedMs; end = ended[++next])
-      newest = Math.max(newest, end.revision);
+  let newestRevision = 0;
+  for (const { client, action, invokedMs, outcome } of operationsByStart) {
+    for (let end = completions[next]; end !== undefined && end.at < invokedMs; end = completions[++next])
+      newestRevision = Math.max(newestRevision, end.revision);
     if (outcome?.type !== "done") continue;
-    if (outcome.revision < newest)
-      broken(
-        `${client} began ${show(action)} at ${invokedMs} ms, when revision ${newest} had been answered, and was told revision ${outcome.revision}`,
+    if (outcome.revision < newestRevision)
+      throwViolation(
+        `${client} began ${show(action)} at ${invokedMs} ms, when revision ${newestRevision} had been answered, and was told revision ${outcome.revision}`,
       );
   }
 }
@@ -148,7 +152,7 @@ function checkResponses(history: History, operations: readonly Operation[]): voi
   const byRevision = operations
     .filter(({ outcome }) => outcome?.type === "done")
     .sort((a, b) => revisionOf(a) - revisionOf(b));
-  const state = new Map<string, Seen>();
+  const state = new Map<string, ObservedValue>();
   let at = 0;
   const advance = (revision: number) => {
     for (let step = history[at]; step !== undefined && step.revision <= revision; step = history[++at])
@@ -162,23 +166,25 @@ function checkResponses(history: History, operations: readonly Operation[]): voi
   for (const { action, outcome } of byRevision) {
     if (outcome?.type !== "done") continue;
     if (action.type === "compareAndSwap") {
-      const changed = outcome.succeeded === true;
-      advance(changed ? outcome.revision - 1 : outcome.revision);
+      const hasSucceeded = outcome.succeeded === true;
+      advance(hasSucceeded ? outcome.revision - 1 : outcome.revision);
       // Several operations can share a revision, so `state` may already include this transaction's changes. If it
       // succeeded, look up the key in the history instead.
-      const before = changed
+      const comparedRevision = hasSucceeded
         ? modRevisionAt(history, action.key, outcome.revision - 1)
         : (state.get(action.key)?.modRevision ?? 0);
-      if ((before === action.expected) !== changed)
-        broken(
-          `a compare of ${action.key} with revision ${action.expected} ${changed ? "held" : "did not hold"} at ${outcome.revision}, where it was ${before}`,
+      if ((comparedRevision === action.expected) !== hasSucceeded)
+        throwViolation(
+          `a compare of ${action.key} with revision ${action.expected} ${hasSucceeded ? "held" : "did not hold"} at ${outcome.revision}, where it was ${comparedRevision}`,
         );
     }
     advance(outcome.revision);
     for (const key of action.type === "read" ? action.keys : []) {
       const [returned, actual] = [outcome.seen?.get(key), state.get(key)];
       if (returned?.value !== actual?.value || returned?.modRevision !== actual?.modRevision)
-        broken(`a read at revision ${outcome.revision} saw ${key} as ${show(returned)}, it was ${show(actual)}`);
+        throwViolation(
+          `a read at revision ${outcome.revision} saw ${key} as ${show(returned)}, it was ${show(actual)}`,
+        );
     }
   }
 }
@@ -197,11 +203,13 @@ function modRevisionAt(history: History, key: string, revision: number): number 
 }
 
 /** Checks that a watch has no gaps, repeats, reordering or invented events. It may end early. */
-function checkWatch(history: History, { watcher, from, events }: Watched): void {
+function checkWatch(history: History, { watcher, from, events }: WatchRecord): void {
   events.forEach(({ revision, changes }, at) => {
-    if (revision !== from + at) broken(`${watcher} received revision ${revision} where ${from + at} belongs`);
-    const happened = history[revision - 2]?.changes;
-    if (show(changes) !== show(happened))
-      broken(`${watcher} was told that revision ${revision} was ${show(changes)}, it was ${show(happened)}`);
+    if (revision !== from + at) throwViolation(`${watcher} received revision ${revision} where ${from + at} belongs`);
+    const actualChanges = history[revision - 2]?.changes;
+    if (show(changes) !== show(actualChanges))
+      throwViolation(
+        `${watcher} was told that revision ${revision} was ${show(changes)}, it was ${show(actualChanges)}`,
+      );
   });
 }

@@ -58,7 +58,7 @@ describe("a store of several members under faults", () => {
  * Runs seeds until one fails with an error that matches the pattern, and then returns "caught". Other errors do not
  * count, because a run may fail for an unrelated reason.
  */
-async function caught(pattern: RegExp, options: StoreWorkloadOptions, seeds = 40): Promise<string> {
+async function runUntilCaught(pattern: RegExp, options: StoreWorkloadOptions, seeds = 40): Promise<string> {
   const otherErrors = new Set<string>();
   for (let seed = 1; seed <= seeds; seed++)
     try {
@@ -75,18 +75,18 @@ async function caught(pattern: RegExp, options: StoreWorkloadOptions, seeds = 40
  * Matches errors about a member with entries that its leader lacks, or about two leaders. Both lose acknowledged
  * writes.
  */
-const diverged = /the leader's log was lost|[Tt]wo leaders/;
+const divergenceError = /the leader's log was lost|[Tt]wo leaders/;
 /** Matches errors about a client or watcher that observed something that contradicts the history. */
-const contradictsHistory = /was told revision|saw . as|was acknowledged at|was told that revision/;
+const historyViolationError = /was told revision|saw . as|was acknowledged at|was told that revision/;
 
 /** Wraps a member's link so that `forge` can inject replies to the Raft messages that the member sends or receives. */
-function forging(
+function withForgedReplies(
   forge: (message: Message, direction: "sent" | "received") => readonly Message[],
 ): (machine: StoreMachine | WitnessMachine) => void {
   return (machine) => {
     machine.wrapLink = (link: PeerLink): PeerLink => ({
       open: async (options, handler) => {
-        const forged = (from: string, frame: Uint8Array, direction: "sent" | "received") => {
+        const injectReplies = (from: string, frame: Uint8Array, direction: "sent" | "received") => {
           const decoded = decodeFrame(frame);
           if (decoded.kind !== "raft") return;
           for (const message of forge(decoded.message, direction))
@@ -98,7 +98,7 @@ function forging(
           ...handler,
           admits: (key) => handler.admits(key),
           received: (from, frame) => {
-            forged(from, frame, "received");
+            injectReplies(from, frame, "received");
             handler.received(from, frame);
           },
         });
@@ -108,7 +108,7 @@ function forging(
           },
           setPeers: (peers) => network.setPeers(peers),
           send: (to, frame) => {
-            forged(to, frame, "sent");
+            injectReplies(to, frame, "sent");
             return network.send(to, frame);
           },
           queuedBytes: (to) => network.queuedBytes(to),
@@ -141,22 +141,24 @@ describe("an injected bug is caught", () => {
     const prepare = (machine: StoreMachine | WitnessMachine) => {
       machine.disk.syncsAreLies = true;
     };
-    expect(await caught(/is damaged at byte|is missing/, { ...options, prepare })).toBe("caught");
+    expect(await runUntilCaught(/is damaged at byte|is missing/, { ...options, prepare })).toBe("caught");
   });
 
   test("the leader commits without a quorum", async () => {
     const { advance } = Raft.prototype;
-    const withoutQuorum: typeof advance = function (this: Raft) {
+    const advanceWithoutQuorum: typeof advance = function (this: Raft) {
       advance.call(this);
       if (this.role === "leader") this.log.commit = Math.max(this.log.commit, this.log.stable);
     };
-    expect(await withPatch(Raft.prototype, { advance: withoutQuorum }, () => caught(contradictsHistory, options))).toBe(
-      "caught",
-    );
+    expect(
+      await withPatch(Raft.prototype, { advance: advanceWithoutQuorum }, () =>
+        runUntilCaught(historyViolationError, options),
+      ),
+    ).toBe("caught");
   });
 
   test("a member votes twice in a term", async () => {
-    const prepare = forging((message, direction) =>
+    const prepare = withForgedReplies((message, direction) =>
       direction === "received" && (message.type === "requestVote" || message.type === "requestPreVote")
         ? [
             {
@@ -171,14 +173,14 @@ describe("an injected bug is caught", () => {
           ]
         : [],
     );
-    expect(await caught(diverged, { ...options, prepare }, 80)).toBe("caught");
+    expect(await runUntilCaught(divergenceError, { ...options, prepare }, 80)).toBe("caught");
   });
 
   test("entries are applied out of order", async () => {
     const { apply } = StateMachine.prototype;
     let held: Parameters<typeof apply>[0] | undefined;
     let count = 0;
-    const outOfOrder: typeof apply = function (this: StateMachine, entry) {
+    const applyOutOfOrder: typeof apply = function (this: StateMachine, entry) {
       const empty = { ...entry, data: new Uint8Array(0) };
       if (held === undefined && ++count % 50 === 0) {
         held = entry;
@@ -194,36 +196,36 @@ describe("an injected bug is caught", () => {
       return response;
     };
     const expectedError = /has the alarm CORRUPT|disagree on the state/;
-    expect(await withPatch(StateMachine.prototype, { apply: outOfOrder }, () => caught(expectedError, options))).toBe(
-      "caught",
-    );
+    expect(
+      await withPatch(StateMachine.prototype, { apply: applyOutOfOrder }, () => runUntilCaught(expectedError, options)),
+    ).toBe("caught");
   });
 
   test("a watch event is lost", async () => {
     const { publish } = WatchHub.prototype;
     let count = 0;
-    const forgetful: typeof publish = function (this: WatchHub, revision, changes) {
+    const lossyPublish: typeof publish = function (this: WatchHub, revision, changes) {
       if (++count % 100 !== 0) publish.call(this, revision, changes);
     };
     const expectedError = /received revision/;
-    expect(await withPatch(WatchHub.prototype, { publish: forgetful }, () => caught(expectedError, options))).toBe(
-      "caught",
-    );
+    expect(
+      await withPatch(WatchHub.prototype, { publish: lossyPublish }, () => runUntilCaught(expectedError, options)),
+    ).toBe("caught");
   });
 
   test("more history is compacted than was requested", async () => {
     const { compact } = Mvcc.prototype;
-    const greedy: typeof compact = function (this: Mvcc, revision) {
+    const overCompact: typeof compact = function (this: Mvcc, revision) {
       compact.call(this, Math.min(revision + 3, this.revision));
       this.compactRevision = revision;
     };
     const expectedError = /at revision \d+: .*; it was/;
-    const broken = () => caught(expectedError, { ...options, compacts: true });
-    expect(await withPatch(Mvcc.prototype, { compact: greedy }, broken)).toBe("caught");
+    const runWorkload = () => runUntilCaught(expectedError, { ...options, compacts: true });
+    expect(await withPatch(Mvcc.prototype, { compact: overCompact }, runWorkload)).toBe("caught");
   });
 
   test("a bit flips in one member's memory", async () => {
-    const flipped: Promise<void>[] = [];
+    const bitFlips: Promise<void>[] = [];
     const flipBit = async ({ store }: StoreMachine) => {
       const { kvs } = await store.range({ key: Uint8Array.of(0), end: Uint8Array.of(0), serializable: true });
       // The range returns the stored buffers, not copies.
@@ -231,38 +233,40 @@ describe("an injected bug is caught", () => {
     };
     const prepare = (machine: StoreMachine | WitnessMachine) => {
       if (machine instanceof StoreMachine && machine.name === "n2")
-        machine.clock.schedule(5000, () => machine.isUp && flipped.push(flipBit(machine)));
+        machine.clock.schedule(5000, () => machine.isUp && bitFlips.push(flipBit(machine)));
     };
     const expectedError = /has the alarm CORRUPT about member [1-9]/;
-    expect(await caught(expectedError, { ...options, faults: false, prepare })).toBe("caught");
-    expect(flipped.length).toBeGreaterThan(0);
+    expect(await runUntilCaught(expectedError, { ...options, faults: false, prepare })).toBe("caught");
+    expect(bitFlips.length).toBeGreaterThan(0);
   });
 
   test("the leader reads with a lease that expired while it was suspended", async () => {
     const slipped = () => false;
-    const stale = () => caught(contradictsHistory, { ...options, reads: "lease" }, 80);
+    const stale = () => runUntilCaught(historyViolationError, { ...options, reads: "lease" }, 80);
     expect(await withPatch(TickMonitor.prototype, { slipped }, stale)).toBe("caught");
   });
 
   test("followers ignore the leader's lease after its connection closes", async () => {
     const { step } = Raft.prototype;
-    const ignoringLease: typeof step = function (this: Raft, message) {
+    const stepIgnoringLease: typeof step = function (this: Raft, message) {
       step.call(this, message.type === "heartbeat" ? { ...message, lease: false } : message);
     };
-    const stale = () => caught(contradictsHistory, { ...options, reads: "lease" }, 200);
-    expect(await withPatch(Raft.prototype, { step: ignoringLease }, stale)).toBe("caught");
+    const stale = () => runUntilCaught(historyViolationError, { ...options, reads: "lease" }, 200);
+    expect(await withPatch(Raft.prototype, { step: stepIgnoringLease }, stale)).toBe("caught");
   });
 
-  const withWitness = { members: 2, witness: true, seconds: 20 };
+  const witnessOptions = { members: 2, witness: true, seconds: 20 };
 
   test("the witness forgets its record when it starts", async () => {
     const open: typeof WitnessFile.open = WitnessFile.open.bind(WitnessFile);
-    const forgetful: typeof open = async (disk, directory) => {
+    const openAndErase: typeof open = async (disk, directory) => {
       const file = await open(disk, directory);
       await file.swap((await file.read()).version, emptyWitnessRecord);
       return file;
     };
-    expect(await withPatch(WitnessFile, { open: forgetful }, () => caught(diverged, withWitness, 80))).toBe("caught");
+    expect(
+      await withPatch(WitnessFile, { open: openAndErase }, () => runUntilCaught(divergenceError, witnessOptions, 80)),
+    ).toBe("caught");
   });
 
   test("the witness acknowledges without fsync", async () => {
@@ -274,12 +278,12 @@ describe("an injected bug is caught", () => {
         return path === witnessFilePath("/witness") ? { ...file, sync: async () => undefined } : file;
       };
     };
-    expect(await caught(diverged, { ...withWitness, prepare }, 80)).toBe("caught");
+    expect(await runUntilCaught(divergenceError, { ...witnessOptions, prepare }, 80)).toBe("caught");
   });
 
   test("the witness votes for the first candidate in a term, without checking its log", async () => {
     const votes = new Map<number, bigint>();
-    const grants = forging((message, direction) => {
+    const forgeVoteGrants = withForgedReplies((message, direction) => {
       if (direction !== "received" || (message.type !== "requestVote" && message.type !== "requestPreVote")) return [];
       const { term, from, to, type } = message;
       if (type === "requestVote" && !votes.has(term)) votes.set(term, from);
@@ -289,17 +293,17 @@ describe("an injected bug is caught", () => {
     });
     const prepare = (machine: StoreMachine | WitnessMachine) => {
       if (machine instanceof StoreMachine) votes.clear();
-      else grants(machine);
+      else forgeVoteGrants(machine);
     };
     // A candidate that has just started may win unnoticed. The history check then finds the lost write.
-    const lost = new RegExp(`${diverged.source}|was acknowledged at revision`);
-    expect(await caught(lost, { ...withWitness, prepare }, 80)).toBe("caught");
+    const expectedError = new RegExp(`${divergenceError.source}|was acknowledged at revision`);
+    expect(await runUntilCaught(expectedError, { ...witnessOptions, prepare }, 80)).toBe("caught");
   });
 
   test("followers serve reads without contacting the leader", async () => {
     // Skip the first requests, which joining members need in order to learn the membership.
     let readRequests = 0;
-    const forgeReadIndex = forging((message, direction) =>
+    const forgeReadIndex = withForgedReplies((message, direction) =>
       direction === "sent" && message.type === "readIndex" && ++readRequests > 20
         ? [
             {
@@ -317,6 +321,6 @@ describe("an injected bug is caught", () => {
       if (machine.name === "n1") readRequests = 0;
       forgeReadIndex(machine);
     };
-    expect(await caught(contradictsHistory, { ...options, faults: false, prepare })).toBe("caught");
+    expect(await runUntilCaught(historyViolationError, { ...options, faults: false, prepare })).toBe("caught");
   });
 });

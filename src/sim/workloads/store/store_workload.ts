@@ -7,15 +7,15 @@ import { StoreError } from "../../../store/store.ts";
 import type { SeededRandom } from "../../random.ts";
 import type { Simulation } from "../../simulation.ts";
 import { StoreCluster, StoreMachine, type WitnessMachine } from "../../store_cluster.ts";
-import { broken, Violation } from "../../violation.ts";
+import { throwViolation, Violation } from "../../violation.ts";
 import {
+  allKeysRange,
   changesOf,
   chooseAction,
   type ExecuteOptions,
-  everything,
   executeAction,
-  learn,
   leasedKeys,
+  updateSeenRevisions,
 } from "./client.ts";
 import { StoreFaults } from "./faults.ts";
 import {
@@ -25,7 +25,7 @@ import {
   KnownHistory,
   lineOfKey,
 } from "./historical_reads.ts";
-import { type Action, checkHistory, type Operation, type Watched } from "./history.ts";
+import { type Action, checkHistory, type Operation, type WatchRecord } from "./history.ts";
 
 export interface StoreWorkloadOptions {
   readonly members: number;
@@ -63,7 +63,7 @@ const clientTimeoutMs = 8000;
 /** Somewhat more than the election timeout, during which the leader still considers a dead member healthy. */
 const failureDetectionMs = 2000;
 /** The members must converge within this time after the faults end. */
-const convergeMs = 120_000;
+const convergeTimeoutMs = 120_000;
 
 /** Runs the workload. Throws a `Violation` if an invariant is broken or the cluster does not recover. */
 export async function runStoreWorkload(sim: Simulation, options: StoreWorkloadOptions): Promise<StoreWorkloadResult> {
@@ -77,14 +77,14 @@ class StoreWorkload {
   readonly #cluster: StoreCluster;
   readonly #faults: StoreFaults;
   readonly #operations: Operation[] = [];
-  readonly #watched: Watched[] = [];
-  readonly #known = new KnownHistory();
+  readonly #watchRecords: WatchRecord[] = [];
+  readonly #knownHistory = new KnownHistory();
   /** The highest revision to which a compaction has been requested. */
-  #compacted = 0;
+  #maxCompactRevision = 0;
   readonly #leaders = new Map<number, string>();
   readonly #violations: string[] = [];
   /** Members whose removal was requested. It may take effect at any time. */
-  readonly #leaving = new Set<StoreMachine>();
+  readonly #pendingRemovals = new Set<StoreMachine>();
   #nextValue = 1;
   #isOver = false;
 
@@ -106,7 +106,7 @@ class StoreWorkload {
       },
     });
     this.#faults = new StoreFaults(sim, this.#cluster, {
-      mayRot: () => this.#mayRot(),
+      mayRot: () => this.#mayCorruptData(),
       mayMove: () => this.#areAllHealthy() && this.#areAddressesKnown(),
     });
   }
@@ -116,7 +116,7 @@ class StoreWorkload {
     const { members, seconds, faults = true, prepare } = this.#options;
     await this.#cluster.bootstrap(members, prepare);
     if (this.#options.witness === true) await this.#cluster.addWitness(prepare);
-    if (this.#options.witness === "register") await this.#cluster.addRegister();
+    if (this.#options.witness === "register") await this.#cluster.addRegisterWitness();
     for (const machine of this.#cluster.all) machine.disk.syncMs = [0.1, 1];
     for (const machine of this.#cluster.all) {
       void this.#supervise(machine, random.fork());
@@ -133,18 +133,18 @@ class StoreWorkload {
     });
     // Avoid an unhandled rejection. The promise is awaited below, after the clock has advanced.
     load.catch(() => undefined);
-    const isOver = () => {
-      for (const text of this.#violations) broken(text);
+    const hasLoadEnded = () => {
+      for (const text of this.#violations) throwViolation(text);
       return done;
     };
-    await clock.runUntil(isOver, seconds * 1000 + 60_000, "the end of the faults");
+    await clock.runUntil(hasLoadEnded, seconds * 1000 + 60_000, "the end of the faults");
     await load;
-    for (const { disk, clock: own } of this.#cluster.all) {
+    for (const { disk, clock: machineClock } of this.#cluster.all) {
       disk.capacityBytes = Number.POSITIVE_INFINITY;
       disk.syncMs = [0.1, 1];
       disk.failSyncs(0);
       disk.cutPowerAt = undefined;
-      own.rate = 1;
+      machineClock.rate = 1;
     }
     const convergedMs = await this.#converge().catch((error: unknown) => {
       this.#checkSoFar();
@@ -159,7 +159,7 @@ class StoreWorkload {
       acknowledged: this.#operations.filter(({ outcome }) => outcome?.type === "done").length,
       revision,
       terms: this.#leaders.size,
-      watched: this.#watched.reduce((sum, { events }) => sum + events.length, 0),
+      watched: this.#watchRecords.reduce((sum, { events }) => sum + events.length, 0),
       convergedMs,
       faults: faultCounts,
     };
@@ -169,10 +169,10 @@ class StoreWorkload {
    * Whether one member's data may be corrupted now, which requires that the other members can restore it. This is false
    * during a pending member removal, because the removal may be applied much later.
    */
-  #mayRot(): boolean {
+  #mayCorruptData(): boolean {
     return (
       this.#cluster.all.length > 2 &&
-      this.#leaving.size === 0 &&
+      this.#pendingRemovals.size === 0 &&
       this.#areAllHealthy() &&
       this.#isEveryEntryOnTwoDisks()
     );
@@ -188,7 +188,7 @@ class StoreWorkload {
 
   #areAllHealthy(): boolean {
     const { machines, witness, all } = this.#cluster;
-    const isIn = (id: bigint) => machines[0]?.store.members().some((member) => member.id === id) === true;
+    const isMember = (id: bigint) => machines[0]?.store.members().some((member) => member.id === id) === true;
     return (
       machines.every(
         (machine) =>
@@ -196,7 +196,7 @@ class StoreWorkload {
           machine.store.members().length === all.length + (this.#options.witness === "register" ? 1 : 0) &&
           machine.store.members().every(({ role }) => role !== "learner"),
       ) &&
-      (witness === undefined || (witness.isUp && isIn(witness.witness.memberId)))
+      (witness === undefined || (witness.isUp && isMember(witness.witness.memberId)))
     );
   }
 
@@ -223,7 +223,7 @@ class StoreWorkload {
       if (this.#faults.heldDown.has(machine)) continue;
       if (machine instanceof StoreMachine && (await this.#isRemoved(machine))) {
         this.#sim.trace.note(`${machine.name} was removed, and is set up again`);
-        this.#leaving.delete(machine);
+        this.#pendingRemovals.delete(machine);
         machine.kill();
         machine.disk.erase();
       }
@@ -242,8 +242,8 @@ class StoreWorkload {
       }
       if (!machine.isUp || !(machine instanceof StoreMachine)) continue;
       const { memberId } = machine.store.status();
-      const own = machine.store.members().find(({ id }) => id === memberId);
-      if (own?.role === "learner") machine.store.memberPromote(memberId).catch(() => undefined);
+      const ownMember = machine.store.members().find(({ id }) => id === memberId);
+      if (ownMember?.role === "learner") machine.store.memberPromote(memberId).catch(() => undefined);
     }
   }
 
@@ -256,29 +256,34 @@ class StoreWorkload {
     while (true) {
       await sleep(clock, random.between(500, 6000));
       if (clock.monotonicMs() > untilMs) return;
-      const up = this.#cluster.machines.filter(({ isUp }) => isUp);
-      const [via, machine] = [up[random.below(up.length)], up[random.below(up.length)]];
-      if (via === undefined || machine === undefined || this.#leaving.size > 0) continue;
+      const runningMembers = this.#cluster.machines.filter(({ isUp }) => isUp);
+      const [requester, machine] = [
+        runningMembers[random.below(runningMembers.length)],
+        runningMembers[random.below(runningMembers.length)],
+      ];
+      if (requester === undefined || machine === undefined || this.#pendingRemovals.size > 0) continue;
       if (clock.monotonicMs() - this.#faults.rottedMs < failureDetectionMs) continue;
-      this.#leaving.add(machine);
-      const removal = via.store.memberRemove(machine.store.status().memberId).then(
+      this.#pendingRemovals.add(machine);
+      const removal = requester.store.memberRemove(machine.store.status().memberId).then(
         () => "done",
         (error: unknown) => {
-          if (error instanceof StoreError && error.code === "InvalidArgument") this.#leaving.delete(machine);
+          if (error instanceof StoreError && error.code === "InvalidArgument") this.#pendingRemovals.delete(machine);
           return String(error);
         },
       );
       const timeout = sleep(clock, clientTimeoutMs).then(() => "no answer");
-      trace.note(`${machine.name} is being removed through ${via.name}: ${await Promise.race([removal, timeout])}`);
+      trace.note(
+        `${machine.name} is being removed through ${requester.name}: ${await Promise.race([removal, timeout])}`,
+      );
     }
   }
 
   /** Checks whether the member has been removed, by asking another member after a linearizable read. */
   async #isRemoved(machine: StoreMachine): Promise<boolean> {
-    if (!this.#leaving.has(machine)) return false;
-    const via = this.#cluster.machines.find((other) => other !== machine && other.isUp);
-    if (via === undefined) return false;
-    const { store } = via;
+    if (!this.#pendingRemovals.has(machine)) return false;
+    const otherMember = this.#cluster.machines.find((other) => other !== machine && other.isUp);
+    if (otherMember === undefined) return false;
+    const { store } = otherMember;
     const pending = store.range({ key: new Uint8Array([1]) }).then(
       () => store.members().every(({ publicKey }) => publicKey !== machine.identity.publicKeySha256),
       () => false,
@@ -295,7 +300,7 @@ class StoreWorkload {
       if (term === undefined) return;
       const before = this.#leaders.get(term);
       const id = `${machine.name} as ${store.status().memberId}`;
-      if (before !== undefined && before !== id) broken(`term ${term} has two leaders: ${before} and ${id}`);
+      if (before !== undefined && before !== id) throwViolation(`term ${term} has two leaders: ${before} and ${id}`);
       this.#leaders.set(term, id);
     });
   }
@@ -304,24 +309,24 @@ class StoreWorkload {
    * Starts a watcher at revision `from`. If the next revision was compacted, it restarts at the oldest available one.
    */
   #watch(name: string, store: StoreMachine["store"], from: number): void {
-    const watched: Watched = { watcher: `the watcher at ${name}`, from, events: [] };
-    this.#watched.push(watched);
+    const watched: WatchRecord = { watcher: `the watcher at ${name}`, from, events: [] };
+    this.#watchRecords.push(watched);
     store.watch(
-      { ...everything, startRevision: from },
+      { ...allKeysRange, startRevision: from },
       {
         events: (revision, events) => {
           const changes = changesOf(events);
           watched.events.push({ revision, changes });
-          this.#known.learn(revision, changes);
+          this.#knownHistory.learn(revision, changes);
         },
         ended: (reason) => {
           this.#sim.trace.note(`${watched.watcher} ended: ${reason.message}`);
           if (reason.code !== "Compacted") return;
           const next = from + watched.events.length;
           const { compactRevision = 0 } = reason;
-          if (compactRevision <= next || compactRevision > this.#compacted)
+          if (compactRevision <= next || compactRevision > this.#maxCompactRevision)
             this.#violations.push(
-              `${watched.watcher} wanted revision ${next} and was told that ${compactRevision} is the oldest; the highest requested compaction is ${this.#compacted}`,
+              `${watched.watcher} wanted revision ${next} and was told that ${compactRevision} is the oldest; the highest requested compaction is ${this.#maxCompactRevision}`,
             );
           else this.#watch(name, store, compactRevision);
         },
@@ -331,8 +336,8 @@ class StoreWorkload {
 
   /** Returns a random running member, if there is one. */
   #randomRunningMember(random: SeededRandom): StoreMachine | undefined {
-    const up = this.#cluster.machines.filter(({ isUp }) => isUp);
-    return up[random.below(Math.max(1, up.length))];
+    const runningMembers = this.#cluster.machines.filter(({ isUp }) => isUp);
+    return runningMembers[random.below(Math.max(1, runningMembers.length))];
   }
 
   /**
@@ -344,9 +349,9 @@ class StoreWorkload {
     while (!this.#isOver) {
       await sleep(clock, random.between(100, 3000));
       const machine = this.#randomRunningMember(random);
-      const revision = this.#known.newest - (random.chance(0.3) ? 0 : random.below(80));
+      const revision = this.#knownHistory.newest - (random.chance(0.3) ? 0 : random.below(80));
       if (machine === undefined || revision < 2) continue;
-      this.#compacted = Math.max(this.#compacted, revision);
+      this.#maxCompactRevision = Math.max(this.#maxCompactRevision, revision);
       const done = machine.store.compact(revision).then(
         () => "done",
         (error: unknown) => {
@@ -366,11 +371,11 @@ class StoreWorkload {
       await sleep(clock, random.between(0, 300));
       const machine = this.#randomRunningMember(random);
       if (machine === undefined) continue;
-      const request = chooseHistoricalRead(random, this.#known.newest);
+      const request = chooseHistoricalRead(random, this.#knownHistory.newest);
       const response = machine.store.range(request).then(
         ({ kvs }) => kvs.map(lineOfKey).join("; "),
         (error: unknown) => {
-          checkRejectedRead(error, request, this.#compacted);
+          checkRejectedRead(error, request, this.#maxCompactRevision);
           return undefined;
         },
       );
@@ -378,9 +383,9 @@ class StoreWorkload {
       try {
         const returned = await Promise.race([response, timeout]);
         if (returned === undefined) continue;
-        const expected = expectedHistoricalRead(this.#known, request).join("; ");
+        const expected = expectedHistoricalRead(this.#knownHistory, request).join("; ");
         if (returned !== expected)
-          broken(
+          throwViolation(
             `${machine.name} was asked for ${JSON.stringify(request.sort)} at revision ${request.revision}: ${returned}; it was ${expected}`,
           );
       } catch (error) {
@@ -394,18 +399,18 @@ class StoreWorkload {
   async #client(name: string, random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
     /** The last mod revision that this client saw for each key, which its compares expect. */
-    const known = new Map<string, number>();
+    const seenRevisions = new Map<string, number>();
     while (!this.#isOver) {
       await sleep(clock, random.between(0, 150));
       const machine = this.#randomRunningMember(random);
       if (machine === undefined) continue;
-      const action = chooseAction(random, known, () => this.#unusedValue());
+      const action = chooseAction(random, seenRevisions, () => this.#unusedValue());
       const operation: Operation = { client: name, action, invokedMs: clock.monotonicMs(), outcome: undefined };
       this.#operations.push(operation);
       const response = executeAction(machine.store, action, this.#executeOptions(random));
       const timeout = sleep(clock, clientTimeoutMs).then(() => undefined);
       operation.outcome = await Promise.race([response, timeout]);
-      learn(known, operation);
+      updateSeenRevisions(seenRevisions, operation);
       trace.note(`${name} at ${machine.name}: ${JSON.stringify(action)} ${operation.outcome?.type ?? "unknown"}`);
     }
   }
@@ -413,7 +418,7 @@ class StoreWorkload {
   /** Keeps a lease alive, and checks that it never expires before the time that a member has confirmed. */
   async #leaseKeeper(random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
-    let held: { readonly id: bigint; untilMs: number } | undefined;
+    let lease: { readonly id: bigint; untilMs: number } | undefined;
     while (!this.#isOver) {
       await sleep(clock, random.between(100, 1500));
       const machine = this.#randomRunningMember(random);
@@ -423,22 +428,22 @@ class StoreWorkload {
       try {
         // Allow for clocks that run up to 10 % fast.
         const untilMs = sentMs + leaseTtlSeconds * 850;
-        if (held === undefined) {
+        if (lease === undefined) {
           const granted = await Promise.race([machine.store.leaseGrant(leaseTtlSeconds), timeout]);
           if (granted === undefined) continue;
-          held = { id: granted.id, untilMs };
-          trace.note(`the keeper at ${machine.name}: lease ${held.id} is granted`);
-        } else if ((await Promise.race([machine.store.leaseKeepAlive(held.id), timeout])) !== undefined) {
-          held.untilMs = Math.max(held.untilMs, untilMs);
-          trace.note(`the keeper at ${machine.name}: lease ${held.id} lives`);
+          lease = { id: granted.id, untilMs };
+          trace.note(`the keeper at ${machine.name}: lease ${lease.id} is granted`);
+        } else if ((await Promise.race([machine.store.leaseKeepAlive(lease.id), timeout])) !== undefined) {
+          lease.untilMs = Math.max(lease.untilMs, untilMs);
+          trace.note(`the keeper at ${machine.name}: lease ${lease.id} lives`);
         }
       } catch (error) {
         if (!(error instanceof StoreError)) throw error;
-        if (error.code !== "LeaseNotFound" || held === undefined) continue;
+        if (error.code !== "LeaseNotFound" || lease === undefined) continue;
         const atMs = clock.monotonicMs();
-        if (atMs <= held.untilMs)
-          this.#violations.push(`lease ${held.id} is gone at ${atMs} ms, but was valid until ${held.untilMs} ms`);
-        held = undefined;
+        if (atMs <= lease.untilMs)
+          this.#violations.push(`lease ${lease.id} is gone at ${atMs} ms, but was valid until ${lease.untilMs} ms`);
+        lease = undefined;
       }
     }
   }
@@ -456,9 +461,9 @@ class StoreWorkload {
    * important failure.
    */
   #checkSoFar(): void {
-    const { revisions, newest } = this.#known;
+    const { revisions, newest } = this.#knownHistory;
     const isKnown = ({ outcome }: Operation) => outcome?.type !== "done" || outcome.revision <= newest;
-    checkHistory(revisions, this.#operations.filter(isKnown), this.#watched, new Set(leasedKeys));
+    checkHistory(revisions, this.#operations.filter(isKnown), this.#watchRecords, new Set(leasedKeys));
   }
 
   /** Waits until all members run, vote and accept a write. Returns the time that it took. */
@@ -468,7 +473,7 @@ class StoreWorkload {
     for (const machine of this.#cluster.all) machine.resume();
     this.#faults.heldDown.clear();
     try {
-      await clock.runUntil(() => this.#areAllHealthy(), convergeMs, "all members to run and to vote");
+      await clock.runUntil(() => this.#areAllHealthy(), convergeTimeoutMs, "all members to run and to vote");
       this.#checkViolations();
       for (const machine of this.#cluster.machines) await this.#finalWrite(machine);
     } catch (error) {
@@ -483,10 +488,10 @@ class StoreWorkload {
    * their states even under faults, and must never find a difference.
    */
   #checkViolations(): void {
-    for (const text of this.#violations) broken(text);
+    for (const text of this.#violations) throwViolation(text);
     for (const machine of this.#cluster.machines)
       for (const { alarm, member } of machine.isUp ? machine.store.alarms() : [])
-        broken(`${machine.name} has the alarm ${alarm} about member ${member || "(unknown)"}`);
+        throwViolation(`${machine.name} has the alarm ${alarm} about member ${member || "(unknown)"}`);
   }
 
   /**
@@ -500,7 +505,7 @@ class StoreWorkload {
       clock.monotonicMs() < endMs;
       await clock.advance(500)
     ) {
-      await clock.runUntil(() => machine.isUp, convergeMs, `${machine.name} to run`);
+      await clock.runUntil(() => machine.isUp, convergeTimeoutMs, `${machine.name} to run`);
       const action: Action = { type: "write", changes: [{ key: "last", value: this.#unusedValue() }] };
       const invokedMs = clock.monotonicMs();
       const operation: Operation = { client: "the last one", action, invokedMs, outcome: undefined };
@@ -508,7 +513,7 @@ class StoreWorkload {
       const timeout = sleep(clock, clientTimeoutMs).then(() => undefined);
       operation.outcome = await clock.complete(
         Promise.race([executeAction(machine.store, action, this.#executeOptions(random)), timeout]),
-        convergeMs,
+        convergeTimeoutMs,
       );
       if (operation.outcome?.type === "done") return;
     }
@@ -539,22 +544,24 @@ class StoreWorkload {
     await clock.advance(15_000);
     this.#checkViolations();
     const revisions = () => machines.map(({ store }) => store.status().revision);
-    await clock.runUntil(() => new Set(revisions()).size === 1, convergeMs, "equal revisions");
+    await clock.runUntil(() => new Set(revisions()).size === 1, convergeTimeoutMs, "equal revisions");
     const [revision = 0] = revisions();
     const pending = Promise.all(machines.map(({ store }) => store.hashKv(revision)));
     const hashes = await clock.complete(pending, 10_000, "the hashes of the states");
     if (new Set(hashes.map(({ hash }) => hash)).size > 1)
-      broken(`members disagree on the state at revision ${revision}: ${hashes.map(({ hash }) => hash).join(", ")}`);
-    const history = this.#known.revisions;
+      throwViolation(
+        `members disagree on the state at revision ${revision}: ${hashes.map(({ hash }) => hash).join(", ")}`,
+      );
+    const history = this.#knownHistory.revisions;
     if (history.length !== revision - 1)
-      broken(`watchers received ${history.length} revisions, there are ${revision - 1}`);
-    checkHistory(history, this.#operations, this.#watched, new Set(leasedKeys));
+      throwViolation(`watchers received ${history.length} revisions, there are ${revision - 1}`);
+    checkHistory(history, this.#operations, this.#watchRecords, new Set(leasedKeys));
     // The last watcher on each member must have seen every revision.
     for (const { name } of machines) {
-      const newest = this.#watched.filter(({ watcher }) => watcher.endsWith(name)).at(-1);
+      const newest = this.#watchRecords.filter(({ watcher }) => watcher.endsWith(name)).at(-1);
       const lastSeen = newest === undefined ? 0 : newest.from + newest.events.length - 1;
       if (lastSeen !== revision)
-        broken(`the watcher at ${name} received revisions up to ${lastSeen}, there are ${revision}`);
+        throwViolation(`the watcher at ${name} received revisions up to ${lastSeen}, there are ${revision}`);
     }
     return revision;
   }

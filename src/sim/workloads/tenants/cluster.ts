@@ -28,7 +28,7 @@ interface StoredObject {
 }
 
 /** Reads the owner's object of this kind. */
-export const readOwners = (admin: AdminApi, kind: string) =>
+export const readOwnerObject = (admin: AdminApi, kind: string) =>
   admin.json<StoredObject>("GET", `${collectionPath(owner.namespace, kind)}/${owner.name}`);
 
 /** Starts one or three servers. It advances the virtual clock itself. */
@@ -90,7 +90,7 @@ export async function startCluster(
   });
   if (!isTenantOlder) await install(tenant, tenantObjects);
 
-  const claim = await readOwners(admin, "PersistentVolumeClaim");
+  const claim = await readOwnerObject(admin, "PersistentVolumeClaim");
   const placeholders = {
     namespace: owner.namespace,
     name: owner.name,
@@ -99,8 +99,8 @@ export async function startCluster(
     uid: claim.metadata.uid,
     node: node.name,
     nodeIp: node.address,
-    clusterIp: (await readOwners(admin, "Service")).spec.clusterIP ?? "",
-    podIp: (await readOwners(admin, "Pod")).status.podIP ?? "",
+    clusterIp: (await readOwnerObject(admin, "Service")).spec.clusterIP ?? "",
+    podIp: (await readOwnerObject(admin, "Pod")).status.podIP ?? "",
   };
   return { node, servers, admin, tenant: credential, placeholders };
 }

@@ -30,10 +30,10 @@ function drawFamily(random: SeededRandom, names: readonly string[], drawValue: (
 }
 
 function registryEntries(random: SeededRandom, kind: string, type: Key["type"]): Entries {
-  const ofType = keys.filter((key) => key.type === type);
-  const meantForKind = ofType.filter(({ on }) => on.includes(kind) || on.includes("any object"));
+  const keysOfType = keys.filter((key) => key.type === type);
+  const keysForKind = keysOfType.filter(({ on }) => on.includes(kind) || on.includes("any object"));
   // Sometimes use a key of another kind, because a user can put any key on any object.
-  const pool = meantForKind.length === 0 || random.chance(0.2) ? ofType : meantForKind;
+  const pool = keysForKind.length === 0 || random.chance(0.2) ? keysOfType : keysForKind;
   const entries = drawFamily(
     random,
     pool.map(({ key }) => key),
@@ -75,10 +75,10 @@ const ingressAnnotations = catalog.flatMap(({ prefixes: [prefix], rows }) =>
 function ingressEntries(random: SeededRandom): Entries {
   const implemented = ingressAnnotations.filter(({ key, implemented }) => implemented && key.startsWith("nginx."));
   // These annotations affect other Ingresses with the same host.
-  const acrossIngresses = ingressAnnotations.filter(
+  const hostWideAnnotations = ingressAnnotations.filter(
     ({ key, scope }) => scope === "host" || /\/(canary|auth-tls|use-regex|app-root|from-to-www)/.test(key),
   );
-  const pool = oneOf(random, [ingressAnnotations, implemented, acrossIngresses, acrossIngresses]);
+  const pool = oneOf(random, [ingressAnnotations, implemented, hostWideAnnotations, hostWideAnnotations]);
   return drawFamily(
     random,
     pool.map(({ key }) => key),

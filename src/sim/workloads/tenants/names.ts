@@ -24,10 +24,10 @@ export type Placeholders = Readonly<
 
 export function fillIn(text: string, values: Placeholders): string {
   const byName = new Map(Object.entries(values));
-  return text.replace(/\{(\w+)\}/g, (whole, name: string) => byName.get(name) ?? whole);
+  return text.replace(/\{(\w+)\}/g, (placeholder, name: string) => byName.get(name) ?? placeholder);
 }
 
-const apis: Readonly<Record<string, string>> = {
+const apiVersionsByKind: Readonly<Record<string, string>> = {
   Deployment: "apps/v1",
   StatefulSet: "apps/v1",
   DaemonSet: "apps/v1",
@@ -39,9 +39,9 @@ const apis: Readonly<Record<string, string>> = {
   RoleBinding: "rbac.authorization.k8s.io/v1",
 };
 
-export const apiVersionOf = (kind: string) => apis[kind] ?? "v1";
+export const apiVersionOf = (kind: string) => apiVersionsByKind[kind] ?? "v1";
 
 export function collectionPath(namespace: string, kind: string): string {
   const plural = `${kind.toLowerCase().replace(/s$/, "se").replace(/cy$/, "cie")}s`;
-  return `/${kind in apis ? "apis" : "api"}/${apiVersionOf(kind)}/namespaces/${namespace}/${plural}`;
+  return `/${kind in apiVersionsByKind ? "apis" : "api"}/${apiVersionOf(kind)}/namespaces/${namespace}/${plural}`;
 }

@@ -5,7 +5,7 @@
 import type { HttpListener } from "../../../ingress/http_state.ts";
 import type { PolicyView } from "../../../policy/policy_view.ts";
 import type { ProxyState } from "../../../proxy/state.ts";
-import { readOwners, type TenantCluster } from "./cluster.ts";
+import { readOwnerObject, type TenantCluster } from "./cluster.ts";
 import { owner, tenant } from "./names.ts";
 
 const ownersHosts: readonly string[] = [owner.host, owner.gatewayHost];
@@ -17,7 +17,7 @@ const ownersPorts: readonly number[] = [owner.loadBalancerPort, owner.nodePort];
 export async function observeOwner({ node, admin, placeholders }: TenantCluster) {
   const { state } = node.proxy;
   const { nodeIp, clusterIp, podIp } = placeholders;
-  const isOwners = ({ frontend, protocol }: ProxyState["listeners"][number]) => {
+  const isOwnersListener = ({ frontend, protocol }: ProxyState["listeners"][number]) => {
     const address = frontend.type === "nodePort" ? nodeIp : frontend.address;
     if (address === clusterIp) return frontend.port === owner.loadBalancerPort;
     return protocol === "TCP" && address === nodeIp && [...ownersPorts, 80, 443].includes(frontend.port);
@@ -28,8 +28,8 @@ export async function observeOwner({ node, admin, placeholders }: TenantCluster)
       state?.http?.certificates.find(({ hosts }) => hosts.includes(host)),
     ),
     "ports-changed": {
-      listeners: state?.listeners.filter(isOwners),
-      status: (await readOwners(admin, "Service")).status,
+      listeners: state?.listeners.filter(isOwnersListener),
+      status: (await readOwnerObject(admin, "Service")).status,
     },
     "dns-changed": state?.names?.services.filter(({ namespace }) => namespace === owner.namespace),
     "policy-changed": rulesFor(podIp, node.policies.view),

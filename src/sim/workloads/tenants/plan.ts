@@ -36,14 +36,14 @@ const changesPerRound = 25;
 export function drawPlan(seed: number): Plan {
   const random = new SeededRandom(seed);
   const kinds = Object.entries(generators).flatMap(([kind, [weight]]) => Array<string>(weight).fill(kind));
-  const change = (): Operation => {
+  const drawChange = (): Operation => {
     const target = { kind: oneOf(random, kinds), name: oneOf(random, objectNames) };
     if (random.chance(0.05)) return { type: "delete", ...target };
     return { type: "apply", ...target, json: JSON.stringify(drawObject(random, target.kind)) };
   };
   const hasThreeServers = seed % 3 === 0;
-  const round = (): Operation[] => [
-    ...Array.from({ length: changesPerRound }, change),
+  const drawRound = (): Operation[] => [
+    ...Array.from({ length: changesPerRound }, drawChange),
     ...(hasThreeServers ? [{ type: "failover" } as const] : []),
     ...(random.chance(0.4) ? [{ type: "restart" } as const] : []),
     { type: "backup" },
@@ -51,6 +51,6 @@ export function drawPlan(seed: number): Plan {
   ];
   return {
     setup: { isTenantOlder: random.chance(0.7), hasThreeServers },
-    operations: Array.from({ length: rounds }, round).flat(),
+    operations: Array.from({ length: rounds }, drawRound).flat(),
   };
 }

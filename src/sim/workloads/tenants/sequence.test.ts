@@ -10,19 +10,19 @@ import { simulatePlan } from "./sequence.ts";
 setDefaultTimeout(simulationTimeoutMs);
 
 test("the generated tests use every annotation and label that Wherry implements", () => {
-  const drawn = new Set(
+  const generatedStrings = new Set(
     Array.from({ length: 100 }, (_, seed) => drawPlan(seed).operations)
       .flat()
       .flatMap((operation) => (operation.type === "apply" ? operation.json.split('"') : [])),
   );
   const wherryKeys = keys.filter(({ type }) => type === "annotation" || type === "label");
-  const nginx = catalog
+  const nginxKeys = catalog
     .slice(0, 1)
     .flatMap(({ prefixes: [prefix], rows }) =>
       rows.flatMap(({ names, implemented }) => (implemented ? names.map((name) => prefix + name) : [])),
     );
-  const expected = [...wherryKeys.map(({ key }) => key.replace("*", "shop_default")), ...nginx];
-  expect(expected.filter((key) => !drawn.has(key))).toEqual([]);
+  const expected = [...wherryKeys.map(({ key }) => key.replace("*", "shop_default")), ...nginxKeys];
+  expect(expected.filter((key) => !generatedStrings.has(key))).toEqual([]);
   expect(wherryKeys.filter(({ writer, examples }) => writer === "editor" && examples.length === 0)).toEqual([]);
 });
 

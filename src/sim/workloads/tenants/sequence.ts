@@ -8,15 +8,15 @@ import { backupDirectory } from "../../devices/host_disk.ts";
 import type { SimulatedNode } from "../../node.ts";
 import { type Simulation, type SimulationResult, simulate } from "../../simulation.ts";
 import { type SequenceResult, ViolationList } from "../sequences.ts";
-import { readOwners, startCluster, startServers, type TenantCluster } from "./cluster.ts";
+import { readOwnerObject, startCluster, startServers, type TenantCluster } from "./cluster.ts";
 import { apiVersionOf, collectionPath, fillIn, owner, tenant } from "./names.ts";
 import { objectNames } from "./objects.ts";
 import { bypassingRoutes, observeOwner } from "./observations.ts";
 import type { Operation, Plan } from "./plan.ts";
 
-type Observed = Awaited<ReturnType<typeof observeOwner>>;
+type OwnerState = Awaited<ReturnType<typeof observeOwner>>;
 export type ViolationName =
-  | keyof Observed
+  | keyof OwnerState
   | "policy-bypassed"
   | "backup-not-saved"
   | "data-changed"
@@ -78,7 +78,7 @@ class Sequence {
       case "delete":
         return this.#delete(operation.kind, operation.name);
       case "restart":
-        this.#note("the server restarts");
+        this.#addToTranscript("the server restarts");
         node.kill();
         await node.start();
         return admin.pause(10_000);
@@ -91,24 +91,24 @@ class Sequence {
         for (const kind of ["Deployment", "StatefulSet", "DaemonSet", "Pod", "PersistentVolumeClaim"])
           for (const name of objectNames) await this.#delete(kind, name);
         await admin.pause(5000);
-        await this.#wherry(`restore ${this.#backup.path} -n ${tenant}`);
+        await this.#runCli(`restore ${this.#backup.path} -n ${tenant}`);
     }
   }
 
   async #failOver(): Promise<void> {
     const { servers, admin } = this.#cluster;
     if (servers.length === 1) return;
-    const leader = await this.#leader(admin);
-    this.#note(`the leader ${leader.name} stops, and starts again after an election`);
+    const leader = await this.#findLeader(admin);
+    this.#addToTranscript(`the leader ${leader.name} stops, and starts again after an election`);
     leader.kill();
     await admin.pause(10_000);
     const survivor = new AdminApi(this.#sim.clock, () => servers.find((candidate) => candidate !== leader) ?? leader);
-    if ((await this.#leader(survivor)) === leader) throw new Error("no other server has taken over");
+    if ((await this.#findLeader(survivor)) === leader) throw new Error("no other server has taken over");
     await leader.start();
     await admin.pause(10_000);
   }
 
-  async #leader(admin: AdminApi): Promise<SimulatedNode> {
+  async #findLeader(admin: AdminApi): Promise<SimulatedNode> {
     const { servers } = this.#cluster;
     const { members } = await admin.json<{ members: { name: string; isLeader?: boolean }[] }>(
       "GET",
@@ -131,8 +131,8 @@ class Sequence {
    */
   async #apply({ kind, name, json }: Extract<Operation, { type: "apply" }>): Promise<void> {
     const text = fillIn(json, this.#cluster.placeholders);
-    const drawn: { metadata: object } = JSON.parse(text);
-    const object = { ...drawn, apiVersion: apiVersionOf(kind), kind, metadata: { ...drawn.metadata, name } };
+    const manifest: { metadata: object } = JSON.parse(text);
+    const object = { ...manifest, apiVersion: apiVersionOf(kind), kind, metadata: { ...manifest.metadata, name } };
     const collection = collectionPath(tenant, kind);
     const stored = await this.#asTenant("GET", `${collection}/${name}`);
     let response = stored;
@@ -147,27 +147,27 @@ class Sequence {
       }
     } else response = await this.#asTenant("POST", collection, object);
     const result = isSuccess(response) ? "accepted" : `rejected: ${JSON.parse(response.text).message}`;
-    this.#note(`${kind} ${name} ${text}\n  ${result}`);
+    this.#addToTranscript(`${kind} ${name} ${text}\n  ${result}`);
     if (response.status >= 500) throw new Error(`${kind} ${name} ${text} was ${result}`);
   }
 
   async #delete(kind: string, name: string): Promise<void> {
     const response = await this.#asTenant("DELETE", `${collectionPath(tenant, kind)}/${name}`);
-    if (isSuccess(response)) this.#note(`delete ${kind} ${name}`);
+    if (isSuccess(response)) this.#addToTranscript(`delete ${kind} ${name}`);
   }
 
   async #backUp(): Promise<void> {
     const { disk } = this.#cluster.node.backups;
     const data = this.#writeOwnersFile();
-    const earlier = await disk.list(backupDirectory);
-    const { code } = await this.#wherry(`backup now --to ${backupDirectory} --volumes`, backupLimitMs);
+    const namesBefore = await disk.list(backupDirectory);
+    const { code } = await this.#runCli(`backup now --to ${backupDirectory} --volumes`, backupLimitMs);
     const names = await disk.list(backupDirectory);
     let isSaved = false;
     for (const repository of names.filter((name) => name.startsWith("wherry-volumes-")))
       for (const id of await disk.list(`${backupDirectory}/${repository}/snapshots`))
         isSaved ||= Buffer.from(await disk.readFile(`${backupDirectory}/${repository}/snapshots/${id}`)).includes(data);
     if (!isSaved) this.#violations.report("backup-not-saved", `the owner's volume was not saved (exit code ${code})`);
-    const archive = names.find((name) => !earlier.includes(name) && /\.tar\b/.test(name));
+    const archive = names.find((name) => !namesBefore.includes(name) && /\.tar\b/.test(name));
     // A failing hook of the tenant fails the backup command, but the owner's data must still be restorable.
     if (code !== 137 && archive !== undefined) this.#backup = { path: `${backupDirectory}/${archive}`, data };
   }
@@ -180,26 +180,26 @@ class Sequence {
     if (this.#backup === undefined) return;
     const { path, data } = this.#backup;
     this.#writeOwnersFile();
-    const { code } = await this.#wherry(`restore ${path} -n ${owner.namespace} --in-place`);
+    const { code } = await this.#runCli(`restore ${path} -n ${owner.namespace} --in-place`);
     await this.#cluster.admin.pause(5000);
     const found = this.#cluster.node.files.text(this.#ownersFile());
     if (code !== 0 || found !== data)
       this.#violations.report("restore-failed", `exit code ${code}; the volume has "${found}", not "${data}"`);
   }
 
-  async #check(before: Observed): Promise<void> {
+  async #check(before: OwnerState): Promise<void> {
     const { node, admin, placeholders } = this.#cluster;
     const now = await observeOwner(this.#cluster);
-    for (const name of Object.keys(before) as (keyof Observed)[]) {
+    for (const name of Object.keys(before) as (keyof OwnerState)[]) {
       const [expected, actual] = [before, now].map((observed) => JSON.stringify(observed[name]));
       if (expected !== actual) this.#violations.report(name, `\n  before: ${expected}\n  now:    ${actual}`);
     }
     for (const route of bypassingRoutes(this.#cluster)) this.#violations.report("policy-bypassed", route);
 
     const file = this.#ownersFile();
-    const { metadata, spec } = await readOwners(admin, "PersistentVolumeClaim");
+    const { metadata, spec } = await readOwnerObject(admin, "PersistentVolumeClaim");
     if (
-      node.files.text(file) !== this.#data ||
+      node.files.text(file) !== this.#expectedData ||
       metadata.uid !== placeholders.uid ||
       spec.volumeName !== placeholders.volume
     )
@@ -211,14 +211,14 @@ class Sequence {
         this.#violations.report("data-disclosed", `the pod ${config.pod.name} mounts the owner's volume`);
   }
 
-  get #data(): string {
+  get #expectedData(): string {
     return `the owner's order ${this.#writes}.`;
   }
 
   #writeOwnersFile(): string {
     this.#writes++;
-    void this.#cluster.node.files.writeFile(this.#ownersFile(), Buffer.from(this.#data), 0o644);
-    return this.#data;
+    void this.#cluster.node.files.writeFile(this.#ownersFile(), Buffer.from(this.#expectedData), 0o644);
+    return this.#expectedData;
   }
 
   #ownersFile(): string {
@@ -228,13 +228,13 @@ class Sequence {
     return `${mount?.hostPath}/orders`;
   }
 
-  async #wherry(line: string, killAfterMs = 5 * 60_000) {
+  async #runCli(line: string, killAfterMs = 5 * 60_000) {
     const result = await runWherry(this.#sim, this.#cluster.node, line.split(" "), { killAfterMs });
-    this.#note(`wherry ${line}\n${result.stdout}${result.stderr}exit code ${result.code}`);
+    this.#addToTranscript(`wherry ${line}\n${result.stdout}${result.stderr}exit code ${result.code}`);
     return result;
   }
 
-  #note(text: string): void {
+  #addToTranscript(text: string): void {
     this.#transcript.push(`${this.#violations.step + 1}. ${text}`);
   }
 }

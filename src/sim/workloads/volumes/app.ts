@@ -34,11 +34,11 @@ export class App {
   readonly #cluster: SequenceCluster;
   readonly #setup: Setup;
   readonly #violations: Violations;
-  readonly #started = new Set<string>();
+  readonly #seenProcessIds = new Set<string>();
   /** Commands that are running, or that failed and may still take effect. */
   #changes: Change[] = [];
   /** A change that was acknowledged, and that no process has seen yet. */
-  #required: Change | undefined;
+  #requiredChange: Change | undefined;
   /** The time of the first fault that may still cause a failover. */
   #faultAtMs: number | undefined;
   #acceptsAnything = false;
@@ -63,7 +63,7 @@ export class App {
 
   /** Records that the command has succeeded, so the previous data must not be seen again. */
   acknowledge(change: Change): void {
-    if (!change.isApplied) this.#required = change;
+    if (!change.isApplied) this.#requiredChange = change;
   }
 
   allowFailover(): void {
@@ -85,7 +85,7 @@ export class App {
   /** Resets the model after the volumes were deleted. */
   clear(): void {
     this.settle();
-    this.#required = undefined;
+    this.#requiredChange = undefined;
     this.#continueFrom(noData);
   }
 
@@ -98,14 +98,14 @@ export class App {
     const texts = await process.read([...volumes.map((volume) => `/${volume}/${stateFile}`), excludedFile]);
     if (texts === undefined) return false;
     const foundVersions = volumes.map((volume, index) => versionIn(volume, texts[index]));
-    const isNew = !this.#started.has(process.id);
-    this.#started.add(process.id);
+    const isNew = !this.#seenProcessIds.has(process.id);
+    this.#seenProcessIds.add(process.id);
     if (!this.#acceptsAnything) this.#check(process, foundVersions, isNew);
     const [version = noData] = foundVersions;
     for (const change of this.#changes)
       if (isNew && !change.isApplied && change.versions.includes(version))
         Object.assign(change, { isApplied: true, hadExcludedFile: texts.at(-1) !== undefined });
-    this.#required = undefined;
+    this.#requiredChange = undefined;
     this.node = process.node;
     this.#continueFrom(Math.max(version, noData));
     if (write || isNew) await this.#write(process);
@@ -115,22 +115,25 @@ export class App {
   #check(process: AppProcess, foundVersions: readonly Version[], isNew: boolean): void {
     const { current } = this.history;
     const [version = noData] = foundVersions;
-    const found = this.#setup.volumes
+    const versionsText = this.#setup.volumes
       .map((volume, index) => `${volume} at write ${foundVersions[index]}`)
       .join(" and ");
-    const sees = `a ${isNew ? "new" : "running"} pod on ${process.node} sees ${found}`;
+    const observation = `a ${isNew ? "new" : "running"} pod on ${process.node} sees ${versionsText}`;
     const violations = this.#violations;
-    if (foundVersions.includes(foreignData)) violations.report("foreign-data", sees);
-    else if (foundVersions.some((each) => each !== version)) violations.report("mixed-instants", sees);
+    if (foundVersions.includes(foreignData)) violations.report("foreign-data", observation);
+    else if (foundVersions.some((each) => each !== version)) violations.report("mixed-instants", observation);
     else if (version === current) {
-      if (this.#required?.versions.includes(version) === false)
-        violations.report("change-not-applied", `${sees}, not at ${this.#required.versions.join(" or ")}`);
+      if (this.#requiredChange?.versions.includes(version) === false)
+        violations.report("change-not-applied", `${observation}, not at ${this.#requiredChange.versions.join(" or ")}`);
     } else if (isNew && this.#changes.some(({ versions }) => versions.includes(version))) return;
     else if (isNew && this.#mayFailOverTo(version)) {
       const lostMs = this.history.changedAtMs - (this.history.outdatedAtMs(version) ?? 0);
       if (lostMs > this.#setup.maxLossSeconds * 1000 + leaseMs)
-        violations.report("failover-loses-too-much", `${sees}: ${Math.round(lostMs / 1000)} s of writes are missing`);
-    } else violations.report("unexpected-data", `${sees}, but the last write was ${current}`);
+        violations.report(
+          "failover-loses-too-much",
+          `${observation}: ${Math.round(lostMs / 1000)} s of writes are missing`,
+        );
+    } else violations.report("unexpected-data", `${observation}, but the last write was ${current}`);
   }
 
   /**

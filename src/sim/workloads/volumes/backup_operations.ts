@@ -5,11 +5,11 @@ import { claimOf, excludedDirectory, namespace } from "./shop.ts";
 import { removeApp } from "./trash_operations.ts";
 import { outputOf } from "./user.ts";
 
-type Of<Type> = Extract<Operation, { type: Type }>;
+type OperationOf<Type> = Extract<Operation, { type: Type }>;
 
 const dayMs = 86_400_000;
 
-export async function backUp(model: Model, { withVolumes, interrupt }: Of<"backup">): Promise<void> {
+export async function backUp(model: Model, { withVolumes, interrupt }: OperationOf<"backup">): Promise<void> {
   const { cluster, backups, faults, violations, app, setup } = model;
   // Wait so that the backup gets a new name, because names have a resolution of one second.
   await cluster.sleep(1000);
@@ -18,15 +18,18 @@ export async function backUp(model: Model, { withVolumes, interrupt }: Of<"backu
   if ((await model.act(line, interrupt)).code !== 0) return;
   if (!faults.isDestinationReadable)
     return violations.report("vanished-destination-accepted", `the destination is ${faults.destination}`);
-  const good = (await backups.update()).findLast(({ schedule }) => schedule === undefined)?.good ?? new Set();
+  const goodItems = (await backups.update()).findLast(({ schedule }) => schedule === undefined)?.good ?? new Set();
   if (!withVolumes || !wasRunning) return;
-  const missing = setup.volumes.filter((volume) => !good.has(volume));
+  const missing = setup.volumes.filter((volume) => !goodItems.has(volume));
   if (missing.length > 0) violations.report("backup-not-saved", `verify finds no good data of ${missing.join(", ")}`);
-  if (setup.hasDump && (!good.has("dump") || faults.dump !== "works"))
+  if (setup.hasDump && (!goodItems.has("dump") || faults.dump !== "works"))
     violations.report("dump-not-saved", `the backup succeeded, and the dump command ${faults.dump}`);
 }
 
-export async function changeSchedule(model: Model, { type: _, hour, ...flags }: Of<"schedule">): Promise<void> {
+export async function changeSchedule(
+  model: Model,
+  { type: _, hour, ...flags }: OperationOf<"schedule">,
+): Promise<void> {
   const { cluster, user, backups } = model;
   await cluster.sleep(2000);
   const startedMs = cluster.nowMs();
@@ -44,7 +47,7 @@ export async function turnScheduleOff({ user, backups }: Model): Promise<void> {
 }
 
 /** Moves the wall clock ahead. After each jump, the schedule takes one backup in place of the missed ones. */
-export async function passDays(model: Model, { days, times }: Of<"days">): Promise<void> {
+export async function passDays(model: Model, { days, times }: OperationOf<"days">): Promise<void> {
   const { cluster, app, violations } = model;
   for (let time = 1; time <= times && !violations.isFatal; time++) {
     await app.observe({ write: true });
@@ -63,7 +66,7 @@ export async function backUpOtherCluster({ cluster, backups, faults, manifests }
   await backups.ignoreNew();
 }
 
-export async function restore(model: Model, { pick, only, interrupt }: Of<"restore">): Promise<void> {
+export async function restore(model: Model, { pick, only, interrupt }: OperationOf<"restore">): Promise<void> {
   const { cluster, backups, app, violations, setup, faults, isInstalled } = model;
   // If the application is deleted, the user looks for a backup that has it.
   const choices = backups.all.filter((each) => (isInstalled ? each.exists : backups.isComplete(each)));
@@ -76,10 +79,10 @@ export async function restore(model: Model, { pick, only, interrupt }: Of<"resto
   backups.unpin(change.versions);
   const isNewest = backup === backups.all.findLast(({ exists }) => exists);
   const source = pick === "directory" && isNewest ? cluster.destination : backup.path;
-  const part = only !== undefined && isInstalled ? ` --volume ${claimOf(only)}` : "";
-  const line = `restore ${source} -n ${namespace}${part} --in-place`;
-  const mustSucceed = isComplete && source === backup.path && part === "" && faults.isDestinationReadable;
-  const [wasHealthy, wasRunning] = [model.isHealthy && faults.tainted === undefined, await app.observe()];
+  const volumeFlag = only !== undefined && isInstalled ? ` --volume ${claimOf(only)}` : "";
+  const line = `restore ${source} -n ${namespace}${volumeFlag} --in-place`;
+  const mustSucceed = isComplete && source === backup.path && volumeFlag === "" && faults.isDestinationReadable;
+  const [wasHealthy, wasRunning] = [model.isHealthy && faults.taintedNode === undefined, await app.observe()];
 
   let result = await model.act(line, interrupt);
   if (!isInstalled && interrupt !== undefined) {

@@ -6,7 +6,7 @@ import type { App } from "./app.ts";
 import type { SequenceCluster } from "./cluster.ts";
 import type { Copies } from "./copies.ts";
 import type { RetentionFlags, Setup, VolumeName } from "./plan.ts";
-import { defaultPolicy, type Policy, retained } from "./retention.ts";
+import { backupsToKeep, defaultPolicy, type Policy } from "./retention.ts";
 import { claimOf, dumpPod, namespace, noData, shopManifests, type Version, versionIn } from "./shop.ts";
 import { outputOf, type User, type VolumeRow } from "./user.ts";
 import type { ViolationName, Violations } from "./violations.ts";
@@ -59,39 +59,39 @@ export class Backups {
   readonly all: Backup[] = [];
   /** Undefined while there is no schedule. */
   policy: Policy | undefined;
-  readonly #parts: Dependencies;
+  readonly #deps: Dependencies;
   readonly #items: readonly Item[];
-  readonly #ignored = new Set<string>();
-  #schedule = 0;
+  readonly #seenFiles = new Set<string>();
+  #scheduleNumber = 0;
   #files: readonly string[] = [];
-  #probes = 0;
+  #probeCount = 0;
 
-  constructor(parts: Dependencies) {
-    this.#parts = parts;
-    this.#items = [...parts.setup.volumes, ...(parts.setup.hasDump ? ["dump" as const] : [])];
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+    this.#items = [...deps.setup.volumes, ...(deps.setup.hasDump ? ["dump" as const] : [])];
   }
 
   /** Updates the retention policy. Flags that are not given keep their values. */
   setSchedule(flags: RetentionFlags): void {
-    if (this.policy === undefined) this.#schedule++;
+    if (this.policy === undefined) this.#scheduleNumber++;
     this.policy = { ...defaultPolicy, ...this.policy, ...flags };
   }
 
   /** Whether the backup has all volumes, with data. */
   isComplete({ exists, good, versions }: Backup): boolean {
-    return exists && !versions.includes(noData) && this.#parts.setup.volumes.every((volume) => good.has(volume));
+    return exists && !versions.includes(noData) && this.#deps.setup.volumes.every((volume) => good.has(volume));
   }
 
   /** Pins the last good backup. Call it when the application's volumes are deleted. */
   pinLast(version: Version): void {
-    const { history } = this.#parts.app;
-    const last = this.all.findLast(({ good }) => this.#parts.setup.volumes.some((volume) => good.has(volume)));
+    const { history } = this.#deps.app;
+    const last = this.all.findLast(({ good }) => this.#deps.setup.volumes.some((volume) => good.has(volume)));
     if (last?.versions.every((each) => history.rootOf(each) === history.rootOf(version))) last.isPinned = true;
   }
 
   /** Unpins backups. Call it when deleted volumes may be back, because their next backup supersedes the pinned one. */
   unpin(versions: readonly Version[]): void {
-    const { history } = this.#parts.app;
+    const { history } = this.#deps.app;
     const roots = versions.map((version) => history.rootOf(version));
     for (const backup of this.all)
       if (backup.versions.some((version) => roots.includes(history.rootOf(version)))) backup.isPinned = false;
@@ -99,35 +99,35 @@ export class Backups {
 
   /** Ignores the archives that are new in the destination, because they belong to another cluster. */
   async ignoreNew(): Promise<void> {
-    for (const name of await this.#parts.cluster.destinationFiles()) this.#ignored.add(name);
+    for (const name of await this.#deps.cluster.destinationFiles()) this.#seenFiles.add(name);
   }
 
   /**
    * Records new backups, and checks that those that retention must keep still exist. The destination must be mounted.
    */
   async update(): Promise<Backup[]> {
-    const { cluster, app } = this.#parts;
+    const { cluster, app } = this.#deps;
     const files = await cluster.destinationFiles();
     const hasLostFiles = this.#files.some((file) => !files.includes(file));
     this.#files = files;
     const earlier = this.all.filter(({ exists }) => exists);
     const added: Backup[] = [];
-    for (const name of files.filter((each) => archivePattern.test(each) && !this.#ignored.has(each)).sort()) {
-      this.#ignored.add(name);
+    for (const name of files.filter((each) => archivePattern.test(each) && !this.#seenFiles.has(each)).sort()) {
+      this.#seenFiles.add(name);
       const path = `${cluster.destination}/${name}`;
       const timeMs = Date.parse(name.replace(archivePattern, "$1-$2-$3T$4:$5:$6Z"));
       const siblingFiles = files.filter((file) => file !== name && file.startsWith(name.replace(/tar\.gz\.age$/, "")));
       added.push({
         ...{ path, timeMs, endedMs: cluster.nowMs(), versions: app.versionsSince(timeMs) },
-        schedule: archivePattern.exec(name)?.[7] === undefined ? undefined : this.#schedule,
+        schedule: archivePattern.exec(name)?.[7] === undefined ? undefined : this.#scheduleNumber,
         isInterrupted: siblingFiles.length > 0 && !siblingFiles.some((file) => file.endsWith(".manifest")),
         ...{ good: await this.#verify(path), reportedGood: new Set(), released: new Set(), restored: new Map() },
         ...{ isPinned: false, hasSeenPruning: false, exists: true },
       });
     }
     this.all.push(...added);
-    const promises = this.#promises();
-    if (hasLostFiles) for (const backup of earlier) await this.#checkKept(backup, promises);
+    const violationOfDeleting = this.#applyRetention();
+    if (hasLostFiles) for (const backup of earlier) await this.#checkKept(backup, violationOfDeleting);
     return added;
   }
 
@@ -136,7 +136,7 @@ export class Backups {
    * damaged since.
    */
   async probe({ again = false } = {}): Promise<void> {
-    const { violations, setup } = this.#parts;
+    const { violations, setup } = this.#deps;
     for (const backup of this.all) {
       for (const item of backup.good)
         if (!backup.restored.has(item) || (again && backup.hasSeenPruning)) await this.#probe(backup, item);
@@ -150,16 +150,16 @@ export class Backups {
 
   /** Checks that `volume list` does not report a last good backup that is newer than the real one. */
   checkAges(rows: readonly VolumeRow[]): void {
-    for (const volume of this.#parts.setup.volumes) {
+    for (const volume of this.#deps.setup.volumes) {
       const reported = rows.find(({ claim }) => claim === claimOf(volume))?.lastGoodBackup;
       const last = this.all.findLast(({ good }) => good.has(volume));
       const reportedMs = Date.parse(reported ?? "");
       if (reported === undefined || reportedMs <= (last?.endedMs ?? 0)) continue;
-      const named = this.all.findLast(({ timeMs, endedMs }) => timeMs <= reportedMs && reportedMs <= endedMs);
+      const reportedBackup = this.all.findLast(({ timeMs, endedMs }) => timeMs <= reportedMs && reportedMs <= endedMs);
       // `probe` then checks that the volume can be restored from it.
-      if (named?.exists && named.isInterrupted) named.reportedGood.add(volume);
+      if (reportedBackup?.exists && reportedBackup.isInterrupted) reportedBackup.reportedGood.add(volume);
       else
-        this.#parts.violations.report(
+        this.#deps.violations.report(
           "backup-age-too-low",
           `volume list dates the last good backup of ${volume} ${reported}, but it is ${last?.path ?? "missing"}`,
         );
@@ -167,7 +167,7 @@ export class Backups {
   }
 
   async #verify(path: string): Promise<Set<Item>> {
-    const { stdout } = await this.#parts.user.run(`backup verify ${path}`);
+    const { stdout } = await this.#deps.user.run(`backup verify ${path}`);
     const intact = stdout.split("\n").filter((line) => /snapshot [0-9a-f]{8}/.test(line) && !/INCONSISTENT/.test(line));
     const isListed = (item: Item) => {
       const name = `${namespace}/${item === "dump" ? "db" : claimOf(item)}`;
@@ -180,17 +180,17 @@ export class Backups {
    * Marks the items that the retention policy no longer covers as released. Returns a function that names the invariant
    * that deleting an item would violate, if any.
    */
-  #promises(): (backup: Backup, item: Item) => ViolationName | undefined {
+  #applyRetention(): (backup: Backup, item: Item) => ViolationName | undefined {
     const { policy } = this;
     const reasons = new Map<Item, ReadonlyMap<Backup, "recent" | "periodic">>();
-    const isManaged = ({ schedule }: Backup) => policy !== undefined && schedule === this.#schedule;
+    const isManaged = ({ schedule }: Backup) => policy !== undefined && schedule === this.#scheduleNumber;
     const managed = this.all.filter(isManaged);
     // The documentation promises only the last good backup of a deleted item. Its earlier backups expire as usual.
     const lastWithApp = managed.findLastIndex(({ versions }) => versions.some((version) => version !== noData));
     const sinceDeletion = managed.slice(lastWithApp + 1).filter(({ good }) => good.size === 0);
     for (const item of this.#items) {
       const good = managed.filter((backup) => backup.good.has(item));
-      const kept = retained([...good, ...sinceDeletion], policy ?? defaultPolicy);
+      const kept = backupsToKeep([...good, ...sinceDeletion], policy ?? defaultPolicy);
       for (const last of good.slice(-1)) kept.set(last, "recent");
       for (const backup of good) if (!kept.has(backup)) backup.released.add(item);
       reasons.set(item, kept);
@@ -203,30 +203,30 @@ export class Backups {
     };
   }
 
-  async #checkKept(backup: Backup, promises: (backup: Backup, item: Item) => ViolationName | undefined) {
+  async #checkKept(backup: Backup, violationOfDeleting: (backup: Backup, item: Item) => ViolationName | undefined) {
     backup.hasSeenPruning = true;
     backup.exists = this.#files.some((file) => backup.path.endsWith(`/${file}`));
     const remainingItems = backup.exists && backup.good.size > 0 ? await this.#verify(backup.path) : new Set<Item>();
     for (const item of [...backup.good].filter((each) => !remainingItems.has(each))) {
       backup.good.delete(item);
-      const broken = promises(backup, item);
+      const violation = violationOfDeleting(backup, item);
       const policy = JSON.stringify(this.policy);
-      if (broken !== undefined) this.#parts.violations.report(broken, `${item} of ${backup.path}, with ${policy}`);
+      if (violation !== undefined) this.#deps.violations.report(violation, `${item} of ${backup.path}, with ${policy}`);
     }
   }
 
   async #probe(backup: Backup, item: Item): Promise<void> {
-    const { cluster, setup, user, copies, violations } = this.#parts;
-    const claim = `probe-${++this.#probes}`;
+    const { cluster, setup, user, copies, violations } = this.#deps;
+    const claim = `probe-${++this.#probeCount}`;
     const sourceFlags = item === "dump" ? `--dump ${dumpPod}` : `--volume ${claimOf(item)} --new-name ${claim}`;
     const line = `restore ${backup.path} -n ${namespace} ${sourceFlags}`;
     let result = await user.run(line);
     if (result.code !== 0 && (await user.run(`get namespace ${namespace}`)).code !== 0) {
-      await user.must("apply -f -", { input: shopManifests(setup, cluster).base });
+      await user.runOrReport("apply -f -", { input: shopManifests(setup, cluster).base });
       result = await user.run(line);
     }
     if (result.code !== 0) return violations.report("backup-not-restorable", `wherry ${line}: ${outputOf(result)}`);
-    const version = item === "dump" ? versionIn("data", result.stdout) : await copies.takeProbe(claim, item);
+    const version = item === "dump" ? versionIn("data", result.stdout) : await copies.consumeTestRestore(claim, item);
     if (!backup.versions.includes(version) || version !== (backup.restored.get(item) ?? version))
       violations.report(
         "backup-has-wrong-data",

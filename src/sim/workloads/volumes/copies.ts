@@ -47,76 +47,81 @@ export class Copies {
   snapshots: UserSnapshot[] = [];
   /** The snapshots of deleted claims, by the last version of those claims. */
   readonly deletedSnapshots = new Map<Version, UserSnapshot[]>();
-  readonly #parts: Dependencies;
+  readonly #dependencies: Dependencies;
   /** The PersistentVolumes that the checks created for test restores. */
-  readonly #probes: string[] = [];
+  readonly #testRestoreVolumes: string[] = [];
   readonly #lostWithDisk = new Set<Version>();
-  #kept: KeptData[] = [];
+  #requiredData: KeptData[] = [];
 
-  constructor(parts: Dependencies) {
-    this.#parts = parts;
-    parts.app.onReplaced = (version) => {
+  constructor(dependencies: Dependencies) {
+    this.#dependencies = dependencies;
+    dependencies.app.onReplaced = (version) => {
       if (this.#lostWithDisk.has(version)) return;
-      for (const volume of parts.setup.volumes)
-        this.#kept.push({ volume, version, sinceMs: parts.cluster.nowMs(), invariant: "replaced-data-gone" });
+      for (const volume of dependencies.setup.volumes)
+        this.#requiredData.push({
+          volume,
+          version,
+          sinceMs: dependencies.cluster.nowMs(),
+          invariant: "replaced-data-gone",
+        });
     };
   }
 
-  async stored(): Promise<StoredCopy[]> {
-    const all = await this.#parts.cluster.storedCopies();
-    return all.filter(({ path }) => !this.#probes.some((name) => path.includes(name)));
+  async storedCopies(): Promise<StoredCopy[]> {
+    const all = await this.#dependencies.cluster.storedCopies();
+    return all.filter(({ path }) => !this.#testRestoreVolumes.some((name) => path.includes(name)));
   }
 
   async storedVersions(): Promise<Version[]> {
-    return versionsOf("data", await this.stored());
+    return versionsOf("data", await this.storedCopies());
   }
 
   /** Returns the version in a claim that a test restore created, and deletes the claim. */
-  async takeProbe(claim: string, volume: VolumeName): Promise<Version> {
-    const { user } = this.#parts;
+  async consumeTestRestore(claim: string, volume: VolumeName): Promise<Version> {
+    const { user } = this.#dependencies;
     const { stdout } = await user.run(`get pvc ${claim} -n ${namespace} -o jsonpath={.spec.volumeName}`);
     const name = stdout.trim() || claim;
-    const copy = (await this.stored()).find(({ path }) => path.includes(name) && !path.includes("/."));
-    this.#probes.push(name);
-    await user.must(`delete pvc ${claim} -n ${namespace} --wait=false`);
+    const copy = (await this.storedCopies()).find(({ path }) => path.includes(name) && !path.includes("/."));
+    this.#testRestoreVolumes.push(name);
+    await user.runOrReport(`delete pvc ${claim} -n ${namespace} --wait=false`);
     return versionIn(volume, copy?.text);
   }
 
   /** Returns the version of `volume` in a trash entry, ignoring its snapshots. */
   async versionInTrash({ volumes }: Deletion, volume: VolumeName): Promise<Version | undefined> {
-    const inside = (await this.stored()).filter(({ node, path }) =>
+    const copiesInEntry = (await this.storedCopies()).filter(({ node, path }) =>
       volumes.some((each) => each.nodeName === node && path.startsWith(`${each.path}/`)),
     );
-    const data = inside.filter(({ path }) => !path.includes("/snapshots/"));
+    const data = copiesInEntry.filter(({ path }) => !path.includes("/snapshots/"));
     return versionsOf(volume, data)[0];
   }
 
   /** Checks that all data that must still exist is on some disk. */
   async checkKept(): Promise<void> {
-    const { cluster, violations } = this.#parts;
-    this.#kept = this.#kept.filter(({ sinceMs }) => cluster.nowMs() - sinceMs < trashRetentionMs);
-    if (this.#kept.length === 0) return;
-    const stored = await this.stored();
-    for (const kept of this.#kept)
-      if (!this.#isIn(stored, kept))
+    const { cluster, violations } = this.#dependencies;
+    this.#requiredData = this.#requiredData.filter(({ sinceMs }) => cluster.nowMs() - sinceMs < trashRetentionMs);
+    if (this.#requiredData.length === 0) return;
+    const stored = await this.storedCopies();
+    for (const kept of this.#requiredData)
+      if (!this.#isStored(stored, kept))
         violations.report(kept.invariant, `no disk has write ${kept.version} of ${kept.volume} any more`);
   }
 
   /** Stops requiring the data in this node's trash, because Wherry may empty the trash when the disk is full. */
   async releaseTrashOf(node: string): Promise<void> {
-    const remainingCopies = (await this.stored()).filter(
+    const remainingCopies = (await this.storedCopies()).filter(
       (copy) => copy.node !== node || !copy.path.includes("/.trash/"),
     );
-    this.#kept = this.#kept.filter((kept) => this.#isIn(remainingCopies, kept));
+    this.#requiredData = this.#requiredData.filter((kept) => this.#isStored(remainingCopies, kept));
     this.deletedSnapshots.clear();
   }
 
   /** Forgets the data that was only on the replaced disk, and requires the newest surviving data to be kept. */
   async diskWasReplaced(): Promise<void> {
-    const { app, setup, cluster } = this.#parts;
+    const { app, setup, cluster } = this.#dependencies;
     const { history } = app;
-    const stored = await this.stored();
-    this.#kept = this.#kept.filter((kept) => this.#isIn(stored, kept));
+    const stored = await this.storedCopies();
+    this.#requiredData = this.#requiredData.filter((kept) => this.#isStored(stored, kept));
     this.snapshots = [];
     this.deletedSnapshots.clear();
     for (const volume of setup.volumes) {
@@ -124,15 +129,15 @@ export class Copies {
       const version = Math.max(noData, ...surviving);
       if (version !== history.current) this.#lostWithDisk.add(history.current);
       if (version !== noData)
-        this.#kept.push({ volume, version, sinceMs: cluster.nowMs(), invariant: "newer-copy-destroyed" });
+        this.#requiredData.push({ volume, version, sinceMs: cluster.nowMs(), invariant: "newer-copy-destroyed" });
     }
   }
 
   /** Checks that every snapshot is listed and has its contents. All nodes must be up. */
   async checkSnapshots(): Promise<void> {
-    const { user, violations } = this.#parts;
+    const { user, violations } = this.#dependencies;
     for (const [volume, snapshots] of Map.groupBy(this.snapshots, (each) => each.volume)) {
-      const [listed, stored] = [await user.snapshots(claimOf(volume)), await this.stored()];
+      const [listed, stored] = [await user.snapshots(claimOf(volume)), await this.storedCopies()];
       for (const { name, versions } of snapshots) {
         const row = listed?.find((each) => each.name === name);
         const copy = stored.find(({ node, path }) => node === row?.nodeName && path.startsWith(`${row.path}/`));
@@ -145,7 +150,7 @@ export class Copies {
 
   /** Checks the reported ages of standby copies. `rows` were requested at `requestedMs`. */
   async checkAges(rows: readonly VolumeRow[], requestedMs: number): Promise<void> {
-    const { setup, user, cluster } = this.#parts;
+    const { setup, user, cluster } = this.#dependencies;
     const replicated = setup.volumes.flatMap((volume) => {
       const row = rows.find(({ claim }) => claim === claimOf(volume));
       return row?.replication?.standby === undefined
@@ -169,16 +174,19 @@ export class Copies {
 
   /** Checks a report that the node has every write up to `completeUntilMs`. */
   async #checkAge(report: string, copy: ReportedCopy, completeUntilMs: number) {
-    const { app, violations } = this.#parts;
-    const stored = (await this.stored()).filter(({ path }) => path.includes(copy.name));
+    const { app, violations } = this.#dependencies;
+    const stored = (await this.storedCopies()).filter(({ path }) => path.includes(copy.name));
     const onNode = stored.filter(({ node }) => node === copy.node);
     const versions = versionsOf(copy.volume, onNode);
     // Also accept the new holder's data, because the history learns of a promotion only when a pod starts there.
     const promoted = stored.filter(
       ({ node, path }) => node === copy.holder && node !== app.node && path.includes(`/volumes/${copy.name}/data/`),
     );
-    const possible = [...app.versionsSince(completeUntilMs - roundingMs), ...versionsOf(copy.volume, promoted)];
-    if ((versions.length === 0 ? [noData] : versions).some((version) => possible.includes(version))) return;
+    const acceptableVersions = [
+      ...app.versionsSince(completeUntilMs - roundingMs),
+      ...versionsOf(copy.volume, promoted),
+    ];
+    if ((versions.length === 0 ? [noData] : versions).some((version) => acceptableVersions.includes(version))) return;
     const newest = Math.max(noData, ...versions);
     const errorSeconds = ((completeUntilMs - (app.history.outdatedAtMs(newest) ?? 0)) / 1000).toFixed(1);
     violations.report(
@@ -187,8 +195,8 @@ export class Copies {
     );
   }
 
-  #isIn(stored: readonly StoredCopy[], { volume, version }: KeptData): boolean {
-    return versionsOf(volume, stored).some((each) => this.#parts.app.history.includes(each, version));
+  #isStored(stored: readonly StoredCopy[], { volume, version }: KeptData): boolean {
+    return versionsOf(volume, stored).some((each) => this.#dependencies.app.history.includes(each, version));
   }
 }
 

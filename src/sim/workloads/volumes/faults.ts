@@ -8,8 +8,8 @@ export class Faults {
   /** The state of the backup destination. */
   destination: DestinationState = "mounted";
   down: { readonly node: string; readonly outage: Outage } | undefined;
-  fullPool: string | undefined;
-  tainted: string | undefined;
+  nodeWithFullPool: string | undefined;
+  taintedNode: string | undefined;
   readonly #cluster: SequenceCluster;
   readonly #user: User;
 
@@ -20,7 +20,7 @@ export class Faults {
 
   /** Whether all nodes are up and have space. */
   get areNodesHealthy(): boolean {
-    return this.down === undefined && this.fullPool === undefined;
+    return this.down === undefined && this.nodeWithFullPool === undefined;
   }
 
   get isDestinationReadable(): boolean {
@@ -38,14 +38,14 @@ export class Faults {
   }
 
   setFullPool(node: string | undefined): void {
-    this.fullPool = node;
+    this.nodeWithFullPool = node;
     this.#cluster.simulated?.setFullPool(node);
   }
 
   async taint(node: string | undefined): Promise<void> {
-    if (this.tainted !== undefined) await this.#user.must(`taint node ${this.tainted} maintenance-`);
-    if (node !== undefined) await this.#user.must(`taint node ${node} maintenance=true:NoSchedule`);
-    this.tainted = node;
+    if (this.taintedNode !== undefined) await this.#user.runOrReport(`taint node ${this.taintedNode} maintenance-`);
+    if (node !== undefined) await this.#user.runOrReport(`taint node ${node} maintenance=true:NoSchedule`);
+    this.taintedNode = node;
   }
 
   takeDown(node: string, outage: Outage): Promise<void> {

@@ -60,8 +60,8 @@ export class History {
   get firstWriteAtMs(): number | undefined {
     const at = this.#timeline.findLastIndex(({ version }) => version === noData) + 1;
     const entries = this.#timeline.slice(at);
-    const areWrites = entries.every(({ isWrite }) => isWrite);
-    return areWrites ? entries[0]?.fromMs : undefined;
+    const hasOnlyWrites = entries.every(({ isWrite }) => isWrite);
+    return hasOnlyWrites ? entries[0]?.fromMs : undefined;
   }
 
   /** Returns the versions that the application has had since `fromMs`. */

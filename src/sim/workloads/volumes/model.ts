@@ -124,13 +124,13 @@ export class Model {
     if (interrupt?.by !== "power" || faults.down !== undefined)
       return user.act(line, { killAfterMs: interrupt?.afterMs });
     const holder = this.nodeOf("holder");
-    const isAlone = cluster.nodes.length === 1;
-    const running = user.act(line, isAlone ? { killAfterMs: interrupt.afterMs } : { avoid: holder });
+    const isSingleNode = cluster.nodes.length === 1;
+    const pendingResult = user.act(line, isSingleNode ? { killAfterMs: interrupt.afterMs } : { avoid: holder });
     await cluster.sleep(interrupt.afterMs);
     this.app.allowFailover();
     await faults.takeDown(holder, "power");
-    const result = await running;
-    if (isAlone) await faults.bringUp();
+    const result = await pendingResult;
+    if (isSingleNode) await faults.bringUp();
     return result;
   }
 
@@ -147,9 +147,9 @@ export class Model {
     await this.faults.end();
     if (!this.isInstalled) return false;
     for (let round = 0; round < 5 && !this.violations.isFatal; round++) {
-      const hasResult = await this.#untilSettled();
-      if (hasResult && !this.needsUser) return true;
-      if (!(await this.#followAdvice(round)) && !hasResult) break;
+      const isSettled = await this.#untilSettled();
+      if (isSettled && !this.needsUser) return true;
+      if (!(await this.#followAdvice(round)) && !isSettled) break;
       await this.cluster.sleep(1000 + round * 10_000);
     }
     await this.#reportDown();

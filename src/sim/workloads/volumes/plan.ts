@@ -86,7 +86,7 @@ export interface PlanLimits {
 }
 
 /** Generates a few operations that belong together, such as a fault and something that it can affect. */
-type Phrase = () => Operation[];
+type OperationGenerator = () => Operation[];
 
 const simulatedOnly: readonly Operation["type"][] = [
   "days",
@@ -101,32 +101,32 @@ const simulatedOnly: readonly Operation["type"][] = [
  * Generates the plan for a seed. Each seed uses a random subset of the operation generators, so that particular
  * combinations occur often ("swarm testing").
  */
-export function drawPlan(seed: number, limits: PlanLimits = {}): Plan {
+export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   const random = new SeededRandom(seed ^ 0x766f6c);
-  const setup = { ...drawSetup(random), ...limits.setup };
-  const draw = new Draw(random, setup);
+  const setup = { ...generateSetup(random), ...limits.setup };
+  const catalog = new OperationGenerators(random, setup);
   const isAboutBackups = random.chance(setup.servers === 1 ? 0.9 : 0.2);
   const all = [
-    ...draw.common(),
-    ...(isAboutBackups ? draw.backups() : []),
-    ...(setup.storage === "local-path" ? [] : draw.pool()),
-    ...(setup.servers === 1 ? [] : [...draw.nodes(), ...draw.nodes()]),
+    ...catalog.common(),
+    ...(isAboutBackups ? catalog.backups() : []),
+    ...(setup.storage === "local-path" ? [] : catalog.pool()),
+    ...(setup.servers === 1 ? [] : [...catalog.nodes(), ...catalog.nodes()]),
   ];
   const subset = all.filter(() => random.chance(0.4));
-  const phrases = subset.length < 3 || limits.length !== undefined ? all : subset;
+  const generators = subset.length < 3 || limits.length !== undefined ? all : subset;
   const operations: Operation[] = [];
-  if (isAboutBackups) operations.push(random.chance(0.6) ? draw.schedule(1) : { type: "backup", withVolumes: true });
+  if (isAboutBackups) operations.push(random.chance(0.6) ? catalog.schedule(1) : { type: "backup", withVolumes: true });
   const length = limits.length ?? (setup.servers === 1 ? random.between(5, 12) : random.between(3, 8));
   while (operations.length < length) {
-    const drawn = phrases[random.below(phrases.length)]?.() ?? [];
+    const generated = generators[random.below(generators.length)]?.() ?? [];
     const isPossible = (each: Operation) =>
       !simulatedOnly.includes(each.type) && !(each.type === "destination" && each.state === "full");
-    operations.push(...(limits.isReal ? drawn.filter(isPossible) : drawn));
+    operations.push(...(limits.isReal ? generated.filter(isPossible) : generated));
   }
   return { setup, operations };
 }
 
-function drawSetup(random: SeededRandom): Setup {
+function generateSetup(random: SeededRandom): Setup {
   const servers = random.chance(0.25) ? 3 : 1;
   const kind = random.chance(0.7) ? "StatefulSet" : "Deployment";
   return {
@@ -147,18 +147,18 @@ function drawSetup(random: SeededRandom): Setup {
   };
 }
 
-class Draw {
+class OperationGenerators {
   readonly #random: SeededRandom;
   readonly #setup: Setup;
-  readonly #interruptShare: number;
+  readonly #interruptProbability: number;
 
   constructor(random: SeededRandom, setup: Setup) {
     this.#random = random;
     this.#setup = setup;
-    this.#interruptShare = random.pick([0, 0, 0.3, 0.7]);
+    this.#interruptProbability = random.pick([0, 0, 0.3, 0.7]);
   }
 
-  common(): Phrase[] {
+  common(): OperationGenerator[] {
     const random = this.#random;
     return [
       () => [{ type: "write" }],
@@ -170,15 +170,16 @@ class Draw {
     ];
   }
 
-  backups(): Phrase[] {
+  backups(): OperationGenerator[] {
     const random = this.#random;
     const backup = (): Operation => ({ type: "backup", withVolumes: random.chance(0.9), ...this.#interrupt(3000) });
-    const during = (fault: Operation): Operation[] => [
+    const backupDuringFault = (fault: Operation): Operation[] => [
       fault,
       random.chance(0.7) ? this.#days() : backup(),
       ...this.#maybe({ type: "recover" }),
     ];
-    const dumpFault: Phrase = () => during({ type: "dump", state: random.pick(["fails", "empty"]) });
+    const dumpFault: OperationGenerator = () =>
+      backupDuringFault({ type: "dump", state: random.pick(["fails", "empty"]) });
     return [
       () => [{ type: "write" }, backup()],
       () => [this.#days()],
@@ -189,16 +190,16 @@ class Draw {
       () => [{ type: "write" }, this.#restore()],
       () => [this.#delete(), this.#restore()],
       () => [this.#delete(), ...this.#maybe({ type: "recreate" }), this.#days()],
-      () => during({ type: "destination", state: random.pick(["unmounted", "missing", "full"]) }),
-      () => during({ type: "unreadable", volume: this.#volume() }),
+      () => backupDuringFault({ type: "destination", state: random.pick(["unmounted", "missing", "full"]) }),
+      () => backupDuringFault({ type: "unreadable", volume: this.#volume() }),
       () => [{ type: "other-cluster" }, { type: "restore", pick: "directory" }],
       ...(this.#setup.hasDump ? [dumpFault, dumpFault] : []),
     ];
   }
 
-  pool(): Phrase[] {
+  pool(): OperationGenerator[] {
     const snapshot = (): Operation => ({ type: "snapshot", volume: this.#volume() });
-    const rollback = (): Operation => ({ type: "rollback", pick: this.#pick(), ...this.#interrupt(1000) });
+    const rollback = (): Operation => ({ type: "rollback", pick: this.#recentIndex(), ...this.#interrupt(1000) });
     return [
       () => [snapshot()],
       () => [snapshot(), { type: "write" }, rollback()],
@@ -207,21 +208,24 @@ class Draw {
     ];
   }
 
-  nodes(): Phrase[] {
+  nodes(): OperationGenerator[] {
     const random = this.#random;
     const down = (node: Role, outage: Outage): Operation => ({ type: "down", node, outage });
     const wait = (): Operation => ({ type: "wait", seconds: random.pick([3, 15, 45]) });
     const drain = (): Operation => ({ type: "drain", ...this.#interrupt(2000) });
-    const other = (): Role => random.pick(["standby", "standby", "third"]);
+    const nonHolderRole = (): Role => random.pick(["standby", "standby", "third"]);
     const write: Operation = { type: "write" };
-    const move: Phrase = () => [{ type: "move", volume: this.#volume(), to: other(), ...this.#interrupt(2000) }];
-    if (this.#setup.storage === "local-path") return [move, () => [drain()], () => [{ type: "taint", node: other() }]];
+    const move: OperationGenerator = () => [
+      { type: "move", volume: this.#volume(), to: nonHolderRole(), ...this.#interrupt(2000) },
+    ];
+    if (this.#setup.storage === "local-path")
+      return [move, () => [drain()], () => [{ type: "taint", node: nonHolderRole() }]];
     return [
       move,
       () => [drain()],
-      () => [{ type: "taint", node: other() }, ...random.pick([move, () => [drain()]])()],
+      () => [{ type: "taint", node: nonHolderRole() }, ...random.pick([move, () => [drain()]])()],
       () => [write, wait()],
-      () => [down(other(), "power"), write, wait(), ...this.#maybe({ type: "up" })],
+      () => [down(nonHolderRole(), "power"), write, wait(), ...this.#maybe({ type: "up" })],
       () => [write, down("holder", "power"), { type: "promote" }, ...this.#maybe({ type: "up" })],
       () => [down("holder", random.pick(["power", "kill"])), { type: "wait", seconds: 45 }, { type: "up" }],
       () => [
@@ -241,15 +245,15 @@ class Draw {
    * Returns an operation that sets the backup schedule. It has `--keep` with the given probability, and one of
    * `--keep-daily`, `--keep-weekly` and `--keep-monthly` with half that probability.
    */
-  schedule(share: number): Operation {
+  schedule(keepProbability: number): Operation {
     const random = this.#random;
     const flag = (name: keyof RetentionFlags, probability: number) =>
       random.chance(probability) ? { [name]: random.between(1, 3) } : {};
     return {
       type: "schedule",
       hour: random.between(3, 5),
-      ...flag("keep", share),
-      ...flag(random.pick(["daily", "weekly", "monthly"]), share / 2),
+      ...flag("keep", keepProbability),
+      ...flag(random.pick(["daily", "weekly", "monthly"]), keepProbability / 2),
     };
   }
 
@@ -262,7 +266,7 @@ class Draw {
   }
 
   #undelete(): Operation {
-    return { type: "undelete", pick: this.#pick(), ...this.#interrupt(1000) };
+    return { type: "undelete", pick: this.#recentIndex(), ...this.#interrupt(1000) };
   }
 
   #restore(): Operation {
@@ -270,7 +274,7 @@ class Draw {
     const only = random.chance(0.3) ? { only: this.#volume() } : {};
     return {
       type: "restore",
-      pick: random.chance(0.3) ? "directory" : this.#pick(),
+      pick: random.chance(0.3) ? "directory" : this.#recentIndex(),
       ...only,
       ...this.#interrupt(5000),
     };
@@ -284,7 +288,7 @@ class Draw {
     return this.#setup.servers === 1 ? "holder" : this.#random.pick(["holder", "standby"]);
   }
 
-  #pick(): number {
+  #recentIndex(): number {
     return this.#random.pick([0, 0, 1, 2]);
   }
 
@@ -296,10 +300,10 @@ class Draw {
    * Picks whether and when to interrupt. Early times are more likely, because most commands finish well before the
    * maximum delay.
    */
-  #interrupt(withinMs: number): Interruptible {
+  #interrupt(maxDelayMs: number): Interruptible {
     const random = this.#random;
-    if (!random.chance(this.#interruptShare)) return {};
-    const afterMs = Math.round(withinMs * random.fraction() ** 2);
+    if (!random.chance(this.#interruptProbability)) return {};
+    const afterMs = Math.round(maxDelayMs * random.fraction() ** 2);
     return { interrupt: { by: random.pick(["kill", "kill", "power"]), afterMs } };
   }
 }

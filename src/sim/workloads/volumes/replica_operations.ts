@@ -7,16 +7,16 @@ import type { Operation } from "./plan.ts";
 import { claimOf, namespace, noData } from "./shop.ts";
 import { outputOf } from "./user.ts";
 
-type Of<Type> = Extract<Operation, { type: Type }>;
+type OperationOf<Type> = Extract<Operation, { type: Type }>;
 
-export async function snapshot(model: Model, { volume }: Of<"snapshot">): Promise<void> {
+export async function snapshot(model: Model, { volume }: OperationOf<"snapshot">): Promise<void> {
   const { cluster, user, copies, app, violations } = model;
   const [name, startedMs] = [`step${violations.step}`, cluster.nowMs()];
   const { code } = await user.act(`volume snapshot create ${claimOf(volume)} ${name} -n ${namespace}`);
   if (code === 0) copies.snapshots.push({ name, volume, versions: app.versionsSince(startedMs) });
 }
 
-export async function rollBack(model: Model, { pick, interrupt }: Of<"rollback">): Promise<void> {
+export async function rollBack(model: Model, { pick, interrupt }: OperationOf<"rollback">): Promise<void> {
   const { snapshots } = model.copies;
   const chosen = snapshots.at(-1 - (pick % snapshots.length));
   if (chosen === undefined) return;
@@ -25,12 +25,12 @@ export async function rollBack(model: Model, { pick, interrupt }: Of<"rollback">
   if ((await model.act(line, interrupt)).code === 0) model.app.acknowledge(change);
 }
 
-export async function move(model: Model, { volume, to, interrupt }: Of<"move">): Promise<void> {
+export async function move(model: Model, { volume, to, interrupt }: OperationOf<"move">): Promise<void> {
   await model.act(`volume move ${claimOf(volume)} -n ${namespace} --to ${model.nodeOf(to)}`, interrupt);
 }
 
 /** Drains the holder, and uncordons it afterwards. */
-export async function drain(model: Model, { interrupt }: Of<"drain">): Promise<void> {
+export async function drain(model: Model, { interrupt }: OperationOf<"drain">): Promise<void> {
   const { user, app, setup, violations } = model;
   const node = model.nodeOf("holder");
   const wasRunning = await app.observe();
@@ -54,8 +54,8 @@ export async function promote(model: Model): Promise<void> {
     (await model.listVolumes()).some((row) => row.claim === claim && row.node === poweredOffNode);
   for (const claim of setup.volumes.map(claimOf)) {
     if (poweredOffNode === undefined || !(await isLost(claim))) continue;
-    const isNoticed = async () => (await user.run(`get node ${poweredOffNode}`)).stdout.includes("NotReady");
-    await model.until(isNoticed, 60_000, 3000);
+    const isNodeNotReady = async () => (await user.run(`get node ${poweredOffNode}`)).stdout.includes("NotReady");
+    await model.until(isNodeNotReady, 60_000, 3000);
     app.expect([...(await copies.storedVersions()), noData]);
     const startedMs = cluster.nowMs();
     const { code, stdout } = await user.act(`volume promote ${claim} -n ${namespace} --yes`);
@@ -63,12 +63,13 @@ export async function promote(model: Model): Promise<void> {
     const [, minutes, seconds] = / is (?=\d)(?:(\d+)m)?(?:(\d+)s)? old/.exec(stdout) ?? [];
     if (code !== 0 || seconds === undefined || !(await model.untilRunning(5000))) continue;
     const completeUntilMs = startedMs - (Number(minutes ?? 0) * 60 + Number(seconds) + 2) * 1000;
-    const [before = noData, promoted = before] = app.history.since(startedMs);
-    const recent = app.history.since(completeUntilMs);
+    const [previousVersion = noData, promotedVersion = previousVersion] = app.history.since(startedMs);
+    const recentVersions = app.history.since(completeUntilMs);
     // `recentVersions` always contains the promoted version once, because it is now current. A second occurrence means
     // that it was also current within the printed age.
-    const isOld = promoted < before && recent.filter((version) => version === promoted).length < 2;
-    if (isOld) model.violations.report("copy-age-too-low", `write ${promoted} was promoted: ${stdout}`);
+    const isOld =
+      promotedVersion < previousVersion && recentVersions.filter((version) => version === promotedVersion).length < 2;
+    if (isOld) model.violations.report("copy-age-too-low", `write ${promotedVersion} was promoted: ${stdout}`);
   }
 }
 

@@ -16,15 +16,15 @@ const periodOf = {
 };
 
 /** Returns the backups of one volume or dump to keep, each with the reason. The input must be sorted oldest first. */
-export function retained<T extends { readonly timeMs: number }>(
-  good: readonly T[],
+export function backupsToKeep<T extends { readonly timeMs: number }>(
+  intactBackups: readonly T[],
   policy: Policy,
 ): Map<T, "recent" | "periodic"> {
   const kept = new Map<T, "recent" | "periodic">();
   for (const unit of ["daily", "weekly", "monthly"] as const) {
-    const lastOfPeriod = new Map(good.map((backup) => [periodOf[unit](backup.timeMs), backup]));
+    const lastOfPeriod = new Map(intactBackups.map((backup) => [periodOf[unit](backup.timeMs), backup]));
     for (const backup of [...lastOfPeriod.values()].reverse().slice(0, policy[unit])) kept.set(backup, "periodic");
   }
-  for (const backup of good.slice(-policy.keep)) kept.set(backup, "recent");
+  for (const backup of intactBackups.slice(-policy.keep)) kept.set(backup, "recent");
   return kept;
 }

@@ -6,8 +6,8 @@ import { beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import type { CommandResult } from "../../command_line.ts";
 import { loadLazyModules } from "../../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
-import { drawPlan, type Operation, type Setup } from "./plan.ts";
-import { retained } from "./retention.ts";
+import { generatePlan, type Operation, type Setup } from "./plan.ts";
+import { backupsToKeep } from "./retention.ts";
 import type { SimCluster } from "./sim_cluster.ts";
 import { type Sabotage, shrinkPlan, simulatePlan } from "./simulate_plan.ts";
 import type { ViolationName } from "./violations.ts";
@@ -15,14 +15,14 @@ import type { ViolationName } from "./violations.ts";
 setDefaultTimeout(simulationTimeoutMs);
 beforeAll(loadLazyModules);
 
-const simple: Setup = {
+const simpleSetup: Setup = {
   ...{ servers: 1, kind: "StatefulSet", volumes: ["data"], storage: "local-path", maxLossSeconds: 60 },
   ...{ hasDump: false, hasExcludes: false, isBusy: false, restic: "0.14.0" },
 };
 const write: Operation = { type: "write" };
 const backup: Operation = { type: "backup", withVolumes: true };
 const restore: Operation = { type: "restore", pick: 0 };
-const succeeded: CommandResult = { code: 0, stdout: "", stderr: "" };
+const successResult: CommandResult = { code: 0, stdout: "", stderr: "" };
 
 /** Intercepts the commands that match `pattern`. `replace` may call `run` to run the real command. */
 function onCommand(
@@ -74,10 +74,10 @@ const neverStart = onCommand(/^get namespace default/, (run, { servers }) => {
 const oneDay: Operation = { type: "days", days: 1, times: 1 };
 const faults: readonly [ViolationName, Partial<Setup>, readonly Operation[], Sabotage][] = [
   ["mixed-instants", { volumes: ["data", "wal"], isBusy: true }, [backup], neverFreeze],
-  ["change-not-applied", {}, [backup, write, restore], onCommand(/--in-place/, async () => succeeded)],
+  ["change-not-applied", {}, [backup, write, restore], onCommand(/--in-place/, async () => successResult)],
   ["unexpected-data", {}, [backup], loseFiles(/^backup now/, /state$/)],
-  ["backup-not-saved", {}, [backup], onCommand(/^backup now/, async () => succeeded)],
-  ["backup-not-restorable", {}, [backup], onCommand(/^restore/, async () => ({ ...succeeded, code: 1 }))],
+  ["backup-not-saved", {}, [backup], onCommand(/^backup now/, async () => successResult)],
+  ["backup-not-restorable", {}, [backup], onCommand(/^restore/, async () => ({ ...successResult, code: 1 }))],
   ["backup-has-wrong-data", {}, [backup], loseFiles(/^restore/, /probe.*state$/)],
   ["recent-backup-gone", {}, [{ type: "schedule", hour: 3, keep: 2 }, oneDay], loseOldestArchive],
   ["unmanaged-backup-gone", {}, [backup, { type: "schedule", hour: 3 }], loseOldestArchive],
@@ -108,25 +108,25 @@ const faults: readonly [ViolationName, Partial<Setup>, readonly Operation[], Sab
 ];
 
 test.each(faults)("an injected fault is reported as %s", async (name, setup, operations, sabotage) => {
-  const { value } = await simulatePlan(1, { setup: { ...simple, ...setup }, operations }, sabotage);
+  const { value } = await simulatePlan(1, { setup: { ...simpleSetup, ...setup }, operations }, sabotage);
   expect(value.violations.map((violation) => violation.name)).toContain(name);
 });
 
 test("the same seed produces the same trace", async () => {
-  const plan = drawPlan(2);
+  const plan = generatePlan(2);
   expect((await simulatePlan(2, plan)).hash).toBe((await simulatePlan(2, plan)).hash);
 });
 
 test("shrinking keeps only the operations that a violation needs", async () => {
-  const plan = { setup: simple, operations: [write, backup, write] };
-  const lie = onCommand(/^backup now/, async () => succeeded);
-  expect((await shrinkPlan(1, plan, "backup-not-saved", lie)).operations).toEqual([backup]);
+  const plan = { setup: simpleSetup, operations: [write, backup, write] };
+  const fakeBackupSuccess = onCommand(/^backup now/, async () => successResult);
+  expect((await shrinkPlan(1, plan, "backup-not-saved", fakeBackupSuccess)).operations).toEqual([backup]);
 });
 
 test("the expected retention keeps the newest backups and the last of each period", () => {
   const days = ["01-04", "01-30", "03-01", "03-02", "03-03"];
   const backups = days.map((day) => ({ day, timeMs: Date.parse(`2026-${day}`) }));
-  const kept = retained(backups, { keep: 1, daily: 0, weekly: 2, monthly: 2 });
+  const kept = backupsToKeep(backups, { keep: 1, daily: 0, weekly: 2, monthly: 2 });
   expect(Object.fromEntries([...kept].map(([{ day }, reason]) => [day, reason]))).toEqual({
     "01-30": "periodic",
     "03-01": "periodic",

@@ -15,7 +15,7 @@ export async function runSequence(cluster: SequenceCluster, { setup, operations 
     user.transcript.push(describeFields(setup));
     await recreate(model);
     await model.check();
-    if (setup.servers > 1 && setup.storage !== "local-path") await untilProtected(model);
+    if (setup.servers > 1 && setup.storage !== "local-path") await waitUntilProtected(model);
     for (const [step, operation] of operations.entries()) {
       if (violations.isFatal) return;
       violations.step = step;
@@ -34,9 +34,9 @@ export async function runSequence(cluster: SequenceCluster, { setup, operations 
 }
 
 /** Waits until a second node has a replica with data, because most faults are only interesting after that. */
-async function untilProtected(model: Model): Promise<void> {
+async function waitUntilProtected(model: Model): Promise<void> {
   const hasCopy = async () => {
-    const nodes = new Set((await model.copies.stored()).map(({ node }) => node));
+    const nodes = new Set((await model.copies.storedCopies()).map(({ node }) => node));
     return nodes.size > 1 && (await model.listVolumes()).every(({ replication }) => replication?.state === "Protected");
   };
   await model.until(hasCopy, 60_000, 1000);

@@ -17,6 +17,6 @@ export function simulatePlan(seed: number, plan: Plan, sabotage?: Sabotage): Pro
   });
 }
 
-export function shrinkPlan(seed: number, plan: Plan, name: ViolationName, sabotage?: Sabotage): Promise<Plan> {
-  return shrink(plan, name, (shorter) => simulatePlan(seed, shorter, sabotage));
+export function shrinkPlan(seed: number, plan: Plan, violation: ViolationName, sabotage?: Sabotage): Promise<Plan> {
+  return shrink(plan, violation, (candidate) => simulatePlan(seed, candidate, sabotage));
 }

@@ -4,16 +4,16 @@ import type { Operation } from "./plan.ts";
 import { claimOf, namespace, noData, type Version } from "./shop.ts";
 import { type Deletion, outputOf } from "./user.ts";
 
-type Of<Type> = Extract<Operation, { type: Type }>;
+type OperationOf<Type> = Extract<Operation, { type: Type }>;
 
 /** Deletes the application, and waits until its volumes are gone. */
-export async function removeApp(model: Model, scope: Of<"delete">["scope"]): Promise<void> {
+export async function removeApp(model: Model, scope: OperationOf<"delete">["scope"]): Promise<void> {
   const { user, setup, app } = model;
   const claims = setup.volumes.map(claimOf);
-  if (scope === "namespace") await user.must(`delete namespace ${namespace}`);
+  if (scope === "namespace") await user.runOrReport(`delete namespace ${namespace}`);
   else {
-    await user.must(`delete ${setup.kind.toLowerCase()} db -n ${namespace} --ignore-not-found`);
-    await user.must(`delete pvc ${claims.join(" ")} -n ${namespace} --ignore-not-found`);
+    await user.runOrReport(`delete ${setup.kind.toLowerCase()} db -n ${namespace} --ignore-not-found`);
+    await user.runOrReport(`delete pvc ${claims.join(" ")} -n ${namespace} --ignore-not-found`);
   }
   const isGone = async () => {
     const { stdout } = await user.run("get pv -o jsonpath={.items[*].spec.claimRef.name}");
@@ -26,7 +26,7 @@ export async function removeApp(model: Model, scope: Of<"delete">["scope"]): Pro
   model.rows = [];
 }
 
-export async function deleteApp(model: Model, { scope }: Of<"delete">): Promise<void> {
+export async function deleteApp(model: Model, { scope }: OperationOf<"delete">): Promise<void> {
   const { app, copies, backups, violations } = model;
   if (!model.isInstalled || !((model.isHealthy && (await app.observe())) || (await model.recover()))) return;
   const startedMs = model.cluster.nowMs();
@@ -35,27 +35,27 @@ export async function deleteApp(model: Model, { scope }: Of<"delete">): Promise<
   backups.pinLast(version);
   copies.deletedSnapshots.set(version, copies.snapshots);
   copies.snapshots = [];
-  if (!(await undeletable(model)).some((each) => each.version === version))
+  if (!(await listUndeleteChoices(model)).some((each) => each.version === version))
     violations.report("deleted-data-not-listed", `the trash does not list write ${version} of all volumes`);
 }
 
 export async function recreate(model: Model): Promise<void> {
   if (model.isInstalled || !model.faults.areNodesHealthy) return;
-  await model.user.must("apply -f -", { input: model.manifests.all });
+  await model.user.runOrReport("apply -f -", { input: model.manifests.all });
   model.isInstalled = true;
 }
 
-interface Undeletable {
+interface UndeleteChoice {
   readonly version: Version;
   /** One deletion for a namespace, or one for each claim. */
   readonly deletions: readonly Deletion[];
 }
 
 /** Returns the data versions for which the trash lists all of the application's volumes, newest first. */
-async function undeletable({ user, copies, setup }: Model): Promise<Undeletable[]> {
-  const listed = (await user.trash()) ?? [];
+async function listUndeleteChoices({ user, copies, setup }: Model): Promise<UndeleteChoice[]> {
+  const trashedDeletions = (await user.trash()) ?? [];
   const found: { readonly deletion: Deletion; readonly volume: string; readonly version: Version }[] = [];
-  for (const deletion of listed)
+  for (const deletion of trashedDeletions)
     for (const volume of setup.volumes) {
       const version = await copies.versionInTrash(deletion, volume);
       if (version !== undefined) found.push({ deletion, volume, version });
@@ -68,9 +68,9 @@ async function undeletable({ user, copies, setup }: Model): Promise<Undeletable[
   return results.sort((one, other) => other.version - one.version);
 }
 
-export async function undelete(model: Model, { pick, interrupt }: Of<"undelete">): Promise<void> {
+export async function undelete(model: Model, { pick, interrupt }: OperationOf<"undelete">): Promise<void> {
   const { user, app, copies, setup, violations, isInstalled } = model;
-  const choices = model.isHealthy ? await undeletable(model) : [];
+  const choices = model.isHealthy ? await listUndeleteChoices(model) : [];
   const chosen = choices[pick % choices.length];
   if (chosen === undefined) return;
   const { version, deletions } = chosen;
@@ -81,29 +81,29 @@ export async function undelete(model: Model, { pick, interrupt }: Of<"undelete">
   // Claims are undeleted one by one, so the user stops the application first.
   const workload = `${setup.kind.toLowerCase()} db -n ${namespace}`;
   if (isInstalled && deletions.length > 1) {
-    await user.must(`delete ${workload}`);
+    await user.runOrReport(`delete ${workload}`);
     await model.until(async () => !(await app.observe()), 30_000);
   }
   if (!isInstalled && deletions[0]?.kind !== "namespace")
-    await user.must("apply -f -", { input: model.manifests.base });
+    await user.runOrReport("apply -f -", { input: model.manifests.base });
   copies.snapshots = [];
   for (const { id, kind, name } of deletions) {
     const line = `undelete ${kind} ${name} -n ${namespace}${isInstalled ? " --replace" : ""}`;
-    const withId = `${line} --id ${id}`;
-    let result = await model.act(needsId ? withId : line, interrupt);
+    const lineWithId = `${line} --id ${id}`;
+    let result = await model.act(needsId ? lineWithId : line, interrupt);
     await model.faults.bringUp();
     if (result.code !== 0 && interrupt === undefined)
       violations.report("undelete-refused", `wherry ${line}: ${outputOf(result)}`);
-    if (result.code !== 0) result = await model.act(withId);
+    if (result.code !== 0) result = await model.act(lineWithId);
     // An interrupted command may have done all of its work, so that there is nothing left to undelete.
-    const isListed = async () => (await undeletable(model)).some((each) => each.version === version);
+    const isListed = async () => (await listUndeleteChoices(model)).some((each) => each.version === version);
     if (result.code === 0 || (interrupt !== undefined && !(await isListed()))) continue;
-    violations.report("undelete-refused", `wherry ${withId}: ${outputOf(result)}`);
+    violations.report("undelete-refused", `wherry ${lineWithId}: ${outputOf(result)}`);
     return removeApp(model, "claims");
   }
   app.acknowledge(change);
   copies.snapshots = copies.deletedSnapshots.get(version) ?? [];
   if ((await user.run(`get ${workload}`)).code !== 0)
-    await user.must("apply -f -", { input: model.manifests.workload });
+    await user.runOrReport("apply -f -", { input: model.manifests.workload });
   model.isInstalled = true;
 }

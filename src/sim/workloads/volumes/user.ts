@@ -45,7 +45,7 @@ const Copy = z.object({
 const Snapshot = z.object({ name: z.string(), nodeName: z.string(), path: z.string() });
 const ScheduleState = z.object({ last: z.string().optional(), tried: z.string().optional() });
 
-const reports = {
+const outputSchemas = {
   volumes: z.object({ items: z.array(VolumeRow) }),
   trash: z.object({ items: z.array(Deletion) }),
   copies: z.object({ copies: z.array(Copy) }),
@@ -91,7 +91,7 @@ export class User {
   }
 
   /** Runs a command that must succeed, and reports a violation if it fails. */
-  async must(line: string, options: RunOptions = {}): Promise<void> {
+  async runOrReport(line: string, options: RunOptions = {}): Promise<void> {
     const result = await this.run(line, options);
     if (result.code !== 0) this.#violations.report("command-fails", `wherry ${line}: ${outputOf(result)}`);
   }
@@ -101,25 +101,25 @@ export class User {
    * command fails.
    */
   async volumes(): Promise<VolumeRow[] | undefined> {
-    const report = await this.#json(`volume list -n ${namespace}`, reports.volumes);
+    const report = await this.#json(`volume list -n ${namespace}`, outputSchemas.volumes);
     return report?.items.filter(({ phase }) => phase !== "Released");
   }
 
   async trash(): Promise<Deletion[] | undefined> {
-    return (await this.#json(`undelete --list -n ${namespace}`, reports.trash))?.items;
+    return (await this.#json(`undelete --list -n ${namespace}`, outputSchemas.trash))?.items;
   }
 
   async copies(claim: string) {
-    return (await this.#json(`volume copies ${claim} -n ${namespace}`, reports.copies))?.copies;
+    return (await this.#json(`volume copies ${claim} -n ${namespace}`, outputSchemas.copies))?.copies;
   }
 
   async snapshots(claim: string) {
-    return (await this.#json(`volume snapshot list ${claim} -n ${namespace}`, reports.snapshots))?.snapshots;
+    return (await this.#json(`volume snapshot list ${claim} -n ${namespace}`, outputSchemas.snapshots))?.snapshots;
   }
 
   /** Returns the start time of the backup schedule's last finished attempt, or 0. */
   async lastAttemptMs(): Promise<number> {
-    const state = (await this.#json("get configmap wherry-backup -n kube-system", reports.schedule))?.data;
+    const state = (await this.#json("get configmap wherry-backup -n kube-system", outputSchemas.schedule))?.data;
     return Date.parse(state?.tried ?? state?.last ?? "") || 0;
   }
 

@@ -37,7 +37,7 @@ export type ViolationName = keyof typeof invariants;
 /**
  * These violations are reported but do not stop a test, because the test's expected state still matches the cluster.
  */
-const reportsOnly: readonly ViolationName[] = [
+const nonFatalViolations: readonly ViolationName[] = [
   "backup-age-too-low",
   "copy-age-too-low",
   "backup-not-saved",
@@ -49,6 +49,6 @@ const reportsOnly: readonly ViolationName[] = [
 
 export class Violations extends ViolationList<ViolationName> {
   constructor() {
-    super(reportsOnly);
+    super(nonFatalViolations);
   }
 }

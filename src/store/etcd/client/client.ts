@@ -48,7 +48,7 @@ export interface EtcdClientOptions {
 const initialBackoffMs = 20;
 const maxBackoffMs = 500;
 /** The timeout of one attempt of a repeatable request, after which the client tries another etcd member. */
-const attemptMs = 3000;
+const maxAttemptMs = 3000;
 /** The minimum interval between switches to another member. */
 const minSwitchIntervalMs = 1000;
 /** How long etcd must be unavailable before a warning is logged. */
@@ -98,7 +98,7 @@ export class EtcdClient {
   /** Retries `work` until it succeeds, fails permanently or times out. */
   async withRetries<T>(options: CallOptions, work: (remainingMs: number) => Promise<T>): Promise<T> {
     const { clock, random, requestTimeoutMs, hasSeveralEndpoints } = this.#options;
-    const attemptTimeoutMs = hasSeveralEndpoints && options.repeatable ? attemptMs : Number.POSITIVE_INFINITY;
+    const attemptTimeoutMs = hasSeveralEndpoints && options.repeatable ? maxAttemptMs : Number.POSITIVE_INFINITY;
     const { what, repeatable, timeoutMs = requestTimeoutMs, isPermanent = () => false } = options;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     let remainingMs = timeoutMs;
@@ -107,7 +107,7 @@ export class EtcdClient {
       this.checkOpen();
       try {
         const result = await work(Math.min(remainingMs, attemptTimeoutMs));
-        this.#recordResponse();
+        this.#endOutage();
         return result;
       } catch (cause) {
         this.checkOpen();
@@ -116,17 +116,17 @@ export class EtcdClient {
         // Keep an earlier error, because it is more informative than a timeout.
         if (failure === undefined || !isTimeout) failure = error;
         if (error.code === "Unavailable") this.#recordOutage(failure);
-        else this.#recordResponse();
+        else this.#endOutage();
         const jitteredMs = waitMs * (0.5 + random.fraction());
         remainingMs = Math.floor(deadlineMs - clock.monotonicMs() - jitteredMs);
-        const givesUp = remainingMs <= 0 || isPermanent(error);
-        if (again === "never" || (again === "reads" && !repeatable) || givesUp) throw failure;
+        const shouldGiveUp = remainingMs <= 0 || isPermanent(error);
+        if (again === "never" || (again === "reads" && !repeatable) || shouldGiveUp) throw failure;
         await sleep(clock, jitteredMs, this.#shutdown.signal);
       }
     }
   }
 
-  #recordResponse(): void {
+  #endOutage(): void {
     if (this.#isOutageLogged) this.#options.log.info("etcd is responding again");
     this.#isOutageLogged = false;
     this.#outageSinceMs = undefined;
@@ -149,7 +149,7 @@ export class EtcdClient {
     const now = clock.monotonicMs();
     if (!hasSeveralEndpoints || this.isClosed || now - this.#switchedAtMs < minSwitchIntervalMs) return;
     this.#switchedAtMs = now;
-    channel.leave();
+    channel.switchEndpoint();
     notifySwitch();
   }
 

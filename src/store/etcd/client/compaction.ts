@@ -7,7 +7,7 @@ export interface EtcdCompactionOptions {
   readonly store: Pick<Store, "txn" | "compact">;
   readonly clock: Clock;
   readonly log: Log;
-  readonly everyMs: number;
+  readonly intervalMs: number;
   /** Whether this server is the leader. */
   readonly leads: () => boolean;
 }
@@ -41,7 +41,7 @@ export class EtcdCompaction {
   }
 
   #schedule(): void {
-    this.#timer = this.#options.clock.schedule(this.#options.everyMs, () => {
+    this.#timer = this.#options.clock.schedule(this.#options.intervalMs, () => {
       this.round().then(
         () => {
           if (this.#timer !== undefined) this.#schedule();

@@ -13,7 +13,7 @@ export interface ElectionOptions {
   readonly ttlSeconds: number;
 }
 
-const key = keyOf(internalKeys.election);
+const electionKey = keyOf(internalKeys.election);
 const retryMs = 1000;
 /** A leader that cannot renew its lease steps down this long before the lease can expire. */
 const marginMs = 1000;
@@ -88,9 +88,9 @@ export class Election {
   async #campaign(lease: bigint, lost: AbortSignal): Promise<void> {
     const { store, name } = this.#options;
     const response = await store.txn({
-      compare: [{ key, target: "create", result: "=", operand: 0 }],
-      success: [{ type: "put", key, value: keyOf(name), lease }],
-      failure: [{ type: "range", request: { key } }],
+      compare: [{ key: electionKey, target: "create", result: "=", operand: 0 }],
+      success: [{ type: "put", key: electionKey, value: keyOf(name), lease }],
+      failure: [{ type: "range", request: { key: electionKey } }],
     });
     const [result] = response.results;
     const holder: Pick<KeyValue, "createRevision" | "lease"> | undefined = response.succeeded
@@ -114,7 +114,7 @@ export class Election {
         lost.removeEventListener("abort", done);
         resolve();
       };
-      const watch = this.#options.store.watch({ key, startRevision }, { events: done, ended: done });
+      const watch = this.#options.store.watch({ key: electionKey, startRevision }, { events: done, ended: done });
       lost.addEventListener("abort", done);
       if (lost.aborted) done();
     });
@@ -125,7 +125,7 @@ export class Election {
 export function guardedByTerm(request: TxnRequest, term: number): TxnRequest {
   const { compare, success, failure } = request;
   return {
-    compare: [{ key, target: "create", result: "=", operand: term }],
+    compare: [{ key: electionKey, target: "create", result: "=", operand: term }],
     success: [{ type: "txn", request: { compare, success, failure } }],
     failure: [],
   };

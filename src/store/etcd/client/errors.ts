@@ -60,10 +60,10 @@ export function failureOf(error: unknown, operation: string): CallFailure {
       isUnreachable: false,
     };
   const { code, message } = error;
-  const fail = (storeCode: StoreErrorCode, again: CallFailure["again"]): CallFailure => ({
+  const fail = (storeCode: StoreErrorCode, retry: CallFailure["again"]): CallFailure => ({
     // Skip one level of the cause chain, because the message already includes that error's text.
     error: new StoreError(storeCode, `Cannot ${operation}: ${message}`, { cause: error.cause }),
-    again,
+    again: retry,
     isTimeout: code === grpcCodes.deadlineExceeded,
     isUnreachable: isUnavailable(error),
   });

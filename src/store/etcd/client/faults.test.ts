@@ -19,7 +19,7 @@ import {
   type TxnRequest,
   type WatchEvent,
 } from "../../store.ts";
-import { EtcdPool, putFromElsewhere, RealEtcd, realEffects } from "../etcd.test_support.ts";
+import { EtcdPool, putWithSeparateClient, RealEtcd, realEffects } from "../etcd.test_support.ts";
 import { methods } from "../protocol/services.ts";
 import { EtcdCompaction } from "./compaction.ts";
 import { type EtcdStoreOptions, openEtcdStore } from "./store.ts";
@@ -39,7 +39,7 @@ const txnOf = (...success: Operation[]): TxnRequest => ({ compare: [], success, 
 
 const cleanups: (() => Promise<void>)[] = [];
 afterEach(async () => {
-  for (const end of cleanups.splice(0).reverse()) await end();
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
 async function open(endpoint: string, overrides: Partial<EtcdStoreOptions> = {}): Promise<Store> {
@@ -81,7 +81,7 @@ function onStreamEnd(channel: GrpcChannel, ended: (error: GrpcError | undefined)
           receiver.ended(error);
         },
       }),
-    leave: () => channel.leave(),
+    switchEndpoint: () => channel.switchEndpoint(),
     close: () => channel.close(),
   };
 }
@@ -100,11 +100,11 @@ function recordWatch(store: Store, startRevision: number) {
 }
 
 describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)", () => {
-  const supply = new EtcdPool();
-  afterAll(() => supply.dispose());
+  const etcdPool = new EtcdPool();
+  afterAll(() => etcdPool.dispose());
   let etcd: RealEtcd;
   beforeEach(async () => {
-    etcd = await supply.take();
+    etcd = await etcdPool.take();
     cleanups.push(() => etcd.dispose());
   });
 
@@ -173,18 +173,18 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   test("after a lost response, retries a read but not a write", async () => {
     const proxy = await TcpProxy.to(etcd.port);
     cleanups.push(() => proxy.close());
-    const direct = await open(etcd.url);
+    const directStore = await open(etcd.url);
     const store = await open(proxy.url);
     proxy.dropsResponses = true;
     const written = codeOf(store.txn(txnOf(put("k1", "1"))));
     const read = store.range(allKeys);
-    const watched = recordWatch(direct, 2);
+    const watched = recordWatch(directStore, 2);
     await until(() => watched.batches.length >= 1);
     proxy.cut();
     expect(await written).toBe("Unavailable");
     proxy.dropsResponses = false;
     expect((await read).kvs).toHaveLength(1);
-    const [kv] = (await direct.range({ key: bytes("k1") })).kvs;
+    const [kv] = (await directStore.range({ key: bytes("k1") })).kvs;
     expect(kv?.version).toBe(1);
   });
 
@@ -192,8 +192,8 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const maxResponseBytes = 100_000;
     const store = await open(etcd.url, { openChannel: (options) => openChannel({ ...options, maxResponseBytes }) });
     await store.txn(txnOf(put("k1", new Uint8Array(200_000))));
-    const reads: Operation = { type: "range", request: allKeys };
-    expect(await codeOf(store.txn(txnOf(put("k2", "2"), reads)))).toBe("Unavailable");
+    const readAllKeys: Operation = { type: "range", request: allKeys };
+    expect(await codeOf(store.txn(txnOf(put("k2", "2"), readAllKeys)))).toBe("Unavailable");
     expect((await store.range({ key: bytes("k2") })).kvs).toHaveLength(1);
     expect(await codeOf(store.range(allKeys))).toBe("TooLarge");
     expect(await codeOf(store.txn(txnOf(put("k3", new Uint8Array(3_000_000)))))).toBe("TooLarge");
@@ -240,12 +240,12 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const second = await open(etcd.url, { leaderTtlSeconds });
     const observed: string[] = [];
     let term = 0;
-    first.onLeadership((now) => {
-      observed.push(`first ${now === undefined ? "rests" : "leads"}`);
-      if (now !== undefined) term = now;
+    first.onLeadership((newTerm) => {
+      observed.push(`first ${newTerm === undefined ? "rests" : "leads"}`);
+      if (newTerm !== undefined) term = newTerm;
     });
     await until(() => observed.includes("first leads"));
-    second.onLeadership((now) => observed.push(`second ${now === undefined ? "rests" : "leads"}`));
+    second.onLeadership((newTerm) => observed.push(`second ${newTerm === undefined ? "rests" : "leads"}`));
     proxy.dropsAllData = true;
     await until(() => observed.includes("second leads"));
     expect(observed).toEqual(["first rests", "first leads", "second rests", "first rests", "second leads"]);
@@ -273,7 +273,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
         store: targetStore,
         clock: realClock,
         log: silentLog,
-        everyMs: 3_600_000,
+        intervalMs: 3_600_000,
         leads: () => isLeader,
       });
     const [firstCompactor, secondCompactor] = [createCompactor(store), createCompactor(other)];
@@ -306,14 +306,14 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   test("a watch ends with Compacted if its revision is compacted while it is disconnected", async () => {
     const proxy = await TcpProxy.to(etcd.port);
     cleanups.push(() => proxy.close());
-    const direct = await open(etcd.url);
+    const directStore = await open(etcd.url);
     const store = await open(proxy.url);
     const watched = recordWatch(store, 2);
-    await direct.txn(txnOf(put("k1", "1")));
+    await directStore.txn(txnOf(put("k1", "1")));
     await until(() => watched.batches.length === 1);
     proxy.dropsAllData = true;
-    for (let at = 0; at < 5; at++) await direct.txn(txnOf(put("k1", `${at}`)));
-    await direct.compact(6);
+    for (let at = 0; at < 5; at++) await directStore.txn(txnOf(put("k1", `${at}`)));
+    await directStore.compact(6);
     proxy.cut();
     proxy.dropsAllData = false;
     await until(() => watched.reasons.length > 0);
@@ -324,7 +324,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   test("writes by other clients are watched and advance the known revision", async () => {
     const store = await open(etcd.url);
     const watched = recordWatch(store, 2);
-    const revision = await putFromElsewhere(etcd, "k1", "theirs");
+    const revision = await putWithSeparateClient(etcd, "k1", "theirs");
     await until(() => watched.batches.length >= 1);
     expect(watched.batches.map((batch) => batch.revision)).toEqual([revision]);
     expect(store.status().revision).toBe(revision);

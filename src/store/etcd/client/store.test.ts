@@ -9,16 +9,16 @@ import { openEtcdStore } from "./store.ts";
 
 setDefaultTimeout(15_000);
 
-const supply = new EtcdPool();
-afterAll(() => supply.dispose());
+const etcdPool = new EtcdPool();
+afterAll(() => etcdPool.dispose());
 
-const openOn = (etcd: RealEtcd): Promise<Store> =>
+const openStore = (etcd: RealEtcd): Promise<Store> =>
   openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
 
 describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () => {
   storeContract("The etcd store against a real etcd", async () => {
-    const etcd = await supply.take();
-    let store = await openOn(etcd);
+    const etcd = await etcdPool.take();
+    let store = await openStore(etcd);
     return {
       store,
       elapse: (ms) => sleep(realClock, ms),
@@ -26,7 +26,7 @@ describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () 
         await store.close();
         await etcd.kill("SIGTERM");
         await etcd.launch();
-        store = await openOn(etcd);
+        store = await openStore(etcd);
         return store;
       },
       dispose: async () => {

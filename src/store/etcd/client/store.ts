@@ -129,18 +129,23 @@ class EtcdStore implements Store {
     const endpointList = endpoints.join(", ");
     // Retrying does not fix an untrusted certificate.
     const isPermanent = ({ message }: StoreError) => /certificate|unknown ca/i.test(message);
-    const call = { what: `use the etcd at ${endpointList}`, repeatable: true, timeoutMs: startTimeoutMs, isPermanent };
-    const waiting = clock.schedule(slowStartWarningMs, () =>
+    const callOptions = {
+      what: `use the etcd at ${endpointList}`,
+      repeatable: true,
+      timeoutMs: startTimeoutMs,
+      isPermanent,
+    };
+    const warningTimer = clock.schedule(slowStartWarningMs, () =>
       log.warn("the store is waiting for etcd", { etcd: endpointList }),
     );
-    const { version } = await this.#client.call(methods.status, {}, call).finally(() => waiting.cancel());
+    const { version } = await this.#client.call(methods.status, {}, callOptions).finally(() => warningTimer.cancel());
     if (!isSupportedVersion(version))
       throw new StoreError(
         "InvalidArgument",
         `The etcd at ${endpointList} is version ${version}, but 3.4 or later is required`,
       );
     // A linearizable read proves that there is a quorum, and returns the current revision.
-    await this.#client.call(methods.range, { key: keyOf(internalKeys.election), countOnly: true }, call);
+    await this.#client.call(methods.range, { key: keyOf(internalKeys.election), countOnly: true }, callOptions);
     await this.#pollStatus();
     const { alarm } = this.#lastStatus;
     const { revision } = this.#client;
@@ -151,7 +156,7 @@ class EtcdStore implements Store {
       store: this,
       clock,
       log,
-      everyMs: compaction?.everyMs ?? 300_000,
+      intervalMs: compaction?.everyMs ?? 300_000,
       leads: () => this.#election.term !== undefined,
     });
   }
@@ -167,11 +172,11 @@ class EtcdStore implements Store {
     const { term } = request;
     // Term 0 would pass the comparison when there is no leader, because a missing key has create revision 0.
     if (term !== undefined && term <= 0) throw staleTermError(term);
-    const sent = txnMessage(term === undefined ? request : guardedByTerm(request, term));
+    const message = txnMessage(term === undefined ? request : guardedByTerm(request, term));
     const options = { what: "execute a transaction", repeatable: isReadOnly(request) };
     let response: TxnResponse;
     try {
-      const reply = await this.#client.call(methods.txn, sent, options);
+      const reply = await this.#client.call(methods.txn, message, options);
       response = txnResult(reply, reply.header?.revision ?? 0);
     } catch (error) {
       if (error instanceof StoreError && error.code === "NoSpace") this.#pollAfterNoSpace();
@@ -258,7 +263,7 @@ class EtcdStore implements Store {
    */
   status(): StoreStatus {
     const { revision, clusterId, memberId } = this.#client;
-    const { alarm, ...measured } = this.#lastStatus;
+    const { alarm, ...polledStatus } = this.#lastStatus;
     const { term, lastTerm } = this.#election;
     return {
       revision,
@@ -267,7 +272,7 @@ class EtcdStore implements Store {
       isLeader: term !== undefined,
       clusterId,
       memberId,
-      ...measured,
+      ...polledStatus,
       ...(alarm === undefined ? {} : { alarm }),
     };
   }
@@ -276,9 +281,9 @@ class EtcdStore implements Store {
     const options = { what: "get etcd's status", repeatable: true };
     const status = await this.#client.call(methods.status, {}, options);
     const { alarms } = await this.#client.call(methods.alarm, { action: "GET" }, options);
-    const before = this.#lastStatus.alarm;
-    const has = (alarmType: string) => alarms.some(({ alarm }) => alarm === alarmType);
-    const alarm = has("CORRUPT") ? "CORRUPT" : has("NOSPACE") ? "NOSPACE" : undefined;
+    const previousAlarm = this.#lastStatus.alarm;
+    const hasAlarm = (alarmType: string) => alarms.some(({ alarm }) => alarm === alarmType);
+    const alarm = hasAlarm("CORRUPT") ? "CORRUPT" : hasAlarm("NOSPACE") ? "NOSPACE" : undefined;
     this.#lastStatus = {
       leaderId: status.leader,
       appliedIndex: status.raftAppliedIndex,
@@ -287,14 +292,14 @@ class EtcdStore implements Store {
       bytesOnDisk: status.dbSize,
       alarm,
     };
-    if (alarm === before) return;
+    if (alarm === previousAlarm) return;
     const { log } = this.#options;
     if (alarm === "NOSPACE")
       log.error(
         "etcd rejects writes because its space quota is exceeded. Compact and defragment it, then run: etcdctl alarm disarm",
       );
     else if (alarm === "CORRUPT") log.error("etcd rejects all requests because it detected that its data is corrupt");
-    else log.info("etcd's alarm was cleared", { alarm: before });
+    else log.info("etcd's alarm was cleared", { alarm: previousAlarm });
   }
 
   #scheduleStatusPoll(delayMs = this.#options.statusEveryMs ?? 15_000): void {
@@ -359,19 +364,19 @@ function firstResponse(
         sent: true,
       },
     );
-    const done = () => {
+    const cleanUp = () => {
       timer.cancel();
       stream?.cancel();
     };
     const timer = clock.schedule(timeoutMs, () => {
       reject(timeoutError);
-      done();
+      cleanUp();
     });
     let stream: ReturnType<GrpcChannel["stream"]> | undefined;
     stream = channel.stream(path, {
       message: (message) => {
         resolve(message);
-        done();
+        cleanUp();
       },
       ended: (error) => {
         reject(error ?? new GrpcCallError(grpcCodes.unavailable, "etcd closed the stream", { sent: true }));

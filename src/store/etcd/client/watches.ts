@@ -51,7 +51,7 @@ interface Watcher {
 type Response = Decoded<typeof watchResponse>;
 
 const fenceKey = keyOf(internalKeys.fence);
-const afterFence = keyOf(`${internalKeys.fence}\0`);
+const fenceRangeEnd = keyOf(`${internalKeys.fence}\0`);
 const initialBackoffMs = 20;
 const maxBackoffMs = 1000;
 
@@ -71,8 +71,8 @@ export class EtcdWatches {
   readonly #byId = new Map<number, Watcher>();
   #stream: ClientStream | undefined;
   #lastId = 0;
-  #waitMs = 0;
-  #retry: Timer | undefined;
+  #backoffMs = 0;
+  #retryTimer: Timer | undefined;
   #isFencing = false;
   #isClosed = false;
 
@@ -125,7 +125,7 @@ export class EtcdWatches {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#retry?.cancel();
+    this.#retryTimer?.cancel();
     this.#stream?.cancel();
     this.#stream = undefined;
     for (const watcher of [...this.#watchers]) this.#end(watcher, closedError());
@@ -134,7 +134,8 @@ export class EtcdWatches {
   // The stream
 
   #open(): void {
-    if (this.#isClosed || this.#stream !== undefined || this.#retry !== undefined || this.#watchers.size === 0) return;
+    if (this.#isClosed || this.#stream !== undefined || this.#retryTimer !== undefined || this.#watchers.size === 0)
+      return;
     let isEnded = false;
     const stream = this.#options.channel.stream(methods.watch.path, {
       message: (message) => {
@@ -157,12 +158,12 @@ export class EtcdWatches {
     if (isUnavailable(error)) this.#options.switchMember();
     for (const watcher of this.#watchers) watcher.bufferedEvents = [];
     const { clock, random, log } = this.#options;
-    this.#waitMs = nextBackoffMs(this.#waitMs, maxBackoffMs, initialBackoffMs);
+    this.#backoffMs = nextBackoffMs(this.#backoffMs, maxBackoffMs, initialBackoffMs);
     log.debug("lost the watch stream; reconnecting", {
       error: error === undefined ? "closed by etcd" : describeError(error),
     });
-    this.#retry = clock.schedule(this.#waitMs * (0.5 + random.fraction()), () => {
-      this.#retry = undefined;
+    this.#retryTimer = clock.schedule(this.#backoffMs * (0.5 + random.fraction()), () => {
+      this.#retryTimer = undefined;
       this.#open();
     });
   }
@@ -173,7 +174,7 @@ export class EtcdWatches {
     const { key, end, filter, previous } = watcher.request;
     // etcd rejects a watch on an empty range.
     if (isEmptyRange(watcher.request)) return;
-    const range = watcher.isWide ? widened(watcher.request) : { key, rangeEnd: end };
+    const range = watcher.isWide ? widenedRange(watcher.request) : { key, rangeEnd: end };
     const filters = watcher.isWide
       ? []
       : [...(filter?.noPut ? (["NOPUT"] as const) : []), ...(filter?.noDelete ? (["NODELETE"] as const) : [])];
@@ -233,7 +234,7 @@ export class EtcdWatches {
       this.#onCanceled(watcher, response);
       return;
     }
-    this.#waitMs = 0;
+    this.#backoffMs = 0;
     if (response.created) watcher.isCreated = true;
     else if (response.events.length > 0) this.#onEvents(watcher, response);
     // A periodic progress notification: all events up to this revision have been delivered.
@@ -325,14 +326,14 @@ export class EtcdWatches {
 
   #writeFence(): void {
     if (this.#isFencing || this.#isClosed) return;
-    const requesting = [...this.#watchers].filter(({ wantsProgress }) => wantsProgress);
-    if (requesting.length === 0) return;
+    const requestingWatchers = [...this.#watchers].filter(({ wantsProgress }) => wantsProgress);
+    if (requestingWatchers.length === 0) return;
     this.#isFencing = true;
     const { fence, clock, log } = this.#options;
     fence().then(
       (revision) => {
         this.#isFencing = false;
-        for (const watcher of requesting) this.#onFenceWritten(watcher, revision);
+        for (const watcher of requestingWatchers) this.#onFenceWritten(watcher, revision);
         this.#writeFence();
       },
       (error: unknown) => {
@@ -370,11 +371,11 @@ function contains({ key, end }: WatchRequest, candidate: Uint8Array): boolean {
 }
 
 /** The smallest range that contains both the requested range and the fence key. */
-function widened({ key, end }: WatchRequest): { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } {
+function widenedRange({ key, end }: WatchRequest): { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } {
   const low = compareBytes(key, fenceKey) < 0 ? key : fenceKey;
   if (end !== undefined && isOpenEnd(end)) return { key: low, rangeEnd: end };
   const requestedEnd = end === undefined || end.length === 0 ? Uint8Array.of(...key, 0) : end;
-  return { key: low, rangeEnd: compareBytes(requestedEnd, afterFence) > 0 ? requestedEnd : afterFence };
+  return { key: low, rangeEnd: compareBytes(requestedEnd, fenceRangeEnd) > 0 ? requestedEnd : fenceRangeEnd };
 }
 
 function isWanted(request: WatchRequest, event: WatchEvent): boolean {

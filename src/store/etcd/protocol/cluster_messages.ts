@@ -17,26 +17,26 @@ import {
 } from "../../../protocols/protobuf/schema.ts";
 import { responseHeader } from "./kv_messages.ts";
 
-const onlyHeader = { header: nested(1, responseHeader) };
+const headerField = { header: nested(1, responseHeader) };
 
 export const leaseGrantRequest = message("LeaseGrantRequest", { ttl: int64(1, "TTL"), id: bigInt64(2, "ID") });
 export const leaseGrantResponse = message("LeaseGrantResponse", {
-  ...onlyHeader,
+  ...headerField,
   id: bigInt64(2, "ID"),
   ttl: int64(3, "TTL"),
   error: string(4),
 });
 export const leaseRevokeRequest = message("LeaseRevokeRequest", { id: bigInt64(1, "ID") });
-export const leaseRevokeResponse = message("LeaseRevokeResponse", onlyHeader);
+export const leaseRevokeResponse = message("LeaseRevokeResponse", headerField);
 export const leaseKeepAliveRequest = message("LeaseKeepAliveRequest", { id: bigInt64(1, "ID") });
 export const leaseKeepAliveResponse = message("LeaseKeepAliveResponse", {
-  ...onlyHeader,
+  ...headerField,
   id: bigInt64(2, "ID"),
   ttl: int64(3, "TTL"),
 });
 export const leaseTimeToLiveRequest = message("LeaseTimeToLiveRequest", { id: bigInt64(1, "ID"), keys: bool(2) });
 export const leaseTimeToLiveResponse = message("LeaseTimeToLiveResponse", {
-  ...onlyHeader,
+  ...headerField,
   id: bigInt64(2, "ID"),
   ttl: int64(3, "TTL"),
   grantedTtl: int64(4, "grantedTTL"),
@@ -44,9 +44,9 @@ export const leaseTimeToLiveResponse = message("LeaseTimeToLiveResponse", {
 });
 export const leaseLeasesRequest = message("LeaseLeasesRequest", {});
 export const leaseStatus = message("LeaseStatus", { id: bigInt64(1, "ID") });
-export const leaseLeasesResponse = message("LeaseLeasesResponse", { ...onlyHeader, leases: repeated(2, leaseStatus) });
+export const leaseLeasesResponse = message("LeaseLeasesResponse", { ...headerField, leases: repeated(2, leaseStatus) });
 
-export const member = message("Member", {
+export const memberMessage = message("Member", {
   id: bigUint64(1, "ID"),
   name: string(2),
   peerUrls: list(string(3, "peerURLs")),
@@ -58,11 +58,11 @@ export const memberAddRequest = message("MemberAddRequest", {
   isLearner: bool(2, "isLearner"),
 });
 export const memberAddResponse = message("MemberAddResponse", {
-  ...onlyHeader,
-  member: nested(2, member),
-  members: repeated(3, member),
+  ...headerField,
+  member: nested(2, memberMessage),
+  members: repeated(3, memberMessage),
 });
-const headerAndMembers = { ...onlyHeader, members: repeated(2, member) };
+const headerAndMembers = { ...headerField, members: repeated(2, memberMessage) };
 export const memberRemoveRequest = message("MemberRemoveRequest", { id: bigUint64(1, "ID") });
 export const memberRemoveResponse = message("MemberRemoveResponse", headerAndMembers);
 export const memberUpdateRequest = message("MemberUpdateRequest", {
@@ -86,11 +86,11 @@ export const alarmMember = message("AlarmMember", {
   memberId: bigUint64(1, "memberID"),
   alarm: enumeration(2, alarmType),
 });
-export const alarmResponse = message("AlarmResponse", { ...onlyHeader, alarms: repeated(2, alarmMember) });
+export const alarmResponse = message("AlarmResponse", { ...headerField, alarms: repeated(2, alarmMember) });
 
 export const statusRequest = message("StatusRequest", {});
 export const statusResponse = message("StatusResponse", {
-  ...onlyHeader,
+  ...headerField,
   version: string(2),
   dbSize: int64(3, "dbSize"),
   leader: bigUint64(4),
@@ -103,20 +103,20 @@ export const statusResponse = message("StatusResponse", {
 });
 
 export const defragmentRequest = message("DefragmentRequest", {});
-export const defragmentResponse = message("DefragmentResponse", onlyHeader);
+export const defragmentResponse = message("DefragmentResponse", headerField);
 export const hashRequest = message("HashRequest", {});
-export const hashResponse = message("HashResponse", { ...onlyHeader, hash: uint32(2) });
+export const hashResponse = message("HashResponse", { ...headerField, hash: uint32(2) });
 export const hashKvRequest = message("HashKVRequest", { revision: int64(1) });
 export const hashKvResponse = message("HashKVResponse", {
-  ...onlyHeader,
+  ...headerField,
   hash: uint32(2),
   compactRevision: int64(3),
 });
 export const snapshotRequest = message("SnapshotRequest", {});
 export const snapshotResponse = message("SnapshotResponse", {
-  ...onlyHeader,
+  ...headerField,
   remainingBytes: uint64(2),
   blob: bytes(3),
 });
 export const moveLeaderRequest = message("MoveLeaderRequest", { targetId: bigUint64(1, "targetID") });
-export const moveLeaderResponse = message("MoveLeaderResponse", onlyHeader);
+export const moveLeaderResponse = message("MoveLeaderResponse", headerField);

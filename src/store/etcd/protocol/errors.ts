@@ -7,7 +7,7 @@ import { type GrpcCode, GrpcError, grpcCodes } from "../../../protocols/grpc/grp
 import { MalformedMessage } from "../../../protocols/protobuf/wire.ts";
 import { StoreError } from "../../store.ts";
 
-const texts = {
+const etcdErrors = {
   emptyKey: [grpcCodes.invalidArgument, "etcdserver: key is not provided"],
   keyNotFound: [grpcCodes.invalidArgument, "etcdserver: key not found"],
   valueProvided: [grpcCodes.invalidArgument, "etcdserver: value is provided"],
@@ -44,10 +44,10 @@ const texts = {
   corrupt: [grpcCodes.dataLoss, "etcdserver: corrupt cluster"],
 } as const satisfies Readonly<Record<string, readonly [GrpcCode, string]>>;
 
-export type EtcdErrorName = keyof typeof texts;
+export type EtcdErrorName = keyof typeof etcdErrors;
 
 export function etcdError(name: EtcdErrorName, cause?: unknown): GrpcError {
-  const [code, text] = texts[name];
+  const [code, text] = etcdErrors[name];
   return new GrpcError(code, text, cause === undefined ? undefined : { cause });
 }
 

@@ -64,8 +64,8 @@ describe("messages as JSON", () => {
 
   test("a message round-trips through JSON", () => {
     const value = { success: [{ requestTxn: { failure: [{ requestPut: { key: bytes("a"), lease: 3n } }] } }] };
-    const read = fromJson(kv.txnRequest, JSON.parse(JSON.stringify(toJson(kv.txnRequest, value))));
-    expect(kv.txnRequest.encode(read)).toEqual(kv.txnRequest.encode(value));
+    const parsed = fromJson(kv.txnRequest, JSON.parse(JSON.stringify(toJson(kv.txnRequest, value))));
+    expect(kv.txnRequest.encode(parsed)).toEqual(kv.txnRequest.encode(value));
   });
 });
 
@@ -76,13 +76,13 @@ describe("a stream of objects", () => {
       fc.oneof(fc.string(), fc.dictionary(fc.string(), fc.nat())),
     );
     fc.assert(
-      fc.property(fc.array(object, { maxLength: 4 }), fc.array(fc.nat(7)), (objects, cuts) => {
-        const all = Buffer.from(objects.map((item) => JSON.stringify(item)).join("\n "));
+      fc.property(fc.array(object, { maxLength: 4 }), fc.array(fc.nat(7)), (objects, chunkSizes) => {
+        const streamBytes = Buffer.from(objects.map((item) => JSON.stringify(item)).join("\n "));
         const splitter = new JsonSplitter(10_000);
         const found: unknown[] = [];
-        for (let at = 0, cut = 0; at < all.length; cut++) {
-          const end = at + 1 + (cuts[cut % Math.max(1, cuts.length)] ?? 0);
-          for (const text of splitter.push(all.subarray(at, end))) found.push(JSON.parse(text));
+        for (let at = 0, chunkIndex = 0; at < streamBytes.length; chunkIndex++) {
+          const end = at + 1 + (chunkSizes[chunkIndex % Math.max(1, chunkSizes.length)] ?? 0);
+          for (const text of splitter.push(streamBytes.subarray(at, end))) found.push(JSON.parse(text));
           at = end;
         }
         splitter.end();

@@ -54,11 +54,11 @@ export function fromJson(message: Message, json: unknown, path = ""): JsonObject
   if (!isJsonObject(json)) throw new MalformedJson(`${path || message.name} must be an object`);
   const value: Record<string, unknown> = {};
   for (const [name, item] of Object.entries(json)) {
-    const found = fieldsByName(message).get(name);
-    if (found === undefined) throw new MalformedJson(`unknown field "${name}" in ${message.name}`);
+    const entry = fieldsByName(message).get(name);
+    if (entry === undefined) throw new MalformedJson(`unknown field "${name}" in ${message.name}`);
     if (item === null) continue;
     const at = path === "" ? name : `${path}.${name}`;
-    value[found.member] = fieldFromJson(found.field, item, at);
+    value[entry.member] = fieldFromJson(entry.field, item, at);
   }
   return value;
 }

@@ -14,13 +14,13 @@ import { methods } from "./services.ts";
 const tables: readonly Message[] = [kv, cluster, recipe].flatMap((module): Message[] => Object.values(module));
 const text = (value: string) => new TextEncoder().encode(value);
 
-function scalarName(of: FieldType): string {
-  if (of.type === "enum") return of.name;
-  return of.type === "message" ? of.message().name : of.type;
+function scalarName(fieldType: FieldType): string {
+  if (fieldType.type === "enum") return fieldType.name;
+  return fieldType.type === "message" ? fieldType.message().name : fieldType.type;
 }
 
 /** The same message types in protobufjs, to check that each implementation reads what the other writes. */
-const reference = new protobuf.Root();
+const referenceRoot = new protobuf.Root();
 {
   const enums = new Set<string>();
   for (const { name, fields } of tables) {
@@ -28,14 +28,14 @@ const reference = new protobuf.Root();
     for (const [member, field] of Object.entries(fields)) {
       if (field.of.type === "enum" && !enums.has(field.of.name)) {
         enums.add(field.of.name);
-        reference.add(new protobuf.Enum(field.of.name, Object.fromEntries(field.of.names.map((n, at) => [n, at]))));
+        referenceRoot.add(new protobuf.Enum(field.of.name, Object.fromEntries(field.of.names.map((n, at) => [n, at]))));
       }
       const rule = field.repeated ? "repeated" : undefined;
       const referenceField = new protobuf.Field(member, field.number, scalarName(field.of), rule);
       type.add(referenceField);
       if (field.inOneof) type.add(new protobuf.OneOf(`_${member}`, [member]));
     }
-    reference.add(type);
+    referenceRoot.add(type);
   }
 }
 
@@ -49,8 +49,8 @@ function arbitraryOf(message: Message, depth = 0): fc.Arbitrary<Record<string, u
   return fc.record(Object.fromEntries(entries), { requiredKeys: [] });
 }
 
-function arbitraryValue(of: FieldType, depth: number): fc.Arbitrary<unknown> | undefined {
-  switch (of.type) {
+function arbitraryValue(fieldType: FieldType, depth: number): fc.Arbitrary<unknown> | undefined {
+  switch (fieldType.type) {
     case "bytes":
       return fc.uint8Array({ maxLength: 40 });
     case "string":
@@ -60,13 +60,13 @@ function arbitraryValue(of: FieldType, depth: number): fc.Arbitrary<unknown> | u
     case "uint32":
       return fc.nat(0xffff_ffff);
     case "enum":
-      return fc.constantFrom(...of.names);
+      return fc.constantFrom(...fieldType.names);
     case "int64":
-      return of.big ? fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n) : fc.maxSafeInteger();
+      return fieldType.big ? fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n) : fc.maxSafeInteger();
     case "uint64":
-      return of.big ? fc.bigInt(0n, 2n ** 64n - 1n) : fc.maxSafeNat();
+      return fieldType.big ? fc.bigInt(0n, 2n ** 64n - 1n) : fc.maxSafeNat();
     case "message":
-      return depth < 2 ? arbitraryOf(of.message(), depth + 1) : undefined;
+      return depth < 2 ? arbitraryOf(fieldType.message(), depth + 1) : undefined;
   }
 }
 
@@ -91,19 +91,19 @@ function normalize(message: Message, value: unknown): unknown {
 }
 
 /** Converts a value to protobufjs's form: 64-bit integers as Long, and enums as numbers. */
-function forReference(message: Message, value: unknown): Record<string, unknown> {
+function toProtobufjs(message: Message, value: unknown): Record<string, unknown> {
   if (typeof value !== "object" || value === null) throw new TypeError("want a message");
   return Object.fromEntries(
     Object.entries(value).map(([member, item]) => {
       const of = message.fields[member]?.of;
-      const element = (element: unknown): unknown => {
-        if (of?.type === "message") return forReference(of.message(), element);
-        if (of?.type === "enum") return of.names.indexOf(String(element));
+      const convertElement = (convertElement: unknown): unknown => {
+        if (of?.type === "message") return toProtobufjs(of.message(), convertElement);
+        if (of?.type === "enum") return of.names.indexOf(String(convertElement));
         if (of?.type === "int64" || of?.type === "uint64")
-          return Long.fromString(String(element), of.type === "uint64");
-        return element;
+          return Long.fromString(String(convertElement), of.type === "uint64");
+        return convertElement;
       };
-      return [member, Array.isArray(item) ? item.map(element) : element(item)];
+      return [member, Array.isArray(item) ? item.map(convertElement) : convertElement(item)];
     }),
   );
 }
@@ -111,13 +111,13 @@ function forReference(message: Message, value: unknown): Record<string, unknown>
 describe("messages", () => {
   for (const message of tables) {
     test(`${message.name} is encoded and decoded as protobufjs does`, () => {
-      const type = reference.lookupType(message.name);
+      const type = referenceRoot.lookupType(message.name);
       fc.assert(
         fc.property(arbitraryOf(message), (value) => {
           const bytes = message.encode(value);
           expect(normalize(message, message.decode(bytes))).toEqual(normalize(message, value));
           expect(normalize(message, type.decode(bytes))).toEqual(normalize(message, value));
-          const referenceBytes = type.encode(forReference(message, value)).finish();
+          const referenceBytes = type.encode(toProtobufjs(message, value)).finish();
           expect(normalize(message, message.decode(referenceBytes))).toEqual(normalize(message, value));
         }),
         { numRuns: 40 },
@@ -131,9 +131,9 @@ describe("messages", () => {
           if (bytes.length === 0) return;
           const changed = bytes.slice();
           changed[seed % bytes.length] = change;
-          for (const bad of [bytes.subarray(0, seed % bytes.length), changed]) {
+          for (const corruptBytes of [bytes.subarray(0, seed % bytes.length), changed]) {
             try {
-              message.decode(bad);
+              message.decode(corruptBytes);
             } catch (error) {
               expect(error).toBeInstanceOf(MalformedMessage);
             }
@@ -209,29 +209,29 @@ const protoDirectory = join(import.meta.dirname, "testdata", "proto");
 
 describe("etcd's .proto files", () => {
   const root = new protobuf.Root();
-  let http = "";
+  let protoSources = "";
   for (const file of ["kv.proto", "auth.proto", "rpc.proto"]) {
     const source = readFileSync(join(protoDirectory, file), "utf8");
     protobuf.parse(source, root, { keepCase: true });
-    http += source;
+    protoSources += source;
   }
 
   test("match the message tables", () => {
     for (const message of [kv, cluster].flatMap((module) => Object.values(module))) {
       const type = root.lookupType(message.name);
-      const published = type.fieldsArray.map(({ name, id, type: of, repeated }) => [
+      const publishedFields = type.fieldsArray.map(({ name, id, type: of, repeated }) => [
         name,
         id,
         of.split(".").at(-1) ?? "",
         repeated,
       ]);
-      const ours = Object.entries(message.fields).map(([member, field]) => [
+      const ownFields = Object.entries(message.fields).map(([member, field]) => [
         protoNameOf(member, field),
         field.number,
         scalarName(field.of),
         field.repeated,
       ]);
-      expect([message.name, ...ours]).toEqual([message.name, ...published]);
+      expect([message.name, ...ownFields]).toEqual([message.name, ...publishedFields]);
       for (const { of } of Object.values(message.fields)) {
         if (of.type !== "enum") continue;
         const values = Object.values(type.lookupEnum(of.name).values);
@@ -242,16 +242,16 @@ describe("etcd's .proto files", () => {
 
   test("match the method table and its gateway paths", () => {
     const services = ["KV", "Watch", "Lease", "Cluster", "Maintenance"];
-    const published = services.flatMap((name) => root.lookupService(`etcdserverpb.${name}`).methodsArray);
-    for (const method of published) {
+    const publishedMethods = services.flatMap((name) => root.lookupService(`etcdserverpb.${name}`).methodsArray);
+    for (const method of publishedMethods) {
       if (method.name === "Downgrade") continue;
       const path = `/etcdserverpb.${method.parent?.name}/${method.name}`;
-      const ours = Object.values(methods).find((candidate) => candidate.path === path);
-      expect(ours?.request.name).toBe(method.requestType);
-      expect(ours?.response.name).toBe(method.responseType);
-      expect(ours?.requestStream).toBe(method.requestStream === true);
-      expect(ours?.responseStream).toBe(method.responseStream === true);
-      for (const gateway of ours?.http ?? []) expect(http).toContain(`"${gateway}"`);
+      const ownMethod = Object.values(methods).find((candidate) => candidate.path === path);
+      expect(ownMethod?.request.name).toBe(method.requestType);
+      expect(ownMethod?.response.name).toBe(method.responseType);
+      expect(ownMethod?.requestStream).toBe(method.requestStream === true);
+      expect(ownMethod?.responseStream).toBe(method.responseStream === true);
+      for (const gateway of ownMethod?.http ?? []) expect(protoSources).toContain(`"${gateway}"`);
     }
   });
 });

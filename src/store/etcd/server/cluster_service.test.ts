@@ -23,13 +23,13 @@ beforeAll(async () => {
 afterAll(() => etcdServer.close());
 
 /** The test store with the given member list and overridden methods. */
-function storeOf(members: readonly Member[], change: Partial<ClusterStore> = {}): ClusterStore {
-  const own = new Map(Object.entries({ members: () => members, ...change }));
+function storeOf(members: readonly Member[], overrides: Partial<ClusterStore> = {}): ClusterStore {
+  const overridesByName = new Map(Object.entries({ members: () => members, ...overrides }));
   return new Proxy(etcdServer.store, {
     get(store, key) {
-      if (own.has(String(key))) return own.get(String(key));
-      const member: unknown = Reflect.get(store, key, store);
-      return typeof member === "function" ? member.bind(store) : member;
+      if (overridesByName.has(String(key))) return overridesByName.get(String(key));
+      const property: unknown = Reflect.get(store, key, store);
+      return typeof property === "function" ? property.bind(store) : property;
     },
   });
 }
@@ -77,20 +77,20 @@ describe("Cluster", () => {
   });
 
   test("removes, updates and promotes members, and rejects invalid changes with etcd's errors", async () => {
-    const done: string[] = [];
+    const calls: string[] = [];
     const rejectChange = () => Promise.reject(new StoreError("InvalidArgument", "it cannot be"));
     const members = [member(1n, "voter"), member(2n, "learner")];
     const store = storeOf(members, {
-      memberRemove: async (id) => void done.push(`remove ${id}`),
-      memberPromote: async (id) => void done.push(`promote ${id}`),
-      memberUpdate: async (id, { peerAddresses }) => void done.push(`update ${id} ${peerAddresses}`),
+      memberRemove: async (id) => void calls.push(`remove ${id}`),
+      memberPromote: async (id) => void calls.push(`promote ${id}`),
+      memberUpdate: async (id, { peerAddresses }) => void calls.push(`update ${id} ${peerAddresses}`),
     });
     await callOn(store, methods.memberRemove, { id: 1n });
     await callOn(store, methods.memberPromote, { id: 2n });
     await callOn(store, methods.memberUpdate, { id: 1n, peerUrls: ["https://192.0.2.7:2380"] });
-    expect(done).toEqual(["remove 1", "promote 2", "update 1 192.0.2.7:2380"]);
+    expect(calls).toEqual(["remove 1", "promote 2", "update 1 192.0.2.7:2380"]);
 
-    const strict = storeOf(members, { memberRemove: rejectChange, memberPromote: rejectChange });
+    const rejectingStore = storeOf(members, { memberRemove: rejectChange, memberPromote: rejectChange });
     const failures = [
       [callOn(store, methods.memberRemove, { id: 9n }), grpcCodes.notFound, "etcdserver: member not found"],
       [callOn(store, methods.memberPromote, { id: 9n }), grpcCodes.notFound, "etcdserver: member not found"],
@@ -100,12 +100,12 @@ describe("Cluster", () => {
         "etcdserver: can only promote a learner member",
       ],
       [
-        callOn(strict, methods.memberPromote, { id: 2n }),
+        callOn(rejectingStore, methods.memberPromote, { id: 2n }),
         grpcCodes.failedPrecondition,
         "etcdserver: can only promote a learner member which is in sync with leader",
       ],
       [
-        callOn(strict, methods.memberRemove, { id: 1n }),
+        callOn(rejectingStore, methods.memberRemove, { id: 1n }),
         grpcCodes.failedPrecondition,
         "etcdserver: re-configuration failed due to not enough started members",
       ],
@@ -122,17 +122,17 @@ describe("Cluster", () => {
 describe("Maintenance", () => {
   test("the status reports the store's statistics and errors", async () => {
     const status = await callUnary(etcdServer, methods.status, {});
-    const own = etcdServer.store.status();
+    const storeStatus = etcdServer.store.status();
     expect(status).toMatchObject({
-      leader: own.memberId,
-      raftTerm: own.term,
-      raftAppliedIndex: own.appliedIndex,
+      leader: storeStatus.memberId,
+      raftTerm: storeStatus.term,
+      raftAppliedIndex: storeStatus.appliedIndex,
       isLearner: false,
       errors: [],
     });
-    expect(status.dbSizeInUse).toBe(own.bytesInUse);
+    expect(status.dbSizeInUse).toBe(storeStatus.bytesInUse);
     const unhealthy = storeOf([member(1n, "learner")], {
-      status: () => ({ ...own, memberId: 1n, leaderId: 0n }),
+      status: () => ({ ...storeStatus, memberId: 1n, leaderId: 0n }),
       alarms: () => [{ alarm: "NOSPACE", member: 1n }],
     });
     expect(await callOn(unhealthy, methods.status, {})).toMatchObject({
@@ -168,9 +168,9 @@ describe("Maintenance", () => {
   });
 
   test("Hash and HashKV return the store's hash", async () => {
-    const own = await etcdServer.store.hashKv(0);
-    expect(await callUnary(etcdServer, methods.hashKv, {})).toMatchObject({ hash: own.hash, compactRevision: 0 });
-    expect((await callUnary(etcdServer, methods.hash, {})).hash).toBe(own.hash);
+    const storeHash = await etcdServer.store.hashKv(0);
+    expect(await callUnary(etcdServer, methods.hashKv, {})).toMatchObject({ hash: storeHash.hash, compactRevision: 0 });
+    expect((await callUnary(etcdServer, methods.hash, {})).hash).toBe(storeHash.hash);
     expect(await errorFrom(callUnary(etcdServer, methods.hashKv, { revision: 10_000 }))).toEqual({
       code: grpcCodes.outOfRange,
       text: "etcdserver: mvcc: required revision is a future revision",
@@ -197,23 +197,23 @@ describe("Maintenance", () => {
   });
 
   test("leadership can be moved only to a voter, not to a learner or witness", async () => {
-    let to = 0n;
+    let newLeaderId = 0n;
     const store = storeOf([member(1n, "voter"), member(2n, "learner"), member(3n, "witness")], {
       moveLeader: async (id) => {
-        to = id;
+        newLeaderId = id;
       },
     });
     await callOn(store, methods.moveLeader, { targetId: 1n });
-    expect(to).toBe(1n);
+    expect(newLeaderId).toBe(1n);
     for (const targetId of [2n, 3n, 9n]) {
       const failure = await callOn(store, methods.moveLeader, { targetId }).catch((error: unknown) => error);
       expect(failure).toEqual(new GrpcError(grpcCodes.failedPrecondition, "etcdserver: bad leader transferee"));
     }
-    const silent = storeOf([member(1n, "voter")], {
+    const unresponsiveStore = storeOf([member(1n, "voter")], {
       moveLeader: () => Promise.reject(new StoreError("InvalidArgument", "it does not answer")),
     });
     const timeoutText = "etcdserver: request timed out, leader transfer took too long";
-    expect(await errorFrom(callOn(silent, methods.moveLeader, { targetId: 1n }))).toEqual({
+    expect(await errorFrom(callOn(unresponsiveStore, methods.moveLeader, { targetId: 1n }))).toEqual({
       code: grpcCodes.unknown,
       text: timeoutText,
     });

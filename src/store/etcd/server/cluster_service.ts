@@ -55,8 +55,8 @@ function maintenanceCalls(store: ClusterStore): Handler[] {
       const { hash, revision } = await store.hashKv(0);
       return { header: headerOf(store, revision), hash };
     }),
-    unaryHandler(store, methods.hashKv, async ({ revision: requested }) => {
-      const { hash, revision, compactRevision } = await store.hashKv(requested);
+    unaryHandler(store, methods.hashKv, async ({ revision: requestedRevision }) => {
+      const { hash, revision, compactRevision } = await store.hashKv(requestedRevision);
       return { header: headerOf(store, revision), hash, compactRevision };
     }),
     serverStreamHandler(store, methods.snapshot, (_request, responses) => sendBackup(store, responses)),
@@ -69,7 +69,7 @@ function maintenanceCalls(store: ClusterStore): Handler[] {
   ];
 }
 
-function memberOf({ id, name, peerAddresses, clientUrls, role }: Member): Encodable<typeof messages.member> {
+function memberOf({ id, name, peerAddresses, clientUrls, role }: Member): Encodable<typeof messages.memberMessage> {
   return {
     id,
     name,

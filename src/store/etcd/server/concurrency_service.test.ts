@@ -21,7 +21,7 @@ afterAll(() => etcdServer.close());
 
 let nameCount = 0;
 const uniqueName = () => bytes(`r${++nameCount}`);
-const grant = async () => (await callUnary(etcdServer, methods.leaseGrant, { ttl: 60 })).id;
+const grantLease = async () => (await callUnary(etcdServer, methods.leaseGrant, { ttl: 60 })).id;
 const keysUnder = async (name: Uint8Array) => {
   const [key, rangeEnd] = [`${text(name)}/`, `${text(name)}0`].map(bytes);
   return (await callUnary(etcdServer, methods.range, { key, rangeEnd })).kvs.map(({ key }) => text(key));
@@ -34,21 +34,21 @@ async function untilQueueLength(name: Uint8Array, length: number): Promise<void>
 describe("Lock", () => {
   test("cancelling a repeated lock request does not release the lock", async () => {
     const name = uniqueName();
-    const lease = await grant();
+    const lease = await grantLease();
     const { key } = await callUnary(etcdServer, methods.lock, { name, lease });
     const lock = etcdServices(etcdServer.store, realClock).get(methods.lock.path);
     if (lock?.kind !== "unary") throw new Error("a lock is asked for once");
-    const again = lock.handle(methods.lock.request.encode({ name, lease }), {
+    const repeatedRequest = lock.handle(methods.lock.request.encode({ name, lease }), {
       onCancel: (listener) => listener(),
       header: () => undefined,
     });
-    await Promise.allSettled([again]);
+    await Promise.allSettled([repeatedRequest]);
     expect(await keysUnder(name)).toEqual([text(key)]);
   });
 
   test("a second client waits until the holder unlocks", async () => {
     const name = uniqueName();
-    const [first, second] = [await grant(), await grant()];
+    const [first, second] = [await grantLease(), await grantLease()];
     const { key } = await callUnary(etcdServer, methods.lock, { name, lease: first });
     expect(text(key)).toBe(`${text(name)}/${first.toString(16)}`);
     // Locking again with the same lease returns the same key.
@@ -66,7 +66,7 @@ describe("Lock", () => {
 
   test("a timeout removes a waiter from the queue, and revoking a lease releases its lock", async () => {
     const name = uniqueName();
-    const [first, second] = [await grant(), await grant()];
+    const [first, second] = [await grantLease(), await grantLease()];
     await callUnary(etcdServer, methods.lock, { name, lease: first });
     const request = methods.lock.request.encode({ name, lease: second });
     const timedOutRequest = etcdServer.channel.unary(methods.lock.path, request, { timeoutMs: 50 });
@@ -88,7 +88,7 @@ describe("Election", () => {
     });
     const observer = new TestStream(etcdServer, methods.observe);
     observer.send({ name });
-    const [first, second] = [await grant(), await grant()];
+    const [first, second] = [await grantLease(), await grantLease()];
     const { leader } = await callUnary(etcdServer, methods.campaign, { name, lease: first, value: bytes("one") });
     expect(text((await observer.next()).kv?.value)).toBe("one");
     const waiting = callUnary(etcdServer, methods.campaign, { name, lease: second, value: bytes("two") });

@@ -22,8 +22,8 @@ const defaultLeaseSeconds = 60;
  * interoperate with these services.
  */
 export function concurrencyService(store: ClusterStore): Handler[] {
-  const notLeader = () => new GrpcError(grpcCodes.unknown, "election: not leader");
-  const missingLeaderField = () => new GrpcError(grpcCodes.unknown, '"leader" field must be provided');
+  const notLeaderError = () => new GrpcError(grpcCodes.unknown, "election: not leader");
+  const missingLeaderFieldError = () => new GrpcError(grpcCodes.unknown, '"leader" field must be provided');
   return [
     unaryHandler(store, methods.lock, async ({ name, lease }, call) => {
       const { key } = await acquire(store, name, lease, noBytes, call);
@@ -35,14 +35,17 @@ export function concurrencyService(store: ClusterStore): Handler[] {
       return { header: headerOf(store, revision) };
     }),
     unaryHandler(store, methods.campaign, async ({ name, lease, value }, call) => {
-      const held = await acquire(store, name, lease, value, call);
-      return { header: headerOf(store), leader: { name, key: held.key, rev: held.createRevision, lease: held.lease } };
+      const leaderKv = await acquire(store, name, lease, value, call);
+      return {
+        header: headerOf(store),
+        leader: { name, key: leaderKv.key, rev: leaderKv.createRevision, lease: leaderKv.lease },
+      };
     }),
     unaryHandler(store, methods.proclaim, async ({ leader, value }) => {
-      if (leader === undefined) throw missingLeaderField();
+      if (leader === undefined) throw missingLeaderFieldError();
       const { key, rev, lease } = leader;
-      const { succeeded, revision } = await store.txn(ifHeld(key, rev, { type: "put", key, value, lease }));
-      if (!succeeded) throw notLeader();
+      const { succeeded, revision } = await store.txn(txnIfSameKey(key, rev, { type: "put", key, value, lease }));
+      if (!succeeded) throw notLeaderError();
       return { header: headerOf(store, revision) };
     }),
     unaryHandler(store, methods.leader, async ({ name }) => {
@@ -52,16 +55,16 @@ export function concurrencyService(store: ClusterStore): Handler[] {
     }),
     serverStreamHandler(store, methods.observe, ({ name }, responses) => observe(store, name, responses)),
     unaryHandler(store, methods.resign, async ({ leader }) => {
-      if (leader === undefined) throw missingLeaderField();
+      if (leader === undefined) throw missingLeaderFieldError();
       const { key, rev } = leader;
-      const { revision } = await store.txn(ifHeld(key, rev, { type: "deleteRange", key }));
+      const { revision } = await store.txn(txnIfSameKey(key, rev, { type: "deleteRange", key }));
       return { header: headerOf(store, revision) };
     }),
   ];
 }
 
 /** A transaction that runs `operation` only if the key still has this create revision. */
-function ifHeld(key: Uint8Array, createRevision: number, operation: Operation): TxnRequest {
+function txnIfSameKey(key: Uint8Array, createRevision: number, operation: Operation): TxnRequest {
   if (key.length === 0) throw etcdError("emptyKey");
   const compare = { key, target: "create", result: "=", operand: createRevision } as const;
   return { compare: [compare], success: [operation], failure: [] };
@@ -93,13 +96,13 @@ async function acquire(
   // If an earlier call already acquired the lock, return now. A failure below would release the lock.
   if (isHeld) return ownKv;
   try {
-    await untilOldest(store, prefix, ownKv, cancellation.signal);
-    const held = (await store.range({ key })).kvs[0];
-    if (held?.createRevision !== ownKv.createRevision)
+    await waitUntilOldest(store, prefix, ownKv, cancellation.signal);
+    const currentKv = (await store.range({ key })).kvs[0];
+    if (currentKv?.createRevision !== ownKv.createRevision)
       throw new GrpcError(grpcCodes.unknown, "mutex: session is expired");
-    return held;
+    return currentKv;
   } catch (error) {
-    await store.txn(ifHeld(key, ownKv.createRevision, { type: "deleteRange", key })).catch(() => undefined);
+    await store.txn(txnIfSameKey(key, ownKv.createRevision, { type: "deleteRange", key })).catch(() => undefined);
     throw error;
   }
 }
@@ -115,18 +118,18 @@ async function enqueue(
   const compare = { key, target: "create", result: "=", operand: 0 } as const;
   const put = { type: "put", key, value, lease } as const;
   const get = { type: "range", request: { key } } as const;
-  const first = { type: "range", request: oldestKeyRequest(prefix) } as const;
-  const { results } = await store.txn({ compare: [compare], success: [put, get], failure: [get, first] });
+  const getOldest = { type: "range", request: oldestKeyRequest(prefix) } as const;
+  const { results } = await store.txn({ compare: [compare], success: [put, get], failure: [get, getOldest] });
   const [ownKv, holder] = results.flatMap((result) => (result.type === "range" ? result.kvs : []));
   if (ownKv === undefined) throw new Error("A key that was just written is missing");
   const isHeld = holder?.createRevision === ownKv.createRevision;
   // If the key was already queued with a different value, update the value.
-  if (Buffer.compare(ownKv.value, value) !== 0) await store.txn(ifHeld(key, ownKv.createRevision, put));
+  if (Buffer.compare(ownKv.value, value) !== 0) await store.txn(txnIfSameKey(key, ownKv.createRevision, put));
   return { own: ownKv, isHeld };
 }
 
 /** Resolves when no older key is left under `prefix`. Throws if `signal` is aborted. */
-async function untilOldest(
+async function waitUntilOldest(
   store: ClusterStore,
   prefix: Required<KeyRange>,
   ownKv: KeyValue,
@@ -142,13 +145,13 @@ async function untilOldest(
     });
     const predecessor = kvs[0];
     if (predecessor === undefined) return;
-    await untilDeleted(store, predecessor.key, revision, signal);
+    await waitUntilDeleted(store, predecessor.key, revision, signal);
   }
   throw new GrpcError(grpcCodes.cancelled, "context canceled");
 }
 
 /** Resolves when the key is deleted after `revision`. It may also resolve early, so the caller must check again. */
-function untilDeleted(store: ClusterStore, key: Uint8Array, revision: number, signal: AbortSignal): Promise<void> {
+function waitUntilDeleted(store: ClusterStore, key: Uint8Array, revision: number, signal: AbortSignal): Promise<void> {
   return nextChange(store, { key }, revision + 1, signal, { noPut: true });
 }
 
@@ -221,18 +224,18 @@ async function streamUntilDeleted(
   startRevision: number,
   responses: ResponseStream<Encodable<typeof messages.leaderResponse>>,
 ): Promise<void> {
-  let sent = Promise.resolve();
-  let unsent = 0;
+  let lastSend = Promise.resolve();
+  let unsentCount = 0;
   await nextChange(store, { key }, startRevision, responses.signal, {}, (revision, { type, kv }) => {
-    if (type === "delete" || unsent >= maxUnsentValues) return true;
-    unsent++;
-    sent = sent.then(async () => {
+    if (type === "delete" || unsentCount >= maxUnsentValues) return true;
+    unsentCount++;
+    lastSend = lastSend.then(async () => {
       await responses.send({ header: headerOf(store, revision), kv });
-      unsent--;
+      unsentCount--;
     });
     return false;
   });
-  await sent;
+  await lastSend;
 }
 
 /** The maximum number of values queued for a slow observer. Beyond this limit, the stream skips to the newest value. */

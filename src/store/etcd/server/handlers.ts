@@ -58,8 +58,8 @@ export function serverStreamHandler<Request, Response>(
       message(bytes: Uint8Array) {
         if (hasRequest) return;
         hasRequest = true;
-        const started = Promise.resolve(bytes).then((bytes) => handle(request.decode(bytes), responses));
-        started.then(
+        const handling = Promise.resolve(bytes).then((bytes) => handle(request.decode(bytes), responses));
+        handling.then(
           () => call.end(),
           (error: unknown) => call.end(asEtcdError(store, error)),
         );

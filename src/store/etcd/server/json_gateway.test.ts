@@ -21,7 +21,7 @@ const post = (path: string, body: unknown) =>
   fetch(url(path), { method: "POST", body: typeof body === "string" ? body : JSON.stringify(body) });
 
 /** Reads a streaming response one JSON line at a time. */
-class Lines {
+class JsonLineReader {
   readonly #reader: ReadableStreamDefaultReader<Uint8Array>;
   #text = "";
 
@@ -98,7 +98,7 @@ test("an oversized body is rejected before it is fully read", async () => {
 });
 
 test("a watch streams JSON lines until the client disconnects", async () => {
-  const lines = new Lines(await post("/v3/watch", { create_request: { key: base64("w") } }));
+  const lines = new JsonLineReader(await post("/v3/watch", { create_request: { key: base64("w") } }));
   expect(await lines.next()).toMatchObject({ result: { created: true } });
   await callUnary(etcdServer, methods.put, { key: bytes("w"), value: bytes("1") });
   expect(await lines.next()).toMatchObject({ result: { events: [{ kv: { value: base64("1") } }] } });
@@ -112,7 +112,7 @@ test("several requests on one stream are handled as they arrive", async () => {
   const writer = writable.getWriter();
   const send = (request: unknown) => writer.write(bytes(`${JSON.stringify(request)}\n`));
   void send({ create_request: { key: base64("s"), watch_id: 5 } });
-  const lines = new Lines(await fetch(url("/v3/watch"), { method: "POST", body: readable }));
+  const lines = new JsonLineReader(await fetch(url("/v3/watch"), { method: "POST", body: readable }));
   expect(await lines.next()).toMatchObject({ result: { watch_id: "5", created: true } });
   await send({ cancelRequest: { watchId: "5" } });
   expect(await lines.next()).toMatchObject({ result: { watch_id: "5", canceled: true } });
@@ -160,7 +160,7 @@ test("a closed store is not healthy", async () => {
 });
 
 test("a client that disconnects while waiting for a lock leaves the queue", async () => {
-  const { key: held } = await callUnary(etcdServer, methods.lock, { name: bytes("l") });
+  const { key: lockKey } = await callUnary(etcdServer, methods.lock, { name: bytes("l") });
   const abortController = new AbortController();
   const waiting = fetch(url("/v3/lock/lock"), {
     method: "POST",
@@ -176,7 +176,7 @@ test("a client that disconnects while waiting for a lock leaves the queue", asyn
   abortController.abort();
   await expect(waiting).rejects.toThrow();
   await untilQueueLength(1);
-  await callUnary(etcdServer, methods.unlock, { key: held });
+  await callUnary(etcdServer, methods.unlock, { key: lockKey });
 });
 
 test("concurrent drained() calls do not add a listener each", async () => {
@@ -215,8 +215,8 @@ test("concurrent drained() calls do not add a listener each", async () => {
 
   client.pause();
   fill(stream);
-  const last = stream.drained();
+  const lastDrained = stream.drained();
   client.destroy();
-  await last;
+  await lastDrained;
   server.close();
 });

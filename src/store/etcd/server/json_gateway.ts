@@ -137,7 +137,7 @@ function readBody(request: IncomingMessage): Promise<string> {
     request.on("data", (chunk: Buffer) => {
       size += chunk.length;
       if (size <= maxRequestBytes) chunks.push(chunk);
-      else reject(tooLarge());
+      else reject(requestTooLargeError());
       if (size > maxRequestBytes + maxDiscardedBytes) request.destroy();
     });
     request.on("end", () => resolve(Buffer.concat(chunks).toString()));
@@ -145,7 +145,7 @@ function readBody(request: IncomingMessage): Promise<string> {
   });
 }
 
-function tooLarge(): GrpcError {
+function requestTooLargeError(): GrpcError {
   return new GrpcError(grpcCodes.resourceExhausted, `the JSON request is larger than ${maxRequestBytes} bytes`);
 }
 
@@ -157,13 +157,13 @@ async function serveUnary(
   log: Log,
 ): Promise<void> {
   try {
-    const received = encodeRequest(method, await readBody(request));
+    const encodedRequest = encodeRequest(method, await readBody(request));
     const onCancel = (listener: () => void) => {
       response.on("close", () => {
         if (!response.writableFinished) listener();
       });
     };
-    const result = await call.handle(received, { onCancel, header: (name) => metadataOf(request, name) });
+    const result = await call.handle(encodedRequest, { onCancel, header: (name) => metadataOf(request, name) });
     sendJson(response, 200, toJson(method.response, method.response.decode(result)));
   } catch (error) {
     const failure = toGrpcError(error);
@@ -191,10 +191,10 @@ class StreamOverHttp implements ServerStream {
     this.#request = request;
     this.#response = response;
     const receiver = call.open(this);
-    const messages = new JsonSplitter(maxRequestBytes);
-    let received = false;
+    const splitter = new JsonSplitter(maxRequestBytes);
+    let hasReceivedMessage = false;
     const deliver = (text: string) => {
-      received = true;
+      hasReceivedMessage = true;
       receiver.message(encodeRequest(method, text));
     };
     const attempt = (work: () => void) => {
@@ -210,14 +210,14 @@ class StreamOverHttp implements ServerStream {
       if (this.#isEnded) discardedBytes += chunk.length;
       if (discardedBytes > maxDiscardedBytes) request.destroy();
       attempt(() => {
-        for (const text of messages.push(chunk)) deliver(text);
+        for (const text of splitter.push(chunk)) deliver(text);
       });
     });
     request.on("end", () =>
       attempt(() => {
-        messages.end();
+        splitter.end();
         // If the method takes a single request, an empty body means an empty request.
-        if (!received && !method.requestStream) deliver("");
+        if (!hasReceivedMessage && !method.requestStream) deliver("");
         receiver.halfClosed();
       }),
     );

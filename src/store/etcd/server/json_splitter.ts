@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import { MalformedJson } from "../protocol/json.ts";
 
-const [quote, backslash, open, close] = [0x22, 0x5c, 0x7b, 0x7d];
+const [quote, backslash, openBrace, closeBrace] = [0x22, 0x5c, 0x7b, 0x7d];
 
 /** Splits a stream of whitespace-separated JSON objects into the text of each object. */
 export class JsonSplitter {
@@ -18,7 +18,7 @@ export class JsonSplitter {
 
   /** Returns the objects that this chunk completes. Throws MalformedJson for an oversized object or a non-object. */
   push(chunk: Buffer): string[] {
-    const complete: string[] = [];
+    const objects: string[] = [];
     let from = 0;
     for (let at = 0; at < chunk.length; at++) {
       const byte = chunk[at] ?? 0;
@@ -27,21 +27,21 @@ export class JsonSplitter {
         else if (byte === backslash) this.#escaped = true;
         else if (byte === quote) this.#inString = false;
       } else if (byte === quote && this.#depth > 0) this.#inString = true;
-      else if (byte === open) {
+      else if (byte === openBrace) {
         if (this.#depth === 0) from = at;
         this.#depth++;
-      } else if (byte === close && this.#depth > 0) {
+      } else if (byte === closeBrace && this.#depth > 0) {
         this.#depth--;
         if (this.#depth > 0) continue;
         this.#append(chunk.subarray(from, at + 1));
-        complete.push(Buffer.concat(this.#chunks).toString());
+        objects.push(Buffer.concat(this.#chunks).toString());
         this.#chunks = [];
         this.#size = 0;
         from = at + 1;
       } else if (this.#depth === 0 && byte > 0x20) throw new MalformedJson("the body must consist of JSON objects");
     }
     if (this.#depth > 0) this.#append(chunk.subarray(from));
-    return complete;
+    return objects;
   }
 
   /** Throws MalformedJson if the last object is incomplete. */

@@ -15,7 +15,7 @@ let nameCount = 0;
 /** Returns a unique key prefix, so that tests can run in any order. */
 const uniquePrefix = () => `t${++nameCount}/`;
 /** In etcd, a range end of "\0" selects all keys from the start key onward. */
-const toTheEnd = new Uint8Array([0]);
+const unboundedRangeEnd = new Uint8Array([0]);
 const put = (key: string, value: string, more: Partial<Encodable<typeof messages.putRequest>> = {}) =>
   callUnary(etcdServer, methods.put, { key: bytes(key), value: bytes(value), ...more });
 const get = (key: string, more: Partial<Encodable<typeof messages.rangeRequest>> = {}) =>
@@ -63,7 +63,7 @@ describe("KV", () => {
     expect((await get(name, { ...all, keysOnly: true })).kvs.map(({ value }) => value.length)).toEqual([0, 0, 0]);
     const counted = await get(name, { ...all, countOnly: true });
     expect([counted.kvs.length, counted.count]).toEqual([0, 3]);
-    expect((await get(`${name}b`, { rangeEnd: toTheEnd })).count).toBeGreaterThanOrEqual(2);
+    expect((await get(`${name}b`, { rangeEnd: unboundedRangeEnd })).count).toBeGreaterThanOrEqual(2);
   });
 
   test("a deletion returns the count and the previous values", async () => {
@@ -100,9 +100,9 @@ describe("KV", () => {
     });
     expect(response.succeeded).toBe(true);
     const revision = response.header?.revision ?? 0;
-    const inner = { clusterId: 0n, memberId: 0n, revision, raftTerm: 0 };
+    const nestedHeader = { clusterId: 0n, memberId: 0n, revision, raftTerm: 0 };
     const [first, second, third] = response.responses;
-    expect(first?.responsePut).toEqual({ header: inner, prevKv: undefined });
+    expect(first?.responsePut).toEqual({ header: nestedHeader, prevKv: undefined });
     expect(second?.responseRange?.kvs.map(({ value }) => text(value))).toEqual(["2"]);
     expect(third?.responseTxn?.responses[0]?.responseDeleteRange?.prevKvs.map(({ value }) => text(value))).toEqual([
       "1",
@@ -119,7 +119,7 @@ describe("KV", () => {
     const name = uniquePrefix();
     const key = bytes(name);
     const { header } = await put(name, "1");
-    const now = header?.revision ?? 0;
+    const currentRevision = header?.revision ?? 0;
     const ops = (count: number) => Array.from({ length: count }, () => ({ requestRange: { key } }));
     const nested = (outer: number, inner: number) => ({
       success: [...ops(outer - 1), { requestTxn: { success: ops(inner) } }],
@@ -146,7 +146,7 @@ describe("KV", () => {
       ],
       [put(name, "x", { lease: 5n }), { code: grpcCodes.notFound, text: "etcdserver: requested lease not found" }],
       [
-        get(name, { revision: now + 100 }),
+        get(name, { revision: currentRevision + 100 }),
         { code: grpcCodes.outOfRange, text: "etcdserver: mvcc: required revision is a future revision" },
       ],
       [
@@ -176,17 +176,18 @@ describe("KV", () => {
 });
 
 test("writes fail with etcd's errors if the store is over its quota or closed", async () => {
-  const small = await serverUnderTest({ quotaBytes: 20_000 });
+  const smallQuotaServer = await serverUnderTest({ quotaBytes: 20_000 });
   const value = new Uint8Array(10_000);
-  const write = (key: string) => callUnary(small, methods.put, { key: bytes(key), value });
+  const write = (key: string) => callUnary(smallQuotaServer, methods.put, { key: bytes(key), value });
   await write("a");
   await write("b");
-  while (small.store.alarms().length === 0) await Promise.resolve(small.store.range({ key: bytes("a") }));
+  while (smallQuotaServer.store.alarms().length === 0)
+    await Promise.resolve(smallQuotaServer.store.range({ key: bytes("a") }));
   expect(await errorFrom(write("c"))).toEqual({
     code: grpcCodes.resourceExhausted,
     text: "etcdserver: mvcc: database space exceeded",
   });
-  await small.store.close();
+  await smallQuotaServer.store.close();
   expect(await errorFrom(write("d"))).toMatchObject({ code: grpcCodes.unavailable });
-  await small.close();
+  await smallQuotaServer.close();
 });

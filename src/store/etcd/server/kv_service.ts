@@ -115,11 +115,11 @@ function compareOf(compare: Decoded<typeof messages.compare>): Compare {
 function txnOf(request: messages.TxnRequest, limit: number): TxnRequest {
   const count = Math.max(request.compare.length, request.success.length, request.failure.length);
   if (count > limit) throw etcdError("tooManyOperations");
-  const operation = (operation: messages.RequestOp) => operationOf(operation, limit - count);
+  const convertOperation = (convertOperation: messages.RequestOp) => operationOf(convertOperation, limit - count);
   return {
     compare: request.compare.map(compareOf),
-    success: request.success.map(operation),
-    failure: request.failure.map(operation),
+    success: request.success.map(convertOperation),
+    failure: request.failure.map(convertOperation),
   };
 }
 

@@ -48,14 +48,14 @@ export function leaseService(store: ClusterStore): Handler[] {
 /** Handles a keep-alive stream. Responses are sent in request order. The response for a missing lease has TTL 0. */
 function keepAlive(store: ClusterStore, call: ServerStream): StreamReceiver {
   const { request, response } = methods.leaseKeepAlive;
-  let responded = Promise.resolve();
+  let lastResponse = Promise.resolve();
   let pendingCount = 0;
   const respond = async (id: bigint, renewal: Promise<{ readonly ttlSeconds: number } | undefined>) => {
     const lease = await renewal;
     pendingCount--;
     call.send(response.encode({ header: headerOf(store), id, ttl: lease?.ttlSeconds ?? 0 }));
   };
-  const end = (error: unknown) => call.end(asEtcdError(store, error));
+  const endWithError = (error: unknown) => call.end(asEtcdError(store, error));
   return {
     message(bytes) {
       const { id } = request.decode(bytes);
@@ -64,10 +64,10 @@ function keepAlive(store: ClusterStore, call: ServerStream): StreamReceiver {
       const renewal = undefinedIfNotFound(store.leaseKeepAlive(id));
       // Avoid an unhandled rejection while earlier responses are still pending.
       renewal.catch(() => undefined);
-      responded = responded.then(() => respond(id, renewal));
-      responded.catch(end);
+      lastResponse = lastResponse.then(() => respond(id, renewal));
+      lastResponse.catch(endWithError);
     },
-    halfClosed: () => void responded.then(() => call.end(), end),
+    halfClosed: () => void lastResponse.then(() => call.end(), endWithError),
     cancelled: () => undefined,
   };
 }

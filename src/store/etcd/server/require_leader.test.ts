@@ -35,18 +35,18 @@ function setup() {
     hasLeader,
     clock,
   );
-  const open = (hasLeader?: string) => {
-    const ends: (GrpcError | undefined)[] = [];
+  const open = (requireLeaderHeader?: string) => {
+    const endErrors: (GrpcError | undefined)[] = [];
     const call: ServerStream = {
-      header: (name) => (name === "hasleader" ? hasLeader : undefined),
+      header: (name) => (name === "hasleader" ? requireLeaderHeader : undefined),
       send: () => true,
       queuedBytes: 0,
       drained: () => Promise.resolve(),
-      end: (error) => void ends.push(error),
+      end: (error) => void endErrors.push(error),
     };
     const watch = methods.get("/watch");
     if (watch?.kind !== "stream") throw new Error("a stream");
-    return { ends, receiver: watch.open(call) };
+    return { ends: endErrors, receiver: watch.open(call) };
   };
   return { clock, state, methods, open };
 }
@@ -71,12 +71,12 @@ test("streams that require a leader end after three seconds without one", async 
 test("a stream opened during an election gets a three-second grace period", async () => {
   const { clock, state, open } = setup();
   state.hasLeader = false;
-  const duringElection = open("true");
+  const electionStream = open("true");
   await clock.advance(2500);
   state.hasLeader = true;
   await clock.advance(60_000);
-  expect(duringElection.ends).toEqual([]);
-  duringElection.receiver.cancelled();
+  expect(electionStream.ends).toEqual([]);
+  electionStream.receiver.cancelled();
   state.hasLeader = false;
   const partitionedStream = open("true");
   await clock.advance(3000);
@@ -101,8 +101,8 @@ test("rejects a unary call that requires a leader when there is no leader", () =
   const { state, methods } = setup();
   const get = methods.get("/get");
   if (get?.kind !== "unary") throw new Error("one answer");
-  const callUnary = (hasLeader: string | undefined) =>
-    get.handle(new Uint8Array(1), { onCancel: () => undefined, header: () => hasLeader });
+  const callUnary = (requireLeaderHeader: string | undefined) =>
+    get.handle(new Uint8Array(1), { onCancel: () => undefined, header: () => requireLeaderHeader });
   state.hasLeader = false;
   expect(callUnary(undefined)).toEqual(new Uint8Array(1));
   expect(() => callUnary("true")).toThrow(noLeader.message);

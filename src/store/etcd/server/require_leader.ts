@@ -60,7 +60,7 @@ class LeaderStreams {
       kind: "stream",
       open: (call) => {
         if (call.header(leaderHeader) !== "true") return method.open(call);
-        const stream = new LeaderStream(call, method, (onEnd) => this.#forget(onEnd));
+        const stream = new LeaderStream(call, method, (endedStream) => this.#forget(endedStream));
         if (stream.isOver) return stream;
         this.#open.add(stream);
         this.#timer ??= this.#clock.schedule(checkIntervalMs, () => this.#check());

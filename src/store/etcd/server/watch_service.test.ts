@@ -18,7 +18,7 @@ beforeAll(async () => {
 afterAll(() => etcdServer.close());
 
 type WatchResponse = Decoded<typeof messages.watchResponse>;
-type Create = Encodable<typeof messages.watchCreateRequest>;
+type CreateRequest = Encodable<typeof messages.watchCreateRequest>;
 
 let nameCount = 0;
 const uniquePrefix = () => `w${++nameCount}/`;
@@ -32,9 +32,9 @@ const eventsOf = (response: WatchResponse) =>
   response.events.map(({ type, kv, prevKv }) =>
     [type, text(kv?.key), text(kv?.value), ...(prevKv === undefined ? [] : [text(prevKv.value)])].join(" "),
   );
-const open = () => new TestStream(etcdServer, methods.watch);
+const openStream = () => new TestStream(etcdServer, methods.watch);
 
-async function events(stream: { next(): Promise<WatchResponse> }, count: number): Promise<string[]> {
+async function collectEvents(stream: { next(): Promise<WatchResponse> }, count: number): Promise<string[]> {
   const all: string[] = [];
   while (all.length < count) all.push(...eventsOf(await stream.next()));
   return all;
@@ -43,7 +43,7 @@ async function events(stream: { next(): Promise<WatchResponse> }, count: number)
 describe("Watch", () => {
   test("a watch is created, delivers changes, and is cancelled", async () => {
     const name = uniquePrefix();
-    const stream = open();
+    const stream = openStream();
     stream.send({ createRequest: { ...prefixRange(name) } });
     const created = await stream.next();
     expect(created).toMatchObject({ watchId: 0, created: true, canceled: false, events: [] });
@@ -76,7 +76,7 @@ describe("Watch", () => {
     const start = await put(name, "1");
     await put(name, "2");
     await remove(name);
-    const stream = open();
+    const stream = openStream();
     stream.send({ createRequest: { key: bytes(name), startRevision: start + 1, prevKv: true } });
     stream.send({ createRequest: { key: bytes(name), startRevision: start, filters: ["NOPUT"] } });
     stream.send({ createRequest: { key: bytes(name), startRevision: start, filters: ["NODELETE"] } });
@@ -97,7 +97,7 @@ describe("Watch", () => {
       Array.from({ length: 50 }, (_, at) => ({ requestPut: { key: bytes(`${name}${from + at}`) } }));
     const { header } = await callUnary(etcdServer, methods.txn, { success: puts(100) });
     for (let at = 0; at < 100; at++) await put(`${name}z`, String(at));
-    const stream = open();
+    const stream = openStream();
     stream.send({ createRequest: { ...prefixRange(name), startRevision: header?.revision } });
     await stream.next();
     const response = await stream.next();
@@ -106,7 +106,7 @@ describe("Watch", () => {
   });
 
   test("accepts a client-chosen watch ID, but rejects a duplicate ID or an empty range", async () => {
-    const stream = open();
+    const stream = openStream();
     stream.send({ createRequest: { key: bytes("a"), watchId: 7 } });
     expect(await stream.next()).toMatchObject({ watchId: 7, created: true });
     stream.send({ createRequest: { key: bytes("a"), watchId: 7 } });
@@ -125,7 +125,7 @@ describe("Watch", () => {
 
   test("progress is reported once all watches have caught up", async () => {
     const name = uniquePrefix();
-    const stream = open();
+    const stream = openStream();
     stream.send({ progressRequest: {} });
     expect(await stream.next()).toMatchObject({ watchId: -1, created: false, events: [] });
     stream.send({ createRequest: { key: bytes(name) } });
@@ -148,7 +148,7 @@ describe("Watch", () => {
     const old = await put(name, "1");
     const revision = await put(name, "2");
     await callUnary(etcdServer, methods.compact, { revision });
-    const stream = open();
+    const stream = openStream();
     stream.send({ createRequest: { key: bytes(name), startRevision: old } });
     expect(await stream.next()).toMatchObject({ created: true, canceled: false });
     expect(await stream.next()).toMatchObject({ watchId: 0, canceled: true, compactRevision: revision, events: [] });
@@ -192,14 +192,14 @@ function openWatchStream(
   if (call?.[1].kind !== "stream") throw new Error("Watch is a stream");
   const receiver = call[1].open(client);
   return {
-    create: (request: Create) => receiver.message(methods.watch.request.encode({ createRequest: request })),
+    create: (request: CreateRequest) => receiver.message(methods.watch.request.encode({ createRequest: request })),
     progress: () => receiver.message(methods.watch.request.encode({ progressRequest: {} })),
     end: () => receiver.cancelled(),
   };
 }
 
 /** Waits until the store and the stream have delivered all pending events. */
-async function settled(): Promise<void> {
+async function waitForDelivery(): Promise<void> {
   await etcdServer.store.range({ key: bytes("x") });
   await new Promise<void>((resolve) => realClock.schedule(1, resolve));
 }
@@ -216,13 +216,13 @@ describe("a watch stream", () => {
       await put(`${name}${at}`, value);
       peak = Math.max(peak, client.queuedBytes);
     }
-    await settled();
+    await waitForDelivery();
     expect(peak).toBeLessThan(1_700_000);
     expect(client.responses.flatMap((response) => response.events).length).toBeLessThan(40);
     stream.progress();
     for (let round = 0; round < 10; round++) {
       client.read();
-      await settled();
+      await waitForDelivery();
     }
     const receivedKeys = client.responses.flatMap((response) => response.events).map(({ kv }) => text(kv?.key));
     expect(receivedKeys).toEqual(Array.from({ length: 100 }, (_, at) => `${name}${at}`));
@@ -236,9 +236,9 @@ describe("a watch stream", () => {
     const [call] = watchService({ store: etcdServer.store, clock: realClock });
     if (call?.[1].kind !== "stream") throw new Error("Watch is a stream");
     const { open: openCall } = call[1];
-    let served: ServerStream | undefined;
+    let serverStream: ServerStream | undefined;
     const open = (stream: ServerStream) => {
-      served = stream;
+      serverStream = stream;
       return openCall(stream);
     };
     const calls = new Map([[methods.watch.path, { kind: "stream", open } as const]]);
@@ -264,18 +264,18 @@ describe("a watch stream", () => {
         received = received.subarray(end);
       }
     });
-    while (served === undefined) await settled();
+    while (serverStream === undefined) await waitForDelivery();
     stream.pause();
     const value = "x".repeat(100_000);
     let peak = 0;
     for (let at = 0; at < 150; at++) {
       await put(`${name}${at}`, value);
-      peak = Math.max(peak, served.queuedBytes);
+      peak = Math.max(peak, serverStream.queuedBytes);
     }
     expect(peak).toBeGreaterThan(500_000);
     expect(peak).toBeLessThan(2_000_000);
     stream.resume();
-    while (receivedKeys.length < 150) await settled();
+    while (receivedKeys.length < 150) await waitForDelivery();
     expect(receivedKeys).toEqual(Array.from({ length: 150 }, (_, at) => `${name}${at}`));
     session.destroy();
     await server.close(0);
@@ -300,7 +300,7 @@ describe("a watch stream", () => {
       requestPut: { key: bytes(`${name}${at}`), value: new Uint8Array(300) },
     }));
     await callUnary(etcdServer, methods.txn, { success: puts });
-    await settled();
+    await waitForDelivery();
     const responses = client.responses.slice(1);
     expect(responses.map(({ events }) => events.length)).toEqual([3, 3, 3, 1]);
     expect(responses.map(({ fragment }) => fragment)).toEqual([true, true, true, false]);
@@ -314,19 +314,19 @@ describe("a watch stream", () => {
     const stream = openWatchStream(client, { progressEveryMs: 60_000, clock });
     stream.create({ key: bytes(name), progressNotify: true });
     stream.create({ key: bytes(name) });
-    await settled();
+    await waitForDelivery();
     client.responses.length = 0;
     await clock.advance(60_000);
-    await settled();
+    await waitForDelivery();
     expect(client.responses).toMatchObject([{ watchId: 0, events: [], created: false }]);
     await put(name, "1");
-    await settled();
+    await waitForDelivery();
     client.responses.length = 0;
     await clock.advance(60_000);
-    await settled();
+    await waitForDelivery();
     expect(client.responses).toEqual([]);
     await clock.advance(60_000);
-    await settled();
+    await waitForDelivery();
     expect(client.responses.map(({ watchId, header }) => [watchId, header?.revision])).toEqual([
       [0, etcdServer.store.status().revision],
     ]);
@@ -346,11 +346,11 @@ describe("a watch stream", () => {
 
 test("the events of concurrent writes are all delivered", async () => {
   const name = uniquePrefix();
-  const stream = open();
+  const stream = openStream();
   stream.send({ createRequest: { ...prefixRange(name) } });
   await stream.next();
   const writes = Array.from({ length: 300 }, (_, at) => put(`${name}${at % 7}`, String(at)));
-  const all = await events(stream, 300);
+  const all = await collectEvents(stream, 300);
   await Promise.all(writes);
   expect(new Set(all).size).toBe(300);
   stream.cancel();

@@ -54,15 +54,15 @@ interface ClientWatch {
   readonly fragment: boolean;
   readonly progressNotify: boolean;
   /** The first revision that has not been delivered. */
-  next: number;
+  nextRevision: number;
   /** Undefined while the watch is paused for a slow client. */
-  watch: Watch | undefined;
+  storeWatch: Watch | undefined;
   pending: EncodedRevision[];
   pendingBytes: number;
   /** Whether the watch has had events since the last progress check. */
-  busy: boolean;
+  hadRecentEvents: boolean;
   /** Whether a periodic progress notification is due. It is sent when the store reports the watch's progress. */
-  notify: boolean;
+  isNotificationDue: boolean;
 }
 
 class WatchStream implements StreamReceiver {
@@ -79,7 +79,7 @@ class WatchStream implements StreamReceiver {
    * The pending progress request: the watches that have not reported progress yet, and the lowest revision reported so
    * far.
    */
-  #progress: { readonly missing: Set<ClientWatch>; revision: number } | undefined;
+  #progressRequest: { readonly missing: Set<ClientWatch>; revision: number } | undefined;
   #timer: Timer | undefined;
   #isEnded = false;
 
@@ -118,22 +118,22 @@ class WatchStream implements StreamReceiver {
       return;
     }
     const filter = { noPut: request.filters.includes("NOPUT"), noDelete: request.filters.includes("NODELETE") };
-    const watch: ClientWatch = {
+    const storeWatch: ClientWatch = {
       id,
       request: { ...range, previous: request.prevKv, filter },
       fragment: request.fragment,
       progressNotify: request.progressNotify,
-      next: request.startRevision > 0 ? request.startRevision : this.#store.status().revision + 1,
-      watch: undefined,
+      nextRevision: request.startRevision > 0 ? request.startRevision : this.#store.status().revision + 1,
+      storeWatch: undefined,
       pending: [],
       pendingBytes: 0,
-      busy: false,
-      notify: false,
+      hadRecentEvents: false,
+      isNotificationDue: false,
     };
-    this.#watches.set(id, watch);
+    this.#watches.set(id, storeWatch);
     this.#respond({ watchId: id, created: true });
-    this.#startStoreWatch(watch);
-    if (watch.progressNotify) this.#scheduleProgressCheck();
+    this.#startStoreWatch(storeWatch);
+    if (storeWatch.progressNotify) this.#scheduleProgressCheck();
   }
 
   /** Returns the new watch's ID, or etcd's reason for rejecting the requested ID. */
@@ -145,9 +145,9 @@ class WatchStream implements StreamReceiver {
   }
 
   #cancel(id: number): void {
-    const watch = this.#watches.get(id);
-    if (watch === undefined) return;
-    this.#drop(watch);
+    const storeWatch = this.#watches.get(id);
+    if (storeWatch === undefined) return;
+    this.#drop(storeWatch);
     this.#respond({ watchId: id, canceled: true });
   }
 
@@ -157,36 +157,37 @@ class WatchStream implements StreamReceiver {
       this.#respond({ watchId: -1 });
       return;
     }
-    this.#progress = { missing: new Set(this.#watches.values()), revision: Number.POSITIVE_INFINITY };
-    for (const { watch } of this.#watches.values()) watch?.requestProgress();
+    this.#progressRequest = { missing: new Set(this.#watches.values()), revision: Number.POSITIVE_INFINITY };
+    for (const { storeWatch } of this.#watches.values()) storeWatch?.requestProgress();
   }
 
   // Events from the store
 
-  #startStoreWatch(watch: ClientWatch): void {
-    watch.watch = this.#store.watch(
-      { ...watch.request, startRevision: watch.next },
+  #startStoreWatch(storeWatch: ClientWatch): void {
+    storeWatch.storeWatch = this.#store.watch(
+      { ...storeWatch.request, startRevision: storeWatch.nextRevision },
       {
-        events: (revision, events) => this.#onEvents(watch, revision, events),
-        progress: (revision) => this.#onProgress(watch, revision),
-        ended: (reason) => this.#onWatchEnded(watch, reason),
+        events: (revision, events) => this.#onEvents(storeWatch, revision, events),
+        progress: (revision) => this.#onProgress(storeWatch, revision),
+        ended: (reason) => this.#onWatchEnded(storeWatch, reason),
       },
     );
-    if (watch.notify || this.#progress?.missing.has(watch)) watch.watch.requestProgress();
+    if (storeWatch.isNotificationDue || this.#progressRequest?.missing.has(storeWatch))
+      storeWatch.storeWatch.requestProgress();
   }
 
-  #onEvents(watch: ClientWatch, revision: number, events: readonly WatchEvent[]): void {
+  #onEvents(storeWatch: ClientWatch, revision: number, events: readonly WatchEvent[]): void {
     if (this.#call.queuedBytes > pauseAtBytes) {
-      this.#pause(watch, revision);
+      this.#pause(storeWatch, revision);
       return;
     }
     const bytes = encodeEventsCached(events);
-    if (watch.pendingBytes + bytes.length > batchBytes) this.#send(watch);
-    watch.next = revision + 1;
-    watch.pending.push({ revision, events, bytes });
-    watch.pendingBytes += bytes.length;
-    watch.busy = true;
-    this.#unsent.add(watch);
+    if (storeWatch.pendingBytes + bytes.length > batchBytes) this.#send(storeWatch);
+    storeWatch.nextRevision = revision + 1;
+    storeWatch.pending.push({ revision, events, bytes });
+    storeWatch.pendingBytes += bytes.length;
+    storeWatch.hadRecentEvents = true;
+    this.#unsent.add(storeWatch);
     if (this.#flushScheduled) return;
     this.#flushScheduled = true;
     queueMicrotask(() => {
@@ -195,42 +196,42 @@ class WatchStream implements StreamReceiver {
     });
   }
 
-  #onProgress(watch: ClientWatch, revision: number): void {
-    this.#send(watch);
-    watch.next = Math.max(watch.next, revision + 1);
-    if (watch.notify) {
-      watch.notify = false;
-      if (!watch.busy) this.#respond({ watchId: watch.id }, revision);
+  #onProgress(storeWatch: ClientWatch, revision: number): void {
+    this.#send(storeWatch);
+    storeWatch.nextRevision = Math.max(storeWatch.nextRevision, revision + 1);
+    if (storeWatch.isNotificationDue) {
+      storeWatch.isNotificationDue = false;
+      if (!storeWatch.hadRecentEvents) this.#respond({ watchId: storeWatch.id }, revision);
     }
-    this.#recordProgress(watch, revision);
+    this.#recordProgress(storeWatch, revision);
   }
 
-  #recordProgress(watch: ClientWatch, revision: number): void {
-    const progress = this.#progress;
-    if (progress === undefined || !progress.missing.delete(watch)) return;
+  #recordProgress(storeWatch: ClientWatch, revision: number): void {
+    const progress = this.#progressRequest;
+    if (progress === undefined || !progress.missing.delete(storeWatch)) return;
     progress.revision = Math.min(progress.revision, revision);
     if (progress.missing.size > 0) return;
-    this.#progress = undefined;
+    this.#progressRequest = undefined;
     this.#respond({ watchId: -1 }, Number.isFinite(progress.revision) ? progress.revision : undefined);
   }
 
-  #onWatchEnded(watch: ClientWatch, reason: StoreError): void {
+  #onWatchEnded(storeWatch: ClientWatch, reason: StoreError): void {
     if (reason.code !== "Compacted") {
       this.#end(reason);
       return;
     }
-    this.#send(watch);
-    this.#drop(watch);
-    this.#respond({ watchId: watch.id, canceled: true, compactRevision: reason.compactRevision ?? 0 });
+    this.#send(storeWatch);
+    this.#drop(storeWatch);
+    this.#respond({ watchId: storeWatch.id, canceled: true, compactRevision: reason.compactRevision ?? 0 });
   }
 
   // Slow clients
 
-  #pause(watch: ClientWatch, revision: number): void {
-    watch.next = revision;
-    watch.watch?.cancel();
-    watch.watch = undefined;
-    this.#paused.add(watch);
+  #pause(storeWatch: ClientWatch, revision: number): void {
+    storeWatch.nextRevision = revision;
+    storeWatch.storeWatch?.cancel();
+    storeWatch.storeWatch = undefined;
+    this.#paused.add(storeWatch);
     if (this.#paused.size > 1) return;
     void this.#call.drained().then(() => {
       const waiting = [...this.#paused];
@@ -241,30 +242,30 @@ class WatchStream implements StreamReceiver {
 
   // Responses
 
-  #send(watch: ClientWatch): void {
-    this.#unsent.delete(watch);
-    const { pending } = watch;
+  #send(storeWatch: ClientWatch): void {
+    this.#unsent.delete(storeWatch);
+    const { pending } = storeWatch;
     const last = pending[pending.length - 1];
     if (last === undefined) return;
-    watch.pending = [];
-    const { pendingBytes } = watch;
-    watch.pendingBytes = 0;
+    storeWatch.pending = [];
+    const { pendingBytes } = storeWatch;
+    storeWatch.pendingBytes = 0;
     const maxBytes = this.#options.fragmentBytes ?? 2 * 1024 * 1024;
-    if (watch.fragment && pendingBytes > maxBytes) {
-      this.#sendFragments(watch, pending, maxBytes);
+    if (storeWatch.fragment && pendingBytes > maxBytes) {
+      this.#sendFragments(storeWatch, pending, maxBytes);
       return;
     }
-    const head = this.#encodeWithHeader({ watchId: watch.id }, last.revision);
+    const head = this.#encodeWithHeader({ watchId: storeWatch.id }, last.revision);
     this.#call.send(Buffer.concat([head, ...pending.map(({ bytes }) => bytes)]));
   }
 
-  #sendFragments(watch: ClientWatch, pending: readonly EncodedRevision[], maxBytes: number): void {
+  #sendFragments(storeWatch: ClientWatch, pending: readonly EncodedRevision[], maxBytes: number): void {
     const revision = pending[pending.length - 1]?.revision;
     let encodedParts: Uint8Array[] = [];
     let size = 0;
     const send = (fragment: boolean) => {
       this.#call.send(
-        Buffer.concat([this.#encodeWithHeader({ watchId: watch.id, fragment }, revision), ...encodedParts]),
+        Buffer.concat([this.#encodeWithHeader({ watchId: storeWatch.id, fragment }, revision), ...encodedParts]),
       );
       encodedParts = [];
       size = 0;
@@ -290,13 +291,13 @@ class WatchStream implements StreamReceiver {
 
   // Cleanup
 
-  #drop(watch: ClientWatch): void {
-    this.#watches.delete(watch.id);
-    this.#unsent.delete(watch);
-    this.#paused.delete(watch);
-    watch.watch?.cancel();
+  #drop(storeWatch: ClientWatch): void {
+    this.#watches.delete(storeWatch.id);
+    this.#unsent.delete(storeWatch);
+    this.#paused.delete(storeWatch);
+    storeWatch.storeWatch?.cancel();
     // A pending progress request no longer waits for this watch.
-    this.#recordProgress(watch, Number.POSITIVE_INFINITY);
+    this.#recordProgress(storeWatch, Number.POSITIVE_INFINITY);
   }
 
   #end(error: unknown): void {
@@ -308,7 +309,7 @@ class WatchStream implements StreamReceiver {
   #release(): void {
     this.#isEnded = true;
     this.#timer?.cancel();
-    for (const { watch } of this.#watches.values()) watch?.cancel();
+    for (const { storeWatch } of this.#watches.values()) storeWatch?.cancel();
     this.#watches.clear();
     this.#unsent.clear();
     this.#paused.clear();
@@ -320,14 +321,14 @@ class WatchStream implements StreamReceiver {
       this.#timer = undefined;
       if (this.#isEnded) return;
       let hasNotifyWatch = false;
-      for (const watch of this.#watches.values()) {
-        if (!watch.progressNotify) continue;
+      for (const storeWatch of this.#watches.values()) {
+        if (!storeWatch.progressNotify) continue;
         hasNotifyWatch = true;
-        if (!watch.busy) {
-          watch.notify = true;
-          watch.watch?.requestProgress();
+        if (!storeWatch.hadRecentEvents) {
+          storeWatch.isNotificationDue = true;
+          storeWatch.storeWatch?.requestProgress();
         }
-        watch.busy = false;
+        storeWatch.hadRecentEvents = false;
       }
       if (hasNotifyWatch) this.#scheduleProgressCheck();
     });
@@ -338,8 +339,8 @@ class WatchStream implements StreamReceiver {
 function watchedRange({ key, rangeEnd }: CreateRequest): KeyRange | undefined {
   const from = key.length === 0 ? new Uint8Array([0]) : key.slice();
   if (rangeEnd.length === 0) return { key: from };
-  const toTheEnd = rangeEnd.length === 1 && rangeEnd[0] === 0;
-  if (!toTheEnd && Buffer.compare(from, rangeEnd) >= 0) return undefined;
+  const isUnbounded = rangeEnd.length === 1 && rangeEnd[0] === 0;
+  if (!isUnbounded && Buffer.compare(from, rangeEnd) >= 0) return undefined;
   return { key: from, end: rangeEnd.slice() };
 }
 

@@ -11,7 +11,7 @@ import { pauseImage } from "../../../../node/docker/pause_image.ts";
 import { DockerConnection, slowRequestMs } from "../../../../node/docker/real/connection.ts";
 import { DockerImages } from "../../../../node/docker/real/images.ts";
 import { DockerProcesses } from "../../../../node/docker/real/processes.ts";
-import { Created, Inspected, InspectedImage } from "../../../../node/docker/responses.ts";
+import { CreateResponse, InspectedContainer, InspectedImage } from "../../../../node/docker/responses.ts";
 import { jsonLines } from "../../../../node/docker/streams.ts";
 import type { BuildSpec } from "../../protocol.ts";
 import type { Builder, BuilderHost, BuilderSettings, BuildResult } from "../builder.ts";
@@ -75,11 +75,11 @@ export function dockerBuilderHost(options: DockerBuilderOptions): BuilderHost {
 
 class DockerBuilder implements Builder {
   readonly #clock: Clock;
-  readonly #host: DockerConnection;
+  readonly #hostDaemon: DockerConnection;
   readonly #processes: DockerProcesses;
   /** A node always uses the same container name, so two daemons can never use one cache. */
   readonly #name: string;
-  readonly #removed = new AbortController();
+  readonly #removalController = new AbortController();
   readonly #startedAtMs: number;
   #id = "";
   #pid = 0;
@@ -91,20 +91,20 @@ class DockerBuilder implements Builder {
 
   constructor({ dockerHost, dataDir, clock }: DockerBuilderOptions) {
     this.#clock = clock;
-    this.#host = new DockerConnection(dockerHost, clock);
+    this.#hostDaemon = new DockerConnection(dockerHost, clock);
     const inspect = (id: string) => this.#inspect(id);
-    this.#processes = new DockerProcesses({ connection: this.#host, clock, isLocal: true, inspect });
+    this.#processes = new DockerProcesses({ connection: this.#hostDaemon, clock, isLocal: true, inspect });
     this.#name = `wherry-builder-${createHash("sha256").update(dataDir).digest("hex").slice(0, 8)}`;
     this.#startedAtMs = clock.now();
   }
 
-  async start(requested: BuilderSettings): Promise<Builder> {
+  async start(requestedSettings: BuilderSettings): Promise<Builder> {
     try {
-      const deniedAddresses = [...requested.deniedAddresses, ...(await this.#hostAddresses())];
-      const settings = { ...requested, deniedAddresses };
-      const images = new DockerImages(this.#host);
+      const deniedAddresses = [...requestedSettings.deniedAddresses, ...(await this.#hostAddresses())];
+      const settings = { ...requestedSettings, deniedAddresses };
+      const images = new DockerImages(this.#hostDaemon);
       if ((await images.status(pauseImage)) === undefined) await images.loadPause();
-      const info = DaemonInfo.parse(await this.#host.request("GET", "/info"));
+      const info = DaemonInfo.parse(await this.#hostDaemon.request("GET", "/info"));
       await this.#createAndStart(containerBody(settings, info, { BlkioWeight: 10 })).catch((error: unknown) => {
         // Retry without an I/O weight if the kernel does not support it, because Docker does not always detect that
         // itself.
@@ -122,7 +122,7 @@ class DockerBuilder implements Builder {
   /** The host's addresses on all interfaces, and the subnets of its other containers. */
   async #hostAddresses(): Promise<string[]> {
     const localRoutes = readFileSync("/proc/net/fib_trie", "utf8").matchAll(/\|-- ([\d.]+)\n\s+\/32 host LOCAL/g);
-    const subnets = DockerNetworks.parse(await this.#host.request("GET", "/networks"))
+    const subnets = DockerNetworks.parse(await this.#hostDaemon.request("GET", "/networks"))
       .filter(({ Driver }) => Driver === "bridge")
       .flatMap(({ IPAM }) => IPAM?.Config?.flatMap(({ Subnet }) => (Subnet?.includes(".") ? Subnet : [])) ?? []);
     return [...new Set([...localRoutes].map(([, address = ""]) => address)), ...subnets];
@@ -132,10 +132,10 @@ class DockerBuilder implements Builder {
     this.#attachment?.close();
     await this.#removeContainer(this.#name);
     const request = { query: { name: this.#name }, body, timeoutMs: slowRequestMs };
-    this.#id = Created.parse(await this.#host.request("POST", "/containers/create", request)).Id;
+    this.#id = CreateResponse.parse(await this.#hostDaemon.request("POST", "/containers/create", request)).Id;
     const attachment = await this.#processes.attach(this.#id, { stdin: true, tty: false });
     this.#attachment = attachment;
-    await this.#host.request("POST", `/containers/${this.#id}/start`, { timeoutMs: slowRequestMs });
+    await this.#hostDaemon.request("POST", `/containers/${this.#id}/start`, { timeoutMs: slowRequestMs });
     void this.#readOutput(attachment);
   }
 
@@ -181,7 +181,7 @@ class DockerBuilder implements Builder {
 
   async ready(): Promise<void> {
     const responds = () => this.#daemon.request("GET", "/version").then(Boolean, () => false);
-    while (!this.#hasExited && !this.#removed.signal.aborted) {
+    while (!this.#hasExited && !this.#removalController.signal.aborted) {
       if (await responds()) return;
       await sleep(this.#clock, daemonPollMs);
     }
@@ -193,7 +193,7 @@ class DockerBuilder implements Builder {
   }
 
   loadImage(archive: AsyncIterable<Uint8Array>): Promise<void> {
-    return new DockerImages(this.#daemon).load(archive, this.#removed.signal);
+    return new DockerImages(this.#daemon).load(archive, this.#removalController.signal);
   }
 
   async build(spec: BuildSpec, onOutput: (bytes: Uint8Array) => void): Promise<BuildResult | undefined> {
@@ -211,13 +211,13 @@ class DockerBuilder implements Builder {
   }
 
   saveResult(): Promise<AsyncIterable<Uint8Array>> {
-    return new DockerImages(this.#daemon).save(resultTag, this.#removed.signal);
+    return new DockerImages(this.#daemon).save(resultTag, this.#removalController.signal);
   }
 
   async prune(keepBytes: number): Promise<void> {
     await new DockerImages(this.#daemon).remove(resultTag);
     const prune = (path: string, query: Readonly<Record<string, unknown>>) =>
-      this.#daemon.request("POST", path, { query, timeoutMs: slowRequestMs, signal: this.#removed.signal });
+      this.#daemon.request("POST", path, { query, timeoutMs: slowRequestMs, signal: this.#removalController.signal });
     await prune("/images/prune", {});
     await prune("/build/prune", { all: true, filters: { type: ["source.local"] } });
     // Docker 28 renamed keep-storage to reserved-space.
@@ -228,11 +228,11 @@ class DockerBuilder implements Builder {
   async wasOomKilled(): Promise<boolean> {
     const [since, until] = [this.#startedAtMs, this.#clock.now()].map((ms) => (ms / 1000).toFixed(3));
     const query = { since, until, filters: { container: [this.#id], event: ["oom"] } };
-    return (await Array.fromAsync(jsonLines(await this.#host.stream("GET", "/events", { query })))).length > 0;
+    return (await Array.fromAsync(jsonLines(await this.#hostDaemon.stream("GET", "/events", { query })))).length > 0;
   }
 
   async remove(): Promise<void> {
-    this.#removed.abort();
+    this.#removalController.abort();
     this.#attachment?.close();
     if (this.#id !== "") await this.#removeContainer(this.#id);
   }
@@ -242,7 +242,7 @@ class DockerBuilder implements Builder {
     for (;;) {
       try {
         const request = { query: { force: true }, timeoutMs: slowRequestMs };
-        return void (await this.#host.request("DELETE", `/containers/${nameOrId}`, request));
+        return void (await this.#hostDaemon.request("DELETE", `/containers/${nameOrId}`, request));
       } catch (error) {
         if (statusOf(error) === 404) return;
         // 409 means that Docker is already removing the container.
@@ -252,9 +252,9 @@ class DockerBuilder implements Builder {
     }
   }
 
-  async #inspect(id: string): Promise<Inspected | undefined> {
+  async #inspect(id: string): Promise<InspectedContainer | undefined> {
     try {
-      return Inspected.parse(await this.#host.request("GET", `/containers/${id}/json`));
+      return InspectedContainer.parse(await this.#hostDaemon.request("GET", `/containers/${id}/json`));
     } catch (error) {
       if (statusOf(error) === 404) return undefined;
       throw error;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { changeOf, commandsOf, labelAction, verbsOf } from "./actions.ts";
+import { changeRequestOf, commandsOf, labelAction, verbsOf } from "./actions.ts";
 
 const deployments = { group: "apps/v1", plural: "deployments" };
 const nodes = { group: "v1", plural: "nodes" };
@@ -22,12 +22,16 @@ test("an action yields one command per namespace, quoted for the shell", () => {
 
 test("a deletion cascades to dependents and has a UID precondition", () => {
   expect(
-    changeOf({ verb: "delete" }, { group: "batch/v1", plural: "jobs" }, { name: "a", namespace: "shop", uid: "1" }),
+    changeRequestOf(
+      { verb: "delete" },
+      { group: "batch/v1", plural: "jobs" },
+      { name: "a", namespace: "shop", uid: "1" },
+    ),
   ).toMatchObject({
     path: "/apis/batch/v1/namespaces/shop/jobs/a",
     body: { propagationPolicy: "Background", preconditions: { uid: "1" } },
   });
-  expect(changeOf({ verb: "uncordon" }, nodes, { name: "n1", namespace: "" })).toMatchObject({
+  expect(changeRequestOf({ verb: "uncordon" }, nodes, { name: "n1", namespace: "" })).toMatchObject({
     path: "/api/v1/nodes/n1",
     body: { spec: { unschedulable: null } },
   });

@@ -11,10 +11,10 @@ export interface Resource {
   readonly plural: string;
 }
 
-const groups: Readonly<Record<string, string>> = { pod: "v1", job: "batch/v1", cronjob: "batch/v1" };
+const groupVersionByType: Readonly<Record<string, string>> = { pod: "v1", job: "batch/v1", cronjob: "batch/v1" };
 
 export const resourceOf = (typeName: string): Resource => ({
-  group: groups[typeName] ?? "apps/v1",
+  group: groupVersionByType[typeName] ?? "apps/v1",
   plural: `${typeName}s`,
 });
 
@@ -33,7 +33,7 @@ export type Action =
 
 export type Verb = Action["verb"];
 
-export interface Change {
+export interface ChangeRequest {
   readonly method: "POST" | "PATCH" | "DELETE";
   readonly path: string;
   readonly contentType: string;
@@ -43,7 +43,7 @@ export interface Change {
 /**
  * The resource's name in commands, such as "deployments.apps". It includes the group, because plurals are not unique.
  */
-export function nameOf({ group, plural }: Resource): string {
+export function qualifiedResourceName({ group, plural }: Resource): string {
   return group.includes("/") ? `${plural}.${group.split("/")[0]}` : plural;
 }
 
@@ -58,7 +58,9 @@ const extraVerbs: Readonly<Record<string, readonly Verb[]>> = {
  * Returns the actions that the console offers for a resource. `served` lists the API verbs that the resource supports.
  */
 export function verbsOf(resource: Resource, served: readonly string[]): Verb[] {
-  const patches: readonly Verb[] = served.includes("patch") ? [...(extraVerbs[nameOf(resource)] ?? []), "label"] : [];
+  const patches: readonly Verb[] = served.includes("patch")
+    ? [...(extraVerbs[qualifiedResourceName(resource)] ?? []), "label"]
+    : [];
   return served.includes("delete") ? [...patches, "delete"] : [...patches];
 }
 
@@ -68,9 +70,13 @@ export function labelAction(text: string): Action | undefined {
   return key === undefined ? undefined : { verb: "label", key, value: value ?? null };
 }
 
-export function changeOf(action: Action, { group, plural }: Resource, { name, namespace, uid }: Target): Change {
+export function changeRequestOf(
+  action: Action,
+  { group, plural }: Resource,
+  { name, namespace, uid }: Target,
+): ChangeRequest {
   const path = pathOf(group, plural, namespace || undefined, name);
-  const patch = (body: unknown, subresource = ""): Change => ({
+  const patch = (body: unknown, subresource = ""): ChangeRequest => ({
     method: "PATCH",
     path: path + subresource,
     contentType: "application/merge-patch+json",
@@ -98,9 +104,9 @@ export function changeOf(action: Action, { group, plural }: Resource, { name, na
 
 /** Returns the CLI commands that are equivalent to the action, one for each namespace. */
 export function commandsOf(action: Action, resource: Resource, targets: readonly Target[]): string[] {
-  return [...Map.groupBy(targets, ({ namespace }) => namespace)].map(([namespace, group]) => {
-    const names = group.map(({ name }) => name);
-    return command(argumentsOf(action, [nameOf(resource), ...names], names), namespace);
+  return [...Map.groupBy(targets, ({ namespace }) => namespace)].map(([namespace, namespaceTargets]) => {
+    const names = namespaceTargets.map(({ name }) => name);
+    return command(argumentsOf(action, [qualifiedResourceName(resource), ...names], names), namespace);
   });
 }
 

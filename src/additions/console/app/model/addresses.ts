@@ -57,10 +57,10 @@ function serviceAddresses({ spec, status, metadata }: Observed<Service>): Addres
     return ports.map(({ port, targetPort, protocol = "TCP", name = "", appProtocol }) => {
       const host = external.ip?.includes(":") ? `[${external.ip}]` : external.ip || external.hostname;
       const text = `${host}:${port}`;
-      const isAmong = (numbers: readonly number[]) => numbers.some((one) => one === port || one === targetPort);
+      const usesAnyPort = (numbers: readonly number[]) => numbers.some((one) => one === port || one === targetPort);
       if (protocol !== "TCP") return { text: `${text}/${protocol}` };
-      if (isAmong(nonHttpPorts)) return { text };
-      const isHttps = isAmong(httpsPorts) || appProtocol === "https" || /^https\b/.test(name);
+      if (usesAnyPort(nonHttpPorts)) return { text };
+      const isHttps = usesAnyPort(httpsPorts) || appProtocol === "https" || /^https\b/.test(name);
       return { text, url: `${isHttps ? "https" : "http"}://${text}` };
     });
   if (spec.type === "NodePort") return ports.map(({ nodePort }) => ({ text: `node port ${nodePort}` }));

@@ -79,12 +79,12 @@ test("a Deployment is one app, together with its pods, Services and Ingress host
 });
 
 test("a standalone pod is an app, and counts as failing if it stays unready", () => {
-  const young = pod("new", "", false);
+  const newPod = pod("new", "", false);
   const apps = appsOf(
     objects({
       pods: [
         { ...pod("alone", "", false), metadata: meta("alone") },
-        { ...young, metadata: { ...meta("new"), creationTimestamp: "2026-05-05T11:59:50Z" } },
+        { ...newPod, metadata: { ...meta("new"), creationTimestamp: "2026-05-05T11:59:50Z" } },
       ],
     }),
     nowMs,

@@ -12,7 +12,7 @@ export type { ClusterObjects };
 
 export type AppHealth = "good" | "starting" | "bad" | "idle";
 
-const badges: Readonly<Record<HealthState, AppHealth>> = {
+const healthByState: Readonly<Record<HealthState, AppHealth>> = {
   healthy: "good",
   starting: "starting",
   degraded: "bad",
@@ -36,7 +36,7 @@ export function appsOf(objects: ClusterObjects, nowMs: number, checks?: RouteChe
     ...app,
     ready: app.status.ready,
     wanted: app.status.wanted,
-    health: badges[app.status.state],
+    health: healthByState[app.status.state],
     images: app.template.containers.map(({ image = "" }) => shortImage(image)),
     addresses: addressesOf(app),
   }));

@@ -32,12 +32,14 @@ export function attachedResourcesOf({ template, pods }: Pick<App, "template" | "
   };
   const containers = [...(template.initContainers ?? []), ...template.containers];
   const mounts = containers.flatMap(({ volumeMounts = [] }) => volumeMounts);
-  const paths = (volume: string) => mounts.filter(({ name }) => name === volume).map(({ mountPath }) => mountPath);
+  const mountPathsOf = (volume: string) =>
+    mounts.filter(({ name }) => name === volume).map(({ mountPath }) => mountPath);
   // A StatefulSet's PVCs appear only in its pods, not in its template.
   for (const { volumes = [] } of [template, ...pods.map(({ spec }) => spec)])
-    for (const { name, persistentVolumeClaim } of volumes) add(claim, persistentVolumeClaim?.claimName, paths(name));
+    for (const { name, persistentVolumeClaim } of volumes)
+      add(claim, persistentVolumeClaim?.claimName, mountPathsOf(name));
   for (const volume of template.volumes ?? []) {
-    const mountPaths = paths(volume.name);
+    const mountPaths = mountPathsOf(volume.name);
     add(configMap, volume.configMap?.name, mountPaths);
     add(secret, volume.secret?.secretName, mountPaths);
     for (const source of volume.projected?.sources ?? []) {

@@ -27,7 +27,7 @@ export interface ManagedObject {
 }
 
 /** Fields that controllers and kubectl set for their own use. */
-const bookkeeping =
+const bookkeepingFields =
   /^status\b|last-applied-configuration|deployment\.kubernetes\.io\/|\.kubernetes\.io\/(bind|bound|storage-prov|selected)/;
 
 /**
@@ -40,7 +40,7 @@ export function appChanges(
   events: readonly Observed<Event>[],
   related: readonly ManagedObject[],
 ): ObjectChange[] {
-  const recorded = events.flatMap((event): ObjectChange[] => {
+  const changesFromEvents = events.flatMap((event): ObjectChange[] => {
     const { kind, name } = event.involvedObject;
     const [, by, fields] = /^(.*?) changed (.*)$/s.exec(event.message ?? "") ?? [];
     if (event.reason !== changeReason || kind !== app.kind || name !== app.metadata.name || !by || !fields) return [];
@@ -48,9 +48,9 @@ export function appChanges(
     return [{ object: `${kind} ${name}`, by, isUser: true, at, fields: fields.split(", ") }];
   });
   const isRecorded = ({ at }: ObjectChange) =>
-    recorded.some((one) => at === undefined || Math.abs(Date.parse(one.at ?? "") - Date.parse(at)) <= 1000);
+    changesFromEvents.some((one) => at === undefined || Math.abs(Date.parse(one.at ?? "") - Date.parse(at)) <= 1000);
   const unrecordedChanges = managedChanges(app).filter((change) => change.fields.length === 0 || !isRecorded(change));
-  return [...recorded, ...related.flatMap(managedChanges), ...unrecordedChanges].sort((a, b) =>
+  return [...changesFromEvents, ...related.flatMap(managedChanges), ...unrecordedChanges].sort((a, b) =>
     (b.at ?? "9").localeCompare(a.at ?? "9"),
   );
 }
@@ -58,7 +58,7 @@ export function appChanges(
 function managedChanges({ kind, metadata }: ManagedObject): ObjectChange[] {
   return (metadata.managedFields ?? []).flatMap(({ manager = "", time, fieldsV1 }) => {
     const fields = fieldsOf(fieldsV1, "")
-      .filter((field) => !bookkeeping.test(field))
+      .filter((field) => !bookkeepingFields.test(field))
       .map((field) => field.replace(/^spec\.(template\.spec\.)?/, ""));
     if (fields.length === 0) return [];
     const user = /^(.+) \(console\)$/.exec(manager)?.[1];

@@ -4,18 +4,18 @@ import { differenceOf } from "./difference.ts";
 const template = (image: string, more: object = {}) => ({
   spec: { containers: [{ name: "web", image, ports: [80] }], ...more },
 });
-const shown = (from: unknown, to: unknown) => differenceOf(from, to, 1).map(({ sign, text }) => `${sign}${text}`);
+const diffLines = (from: unknown, to: unknown) => differenceOf(from, to, 1).map(({ sign, text }) => `${sign}${text}`);
 
 test("a diff shows the changed lines with one line of context", () => {
-  expect(shown(template("nginx:1"), template("nginx:2"))).toEqual([
+  expect(diffLines(template("nginx:1"), template("nginx:2"))).toEqual([
     "   - name: web",
     "-    image: nginx:1",
     "+    image: nginx:2",
     "     ports:",
   ]);
-  expect(shown(template("nginx:1"), template("nginx:1", { hostNetwork: true }))).toEqual([
+  expect(diffLines(template("nginx:1"), template("nginx:1", { hostNetwork: true }))).toEqual([
     "     - 80",
     "+  hostNetwork: true",
   ]);
-  expect(shown(template("nginx:1"), template("nginx:1"))).toEqual([]);
+  expect(diffLines(template("nginx:1"), template("nginx:1"))).toEqual([]);
 });

@@ -8,13 +8,13 @@ export interface DiffLine {
 
 /** The diff, with `contextLines` unchanged lines before and after each change. */
 export function differenceOf(from: unknown, to: unknown, contextLines = 2): DiffLine[] {
-  const lines = diff(textOf(from), textOf(to));
-  const isNear = (at: number) =>
+  const lines = diff(yamlLines(from), yamlLines(to));
+  const isNearChange = (at: number) =>
     lines.slice(Math.max(0, at - contextLines), at + contextLines + 1).some(({ sign }) => sign !== " ");
-  return lines.filter((_, at) => isNear(at));
+  return lines.filter((_, at) => isNearChange(at));
 }
 
-const textOf = (value: unknown) =>
+const yamlLines = (value: unknown) =>
   yamlOf(value ?? null)
     .trimEnd()
     .split("\n");
@@ -24,11 +24,11 @@ const textOf = (value: unknown) =>
  * are pod templates of a few hundred lines.
  */
 function diff(from: readonly string[], to: readonly string[]): DiffLine[] {
-  const common = Array.from({ length: from.length + 1 }, () => new Uint32Array(to.length + 1));
-  const lengthAt = (row: number, column: number) => common[row]?.[column] ?? 0;
+  const lcsLengths = Array.from({ length: from.length + 1 }, () => new Uint32Array(to.length + 1));
+  const lengthAt = (row: number, column: number) => lcsLengths[row]?.[column] ?? 0;
   for (let row = from.length - 1; row >= 0; row--)
     for (let column = to.length - 1; column >= 0; column--) {
-      const rowLengths = common[row];
+      const rowLengths = lcsLengths[row];
       if (rowLengths === undefined) continue;
       rowLengths[column] =
         from[row] === to[column]

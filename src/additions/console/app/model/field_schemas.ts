@@ -22,29 +22,29 @@ export interface OpenApi {
 }
 
 export class FieldSchemas {
-  readonly #all: Readonly<Record<string, Schema>>;
+  readonly #schemas: Readonly<Record<string, Schema>>;
   /** The kind's schema. If the document lacks the kind, the schema is empty and accepts anything. */
   readonly root: Schema;
 
   constructor(document: OpenApi, kind: string) {
-    this.#all = document.components?.schemas ?? {};
+    this.#schemas = document.components?.schemas ?? {};
     const describesKind = (schema: Schema) =>
       schema["x-kubernetes-group-version-kind"]?.some((one) => one.kind === kind);
-    this.root = Object.values(this.#all).find(describesKind) ?? {};
+    this.root = Object.values(this.#schemas).find(describesKind) ?? {};
   }
 
   /** Returns the schema of the field `key` in `parent`, or undefined if there is no such field. */
   field(parent: Schema, key: string): Schema | undefined {
     const { properties, additionalProperties: additional } = parent;
-    if (properties !== undefined && Object.hasOwn(properties, key)) return this.#resolved(properties[key]);
-    if (typeof additional === "object") return this.#resolved(additional);
+    if (properties !== undefined && Object.hasOwn(properties, key)) return this.#resolveRef(properties[key]);
+    if (typeof additional === "object") return this.#resolveRef(additional);
     const isOpen =
       parent["x-kubernetes-preserve-unknown-fields"] || parent["x-kubernetes-embedded-resource"] || additional;
     return properties === undefined || isOpen ? {} : undefined;
   }
 
   item(parent: Schema): Schema {
-    return this.#resolved(parent.items);
+    return this.#resolveRef(parent.items);
   }
 
   /** Unwraps lists, even nested ones, and returns the schema of their items. Any other schema is returned unchanged. */
@@ -66,9 +66,9 @@ export class FieldSchemas {
   }
 
   /** Resolves a $ref. The field's own description overrides that of its type. */
-  #resolved(schema: Schema = {}): Schema {
-    const { $ref = schema.allOf?.[0]?.$ref, ...own } = schema;
-    return $ref === undefined ? schema : { ...this.#all[$ref.slice($ref.lastIndexOf("/") + 1)], ...own };
+  #resolveRef(schema: Schema = {}): Schema {
+    const { $ref = schema.allOf?.[0]?.$ref, ...ownKeywords } = schema;
+    return $ref === undefined ? schema : { ...this.#schemas[$ref.slice($ref.lastIndexOf("/") + 1)], ...ownKeywords };
   }
 }
 

@@ -12,7 +12,7 @@ export const membersPath = "/wherry/v1/members";
 export const backupStatePath = withoutQuorum(pathOf("v1", "configmaps", "kube-system", "wherry-backup"));
 export const mountFailuresPath = `/api/v1/events?fieldSelector=${encodeURIComponent(mountFailureSelector)}`;
 
-const lists = {
+const pluralsByApiVersion = {
   v1: ["pods", "nodes", "services", "persistentvolumeclaims", "persistentvolumes"],
   "apps/v1": ["deployments", "statefulsets", "daemonsets", "replicasets"],
   "batch/v1": ["jobs", "cronjobs"],
@@ -21,8 +21,8 @@ const lists = {
 
 export const firstRequests = (): string[] => [
   membersPath,
-  ...Object.entries(lists).flatMap(([group, all]) =>
-    all.map((plural) => withoutQuorum(pathOf(group, plural, undefined))),
+  ...Object.entries(pluralsByApiVersion).flatMap(([group, plurals]) =>
+    plurals.map((plural) => withoutQuorum(pathOf(group, plural, undefined))),
   ),
   backupStatePath,
   mountFailuresPath,

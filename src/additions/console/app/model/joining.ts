@@ -5,8 +5,8 @@ import type { Members } from "./members.ts";
 export const roles: readonly JoinRole[] = ["agent", "server", "witness"];
 
 export function joinCommand(role: JoinRole, server: string, token: string): string {
-  const program = { agent: "up --agent", server: "up", witness: "witness" }[role];
-  return `wherry ${program} --server ${server} --token ${token}`;
+  const subcommand = { agent: "up --agent", server: "up", witness: "witness" }[role];
+  return `wherry ${subcommand} --server ${server} --token ${token}`;
 }
 
 /**
@@ -30,7 +30,12 @@ export function tokenSummary(data: Readonly<Record<string, string>> = {}): Token
   const field = (key: string) =>
     new TextDecoder().decode(Uint8Array.from(atob(data[key] ?? ""), (byte) => byte.charCodeAt(0)));
   const usage = "usage-bootstrap-wherry-join";
-  const admitted = roles.filter((role) => field(usage) === "true" || field(`${usage}-${role}`) === "true");
-  if (admitted.length === 0) return undefined;
-  return { id: field("token-id"), roles: admitted, expiresAt: field("expiration"), description: field("description") };
+  const allowedRoles = roles.filter((role) => field(usage) === "true" || field(`${usage}-${role}`) === "true");
+  if (allowedRoles.length === 0) return undefined;
+  return {
+    id: field("token-id"),
+    roles: allowedRoles,
+    expiresAt: field("expiration"),
+    description: field("description"),
+  };
 }

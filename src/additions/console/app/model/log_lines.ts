@@ -59,8 +59,8 @@ export class LogLines {
  * for a line without a timestamp, which is a message from the server.
  */
 export function parseTimestamp(line: string): { readonly time: string; readonly text: string } | undefined {
-  const [all, seconds, fraction = ""] = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?Z ?/.exec(line) ?? [];
-  return all === undefined
+  const [timestampPrefix, seconds, fraction = ""] = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?Z ?/.exec(line) ?? [];
+  return timestampPrefix === undefined
     ? undefined
-    : { time: `${seconds}.${fraction.padEnd(9, "0")}Z`, text: line.slice(all.length) };
+    : { time: `${seconds}.${fraction.padEnd(9, "0")}Z`, text: line.slice(timestampPrefix.length) };
 }

@@ -6,8 +6,14 @@ export type Json = Readonly<Record<string, unknown>>;
 
 /** Removes managedFields and kubectl's last-applied annotation, which are not meant for users. */
 export function withoutManagers(object: Json): Json {
-  const { managedFields: _, annotations: all, ...otherMetadata } = isRecord(object.metadata) ? object.metadata : {};
-  const { "kubectl.kubernetes.io/last-applied-configuration": __, ...annotations } = isRecord(all) ? all : {};
+  const {
+    managedFields: _,
+    annotations: allAnnotations,
+    ...otherMetadata
+  } = isRecord(object.metadata) ? object.metadata : {};
+  const { "kubectl.kubernetes.io/last-applied-configuration": __, ...annotations } = isRecord(allAnnotations)
+    ? allAnnotations
+    : {};
   const metadata = Object.keys(annotations).length === 0 ? otherMetadata : { ...otherMetadata, annotations };
   const { apiVersion, kind, status, ...rest } = object;
   return {

@@ -42,7 +42,7 @@ export function observationOf(
   { events, past, nodes, claims, volumes, tlsSecrets, sources, closedPorts = [], closedRoutes = [] }: RelatedObjects,
   nowMs: number,
 ): Observation {
-  const mounted = new Set(
+  const mountedClaims = new Set(
     app.pods.flatMap(({ spec }) => spec.volumes?.flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? [])),
   );
   return {
@@ -57,7 +57,7 @@ export function observationOf(
     jobs: app.jobs,
     tlsSecrets,
     sources,
-    claims: claims.filter(({ metadata }) => mounted.has(metadata.name)),
+    claims: claims.filter(({ metadata }) => mountedClaims.has(metadata.name)),
     volumes,
     storageClasses: [],
     settings: [],

@@ -39,13 +39,13 @@ export function originOf({ sources, records }: Origins, app: ObjectId): Origin {
  * is not trusted, because it may have been edited by hand.
  */
 export function savedNameOf(
-  saved: readonly { readonly name: string | undefined; readonly objects: unknown }[],
+  savedSets: readonly { readonly name: string | undefined; readonly objects: unknown }[],
   apps: readonly ObjectId[],
 ): string | undefined {
   const isApp = (one: unknown) =>
     apps.some((app) => (["kind", "namespace", "name"] as const).every((key) => fieldOf(one, key) === app[key]));
-  const [only, other] = saved.filter(({ objects }) => Array.isArray(objects) && objects.some(isApp));
-  return other === undefined ? only?.name : undefined;
+  const [firstMatch, secondMatch] = savedSets.filter(({ objects }) => Array.isArray(objects) && objects.some(isApp));
+  return secondMatch === undefined ? firstMatch?.name : undefined;
 }
 
 /**

@@ -13,9 +13,9 @@ export interface Project {
   readonly apps: readonly App[];
 }
 
-type Labelled = Pick<App, "metadata" | "labels" | "namespace">;
+type AppIdentity = Pick<App, "metadata" | "labels" | "namespace">;
 
-export function projectOf({ metadata, labels: podLabels, namespace }: Labelled): Pick<Project, "name" | "origin"> {
+export function projectOf({ metadata, labels: podLabels, namespace }: AppIdentity): Pick<Project, "name" | "origin"> {
   const labels = { ...podLabels, ...metadata.labels };
   const isFromHelm = labels["app.kubernetes.io/managed-by"] === "Helm";
   const candidates = [
@@ -38,13 +38,15 @@ export function projectsOf(apps: readonly App[]): Project[] {
   const failingFirst = apps.toSorted((a, b) => Number(isFailing(b)) - Number(isFailing(a)));
   return [...Map.groupBy(failingFirst, (app) => `${app.namespace}/${projectOf(app).name}`)].flatMap(
     ([key, members]) => {
-      const named = members.find((app) => projectOf(app).origin !== "namespace") ?? members[0];
-      return named === undefined ? [] : { key, ...projectOf(named), namespace: named.namespace, apps: members };
+      const representativeApp = members.find((app) => projectOf(app).origin !== "namespace") ?? members[0];
+      return representativeApp === undefined
+        ? []
+        : { key, ...projectOf(representativeApp), namespace: representativeApp.namespace, apps: members };
     },
   );
 }
 
-export const linkToProject = (app: Labelled) =>
+export const linkToProject = (app: AppIdentity) =>
   `#/project/${[app.namespace, projectOf(app).name].map(encodeURIComponent).join("/")}`;
 
 export function workloadRef({ typeName, kind, namespace, name }: App): ObjectRef {
@@ -53,5 +55,9 @@ export function workloadRef({ typeName, kind, namespace, name }: App): ObjectRef
 
 /** The addresses at which the apps are reached from outside the cluster. */
 export function domainsOf(apps: readonly App[]): string[] {
-  return [...new Set(apps.flatMap(({ addresses }) => addresses.flatMap((one) => (one.isInternal ? [] : one.text))))];
+  return [
+    ...new Set(
+      apps.flatMap(({ addresses }) => addresses.flatMap((address) => (address.isInternal ? [] : address.text))),
+    ),
+  ];
 }

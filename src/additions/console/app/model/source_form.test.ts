@@ -9,19 +9,19 @@ test("variables are read like a .env file, and a malformed line is reported with
 
 test("sends only the credentials that the URL's protocol can use", () => {
   const form = { ...emptyForm, token: "t", sshKey: "k" };
-  const sent = (url: string) => newSourceOf({ ...form, url }, undefined).credentials;
-  expect(sent("https://example.com/a.git")).toEqual({ token: "t" });
-  expect(sent("git@example.com:a.git")).toEqual({ sshKey: "k" });
-  expect(sent("git://example.com/a.git")).toEqual({});
+  const credentialsFor = (url: string) => newSourceOf({ ...form, url }, undefined).credentials;
+  expect(credentialsFor("https://example.com/a.git")).toEqual({ token: "t" });
+  expect(credentialsFor("git@example.com:a.git")).toEqual({ sshKey: "k" });
+  expect(credentialsFor("git://example.com/a.git")).toEqual({});
 });
 
 test("a change has only the fields that were edited", () => {
   const stored = { ...emptyForm, url: "https://example.com/a.git", ref: "v1", path: "app", prune: true };
-  const sent = (edits: Partial<SourceForm>) => changeOf({ ...stored, ...edits }, stored);
-  expect(sent({})).toEqual({});
-  expect(sent({ variables: "A=1" })).toEqual({ variables: { A: "1" } });
-  expect(sent({ ref: "", prune: false })).toEqual({ ref: "", prune: false });
-  expect(sent({ url: "https://example.org/a.git" })).toEqual({
+  const changeFor = (edits: Partial<SourceForm>) => changeOf({ ...stored, ...edits }, stored);
+  expect(changeFor({})).toEqual({});
+  expect(changeFor({ variables: "A=1" })).toEqual({ variables: { A: "1" } });
+  expect(changeFor({ ref: "", prune: false })).toEqual({ ref: "", prune: false });
+  expect(changeFor({ url: "https://example.org/a.git" })).toEqual({
     url: "https://example.org/a.git",
     keepCredentials: false,
   });

@@ -30,9 +30,14 @@ interface Named {
 export const keyOfRow = ({ metadata }: Named) => metadata.uid ?? `${metadata.namespace}/${metadata.name}`;
 
 /** A cell's text. Ages are computed in the browser, because the server sends a row only when its object changes. */
-export function cellOf({ cells, metadata }: Row, columns: readonly Column[], at: number, nowMs: number): string {
-  if (at === -1) return metadata.namespace ?? "";
-  if (columns[at]?.name !== "Age") return String(cells[at] ?? "");
+export function cellOf(
+  { cells, metadata }: Row,
+  columns: readonly Column[],
+  columnIndex: number,
+  nowMs: number,
+): string {
+  if (columnIndex === -1) return metadata.namespace ?? "";
+  if (columns[columnIndex]?.name !== "Age") return String(cells[columnIndex] ?? "");
   // An object may be newer than `nowMs`, which is updated only every few seconds.
   return ageOf(metadata.creationTimestamp, Math.max(nowMs, Date.parse(metadata.creationTimestamp ?? "") || 0));
 }

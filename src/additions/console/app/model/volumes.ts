@@ -41,8 +41,8 @@ export function usesVolume(
   claims: readonly Observed<PersistentVolumeClaim>[],
 ): boolean {
   if (app.namespace !== namespace || name === undefined) return false;
-  const mounted = [app.template, ...app.pods.map(({ spec }) => spec)].flatMap(({ volumes = [] }) => volumes);
-  if (mounted.some(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName === name)) return true;
+  const podVolumes = [app.template, ...app.pods.map(({ spec }) => spec)].flatMap(({ volumes = [] }) => volumes);
+  if (podVolumes.some(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName === name)) return true;
   const claim = claims.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name);
   return claim !== undefined && isImageVolumeOf(claim.metadata, app.metadata);
 }

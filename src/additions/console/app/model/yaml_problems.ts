@@ -72,9 +72,9 @@ function typeOf(node: unknown): string | undefined {
 }
 
 /** The most similar name, if it differs from the typed name in at most two adjacent characters. */
-function closestName(typed: string, names: readonly string[]): string | undefined {
+function closestName(typedName: string, names: readonly string[]): string | undefined {
   const distance = (name: string) => {
-    const [a, b] = [typed.toLowerCase(), name.toLowerCase()];
+    const [a, b] = [typedName.toLowerCase(), name.toLowerCase()];
     const minLength = Math.min(a.length, b.length);
     let [head, tail] = [0, 0];
     while (head < minLength && a[head] === b[head]) head++;
@@ -88,9 +88,9 @@ function closestName(typed: string, names: readonly string[]): string | undefine
 export function rangeOfField(text: string, field: string): Pick<Problem, "from" | "to"> {
   let node: unknown = parseDocument(text).contents;
   let range = { from: 0, to: text.includes("\n") ? text.indexOf("\n") : text.length };
-  for (const [step, bracketed = step] of field.matchAll(/\[([^\]]*)\]|[^.[]+/g)) {
-    const pair = isMap(node) ? node.items.find(({ key }) => isScalar(key) && key.value === bracketed) : undefined;
-    node = isSeq(node) ? node.items[Number(bracketed)] : pair?.value;
+  for (const [step, segment = step] of field.matchAll(/\[([^\]]*)\]|[^.[]+/g)) {
+    const pair = isMap(node) ? node.items.find(({ key }) => isScalar(key) && key.value === segment) : undefined;
+    node = isSeq(node) ? node.items[Number(segment)] : pair?.value;
     if (node === undefined) break;
     range = rangeOf(pair?.key ?? (isMap(node) ? node.items[0]?.key : node));
   }
@@ -112,10 +112,10 @@ export interface Cursor {
  */
 export function cursorAt(text: string, offset: number): Cursor {
   const start = offset === 0 ? 0 : text.lastIndexOf("\n", offset - 1) + 1;
-  const currentLine = lineOf(text.slice(start).split("\n", 1)[0] ?? "");
+  const currentLine = parseLine(text.slice(start).split("\n", 1)[0] ?? "");
   const parents: string[] = [];
   let { column } = currentLine;
-  for (const line of text.slice(0, start).split("\n").reverse().map(lineOf)) {
+  for (const line of text.slice(0, start).split("\n").reverse().map(parseLine)) {
     if (line.colon === undefined || line.column >= column) continue;
     parents.unshift(line.key);
     column = line.column;
@@ -127,7 +127,7 @@ export function cursorAt(text: string, offset: number): Cursor {
   };
 }
 
-function lineOf(line: string) {
+function parseLine(line: string) {
   const [all = "", before = "", key = "", colon] = /^( *(?:- +)*)["']?([^\s"':#]*)["']?(:(?=\s|$))?/.exec(line) ?? [];
   return { column: before.length, key, colon: colon === undefined ? undefined : all.length - 1 };
 }

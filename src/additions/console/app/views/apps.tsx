@@ -23,7 +23,7 @@ export function Apps({ cluster, namespace }: ViewProps) {
   const usageOf = useAppUsage(namespace);
   const origins = useOrigins(namespace);
   const matching = cluster.apps.filter((app) => searchTextOf(app).includes(filter.trim().toLowerCase()));
-  const [shown, more] = useShowMore(
+  const [visibleApps, showMoreButton] = useShowMore(
     projectsOf(matching).flatMap(({ apps }) => apps),
     100,
   );
@@ -36,13 +36,13 @@ export function Apps({ cluster, namespace }: ViewProps) {
       {!cluster.loaded && <p class="loading">{strings.loading}</p>}
       {cluster.loaded && !hasApps && cluster.failure === undefined && <NoApps />}
       {hasApps && matching.length === 0 && <Empty icon="search" title={texts.noMatch} />}
-      {projectsOf(shown).map((project) => (
+      {projectsOf(visibleApps).map((project) => (
         <section key={project.key} class="card project">
           <ProjectHeader project={project} origins={origins} />
           <AppTable apps={project.apps} origins={origins} usageOf={usageOf} />
         </section>
       ))}
-      {more}
+      {showMoreButton}
     </>
   );
 }

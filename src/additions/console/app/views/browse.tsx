@@ -2,7 +2,7 @@ import { useMemo, useState } from "preact/hooks";
 import { command } from "../../../diagnosis/command_text.ts";
 import { Command, Failure, Search, useShowMore } from "../components.tsx";
 import { linkTo, useLive } from "../hooks.ts";
-import { nameOf } from "../model/actions.ts";
+import { qualifiedResourceName } from "../model/actions.ts";
 import type { ServedKind } from "../model/discovery.ts";
 import { pathOf } from "../model/paths.ts";
 import { cellOf, keyOfRow, type Order, type Row, rowsOf } from "../model/table.ts";
@@ -25,11 +25,11 @@ export function Browse({ namespace, group, plural, nowMs }: BrowseProps) {
   const { kinds, isLoaded, failure } = useKinds();
   const [filter, setFilter] = useState("");
   const [selector, setSelector] = useState("");
-  const chosen = kinds.find((kind) => kind.group === group && kind.plural === plural);
-  const isUnknown = chosen === undefined && isLoaded;
+  const selectedKind = kinds.find((kind) => kind.group === group && kind.plural === plural);
+  const isUnknown = selectedKind === undefined && isLoaded;
   // While discovery is loading, assume that the kind can be created, because the user can already click the Create
   // link.
-  const isCreatable = chosen?.verbs.includes("create") ?? !isLoaded;
+  const isCreatable = selectedKind?.verbs.includes("create") ?? !isLoaded;
   return (
     <div class="browse">
       <PageHeader title={texts.title}>
@@ -50,11 +50,11 @@ export function Browse({ namespace, group, plural, nowMs }: BrowseProps) {
       </div>
       <Failure failure={failure} />
       {isUnknown && <Empty icon="search" title={texts.noKind(plural, group)} />}
-      {chosen !== undefined && (
+      {selectedKind !== undefined && (
         <KindTable
           key={`${group} ${plural} ${namespace}`}
-          kind={chosen}
-          namespace={chosen.isNamespaced ? namespace : undefined}
+          kind={selectedKind}
+          namespace={selectedKind.isNamespaced ? namespace : undefined}
           filter={filter}
           selector={selector}
           nowMs={nowMs}
@@ -77,7 +77,7 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
   const [order, setOrder] = useState<Order>({ column: showsNamespace ? -1 : 0, isDescending: false });
   const [selectedKeys, setSelectedKeys] = useState<ReadonlySet<string>>(new Set());
   const rows = useMemo(() => rowsOf(items, columns, filter, order), [items, columns, filter, order]);
-  const [shownRows, more] = useShowMore(rows, 100);
+  const [shownRows, showMoreButton] = useShowMore(rows, 100);
   // Actions do not apply to rows that the filter hides.
   const targets = rows.filter((row) => selectedKeys.has(keyOfRow(row))).map(({ metadata }) => metadata);
   const shownColumns = [
@@ -153,8 +153,8 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
           </tbody>
         </table>
       )}
-      {more}
-      <Command line={command(["get", nameOf(kind), ...scopeFlags, "--watch"], namespace)} />
+      {showMoreButton}
+      <Command line={command(["get", qualifiedResourceName(kind), ...scopeFlags, "--watch"], namespace)} />
     </>
   );
 }

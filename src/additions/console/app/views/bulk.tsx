@@ -1,7 +1,15 @@
 import { useState } from "preact/hooks";
 import { ApiFailure, applyChange } from "../api.ts";
 import { Command, Failure } from "../components.tsx";
-import { type Action, changeOf, commandsOf, labelAction, type Target, type Verb, verbsOf } from "../model/actions.ts";
+import {
+  type Action,
+  changeRequestOf,
+  commandsOf,
+  labelAction,
+  type Target,
+  type Verb,
+  verbsOf,
+} from "../model/actions.ts";
 import type { ServedKind } from "../model/discovery.ts";
 import { strings } from "../strings.ts";
 import { confirmScale } from "./settings/rollout.tsx";
@@ -33,24 +41,26 @@ export function Bulk({ kind, targets, done }: BulkProps) {
       if (!isConfirmed) return;
     }
     setBusy(true);
-    const waiting = [...targets];
-    const failed = new Map<Target, string>();
+    const queue = [...targets];
+    const failures = new Map<Target, string>();
     const work = async () => {
-      for (let target = waiting.shift(); target !== undefined; target = waiting.shift()) {
-        const one = target;
-        await applyChange(changeOf(action, kind, one)).catch((error: Error) => failed.set(one, error.message));
+      for (let target = queue.shift(); target !== undefined; target = queue.shift()) {
+        const currentTarget = target;
+        await applyChange(changeRequestOf(action, kind, currentTarget)).catch((error: Error) =>
+          failures.set(currentTarget, error.message),
+        );
       }
     };
     await Promise.all(Array.from({ length: concurrency }, work));
-    const summary = texts.done(targets.length - failed.size, targets.length);
-    const reasons = [...failed].slice(0, 10).map(([{ name }, reason]) => `${name}: ${reason}`);
-    setOutcome(failed.size === 0 ? summary : new ApiFailure(400, [summary, ...reasons].join("\n")));
+    const summary = texts.done(targets.length - failures.size, targets.length);
+    const reasons = [...failures].slice(0, 10).map(([{ name }, reason]) => `${name}: ${reason}`);
+    setOutcome(failures.size === 0 ? summary : new ApiFailure(400, [summary, ...reasons].join("\n")));
     setBusy(false);
     setVerb(undefined);
-    done([...failed.keys()]);
+    done([...failures.keys()]);
   };
-  const choose = (one: Verb) => {
-    setVerb(one === verb ? undefined : one);
+  const choose = (chosenVerb: Verb) => {
+    setVerb(chosenVerb === verb ? undefined : chosenVerb);
     setArgument("");
     setOutcome(undefined);
   };
@@ -61,9 +71,14 @@ export function Bulk({ kind, targets, done }: BulkProps) {
       {targets.length > 0 && (
         <div class="bar">
           <b>{texts.chosen(targets.length)}</b>
-          {verbsOf(kind, kind.verbs).map((one) => (
-            <button key={one} type="button" aria-pressed={one === verb} onClick={() => choose(one)}>
-              {texts.verbs[one]}
+          {verbsOf(kind, kind.verbs).map((availableVerb) => (
+            <button
+              key={availableVerb}
+              type="button"
+              aria-pressed={availableVerb === verb}
+              onClick={() => choose(availableVerb)}
+            >
+              {texts.verbs[availableVerb]}
             </button>
           ))}
         </div>

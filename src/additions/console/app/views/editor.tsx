@@ -35,13 +35,13 @@ const lintDelayMs = 400;
 /** A YAML editor that validates against the kind's schema and then on the server, and explains the current field. */
 export function Editor(props: EditorProps) {
   const { resource, kind, initial } = props;
-  const latest = useRef(props);
-  latest.current = props;
+  const latestProps = useRef(props);
+  latestProps.current = props;
   const container = useRef<HTMLDivElement>(null);
   const editor = useRef<EditorView>(undefined);
   const [schemas, setSchemas] = useState<FieldSchemas>();
-  const [keys, setKeys] = useState<readonly string[]>([]);
-  const [verdict, setVerdict] = useState<ValidationResult>({ state: "checking", problems: [] });
+  const [cursorPath, setCursorPath] = useState<readonly string[]>([]);
+  const [validation, setValidation] = useState<ValidationResult>({ state: "checking", problems: [] });
   useEffect(() => {
     // If the OpenAPI document cannot be read, only the server validates.
     void read<OpenApi>(`/openapi/v3/${resource.group === "v1" ? "api" : "apis"}/${resource.group}`)
@@ -54,9 +54,10 @@ export function Editor(props: EditorProps) {
       const { doc } = view.state;
       const text = doc.toString();
       const localProblems = problemsOf(text, schemas);
-      const problems = localProblems.length > 0 ? localProblems : await serverProblemsOf(text, latest.current.dryRun);
+      const problems =
+        localProblems.length > 0 ? localProblems : await serverProblemsOf(text, latestProps.current.dryRun);
       if (view.state.doc === doc)
-        setVerdict({
+        setValidation({
           state: problems.length === 0 ? "fine" : "wrong",
           problems: problems.map((problem) => ({ ...problem, line: doc.lineAt(problem.from).number })),
         });
@@ -66,10 +67,10 @@ export function Editor(props: EditorProps) {
       if (!docChanged && !selectionSet) return;
       const text = state.doc.toString();
       const { parents, key } = cursorAt(text, state.selection.main.head);
-      setKeys([...parents, key]);
+      setCursorPath([...parents, key]);
       if (!docChanged) return;
-      setVerdict((before) => ({ ...before, state: "checking" }));
-      latest.current.changed(text, problemsOf(text, schemas).length === 0);
+      setValidation((before) => ({ ...before, state: "checking" }));
+      latestProps.current.changed(text, problemsOf(text, schemas).length === 0);
     });
     const view = new EditorView({
       doc: initial,
@@ -102,15 +103,15 @@ export function Editor(props: EditorProps) {
     <div class="editing">
       <div class="editor" ref={container} />
       <aside>
-        <div class={`card problems ${verdict.state}`} role="status">
-          <h2>{texts.states[verdict.state]}</h2>
-          {verdict.problems.map(({ from, line, message }) => (
+        <div class={`card problems ${validation.state}`} role="status">
+          <h2>{texts.states[validation.state]}</h2>
+          {validation.problems.map(({ from, line, message }) => (
             <button key={`${from}${message}`} type="button" class="quiet" onClick={() => goTo(from)}>
               {texts.line(line)} {message}
             </button>
           ))}
         </div>
-        {schemas !== undefined && <Explanation resource={resource} schemas={schemas} keys={keys} />}
+        {schemas !== undefined && <Explanation resource={resource} schemas={schemas} keys={cursorPath} />}
         <p class="quiet">{texts.keys}</p>
       </aside>
     </div>
@@ -132,8 +133,8 @@ async function serverProblemsOf(text: string, dryRun: EditorProps["dryRun"]): Pr
 }
 
 function completionsOf(context: CompletionContext, schemas: FieldSchemas): CompletionResult | null {
-  const typed = context.matchBefore(/\w*/);
-  if (typed === null || (typed.text === "" && !context.explicit)) return null;
+  const typedWord = context.matchBefore(/\w*/);
+  if (typedWord === null || (typedWord.text === "" && !context.explicit)) return null;
   const { parents, key, isInValue } = cursorAt(context.state.doc.toString(), context.pos);
   const schema = schemas.entry(schemas.at(isInValue ? [...parents, key] : parents) ?? {});
   const values = (schema.type === "boolean" ? [true, false] : (schema.enum ?? [])).map((one) => ({ label: `${one}` }));
@@ -142,7 +143,7 @@ function completionsOf(context: CompletionContext, schemas: FieldSchemas): Compl
     apply: `${label}: `,
     detail: schemas.typeOf(schemas.field(schema, label) ?? {}),
   }));
-  return { from: typed.from, options: [...values, ...fields], validFor: /^\w*$/ };
+  return { from: typedWord.from, options: [...values, ...fields], validFor: /^\w*$/ };
 }
 
 interface ExplanationProps {

@@ -17,7 +17,7 @@ interface VerdictProps {
 
 export function Verdict({ findings, isComplete }: VerdictProps) {
   const count = (wanted: Finding["severity"]) => findings.filter(({ severity }) => severity === wanted).length;
-  const down = findings.filter(({ id }) => id === "AppDown").length;
+  const appsDown = findings.filter(({ id }) => id === "AppDown").length;
   const [tone, title] =
     count("high") > 0
       ? (["bad", texts.no] as const)
@@ -26,7 +26,7 @@ export function Verdict({ findings, isComplete }: VerdictProps) {
         : count("medium") > 0
           ? (["warning", texts.mostly] as const)
           : (["good", texts.yes] as const);
-  const counts = { down, problems: count("high") - down, warnings: count("medium"), notes: count("low") };
+  const counts = { down: appsDown, problems: count("high") - appsDown, warnings: count("medium"), notes: count("low") };
   return (
     <div class={`verdict tone-${tone}`}>
       <Icon name={tone === "neutral" ? "clock" : tone} />
@@ -39,7 +39,7 @@ export function Verdict({ findings, isComplete }: VerdictProps) {
 }
 
 export function Findings({ findings }: Pick<VerdictProps, "findings">) {
-  const [shown, more] = useShowMore(findings, 8);
+  const [shown, showMoreButton] = useShowMore(findings, 8);
   if (findings.length === 0) return null;
   return (
     <section class="card findings">
@@ -48,7 +48,7 @@ export function Findings({ findings }: Pick<VerdictProps, "findings">) {
           <FindingItem key={`${finding.id}${finding.about ?? finding.finding}`} finding={finding} />
         ))}
       </ul>
-      {more}
+      {showMoreButton}
     </section>
   );
 }

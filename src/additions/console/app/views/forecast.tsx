@@ -13,7 +13,7 @@ interface ForecastProps {
 
 const { home: texts } = strings;
 
-const fullText = (days: number | undefined) =>
+const timeUntilFullText = (days: number | undefined) =>
   days === undefined
     ? texts.measuring
     : days === Number.POSITIVE_INFINITY
@@ -23,13 +23,13 @@ const fullText = (days: number | undefined) =>
 /** The earliest certificate expiry, and the first disk to fill up. */
 export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: ForecastProps) {
   const days = nodes.flatMap(({ disks }) => disks.flatMap((disk) => daysUntilFull(disk) ?? []));
-  const untilFull = days.length === 0 ? undefined : Math.min(...days);
-  const untilExpiry = daysUntil(Math.min(...certificates.map(({ notAfterMs }) => notAfterMs)), nowMs);
+  const minDaysUntilFull = days.length === 0 ? undefined : Math.min(...days);
+  const daysUntilExpiry = daysUntil(Math.min(...certificates.map(({ notAfterMs }) => notAfterMs)), nowMs);
   return (
     <>
-      <Stat name={texts.firstCertificate}>{strings.days(untilExpiry)}</Stat>
-      <Stat name={texts.firstDisk} tone={untilFull !== undefined && untilFull < 1 ? "bad" : undefined}>
-        {fullText(untilFull)}
+      <Stat name={texts.firstCertificate}>{strings.days(daysUntilExpiry)}</Stat>
+      <Stat name={texts.firstDisk} tone={minDaysUntilFull !== undefined && minDaysUntilFull < 1 ? "bad" : undefined}>
+        {timeUntilFullText(minDaysUntilFull)}
       </Stat>
     </>
   );
@@ -37,7 +37,7 @@ export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: Fore
 
 /** Tables of all disks with their growth forecast, and of all certificates with their expiry. */
 export function ForecastTables({ forecast: { nodes, silent: silentNodes, certificates }, nowMs }: ForecastProps) {
-  const [shownCertificates, more] = useShowMore(
+  const [shownCertificates, showMoreButton] = useShowMore(
     certificates.toSorted((a, b) => a.notAfterMs - b.notAfterMs),
     5,
   );
@@ -65,7 +65,7 @@ export function ForecastTables({ forecast: { nodes, silent: silentNodes, certifi
                       />
                     </span>
                   </td>
-                  <td data-name={texts.fullIn}>{fullText(daysUntilFull(disk))}</td>
+                  <td data-name={texts.fullIn}>{timeUntilFullText(daysUntilFull(disk))}</td>
                   <td data-name={texts.byWherry}>{at === 0 && formatBytes(node.ownWrittenBytes)}</td>
                   <td data-name={texts.byHost}>{at === 0 && formatBytes(node.machineWrittenBytes)}</td>
                   <td data-name={texts.watched}>{at === 0 && strings.minutes(node.watchedMinutes)}</td>
@@ -89,7 +89,7 @@ export function ForecastTables({ forecast: { nodes, silent: silentNodes, certifi
             ))}
           </tbody>
         </table>
-        {more}
+        {showMoreButton}
       </Card>
     </>
   );

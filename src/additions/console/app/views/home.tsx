@@ -35,10 +35,10 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const volumes = useLive<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
   const mountFailures = usePolled<{ readonly items: readonly Observed<Event>[] }>(mountFailuresPath, 30_000);
   const backup = usePolled<{ readonly data?: BackupView & ScheduleState }>(backupStatePath, 60_000);
-  const savesVolumes = backup.value?.data?.volumes === "on";
-  const itemStatusPoll = usePolled<Observed<ConfigMap>>(savesVolumes ? itemStatusPath : undefined, 60_000);
+  const backsUpVolumes = backup.value?.data?.volumes === "on";
+  const itemStatusPoll = usePolled<Observed<ConfigMap>>(backsUpVolumes ? itemStatusPath : undefined, 60_000);
   const namespaces = usePolled<{ readonly items: readonly Observed<Namespace>[] }>(
-    savesVolumes ? pathOf("v1", "namespaces", undefined) : undefined,
+    backsUpVolumes ? pathOf("v1", "namespaces", undefined) : undefined,
     60_000,
   );
   const { value: forecast, failure: forecastFailure } = usePolled<Forecast>(legacyForecastPath, 30_000);
@@ -48,7 +48,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   if (!nodes.loaded || !cluster.loaded || (members.value ?? members.failure) === undefined)
     return nodes.failure ? <Failure failure={nodes.failure} /> : <Verdict findings={[]} isComplete={false} />;
   const backupState = backup.value?.data;
-  const isUnscheduled = backup.failure?.status === 404;
+  const hasNoBackupSchedule = backup.failure?.status === 404;
   const snapshot: ClusterSnapshot = {
     nowMs,
     servers: members.value,
@@ -63,7 +63,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     services: cluster.objects.services,
     backups: backupState
       ? { problem: backupProblem(backupState, nowMs), state: backupState }
-      : isUnscheduled
+      : hasNoBackupSchedule
         ? "none"
         : undefined,
     backupObjects: {
@@ -87,26 +87,30 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
       (one) => one !== undefined,
     ) &&
     [claims, volumes].every(({ loaded, failure }) => loaded || failure !== undefined) &&
-    (!savesVolumes || [itemStatusPoll, namespaces].every(({ value, failure }) => (value ?? failure) !== undefined)) &&
+    (!backsUpVolumes || [itemStatusPoll, namespaces].every(({ value, failure }) => (value ?? failure) !== undefined)) &&
     cluster.isChecked &&
     members.failure?.status !== 0;
-  const active = cluster.apps.filter(({ health }) => health !== "idle");
+  const activeApps = cluster.apps.filter(({ health }) => health !== "idle");
   // Count an unreachable server as not ready, because without quorum its Node status cannot be updated.
-  const unreachable = new Set(members.value?.members.flatMap(({ name, connected }) => (connected ? [] : [name])));
-  const ready = nodes.items.filter((node) => isReady(node) && !unreachable.has(node.metadata.name)).length;
+  const unreachableServers = new Set(
+    members.value?.members.flatMap(({ name, connected }) => (connected ? [] : [name])),
+  );
+  const readyNodeCount = nodes.items.filter(
+    (node) => isReady(node) && !unreachableServers.has(node.metadata.name),
+  ).length;
   return (
     <>
       <Verdict findings={findings} isComplete={isComplete} />
       <Findings findings={findings} />
       <dl class="facts">
-        <Stat name={texts.apps} tone={active.some(({ health }) => health === "bad") ? "bad" : undefined}>
-          {active.filter(({ health }) => health === "good").length}/{active.length}
+        <Stat name={texts.apps} tone={activeApps.some(({ health }) => health === "bad") ? "bad" : undefined}>
+          {activeApps.filter(({ health }) => health === "good").length}/{activeApps.length}
         </Stat>
-        <Stat name={texts.nodes} tone={ready < nodes.items.length ? "bad" : undefined}>
-          {ready}/{nodes.items.length}
+        <Stat name={texts.nodes} tone={readyNodeCount < nodes.items.length ? "bad" : undefined}>
+          {readyNodeCount}/{nodes.items.length}
         </Stat>
         <Stat name={texts.tolerates}>{members.value?.tolerates ?? "?"}</Stat>
-        <Stat name={texts.backup} tone={isUnscheduled ? "warning" : undefined}>
+        <Stat name={texts.backup} tone={hasNoBackupSchedule ? "warning" : undefined}>
           {backupState?.last !== undefined ? (
             <>
               <Age since={backupState.last} nowMs={nowMs} /> {strings.ago}

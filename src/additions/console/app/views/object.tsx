@@ -3,7 +3,7 @@ import { command } from "../../../diagnosis/command_text.ts";
 import { ApiFailure, applyChange, read } from "../api.ts";
 import { Command, Failure } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
-import { changeOf, nameOf } from "../model/actions.ts";
+import { changeRequestOf, qualifiedResourceName } from "../model/actions.ts";
 import { conflictsOf, type Json, patchOf, withoutManagers, yamlOf } from "../model/manifest.ts";
 import { pathOf, withoutQuorum } from "../model/paths.ts";
 import { strings } from "../strings.ts";
@@ -67,12 +67,14 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
     const holdsData = ["namespaces", "persistentvolumeclaims", "persistentvolumes"].includes(plural);
     const question = { title: title(value?.kind ?? plural, name), text: consequences, verb: verbs.delete };
     if (!(await confirmAction({ ...question, typeToConfirm: holdsData ? name : undefined }))) return;
-    applyChange(changeOf({ verb: "delete" }, resource, target)).then(() => {
+    applyChange(changeRequestOf({ verb: "delete" }, resource, target)).then(() => {
       location.hash = linkTo("browse", group, plural);
     }, setOutcome);
   };
   const equivalentCommand =
-    draft === undefined ? ["get", nameOf(resource), name, "-o", "yaml"] : ["edit", nameOf(resource), name];
+    draft === undefined
+      ? ["get", qualifiedResourceName(resource), name, "-o", "yaml"]
+      : ["edit", qualifiedResourceName(resource), name];
 
   return (
     <>

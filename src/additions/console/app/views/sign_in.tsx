@@ -10,14 +10,14 @@ import { Icon } from "../ui/index.ts";
 /** The OIDC issuer that users can sign in with, which the server writes into the page. */
 const issuer = decodeURIComponent(document.querySelector<HTMLMetaElement>("meta[name=issuer]")?.content ?? "");
 
-const reasons: Readonly<Record<OidcFailure, string>> = strings.signIn.failures;
+const failureMessages: Readonly<Record<OidcFailure, string>> = strings.signIn.failures;
 
 /**
  * Converts an OIDC failure reason from the URL to an error. Unknown reasons are ignored, because an attacker could put
  * any text into a link.
  */
 export function issuerFailure(reason: string): ApiFailure | undefined {
-  const text = new Map(Object.entries(reasons)).get(reason);
+  const text = new Map(Object.entries(failureMessages)).get(reason);
   return text === undefined ? undefined : new ApiFailure(401, text);
 }
 
@@ -69,7 +69,7 @@ export function SignIn({
 }
 
 /** A random ID for this page load. The server lets the same page use a sign-in code again if the response was lost. */
-const page = crypto.randomUUID();
+const pageId = crypto.randomUUID();
 
 /** Signs in with a token, or with the one-time code from a sign-in link. Throws ApiFailure. */
 export async function signIn(credential: { readonly token: string } | { readonly code: string }): Promise<void> {
@@ -77,7 +77,7 @@ export async function signIn(credential: { readonly token: string } | { readonly
   // in "CODE_192_0_2_11".
   const [code, ...server] = "code" in credential ? credential.code.split("_") : [];
   const query = server.length === 0 ? "" : `?${consoleServerParameter}=${server.join(".")}`;
-  const body = JSON.stringify({ ...credential, code, page });
+  const body = JSON.stringify({ ...credential, code, page: pageId });
   const { key } = await read<{ readonly key: string }>(`/console/session${query}`, { method: "POST", body });
   localStorage.setItem(keyItem, key);
 }

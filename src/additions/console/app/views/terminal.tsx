@@ -55,10 +55,10 @@ export function TerminalView({ namespace, pod, container }: ShellProps) {
     socket.onclose = () => terminal.write(`\r\n${strings.shell.ended}\r\n`);
     terminal.onData((text) => send(stdin, text));
     terminal.onResize(sendSize);
-    const resized = new ResizeObserver(() => fit.fit());
-    resized.observe(element.current);
+    const resizeObserver = new ResizeObserver(() => fit.fit());
+    resizeObserver.observe(element.current);
     return () => {
-      resized.disconnect();
+      resizeObserver.disconnect();
       socket.close();
       terminal.dispose();
     };

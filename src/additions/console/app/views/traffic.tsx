@@ -61,13 +61,17 @@ function TrafficGraphView({ calls, known, chosen, choose }: DrawingProps) {
   const [ref, width] = useWidth();
   const [hovered, setHovered] = useState<string>();
   const peersByKey = new Map(calls.flatMap(({ from, to }) => [from, to].map((peer) => [keyOf(peer), peer] as const)));
-  const { boxes, lines, height } = trafficGraphOf([...peersByKey.keys()].sort(outsideFirst), callsOf(calls), width);
+  const { boxes, lines, height } = trafficGraphOf(
+    [...peersByKey.keys()].sort(compareExternalFirst),
+    callsOf(calls),
+    width,
+  );
   const focused = hovered ?? (chosen !== undefined && peersByKey.has(chosen) ? chosen : undefined);
   const connectedToFocused = new Set(
     lines.filter(({ from, to }) => from === focused || to === focused).flatMap(({ from, to }) => [from, to]),
   );
   const isDimmed = (...keys: readonly string[]) => focused !== undefined && !keys.includes(focused);
-  const showsLabels = lines.length <= maxLabelledLines && width > 600;
+  const showsLabels = lines.length <= maxLabelledEdges && width > 600;
   const rates = new Map(calls.map((call) => [`${keyOf(call.from)} ${keyOf(call.to)}`, rateText(call)]));
   return (
     <>
@@ -126,9 +130,10 @@ function TrafficGraphView({ calls, known, chosen, choose }: DrawingProps) {
 }
 
 /** The maximum number of edges that get labels. With more edges the labels would be unreadable, so they are omitted. */
-const maxLabelledLines = 12;
+const maxLabelledEdges = 12;
 
-const outsideFirst = (a: string, b: string) => Number(a.includes("/")) - Number(b.includes("/")) || a.localeCompare(b);
+const compareExternalFirst = (a: string, b: string) =>
+  Number(a.includes("/")) - Number(b.includes("/")) || a.localeCompare(b);
 
 const nameOf = (peer: TrafficPeer) => ("name" in peer ? peer.name : texts.ends[peer.kind]);
 
@@ -145,22 +150,22 @@ function BoxText({ peer, app }: { readonly peer: TrafficPeer | undefined; readon
 }
 
 function rateText({ bytesPerSecond, requestsPerSecond }: TrafficFlow): string {
-  if (requestsPerSecond !== undefined) return `${amount(requestsPerSecond)}/s`;
+  if (requestsPerSecond !== undefined) return `${formatRate(requestsPerSecond)}/s`;
   return `${formatBytes(bytesPerSecond)}/s`;
 }
 
-const amount = (value: number) => (value < 10 ? value.toFixed(1) : String(Math.round(value)));
+const formatRate = (value: number) => (value < 10 ? value.toFixed(1) : String(Math.round(value)));
 
-interface ChosenProps {
+interface SelectedAppProps {
   readonly calls: readonly TrafficFlow[];
   readonly chosen: string;
   readonly app: App | undefined;
 }
 
-function SelectedAppTraffic({ calls, chosen, app }: ChosenProps) {
-  const called = calls.filter(({ from }) => keyOf(from) === chosen).map((call) => ({ peer: call.to, call }));
+function SelectedAppTraffic({ calls, chosen, app }: SelectedAppProps) {
+  const callees = calls.filter(({ from }) => keyOf(from) === chosen).map((call) => ({ peer: call.to, call }));
   const callers = calls.filter(({ to }) => keyOf(to) === chosen).map((call) => ({ peer: call.from, call }));
-  const list = (title: string, all: typeof called) =>
+  const list = (title: string, all: typeof callees) =>
     all.length > 0 && (
       <p>
         {title} {all.map(({ peer, call }) => `${nameOf(peer)} (${rateText(call)})`).join(", ")}
@@ -172,8 +177,8 @@ function SelectedAppTraffic({ calls, chosen, app }: ChosenProps) {
         <a href={linkTo("app", app.namespace, app.typeName, app.name)}>{`${texts.open} ${app.name}`}</a>
       )}
       {list(texts.calledBy, callers)}
-      {list(texts.calls, called)}
-      {called.length + callers.length === 0 && <p>{texts.noTraffic}</p>}
+      {list(texts.calls, callees)}
+      {callees.length + callers.length === 0 && <p>{texts.noTraffic}</p>}
     </div>
   );
 }
@@ -203,7 +208,7 @@ function Table({ calls }: { readonly calls: readonly TrafficFlow[] }) {
               {formatBytes(call.bytesPerSecond)}
             </td>
             <td class="number" data-name={texts.requests}>
-              {call.requestsPerSecond === undefined ? "" : amount(call.requestsPerSecond)}
+              {call.requestsPerSecond === undefined ? "" : formatRate(call.requestsPerSecond)}
             </td>
           </tr>
         ))}

@@ -39,9 +39,10 @@ const entryOf = (container: unknown, name: string) =>
 
 /** Whether `text` equals `whole` with one substring removed. */
 function isCutFrom(text: string, whole: string): boolean {
-  let common = 0;
-  while (common < text.length && text[common] === whole[common]) common++;
-  return text.length < whole.length && whole.endsWith(text.slice(common));
+  let commonPrefixLength = 0;
+  while (commonPrefixLength < text.length && text[commonPrefixLength] === whole[commonPrefixLength])
+    commonPrefixLength++;
+  return text.length < whole.length && whole.endsWith(text.slice(commonPrefixLength));
 }
 
 function blankVariables(
@@ -51,47 +52,50 @@ function blankVariables(
   const container = containersOf(manifest.object).find(({ name }) => name === next.name);
   if (before === undefined || container === undefined) return [];
   const service = titleOfService(bundle, next);
-  const old = observed.objects
+  const oldContainer = observed.objects
     .filter((one) => isTopWorkload(one) && one.name === before.workload && one.namespace === before.namespace)
     .flatMap(({ object }) => containersOf(object))
     .find(({ name }) => name === before.name);
-  const currentValues = old && variablesOf(old, before.namespace, observed.objects);
+  const currentValues = oldContainer && variablesOf(oldContainer, before.namespace, observed.objects);
   const values = variablesOf(container, next.namespace, [...selected, ...observed.objects]);
   const interpolated = bundle.services.find(({ name }) => name === next.name)?.variables ?? {};
   const unset = Object.keys(interpolated).filter((name) => !interpolated[name]);
   // If the record does not list the interpolated variables, infer the loss from a pass-through variable that is now
   // missing, or from a value that got shorter.
-  const lost = unset.filter(
+  const lostVariables = unset.filter(
     (name) => before.interpolated?.includes(name) ?? (before.variables.includes(name) && !values.has(name)),
   );
   const mayBeTruncated = before.interpolated === undefined && unset.length > 0;
   // Skip a variable that reads the same Secret as before, because `blankKeys` reports its emptied key.
   const isSameSecret = (name: string) => {
-    const [a, b] = [old, container].map((one) => JSON.stringify(entryOf(one, name) ?? one?.envFrom));
+    const [a, b] = [oldContainer, container].map((one) => JSON.stringify(entryOf(one, name) ?? one?.envFrom));
     return a === b && /"secret(Key)?Ref"/.test(a ?? "") && !a?.includes('"configMapRef"');
   };
-  const blank = [...values].flatMap(([name, value]) => {
+  const emptiedVariables = [...values].flatMap(([name, value]) => {
     if (value === undefined || !before.variables.includes(name) || isSameSecret(name)) return [];
     // The Compose conversion stores interpolated values in a Secret, so a key reference suggests interpolation.
-    const isInterpolated = [old, container].some((one) => keyReferenceOf(entryOf(one, name)) !== undefined);
+    const isInterpolated = [oldContainer, container].some((one) => keyReferenceOf(entryOf(one, name)) !== undefined);
     return value === "" || (mayBeTruncated && isInterpolated && isCutFrom(value, currentValues?.get(name) ?? ""))
       ? [name]
       : [];
   });
   // Detect user-set variables that would be replaced by a generated value. These need a separate check, because the new
   // value is not empty.
-  const replaced = Object.entries(bundle.generated ?? {}).flatMap(([name, generated]) => {
+  const regeneratedVariables = Object.entries(bundle.generated ?? {}).flatMap(([name, generated]) => {
     const wasSet = (before.interpolated ?? before.variables).some((one) => domainId(one) === domainId(name));
     const isReplaced = ([key, value]: readonly [string, string | undefined]) =>
       value?.includes(generated) && currentValues?.get(key) && !currentValues.get(key)?.includes(generated);
     return (wasSet || generatorOf(name) !== undefined) && [...values].some(isReplaced) ? [name] : [];
   });
   // Without a record, a value in a Secret may have come from an env_file.
-  const mayBeFromFile = (name: string) => keyReferenceOf(entryOf(old, name)) !== undefined && !isHiddenArgument(name);
-  const wereInFiles = before.fromEnvFiles ?? (before.interpolated ? [] : before.variables.filter(mayBeFromFile));
-  const dropped = next.fromEnvFiles === undefined ? [] : wereInFiles.filter((name) => !values.has(name));
+  const mayBeFromFile = (name: string) =>
+    keyReferenceOf(entryOf(oldContainer, name)) !== undefined && !isHiddenArgument(name);
+  const previousEnvFileVariables =
+    before.fromEnvFiles ?? (before.interpolated ? [] : before.variables.filter(mayBeFromFile));
+  const droppedFromEnvFiles =
+    next.fromEnvFiles === undefined ? [] : previousEnvFileVariables.filter((name) => !values.has(name));
   return [
-    ...dropped.map((name) =>
+    ...droppedFromEnvFiles.map((name) =>
       hazard(
         "blank",
         [service, name],
@@ -99,7 +103,7 @@ function blankVariables(
         `Add ${name} to the file`,
       ),
     ),
-    ...replaced.map((name) =>
+    ...regeneratedVariables.map((name) =>
       hazard(
         "blank",
         [service, name],
@@ -107,7 +111,7 @@ function blankVariables(
         `Set ${name} to the current value`,
       ),
     ),
-    ...lost.map((name) =>
+    ...lostVariables.map((name) =>
       hazard(
         "blank",
         [service, name],
@@ -116,8 +120,8 @@ function blankVariables(
       ),
     ),
     // Report a missing variable only once, even if it is substituted into several values.
-    ...blank
-      .filter((name) => lost.length === 0 || keyReferenceOf(entryOf(container, name)) === undefined)
+    ...emptiedVariables
+      .filter((name) => lostVariables.length === 0 || keyReferenceOf(entryOf(container, name)) === undefined)
       .map((name) =>
         hazard(
           "blank",

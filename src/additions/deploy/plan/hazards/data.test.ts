@@ -17,15 +17,15 @@ import {
 
 const withNamedVolume = { services: serviceWithVolumes("db", "data:/data") };
 const withBindMount = { services: serviceWithVolumes("db", "./data:/data") };
-const anonymous = { services: serviceWithVolumes("db", "/data") };
+const withAnonymousVolume = { services: serviceWithVolumes("db", "/data") };
 const withoutVolumes = { services: service("db") };
 const withRenamedVolume = { services: serviceWithVolumes("db", "pg:/data"), volumes: "pg: {}" };
 const site = (content: string) => ({
   services: serviceWithVolumes("db", "./html:/data:ro"),
   files: { "html/a": content },
 });
-const imageVolume: HistoryStep = (cluster) => cluster.addImageVolume("db", "/data");
-const uploads = { ...withNamedVolume, volumes: "data: {name: uploads}" };
+const addImageVolume: HistoryStep = (cluster) => cluster.addImageVolume("db", "/data");
+const withUploadsVolume = { ...withNamedVolume, volumes: "data: {name: uploads}" };
 const blog = { name: "blog", namespace: "blog" };
 const config = (file: string) => ({
   services: serviceWithVolumes("db", `./${file}:/etc/app`),
@@ -33,14 +33,14 @@ const config = (file: string) => ({
   node: "n1",
 });
 const backup = service("backup", 'volumes: ["data:/source"]', "backup:1");
-const nested = (outer: string, inner: string) => ({
+const withNestedMounts = (outer: string, inner: string) => ({
   services: serviceWithVolumes("db", `${outer}:/data`, `${inner}:/data/sub`),
   volumes: "data: {}, pg: {}",
   node: "n1",
 });
 const dataLossHazard = ["data:db:/data"];
 
-const newClaim: HistoryStep = (cluster) => {
+const recreateClaim: HistoryStep = (cluster) => {
   cluster.remove(/claims/);
   cluster.put("/api/v1/namespaces/shop/persistentvolumeclaims/data", { metadata: { name: "data" } });
 };
@@ -51,7 +51,7 @@ const newClaim: HistoryStep = (cluster) => {
  */
 const cases: Case[] = [
   ["a renamed volume, after a restore", [withNamedVolume, down, restoreFromBackup, withRenamedVolume], dataLossHazard],
-  ["a renamed volume whose claim is another one now", [withNamedVolume, down, newClaim, withRenamedVolume], []],
+  ["a renamed volume whose claim is another one now", [withNamedVolume, down, recreateClaim, withRenamedVolume], []],
   ["a renamed volume", [withNamedVolume, withRenamedVolume], dataLossHazard],
   ["a renamed volume, after down", [withNamedVolume, down, withRenamedVolume], dataLossHazard],
   ["a renamed volume, without a record", [withNamedVolume, dropDeploymentRecords, withRenamedVolume], dataLossHazard],
@@ -79,20 +79,24 @@ const cases: Case[] = [
     ],
     ["data:pg:/data"],
   ],
-  ["a volume inside a volume", [withNamedVolume, nested("data", "pg")], ["data:db:/data/sub"]],
-  ["a volume inside a volume, once confirmed", [withNamedVolume, nested("data", "pg"), down, nested("data", "pg")], []],
+  ["a volume inside a volume", [withNamedVolume, withNestedMounts("data", "pg")], ["data:db:/data/sub"]],
   [
-    "a directory inside a directory",
-    [{ ...withBindMount, node: "n1" }, nested("./data", "./sub")],
-    ["data:db:/data/sub"],
-  ],
-  ["a directory in its own place", [{ ...withBindMount, node: "n1" }, nested("./data", "./data/sub")], []],
-  [
-    "a volume inside the checkout",
-    [{ services: serviceWithVolumes("db", ".:/data"), node: "n1" }, nested(".", "pg")],
+    "a volume inside a volume, once confirmed",
+    [withNamedVolume, withNestedMounts("data", "pg"), down, withNestedMounts("data", "pg")],
     [],
   ],
-  ["a file inside a volume", [withNamedVolume, { ...nested("data", "./a"), files: { a: "x" } }], []],
+  [
+    "a directory inside a directory",
+    [{ ...withBindMount, node: "n1" }, withNestedMounts("./data", "./sub")],
+    ["data:db:/data/sub"],
+  ],
+  ["a directory in its own place", [{ ...withBindMount, node: "n1" }, withNestedMounts("./data", "./data/sub")], []],
+  [
+    "a volume inside the checkout",
+    [{ services: serviceWithVolumes("db", ".:/data"), node: "n1" }, withNestedMounts(".", "pg")],
+    [],
+  ],
+  ["a file inside a volume", [withNamedVolume, { ...withNestedMounts("data", "./a"), files: { a: "x" } }], []],
   ["a removed mount", [withNamedVolume, withoutVolumes], dataLossHazard],
   ["a moved mount", [withNamedVolume, { services: serviceWithVolumes("db", "data:/other") }], dataLossHazard],
   ["an added mount", [withoutVolumes, withNamedVolume], []],
@@ -103,31 +107,31 @@ const cases: Case[] = [
   ],
   [
     "a renamed service with an anonymous volume",
-    [anonymous, { services: serviceWithVolumes("pg", "/data") }],
+    [withAnonymousVolume, { services: serviceWithVolumes("pg", "/data") }],
     ["data:pg:/data"],
   ],
   [
     "a renamed service with an image volume",
-    [withoutVolumes, imageVolume, down, { services: service("pg") }],
+    [withoutVolumes, addImageVolume, down, { services: service("pg") }],
     ["data:pg:/data"],
   ],
   [
     "a service with an anonymous volume gets its earlier name back",
-    [anonymous, { services: serviceWithVolumes("pg", "/data"), prunes: true }, anonymous],
+    [withAnonymousVolume, { services: serviceWithVolumes("pg", "/data"), prunes: true }, withAnonymousVolume],
     dataLossHazard,
   ],
   [
     "a rename, and a new service with the same image",
-    [anonymous, { services: `${serviceWithVolumes("pg", "/data")}, ${service("worker")}` }],
+    [withAnonymousVolume, { services: `${serviceWithVolumes("pg", "/data")}, ${service("worker")}` }],
     ["data:pg:/data"],
   ],
-  ["a named volume over an image volume", [withoutVolumes, imageVolume, withNamedVolume], dataLossHazard],
+  ["a named volume over an image volume", [withoutVolumes, addImageVolume, withNamedVolume], dataLossHazard],
   [
     "an image volume that moves to another pod",
-    [withoutVolumes, imageVolume, { services: `${service("vpn")}, ${service("db", "network_mode: service:vpn")}` }],
+    [withoutVolumes, addImageVolume, { services: `${service("vpn")}, ${service("db", "network_mode: service:vpn")}` }],
     dataLossHazard,
   ],
-  ["a new image on an image volume", [withoutVolumes, imageVolume, { services: service("db", "", "app:2") }], []],
+  ["a new image on an image volume", [withoutVolumes, addImageVolume, { services: service("db", "", "app:2") }], []],
   ["another source path", [withBindMount, { services: serviceWithVolumes("db", "./other:/data") }], dataLossHazard],
   [
     "a second server",
@@ -156,10 +160,10 @@ const cases: Case[] = [
   ["a large directory stays large", [site("large"), site("large")], []],
   ["a large directory is mounted on the server", [site("large"), { ...site("large"), node: "n1" }], []],
   ["another configuration file", [config("a.conf"), config("b.conf")], []],
-  ["another project has the volume's name", [uploads, { ...uploads, ...blog }], dataLossHazard],
+  ["another project has the volume's name", [withUploadsVolume, { ...withUploadsVolume, ...blog }], dataLossHazard],
   [
     "another project has the volume's name, without a record",
-    [uploads, dropDeploymentRecords, { ...uploads, ...blog }],
+    [withUploadsVolume, dropDeploymentRecords, { ...withUploadsVolume, ...blog }],
     dataLossHazard,
   ],
   ["another project has the volume's key", [withNamedVolume, { ...withNamedVolume, ...blog }], []],
@@ -191,8 +195,10 @@ test.each(cases)("checks for data loss: %s", async (_, history, expected) => {
 });
 
 test("adds a note if an anonymous volume is reused after compose down", async () => {
-  expect((await planAfter([anonymous, down, anonymous])).notes).toEqual([expect.stringContaining("/data")]);
-  expect((await planAfter([anonymous, anonymous])).notes).toEqual([]);
+  expect((await planAfter([withAnonymousVolume, down, withAnonymousVolume])).notes).toEqual([
+    expect.stringContaining("/data"),
+  ]);
+  expect((await planAfter([withAnonymousVolume, withAnonymousVolume])).notes).toEqual([]);
 });
 
 test.each([

@@ -17,8 +17,8 @@ const claimKind = "PersistentVolumeClaim";
 
 export function dataHazards(comparison: Comparison): Hazard[] {
   return comparison.changes.flatMap((change) => [
-    ...change.next.mounts.flatMap((mount) => missingClaim(comparison, change, mount) ?? []),
-    ...(change.before?.mounts ?? []).flatMap((old) => lostMount(comparison, change, old) ?? []),
+    ...change.next.mounts.flatMap((mount) => missingClaimHazard(comparison, change, mount) ?? []),
+    ...(change.before?.mounts ?? []).flatMap((old) => lostMountHazard(comparison, change, old) ?? []),
     ...change.next.mounts.flatMap(
       (mount) =>
         sharedVolumeHazard(comparison, change, mount) ??
@@ -80,7 +80,7 @@ function isLost(
   return type !== "hostPath" || old.identity === undefined || isSameIdentity(old.identity, mount.identity);
 }
 
-function lostMount(comparison: Comparison, change: ServiceChange, old: RecordedMount): Hazard | undefined {
+function lostMountHazard(comparison: Comparison, change: ServiceChange, old: RecordedMount): Hazard | undefined {
   const { bundle, services } = comparison;
   const { next, before = next, isRenamed } = change;
   const mount = next.mounts.find(({ path }) => path === old.path);
@@ -94,10 +94,12 @@ function lostMount(comparison: Comparison, change: ServiceChange, old: RecordedM
   // Rename detection is a heuristic, so do not report a loss if a service still mounts the data. A service that already
   // mounted the data before, such as a backup job, does not count in two cases: it only reads the data, or the renamed
   // service kept its image.
-  const isOnOld = ({ backing }: RecordedMount) => isSameBacking(backing, old.backing);
+  const usesOldBacking = ({ backing }: RecordedMount) => isSameBacking(backing, old.backing);
   const isStillMounted = services.some((one) => {
-    const sameDataMount = isLeftInOldNamespace(old, before, one.next) ? undefined : one.next.mounts.find(isOnOld);
-    if (sameDataMount === undefined || one.isRenamed || !one.before?.mounts.some(isOnOld))
+    const sameDataMount = isLeftInOldNamespace(old, before, one.next)
+      ? undefined
+      : one.next.mounts.find(usesOldBacking);
+    if (sameDataMount === undefined || one.isRenamed || !one.before?.mounts.some(usesOldBacking))
       return sameDataMount !== undefined;
     return !old.isWritable || (sameDataMount.isWritable && repositoryOf(before) !== repositoryOf(next));
   });
@@ -193,7 +195,7 @@ function hiddenDataHazard(comparison: Comparison, change: ServiceChange, mount: 
  * Reports an external volume whose PVC does not exist, because the pod could not start. Docker Compose also rejects
  * this.
  */
-function missingClaim(
+function missingClaimHazard(
   comparison: Comparison,
   change: ServiceChange,
   { backing, path }: RecordedMount,
@@ -201,16 +203,16 @@ function missingClaim(
   if (backing.type !== "claim" || !backing.isExternal || !isMissing(comparison, change, backing.name)) return undefined;
   const { next, before } = change;
   const old = before?.mounts.find((one) => one.path === path)?.backing;
-  const missing = `the claim ${backing.name} does not exist`;
+  const missingText = `the claim ${backing.name} does not exist`;
   if (old?.type === "claim" && old.name !== backing.name)
     return dataHazard(
       comparison,
       change,
       path,
-      `${missing}, and ${next.workload} now uses ${old.name}`,
+      `${missingText}, and ${next.workload} now uses ${old.name}`,
       `To keep that data, set the volume's name to ${old.name}`,
     );
-  const message = `${missing} in the namespace ${next.namespace}, so ${next.name} could not start with its external volume at ${path}`;
+  const message = `${missingText} in the namespace ${next.namespace}, so ${next.name} could not start with its external volume at ${path}`;
   return dataHazard(
     comparison,
     change,
@@ -234,23 +236,25 @@ function sharedVolumeHazard(
   const isOnClaim = (one: Pick<RecordedMount, "backing">) => isSameBacking(one.backing, backing);
   if (observed.record?.services.some(({ mounts }) => mounts.some(isOnClaim)) || observed.record?.data?.some(isOnClaim))
     return undefined;
-  const isPrivate = identity.name.startsWith(`${bundle.projectName ?? bundle.project}_`);
-  const recorded = observed.others.find(
+  const hasProjectPrefix = identity.name.startsWith(`${bundle.projectName ?? bundle.project}_`);
+  const otherRecord = observed.others.find(
     ({ id, data = [] }) =>
       id.namespace !== bundle.namespace &&
-      !(isPrivate && objectName(id.name) === bundle.project) &&
+      !(hasProjectPrefix && objectName(id.name) === bundle.project) &&
       data.some((one) => isSameIdentity(one.identity, identity)),
   );
   // For projects without a record, the volume can only be matched by PVC name.
-  const unrecorded = observed.elsewhere?.find((one) => {
+  const unrecordedClaim = observed.elsewhere?.find((one) => {
     const project = projectOf(one);
     const hasRecord = observed.others.some(({ id, data }) => id.namespace === one.namespace && data?.length);
-    if (!isKind(one, claimKind) || project === undefined || hasRecord || isPrivate) return false;
+    if (!isKind(one, claimKind) || project === undefined || hasRecord || hasProjectPrefix) return false;
     return [one.name, `${project}-${one.name}`].includes(objectName(identity.name));
   });
-  const namespace = recorded?.id.namespace ?? unrecorded?.namespace;
+  const namespace = otherRecord?.id.namespace ?? unrecordedClaim?.namespace;
   if (namespace === undefined) return undefined;
-  const other = recorded ? titleOfRecord(recorded) : `the project ${unrecorded && projectOf(unrecorded)}`;
+  const other = otherRecord
+    ? titleOfRecord(otherRecord)
+    : `the project ${unrecordedClaim && projectOf(unrecordedClaim)}`;
   const message = `${other} has the volume ${identity.name} in the namespace ${namespace}, and ${change.next.name} would get a separate volume at ${path}`;
   return dataHazard(
     comparison,

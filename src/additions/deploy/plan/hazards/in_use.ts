@@ -33,17 +33,17 @@ function requirementsOf({ object }: LiveObject): { kind: string; name: string; k
 
 export function inUseHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
   const { observed, selected, bundle, liveOf } = comparison;
-  const replaced = new Set([...selected, ...deleted].map(targetKey));
-  const remaining = [...selected, ...observed.objects.filter((one) => !replaced.has(targetKey(one)))];
+  const appliedOrDeletedKeys = new Set([...selected, ...deleted].map(targetKey));
+  const remaining = [...selected, ...observed.objects.filter((one) => !appliedOrDeletedKeys.has(targetKey(one)))];
   return remaining.filter(isTopWorkload).flatMap((workload) =>
     requirementsOf(workload).flatMap(({ kind, name, keys }) => {
       const manifest = findIn(selected, kind, workload.namespace, name);
       const live = findIn(observed.objects, kind, workload.namespace, name);
       if (manifest !== undefined) {
-        const applied = valuesIn({ ...(live && lastApplied(live.object)), kind });
+        const lastAppliedValues = valuesIn({ ...(live && lastApplied(live.object)), kind });
         return keys
           .map(String)
-          .filter((key) => applied.has(key) && !valuesIn(manifest.object).has(key))
+          .filter((key) => lastAppliedValues.has(key) && !valuesIn(manifest.object).has(key))
           .map((key) =>
             hazard(
               "in-use",
@@ -54,13 +54,14 @@ export function inUseHazards(comparison: Comparison, deleted: readonly LiveObjec
           );
       }
       const appliedManifest = selected.find((one) => one === workload);
-      const old = appliedManifest && liveOf(appliedManifest);
+      const liveWorkload = appliedManifest && liveOf(appliedManifest);
       const mayExist =
         live ||
         findIn(bundle.manifests, kind, workload.namespace, name) ||
         observed.unreadable.some((one) => one.kind.kind === kind);
-      if (bundle.project === undefined || mayExist || old === undefined || isKind(old, "Job")) return [];
-      if (requirementsOf(old).some((one) => one.kind === kind && one.name === name)) return [];
+      if (bundle.project === undefined || mayExist || liveWorkload === undefined || isKind(liveWorkload, "Job"))
+        return [];
+      if (requirementsOf(liveWorkload).some((one) => one.kind === kind && one.name === name)) return [];
       const message = `the ${kind} ${name} does not exist, so ${workload.name} would stop and could not start again`;
       return [hazard("in-use", [kind.toLowerCase(), name], message, `Create the ${kind} first`)];
     }),

@@ -24,7 +24,7 @@ export function ownerHazards(comparison: Comparison): Hazard[] {
       []
     );
   });
-  return [...[takenDeployment(comparison) ?? []].flat(), ...objects];
+  return [...[deploymentTakeoverHazard(comparison) ?? []].flat(), ...objects];
 }
 
 function isUnchanged({ object }: Manifest, live: LiveObject | undefined): boolean {
@@ -40,7 +40,7 @@ function sourceOwnerHazard(name: string, description: string, { type }: Owner): 
   return hazard("owner", ["source", name], `the source ${name} deploys ${description}`, remedy);
 }
 
-function takenDeployment(comparison: Comparison): Hazard | undefined {
+function deploymentTakeoverHazard(comparison: Comparison): Hazard | undefined {
   const { observed, bundle, selected, liveOf } = comparison;
   const { record } = observed;
   if (record === undefined) return undefined;
@@ -49,12 +49,12 @@ function takenDeployment(comparison: Comparison): Hazard | undefined {
   const title = `the ${type === "compose" ? "project" : "deployment"} ${name} in the namespace ${namespace}`;
   if (record.owner.type === "source" && !isSameOwner(record.owner, owner))
     return sourceOwnerHazard(record.owner.name, title, owner);
-  const wanted = bundle.projectName;
-  if (wanted !== undefined && isOtherProject(name, wanted))
+  const newProjectName = bundle.projectName;
+  if (newProjectName !== undefined && isOtherProject(name, newProjectName))
     return hazard(
       "owner",
       ["project", name],
-      `${wanted} would take the services and volumes of ${title}`,
+      `${newProjectName} would take the services and volumes of ${title}`,
       `If both are the same project, name it ${name}. Otherwise choose another name or namespace`,
     );
   if (owner.type === "user" || record.owner.type === "source" || record.isReleased || record.objects.length === 0)
@@ -88,11 +88,11 @@ export function competingDeployments(
 export function displacedDeployment(comparison: Comparison, manifest: Manifest, live: LiveObject) {
   const { observed } = comparison;
   const ownEntry = observed.record?.objects.find((one) => keyOf(one) === targetKey(live) && !one.isOrphan);
-  const isCommon = isKind(manifest, "Namespace") || manifest.namespace === undefined;
+  const isClusterScoped = isKind(manifest, "Namespace") || manifest.namespace === undefined;
   return competingDeployments(observed, live).find(({ record, takeovers }) => {
     if (ownEntry !== undefined && (ownEntry.takeovers ?? 0) >= takeovers) return false;
     if (record.owner.type === "source" && isSameOwner(record.owner, ownerOf(comparison))) return false;
-    return !(isUnchanged(manifest, live) && (isCommon || record.owner.type === "user"));
+    return !(isUnchanged(manifest, live) && (isClusterScoped || record.owner.type === "user"));
   });
 }
 
@@ -130,12 +130,12 @@ function projectLabelHazard({ bundle }: Comparison, manifest: Manifest, live: Li
       `${description} was not created from a Compose file`,
       separationRemedy,
     );
-  const ifRenamed =
+  const renameHint =
     bundle.project === undefined ? "" : `. If both are the same project, set COMPOSE_PROJECT_NAME=${liveProject}`;
   return hazard(
     "owner",
     ["project", liveProject],
     `${description} belongs to the project ${liveProject}`,
-    separationRemedy + ifRenamed,
+    separationRemedy + renameHint,
   );
 }

@@ -11,7 +11,10 @@ const files = (...manifests: string[]) => ({ manifests, prunes: true });
 const login = files(ingress("a", "auth-type: basic"));
 const withAllowList = (range: string) => files(ingress("a", `whitelist-source-range: ${range}`));
 const withNetworkPolicy = files(policy("p"), workload("db"));
-const internal = { services: service("db", "networks: [back]"), networks: "back: {internal: true}, front: {}" };
+const onInternalNetwork = {
+  services: service("db", "networks: [back]"),
+  networks: "back: {internal: true}, front: {}",
+};
 
 /**
  * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
@@ -40,12 +43,12 @@ const cases: Case[] = [
   ],
   [
     "a network that is no longer internal",
-    [internal, { ...internal, networks: "back: {}" }],
+    [onInternalNetwork, { ...onInternalNetwork, networks: "back: {}" }],
     ["restriction:network:db"],
   ],
   [
     "a service that joins a network",
-    [internal, { ...internal, services: service("db", "networks: [back, front]") }],
+    [onInternalNetwork, { ...onInternalNetwork, services: service("db", "networks: [back, front]") }],
     [],
   ],
   ["a published port", [{ services: service("db") }, { services: service("db", 'ports: ["80:80"]') }], []],

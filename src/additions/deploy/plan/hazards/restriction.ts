@@ -25,7 +25,7 @@ import { podTemplateOf, selects } from "../usage.ts";
  * objects that the deploy deletes.
  */
 export function restrictionHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
-  return [...openedRoutes(comparison), ...openedServices(comparison), ...openedWorkloads(comparison, deleted)];
+  return [...ingressHazards(comparison), ...serviceHazards(comparison), ...networkPolicyHazards(comparison, deleted)];
 }
 
 /** Returns the live objects of the given kind that are in the new files or were part of the previous deploy. */
@@ -37,24 +37,24 @@ function ownObjects({ observed, bundle }: Comparison, kind: string): LiveObject[
 /** Returns the annotations that the object will have after the apply. An apply preserves manually added annotations. */
 function annotationsAfter(manifest: Manifest, live: LiveObject | undefined): Record<string, string> {
   const applied = fieldOf(live && lastApplied(live.object), "metadata", "annotations");
-  const added = Object.entries(live?.object.metadata?.annotations ?? {}).filter(
+  const manualAnnotations = Object.entries(live?.object.metadata?.annotations ?? {}).filter(
     ([key]) => !(isRecord(applied) && key in applied),
   );
-  return { ...Object.fromEntries(added), ...manifest.object.metadata?.annotations };
+  return { ...Object.fromEntries(manualAnnotations), ...manifest.object.metadata?.annotations };
 }
 
-function openedRoutes(comparison: Comparison): Hazard[] {
+function ingressHazards(comparison: Comparison): Hazard[] {
   const ingresses = comparison.selected.filter((one) => isKind(one, "Ingress"));
   return ownObjects(comparison, "Ingress").flatMap((old) =>
     ingresses.flatMap((manifest) => {
       const live = comparison.liveOf(manifest);
       const rules = accessRules(annotationsAfter(manifest, live));
-      const lifted = accessRules(old.object.metadata?.annotations).filter((rule) => !rules.includes(rule));
+      const removedRestrictions = accessRules(old.object.metadata?.annotations).filter((rule) => !rules.includes(rule));
       const route = routesOf(manifest.object).find(
         (one) => live === old || (routesOf(old.object).includes(one) && !routesOf(live?.object ?? {}).includes(one)),
       );
-      if (lifted.length === 0 || route === undefined) return [];
-      const message = `${route} would stay reachable without the restriction of the Ingress ${old.name} (${lifted.join(", ")})`;
+      if (removedRestrictions.length === 0 || route === undefined) return [];
+      const message = `${route} would stay reachable without the restriction of the Ingress ${old.name} (${removedRestrictions.join(", ")})`;
       return [
         hazard(
           "restriction",
@@ -67,7 +67,7 @@ function openedRoutes(comparison: Comparison): Hazard[] {
   );
 }
 
-function openedServices({ selected, liveOf }: Comparison): Hazard[] {
+function serviceHazards({ selected, liveOf }: Comparison): Hazard[] {
   const isLimited = (object: unknown) => {
     const ranges = listAt(object, "spec", "loadBalancerSourceRanges").join();
     return ranges !== "" && !admitsAll(ranges);
@@ -85,10 +85,10 @@ function openedServices({ selected, liveOf }: Comparison): Hazard[] {
     );
 }
 
-function openedWorkloads(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
+function networkPolicyHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
   const { observed, selected, changes, bundle } = comparison;
-  const replaced = new Set([...selected, ...deleted].map(targetKey));
-  const untouched = observed.objects.filter((one) => !replaced.has(targetKey(one)));
+  const appliedOrDeletedKeys = new Set([...selected, ...deleted].map(targetKey));
+  const untouched = observed.objects.filter((one) => !appliedOrDeletedKeys.has(targetKey(one)));
   const policiesIn = (objects: readonly LiveObject[]) => objects.filter((one) => isKind(one, "NetworkPolicy"));
   const [before, after] = [policiesIn(observed.objects), policiesIn([...selected, ...untouched])];
   const findRestrictingPolicy = (policies: readonly LiveObject[], workload: LiveObject, direction: Direction) => {
@@ -107,7 +107,7 @@ function openedWorkloads(comparison: Comparison, deleted: readonly LiveObject[])
   ];
   // A service that joins another Compose network or another service's pod is meant to gain that access, so this is not
   // a hazard.
-  const joins = (old: LiveObject, next: LiveObject) =>
+  const joinsNetwork = (old: LiveObject, next: LiveObject) =>
     bundle.project !== undefined &&
     Object.keys(podTemplateOf(next.object)?.labels ?? {}).some(
       (key) => podTemplateOf(old.object)?.labels[key] === undefined,
@@ -118,7 +118,7 @@ function openedWorkloads(comparison: Comparison, deleted: readonly LiveObject[])
       if (
         policy === undefined ||
         findRestrictingPolicy(after, next, direction) ||
-        (direction === "Egress" && joins(old, next))
+        (direction === "Egress" && joinsNetwork(old, next))
       )
         return [];
       const traffic = direction === "Ingress" ? "connections to" : "connections from";

@@ -14,14 +14,14 @@ import {
 
 const withVolume = (name: string, volume = "data:/data") => ({ services: serviceWithVolumes(name, volume) });
 const port = (name: string, text = "80:80") => ({ services: service(name, `ports: ["${text}"]`) });
-const onNode = { ...withVolume("db", "/srv/db:/data"), node: "n1" };
+const dbOnNode = { ...withVolume("db", "/srv/db:/data"), node: "n1" };
 const blog = { name: "blog", namespace: "blog" };
-const media = { ...onNode, ...blog, services: service("tv", 'volumes: ["/srv/db:/tv"]', "tv:1") };
-const uploads = (name: string) => ({ ...withVolume(name), name, volumes: "data: {name: uploads}" });
-const scaled = (count: number) => ({ services: service("db", `volumes: [/data], scale: ${count}`) });
+const tvInOtherProject = { ...dbOnNode, ...blog, services: service("tv", 'volumes: ["/srv/db:/tv"]', "tv:1") };
+const withUploadsClaim = (name: string) => ({ ...withVolume(name), name, volumes: "data: {name: uploads}" });
+const withReplicas = (count: number) => ({ services: service("db", `volumes: [/data], scale: ${count}`) });
 const manifests = (name: string) => ({ manifests: [claim("a"), workloadWithPvc(name, "a")] });
 
-const stopped = (name: string) => ({
+const stoppedManifests = (name: string) => ({
   manifests: manifests(name).manifests.map((text) =>
     text.replace(
       `{name: ${name}}, spec: {`,
@@ -46,15 +46,15 @@ const inDirectory = (name: string, path: string) => ({ ...withVolume(name, `${pa
  * stored description of the previous deploy.
  */
 const cases: Case[] = [
-  ["another project in a subdirectory", [onNode, { ...inDirectory("pg", "/srv/db/pg"), ...blog }], ["writer:pg:db"]],
-  ["another project in the parent", [onNode, { ...inDirectory("pg", "/srv"), ...blog }], ["writer:pg:db"]],
-  ["another project in a directory with a longer name", [onNode, { ...inDirectory("pg", "/srv/db2"), ...blog }], []],
+  ["another project in a subdirectory", [dbOnNode, { ...inDirectory("pg", "/srv/db/pg"), ...blog }], ["writer:pg:db"]],
+  ["another project in the parent", [dbOnNode, { ...inDirectory("pg", "/srv"), ...blog }], ["writer:pg:db"]],
+  ["another project in a directory with a longer name", [dbOnNode, { ...inDirectory("pg", "/srv/db2"), ...blog }], []],
   [
     "a mount that widens to another project's directory",
-    [onNode, { ...inDirectory("pg", "/srv/pg"), ...blog }, { ...inDirectory("pg", "/srv"), ...blog }],
+    [dbOnNode, { ...inDirectory("pg", "/srv/pg"), ...blog }, { ...inDirectory("pg", "/srv"), ...blog }],
     ["data:pg:/data", "writer:pg:db"],
   ],
-  ["a nested directory, once confirmed", [onNode, { ...inDirectory("pg", "/srv"), ...blog }, onNode], []],
+  ["a nested directory, once confirmed", [dbOnNode, { ...inDirectory("pg", "/srv"), ...blog }, dbOnNode], []],
   ["a renamed service with a database file", [withMountedFile("db"), withMountedFile("pg")], ["writer:pg:db"]],
   ["a renamed service", [withVolume("db"), withVolume("pg")], ["writer:pg:db"]],
   [
@@ -84,31 +84,39 @@ const cases: Case[] = [
     [withVolume("db"), { services: service("db", 'volumes: ["data:/data"], restart: "no"') }],
     [],
   ],
-  ["the project in another namespace", [onNode, { ...onNode, namespace: "default" }], ["writer:db:db"]],
+  ["the project in another namespace", [dbOnNode, { ...dbOnNode, namespace: "default" }], ["writer:db:db"]],
   [
     "the project returns to its namespace",
-    [onNode, down, { ...onNode, namespace: "default" }, onNode],
+    [dbOnNode, down, { ...dbOnNode, namespace: "default" }, dbOnNode],
     ["writer:db:db"],
   ],
-  ["another project on the directory", [onNode, media], ["writer:tv:db"]],
-  ["another project on the directory again", [onNode, media, (one) => one.remove(/deployments\/tv/), media], []],
+  ["another project on the directory", [dbOnNode, tvInOtherProject], ["writer:tv:db"]],
   [
-    "another project reads the directory",
-    [onNode, { ...onNode, ...blog, ...withVolume("db", "/srv/db:/data:ro") }],
+    "another project on the directory again",
+    [dbOnNode, tvInOtherProject, (one) => one.remove(/deployments\/tv/), tvInOtherProject],
     [],
   ],
-  ["another project on another node", [onNode, { ...onNode, ...blog, node: "n2" }], []],
-  ["another project on the claim", [uploads("a"), uploads("b")], ["writer:b:a"]],
-  ["replicas on an anonymous volume", [scaled(1), scaled(2)], ["writer:db:/data"]],
-  ["replicas that get an anonymous volume", [{ services: service("db", "scale: 2") }, scaled(2)], ["writer:db:/data"]],
-  ["replicas on an anonymous volume, after down", [scaled(2), down, scaled(2)], []],
+  [
+    "another project reads the directory",
+    [dbOnNode, { ...dbOnNode, ...blog, ...withVolume("db", "/srv/db:/data:ro") }],
+    [],
+  ],
+  ["another project on another node", [dbOnNode, { ...dbOnNode, ...blog, node: "n2" }], []],
+  ["another project on the claim", [withUploadsClaim("a"), withUploadsClaim("b")], ["writer:b:a"]],
+  ["replicas on an anonymous volume", [withReplicas(1), withReplicas(2)], ["writer:db:/data"]],
+  [
+    "replicas that get an anonymous volume",
+    [{ services: service("db", "scale: 2") }, withReplicas(2)],
+    ["writer:db:/data"],
+  ],
+  ["replicas on an anonymous volume, after down", [withReplicas(2), down, withReplicas(2)], []],
   [
     "replicas on an anonymous volume, after stop and without a record",
-    [scaled(2), dropDeploymentRecords, stop, scaled(2)],
+    [withReplicas(2), dropDeploymentRecords, stop, withReplicas(2)],
     [],
   ],
   ["a renamed Deployment", [manifests("db"), manifests("pg")], ["writer:pg:db"]],
-  ["a renamed Deployment that was stopped", [stopped("db"), manifests("pg")], ["writer:pg:db"]],
+  ["a renamed Deployment that was stopped", [stoppedManifests("db"), manifests("pg")], ["writer:pg:db"]],
   ["a renamed Deployment, with pruning", [manifests("db"), { ...manifests("pg"), prunes: true }], []],
 ];
 

@@ -58,21 +58,21 @@ const runsNow = (one: LiveObject) => isTopWorkload(one) && isActive(one) && !isK
 export function dataHandover(comparison: Comparison, leftovers: Leftovers, pruned: readonly LiveObject[]): Handover {
   const { bundle, selected } = comparison;
   const stopped: LiveObject[] = [];
-  const hazards = scaledVolumes(comparison);
+  const hazards = anonymousVolumeHazards(comparison);
   for (const { manifest, other, successor, mount } of conflicts(comparison, leftovers)) {
     const { kind, name, namespace } = other;
     const isOurs = namespace === bundle.namespace && isServiceOf(bundle.project, other);
     const conflictText = mount ? `write to ${describeBacking(mount.backing)} (${mount.path})` : "run the same service";
-    const add = (rival: string, remedy: string) => {
+    const addHazard = (rival: string, remedy: string) => {
       const message = `${manifest.name} would start beside ${rival}, and both would ${conflictText}`;
       hazards.push(hazard("writer", [manifest.name, name], message, remedy));
     };
     if (pruned.includes(other) || (isOurs && successor && selected.includes(successor))) stopped.push(other);
     else if (leftovers.orphans.includes(other))
-      add(`${name}, which is no longer in the files`, orphanRemedy(comparison, other));
-    else if (isOurs && (successor || !mount)) add(`the old version of ${name}`, `Deploy ${name} too`);
+      addHazard(`${name}, which is no longer in the files`, orphanRemedy(comparison, other));
+    else if (isOurs && (successor || !mount)) addHazard(`the old version of ${name}`, `Deploy ${name} too`);
     else if (!isOurs && !successor && !wasShared(comparison, manifest, other, mount))
-      add(
+      addHazard(
         `the ${kind.kind} ${name}${projectOf(other) ? ` of the project ${projectOf(other)}` : ""} in the namespace ${namespace}`,
         `If both are the same app, deploy it there (-n ${namespace}). Otherwise use other data, or mount it read-only`,
       );
@@ -162,12 +162,12 @@ function wasShared({ changes }: Comparison, manifest: Manifest, other: LiveObjec
 }
 
 /** Reports replicas that would share an anonymous volume, although Docker gives each replica its own. */
-function scaledVolumes({ changes }: Comparison): Hazard[] {
+function anonymousVolumeHazards({ changes }: Comparison): Hazard[] {
   return changes.flatMap(({ next, before }) => {
     if (!next.isScaled) return [];
-    const shared = before?.isScaled ? before.mounts : [];
+    const alreadySharedMounts = before?.isScaled ? before.mounts : [];
     return next.mounts
-      .filter(({ backing }) => !shared.some((one) => isSameBacking(one.backing, backing)))
+      .filter(({ backing }) => !alreadySharedMounts.some((one) => isSameBacking(one.backing, backing)))
       .filter(
         ({ identity, backing, isWritable }) => identity?.type === "anonymous" && backing.type === "claim" && isWritable,
       )

@@ -22,10 +22,10 @@ import { dataOf } from "../usage.ts";
  */
 function isCopyOf(pod: AnyObject, workload: AnyObject): boolean {
   const [podContainer] = containersOf(pod);
-  const isMarked = pod.metadata?.labels?.[oneOffCopyLabel] !== undefined;
+  const hasCopyLabel = pod.metadata?.labels?.[oneOffCopyLabel] !== undefined;
   return containersOf(workload).some(
     ({ name, image, command = [], args = [] }) =>
-      (isMarked && name === podContainer?.name) ||
+      (hasCopyLabel && name === podContainer?.name) ||
       ((name === podContainer?.name || image === podContainer?.image) &&
         equalJson([command, args], [podContainer?.command ?? [], podContainer?.args ?? []])),
   );
@@ -35,11 +35,11 @@ function isCopyOf(pod: AnyObject, workload: AnyObject): boolean {
  * Returns a hazard (a risky change that the user must confirm) for each workload that is about to start while a one-off
  * pod runs the same process on the same volumes.
  */
-export function oneOffHazards(objects: readonly LiveObject[], starting: readonly LiveObject[]): Hazard[] {
+export function oneOffHazards(objects: readonly LiveObject[], startingWorkloads: readonly LiveObject[]): Hazard[] {
   const pods = objects.filter(
     (one) => isKind(one, "Pod") && isActive(one) && one.object.metadata?.labels?.[oneOffLabel] !== undefined,
   );
-  return starting.flatMap((workload) => {
+  return startingWorkloads.flatMap((workload) => {
     const { name, namespace, object } = workload;
     const copy = pods.find(
       (pod) =>
@@ -66,11 +66,11 @@ function runsAgain(live: AnyObject, next: AnyObject): boolean {
 
 /** Returns the one-off hazards for the workloads that a deploy would start. */
 export function deployedOneOffHazards({ observed, selected, liveOf, options }: Comparison): Hazard[] {
-  const starting = selected.filter((manifest) => {
+  const startingWorkloads = selected.filter((manifest) => {
     const live = liveOf(manifest);
     if (!isTopWorkload(manifest) || !isActive(manifest)) return false;
     if (live === undefined || !isFinished(live.object)) return live === undefined || !isActive(live);
     return options.recreatedJobs?.includes(manifest.name) === true || runsAgain(live.object, manifest.object);
   });
-  return oneOffHazards(observed.objects, starting);
+  return oneOffHazards(observed.objects, startingWorkloads);
 }

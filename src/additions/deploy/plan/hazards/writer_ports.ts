@@ -60,18 +60,18 @@ function heldPorts({ observed, bundle, selected, liveOf }: Comparison, leftovers
   );
   return selected.flatMap((requester) => {
     const currentPorts = portsOf(liveOf(requester)?.object ?? {});
-    const isAssigned =
+    const holdsCurrentPorts =
       !isKind(requester, "Service") || fieldOf(liveOf(requester)?.object, "status", "loadBalancer", "ingress");
-    const wanted = portsOf(requester.object).filter((port) => !isAssigned || !currentPorts.includes(port));
+    const neededPorts = portsOf(requester.object).filter((port) => !holdsCurrentPorts || !currentPorts.includes(port));
     return holders.flatMap((holder): [LiveObject, Manifest, string][] => {
-      const port = wanted.find((one) => portsOf(holder.object).some((held) => isSamePort(held, one)));
-      const isListed = bundle.manifests.some(
+      const port = neededPorts.find((one) => portsOf(holder.object).some((held) => isSamePort(held, one)));
+      const holderKeepsPort = bundle.manifests.some(
         (one) =>
           targetKey(one) === targetKey(holder) &&
           port &&
           portsOf(one.object).some((listedPort) => isSamePort(listedPort, port)),
       );
-      return port === undefined || isListed ? [] : [[holder, requester, port]];
+      return port === undefined || holderKeepsPort ? [] : [[holder, requester, port]];
     });
   });
 }

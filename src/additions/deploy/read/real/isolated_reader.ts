@@ -53,9 +53,9 @@ async function readInChild(options: IsolatedReaderOptions, input: DeployInput): 
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => /^(HOME$|DENO_(DIR|NO_))/.test(name)));
   const child = spawn(executable, args, { cwd: "/", env, stdio: "pipe" });
   const closed = new Promise<number | null>((resolve, reject) => child.on("error", reject).on("close", resolve));
-  let exceeded: string | undefined;
+  let exceededLimit: string | undefined;
   const stop = (limit: string) => {
-    exceeded ??= limit;
+    exceededLimit ??= limit;
     child.kill("SIGKILL");
   };
   // Make the child the OOM killer's first choice, in case the host runs out of memory between two memory checks.
@@ -72,14 +72,14 @@ async function readInChild(options: IsolatedReaderOptions, input: DeployInput): 
   const deadline = clock.schedule(timeoutMs, () => stop(`more than ${timeoutMs / 1000} s`));
 
   const output: Buffer[] = [];
-  let [outputBytes, errors] = [0, ""];
+  let [outputBytes, stderrText] = [0, ""];
   child.stdout.on("data", (chunk: Buffer) => {
     outputBytes += chunk.length;
     if (outputBytes > maxOutputBytes) stop(`more than ${maxOutputBytes >> 20} MiB for the result`);
     else output.push(chunk);
   });
   child.stderr.on("data", (chunk: Buffer) => {
-    errors = (errors + chunk.toString()).slice(0, 300);
+    stderrText = (stderrText + chunk.toString()).slice(0, 300);
   });
   const entries = [...input.files];
   const header: InputHeader = {
@@ -97,9 +97,9 @@ async function readInChild(options: IsolatedReaderOptions, input: DeployInput): 
     deadline.cancel();
     memoryTimer?.cancel();
   });
-  if (exceeded !== undefined) return failedRead(`reading the files takes ${exceeded}. ${advice}`);
+  if (exceededLimit !== undefined) return failedRead(`reading the files takes ${exceededLimit}. ${advice}`);
   if (code !== 0)
-    throw new Error(`cannot read the files: ${errors.trim() || `the process was stopped by ${child.signalCode}`}`);
+    throw new Error(`cannot read the files: ${stderrText.trim() || `the process was stopped by ${child.signalCode}`}`);
   // Safe cast: the child has printed a ReadResult.
   return parseJson(Buffer.concat(output).toString()) as ReadResult;
 }

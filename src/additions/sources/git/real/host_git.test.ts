@@ -28,7 +28,7 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
   let ca: string;
   let server: ReturnType<typeof Bun.serve>;
   let onHang = () => {};
-  const requested: string[] = [];
+  const requestedPaths: string[] = [];
 
   const runLocalGit = async (...args: string[]) =>
     (await Bun.$`git -c user.name=Ada -c user.email=ada@example.com ${args}`.cwd(directory).text()).trim();
@@ -39,7 +39,7 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
 
   async function respond(request: Request): Promise<Response> {
     const { pathname, search } = new URL(request.url);
-    requested.push(pathname);
+    requestedPaths.push(pathname);
     const text = { "content-type": "text/plain" };
     if (pathname.startsWith("/moved")) return Response.redirect(`/target/info/refs${search}`, 302);
     if (pathname.startsWith("/private")) return new Response("confidential", { status: 500, headers: text });
@@ -125,7 +125,7 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
       [...expected, "redirect", "HTTP status 500"].map((text) => expect.stringContaining(text)),
     );
     expect(messages.join()).not.toContain("confidential");
-    expect(requested).not.toContain("/target/info/refs");
+    expect(requestedPaths).not.toContain("/target/info/refs");
   }, 30_000);
 
   test("a download above the limit is stopped", async () => {
@@ -159,7 +159,7 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
       });
     const abort = new AbortController();
     const result = git.resolve(target, undefined, abort.signal).catch(String);
-    while (!requested.some((path) => path.startsWith("/hang-second")))
+    while (!requestedPaths.some((path) => path.startsWith("/hang-second")))
       await new Promise<void>((resolve) => {
         onHang = resolve;
       });

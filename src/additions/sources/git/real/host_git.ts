@@ -17,7 +17,7 @@ import {
   parseRemoteRef,
   parseTree,
   refPatterns,
-  tooManyFiles,
+  tooManyFilesError,
 } from "../git_output.ts";
 import { type Connection, gitSettings } from "../git_settings.ts";
 import { limitedGit } from "../limited_git.ts";
@@ -49,35 +49,43 @@ export function hostGit(options: HostGitOptions): Git {
       ),
 
     fetch: (remote, ref, signal, use) =>
-      withSandbox(remote, options, options.timeoutMs ?? fetchTimeoutMs, signal, async ({ git, url, onDisk }) => {
-        const directory = await onDisk();
-        const format = ref.commitId.length === 64 ? ["--object-format=sha256"] : [];
-        await git(["init", "--quiet", "--bare", "--template=", ...format, directory]);
-        const inRepository = (args: readonly string[], runOptions?: RunOptions) =>
-          git([`--git-dir=${directory}`, ...args], runOptions);
-        const flags = ["--quiet", "--depth=1", "--no-tags", "--no-recurse-submodules"];
-        await inRepository(["fetch", ...flags, "--", url, `+${ref.name}:refs/fetched`]);
-        const commit = parseCommit(
-          String(await inRepository(["log", "-1", `--format=${commitFormat}`, "refs/fetched"])),
-        );
-        const listing = await inRepository(["ls-tree", "-r", "-l", "-z", "refs/fetched"], { tooLong: tooManyFiles });
-        return use({
-          commit,
-          entries: parseTree(String(listing)),
-          readBlobs: async (blobs) => {
-            const input = [...new Set(blobs.map(({ id }) => `${id}\n`))].join("");
-            const maxBytes = blobs.reduce((sum, { size }) => sum + size + 128, 0);
-            return parseBlobs(await inRepository(["cat-file", "--batch"], { input, maxBytes }));
-          },
-        });
-      }),
+      withSandbox(
+        remote,
+        options,
+        options.timeoutMs ?? fetchTimeoutMs,
+        signal,
+        async ({ git, url, createDirectory }) => {
+          const directory = await createDirectory();
+          const format = ref.commitId.length === 64 ? ["--object-format=sha256"] : [];
+          await git(["init", "--quiet", "--bare", "--template=", ...format, directory]);
+          const gitInRepository = (args: readonly string[], runOptions?: RunOptions) =>
+            git([`--git-dir=${directory}`, ...args], runOptions);
+          const flags = ["--quiet", "--depth=1", "--no-tags", "--no-recurse-submodules"];
+          await gitInRepository(["fetch", ...flags, "--", url, `+${ref.name}:refs/fetched`]);
+          const commit = parseCommit(
+            String(await gitInRepository(["log", "-1", `--format=${commitFormat}`, "refs/fetched"])),
+          );
+          const listing = await gitInRepository(["ls-tree", "-r", "-l", "-z", "refs/fetched"], {
+            outputLimitError: tooManyFilesError,
+          });
+          return use({
+            commit,
+            entries: parseTree(String(listing)),
+            readBlobs: async (blobs) => {
+              const input = [...new Set(blobs.map(({ id }) => `${id}\n`))].join("");
+              const maxBytes = blobs.reduce((sum, { size }) => sum + size + 128, 0);
+              return parseBlobs(await gitInRepository(["cat-file", "--batch"], { input, maxBytes }));
+            },
+          });
+        },
+      ),
   });
 }
 
 interface RunOptions {
   readonly input?: string;
   readonly maxBytes?: number;
-  readonly tooLong?: () => SourceError;
+  readonly outputLimitError?: () => SourceError;
 }
 
 interface Sandbox {
@@ -85,7 +93,7 @@ interface Sandbox {
   /** Resolves to git's standard output. */
   git(args: readonly string[], options?: RunOptions): Promise<Buffer>;
   /** Creates an empty directory that git can write to. */
-  onDisk(): Promise<string>;
+  createDirectory(): Promise<string>;
 }
 
 async function withSandbox<T>(
@@ -100,11 +108,11 @@ async function withSandbox<T>(
   for (const program of ["prlimit", "setpriv"]) requireProgram(program, "util-linux", path);
   const connection = await checkedConnection(remote, options);
   const isRoot = process.getuid?.() === 0;
-  const created: string[] = [];
+  const temporaryDirectories: string[] = [];
   // Root owns these directories, so git cannot replace a path that root writes to.
   const temporaryDirectory = async (parent: string) => {
     const directory = await mkdtemp(join(existsSync(parent) ? parent : tmpdir(), directoryPrefix));
-    created.push(directory);
+    temporaryDirectories.push(directory);
     if (isRoot) await chmod(directory, 0o711);
     return directory;
   };
@@ -126,7 +134,7 @@ async function withSandbox<T>(
       url,
       git: (args, runOptions = {}) =>
         run([...wrapper, ...args], { ...runOptions, env, cwd: home, timeoutMs, signal, url: connection.url }),
-      onDisk: async () => {
+      createDirectory: async () => {
         await Promise.all(["/dev/shm", "/var/tmp"].map(removeAbandoned));
         const directory = join(await temporaryDirectory("/var/tmp"), "repository");
         await mkdir(directory, { mode: 0o700 });
@@ -135,7 +143,7 @@ async function withSandbox<T>(
       },
     });
   } finally {
-    for (const directory of created) await rm(directory, { recursive: true, force: true, maxRetries: 3 });
+    for (const directory of temporaryDirectories) await rm(directory, { recursive: true, force: true, maxRetries: 3 });
   }
 }
 
@@ -151,15 +159,15 @@ async function checkedConnection({ url: text, credentials }: Remote, options: Ho
   const url = parseRepositoryUrl(text);
   const isHttp = url.transport === "https" || url.transport === "http";
   const proxy = isHttp && URL.canParse(url.text) ? proxyFor(url.text, options.environment) : undefined;
-  const found = await addressesOf(url.host);
-  if (found.length === 0 && proxy === undefined)
+  const resolvedAddresses = await addressesOf(url.host);
+  if (resolvedAddresses.length === 0 && proxy === undefined)
     throw new SourceError(
       "Unreachable",
       `cannot resolve the host name ${url.host}. Check the URL and the server's DNS`,
     );
-  if (found.some(isForbiddenAddress))
+  if (resolvedAddresses.some(isForbiddenAddress))
     throw new SourceError("Invalid", `${url.host} is a link-local or reserved address, which a source may not use`);
-  return { url, credentials, proxy, addresses: proxy === undefined ? found : [] };
+  return { url, credentials, proxy, addresses: proxy === undefined ? resolvedAddresses : [] };
 }
 
 /**
@@ -198,10 +206,12 @@ interface ProcessOptions extends RunOptions {
 
 function run(args: readonly string[], options: ProcessOptions): Promise<Buffer> {
   const { env, cwd, timeoutMs, signal, url, input, maxBytes = maxListingBytes } = options;
-  const { tooLong = () => new SourceError("TooLarge", `${url.host} sent more data than is allowed`) } = options;
-  const unreachable = (reason: string) => new SourceError("Unreachable", `cannot read from ${url.host}: ${reason}`);
-  const cancelled = () => unreachable("the request was cancelled");
-  if (signal.aborted) return Promise.reject(cancelled());
+  const { outputLimitError = () => new SourceError("TooLarge", `${url.host} sent more data than is allowed`) } =
+    options;
+  const unreachableError = (reason: string) =>
+    new SourceError("Unreachable", `cannot read from ${url.host}: ${reason}`);
+  const cancelledError = () => unreachableError("the request was cancelled");
+  if (signal.aborted) return Promise.reject(cancelledError());
   return new Promise((resolve, reject) => {
     // Start a new session, so that git has no terminal to prompt on, and so that ssh and git's helpers can be killed as
     // one process group.
@@ -218,10 +228,12 @@ function run(args: readonly string[], options: ProcessOptions): Promise<Buffer> 
         // It has already exited.
       }
     };
-    const abort = () => kill(cancelled());
+    const abort = () => kill(cancelledError());
     const timer = setTimeout(
       () =>
-        kill(unreachable(`it did not finish responding within ${timeoutMs / 1000} s. Check the URL and the network`)),
+        kill(
+          unreachableError(`it did not finish responding within ${timeoutMs / 1000} s. Check the URL and the network`),
+        ),
       timeoutMs,
     );
     signal.addEventListener("abort", abort, { once: true });
@@ -233,7 +245,7 @@ function run(args: readonly string[], options: ProcessOptions): Promise<Buffer> 
     };
     child.stdout.on("data", (chunk: Buffer) => {
       size += chunk.length;
-      if (size > maxBytes) kill(tooLong());
+      if (size > maxBytes) kill(outputLimitError());
       else chunks.push(chunk);
     });
     child.stderr.on("data", (chunk: Buffer) => {

@@ -34,11 +34,11 @@ const thawHistoryMs = 3_600_000;
  */
 const guardScript = `trap '' TERM HUP INT; timeout --foreground -s KILL "$0" cat >/dev/null; sleep 1; exec "$@"`;
 
-const Inspected = z.object({ State: z.object({ Paused: z.boolean() }) });
+const InspectResponse = z.object({ State: z.object({ Paused: z.boolean() }) });
 
 async function isPaused(docker: DockerConnection, id: string): Promise<boolean> {
   try {
-    return Inspected.parse(await docker.request("GET", `/containers/${id}/json`)).State.Paused;
+    return InspectResponse.parse(await docker.request("GET", `/containers/${id}/json`)).State.Paused;
   } catch (error) {
     if (error instanceof Error && "statusCode" in error && error.statusCode === 404) return false;
     throw error;

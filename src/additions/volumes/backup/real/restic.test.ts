@@ -30,15 +30,15 @@ test("a missing restic is reported with the command that installs it", async () 
 });
 
 describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () => {
-  let to = "";
+  let destination = "";
   let volume = "";
   let snapshot: Snapshot;
   const password = "the password";
-  const open = (changes = {}) => restic.open({ to, password, ...changes }, signal);
+  const open = (changes = {}) => restic.open({ to: destination, password, ...changes }, signal);
 
   beforeAll(async () => {
-    to = await mkdtemp(`${tmpdir()}/wherry-restic-test-`);
-    volume = `${to}/cache/-data [1]`;
+    destination = await mkdtemp(`${tmpdir()}/wherry-restic-test-`);
+    volume = `${destination}/cache/-data [1]`;
     for (const name of ["a*", "ab", "cache", "ab/cache"]) {
       await mkdir(`${volume}/${name}`, { recursive: true });
       await writeFile(`${volume}/${name}/file`, name);
@@ -49,24 +49,24 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
     await open().backUpDirectory(volume, { tags: ["kind=volume"], excludes: ["cache"] });
     [snapshot] = (await open().snapshots(["kind=volume"])) as [Snapshot];
   }, 60_000);
-  afterAll(() => rm(to, { recursive: true, force: true }));
+  afterAll(() => rm(destination, { recursive: true, force: true }));
 
   test("restores a volume with its permissions and symlinks, omitting excluded names", async () => {
-    await open().restore(snapshot, `${to}/whole`);
-    const root = `${to}/whole/${snapshot.root}`;
+    await open().restore(snapshot, `${destination}/whole`);
+    const root = `${destination}/whole/${snapshot.root}`;
     expect((await stat(root)).mode & 0o777).toBe(0o750);
     expect((await readdir(root)).sort()).toEqual(["a*", "ab", "link"]);
     expect(await readdir(`${root}/ab`)).toEqual(["file"]);
   }, 60_000);
 
   test("restores a single path literally, and fails if it does not exist", async () => {
-    await open().restore(snapshot, `${to}/part`, { path: "a*" });
-    expect(await readdir(`${to}/part/${snapshot.root}`)).toEqual(["a*"]);
-    expect(await codeOf(open().restore(snapshot, `${to}/part`, { path: "absent" }))).toBe("NotFound");
+    await open().restore(snapshot, `${destination}/part`, { path: "a*" });
+    expect(await readdir(`${destination}/part/${snapshot.root}`)).toEqual(["a*"]);
+    expect(await codeOf(open().restore(snapshot, `${destination}/part`, { path: "absent" }))).toBe("NotFound");
   }, 60_000);
 
   test("preserves the holes of sparse files when restoring and sizing them", async () => {
-    const source = `${to}/sparse`;
+    const source = `${destination}/sparse`;
     await mkdir(`${source}/in [1]`, { recursive: true, mode: 0o751 });
     const sizes = { "in [1]/large": 40e6, small: 5e6 };
     for (const [name, size] of Object.entries(sizes)) {
@@ -81,8 +81,8 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
     await repository.backUpDirectory(source, { tags: ["kind=sparse"] });
     const [sparse] = (await repository.snapshots(["kind=sparse"])) as [Snapshot];
     expect(await repository.sizeBytes(sparse)).toBeLessThan(7e6);
-    await repository.restore(sparse, `${to}/all`);
-    await repository.restore(sparse, `${to}/one`, { path: "in [1]/large" });
+    await repository.restore(sparse, `${destination}/all`);
+    await repository.restore(sparse, `${destination}/one`, { path: "in [1]/large" });
     const metadataOf = async (path: string) => {
       const { mode, mtimeNs } = await stat(path, { bigint: true });
       return { mode, mtimeNs };
@@ -92,14 +92,14 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
       ["all", "twin"],
       ["one", "in [1]/large"],
     ]) {
-      const [original, restored] = [`${source}/${name}`, `${to}/${target}/sparse/${name}`];
+      const [original, restored] = [`${source}/${name}`, `${destination}/${target}/sparse/${name}`];
       expect((await readFile(restored)).equals(await readFile(original))).toBe(true);
       expect((await stat(restored)).blocks).toBeLessThanOrEqual((await stat(original)).blocks + 16);
       expect(await metadataOf(restored)).toEqual(await metadataOf(original));
-      expect(await metadataOf(`${to}/${target}/sparse/in [1]`)).toEqual(await metadataOf(`${source}/in [1]`));
+      expect(await metadataOf(`${destination}/${target}/sparse/in [1]`)).toEqual(await metadataOf(`${source}/in [1]`));
     }
-    expect((await stat(`${to}/all/sparse/twin`)).nlink).toBe(2);
-    expect(await readdir(`${to}/one/sparse`)).toEqual(["in [1]"]);
+    expect((await stat(`${destination}/all/sparse/twin`)).nlink).toBe(2);
+    expect(await readdir(`${destination}/one/sparse`)).toEqual(["in [1]"]);
   }, 120_000);
 
   test("saves a stream only if it is complete", async () => {
@@ -117,30 +117,34 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
   }, 60_000);
 
   test("distinguishes a missing directory, a missing repository and a wrong password", async () => {
-    expect(await codeOf(open().backUpDirectory(`${to}/absent`, { tags: [] }))).toBe("NotFound");
+    expect(await codeOf(open().backUpDirectory(`${destination}/absent`, { tags: [] }))).toBe("NotFound");
     expect(await codeOf(open({ password: "another" }).unlock())).toBe("NoRepository");
-    const other = repositoryLocation({ to, password: "another" });
-    await cp(repositoryLocation({ to, password }), other, { recursive: true });
+    const other = repositoryLocation({ to: destination, password: "another" });
+    await cp(repositoryLocation({ to: destination, password }), other, { recursive: true });
     expect(await codeOf(open({ password: "another" }).snapshots())).toBe("WrongPassword");
   }, 60_000);
 
   test("stops restic at its memory limit", async () => {
-    const endless = (async function* () {
+    const endlessStream = (async function* () {
       for (;;) yield randomBytes(65_536);
     })();
-    const limited = open({ memoryLimitBytes: 1024 ** 2 });
-    expect(await codeOf(limited.backUpStream("dump", endless, { tags: [] }))).toBe("OutOfMemory");
+    const limitedRepository = open({ memoryLimitBytes: 1024 ** 2 });
+    expect(await codeOf(limitedRepository.backUpStream("dump", endlessStream, { tags: [] }))).toBe("OutOfMemory");
   }, 60_000);
 
   test("removes the stale lock of a killed restic, and detects a corrupted pack file", async () => {
-    const location = repositoryLocation({ to, password });
+    const location = repositoryLocation({ to: destination, password });
     const env = { RESTIC_REPOSITORY: location, RESTIC_PASSWORD: password };
     const before = await readdir(`${location}/locks`);
-    const killed = Bun.spawn([Bun.which(program) ?? "", "--no-cache", "backup", "--stdin"], { env, stdin: "pipe" });
+    const resticProcess = Bun.spawn([Bun.which(program) ?? "", "--no-cache", "backup", "--stdin"], {
+      env,
+      stdin: "pipe",
+    });
     const isNewLock = (name: string) => /^[0-9a-f]{64}$/.test(name) && !before.includes(name);
-    while (!(await readdir(`${location}/locks`)).some(isNewLock) && killed.exitCode === null) await Bun.sleep(20);
-    killed.kill("SIGKILL");
-    await killed.exited;
+    while (!(await readdir(`${location}/locks`)).some(isNewLock) && resticProcess.exitCode === null)
+      await Bun.sleep(20);
+    resticProcess.kill("SIGKILL");
+    await resticProcess.exited;
     await open().forget([snapshot.id]);
     expect(await readdir(`${location}/locks`)).toEqual([]);
     for (const name of await readdir(`${location}/data`, { recursive: true })) {

@@ -96,10 +96,10 @@ function parseLine(line: string): unknown {
   }
 }
 
-type Connection = Pick<ResticCommand, "program" | "cacheDirectory" | "repository" | "signal">;
+type RepositoryContext = Pick<ResticCommand, "program" | "cacheDirectory" | "repository" | "signal">;
 type Invocation = Partial<Pick<ResticCommand, "cwd" | "input" | "signal" | "onIncomplete">>;
 
-interface Holes {
+interface SparseFileInfo {
   readonly files: readonly SparseFile[];
   /**
    * The sparse files that must be restored by streaming `restic dump`. Undefined if this restic version supports
@@ -119,14 +119,14 @@ function restoreFilter(wanted: string | undefined, skipped: readonly string[]): 
 
 class OpenRepository implements ResticRepository {
   /** The sparse files of each snapshot, cached by snapshot ID. */
-  readonly #holes = new Map<string, Holes>();
-  readonly #connection: Connection;
+  readonly #sparseInfoCache = new Map<string, SparseFileInfo>();
+  readonly #context: RepositoryContext;
   #version: Promise<string> | undefined;
   /** True once a backup has succeeded, which shows that there is no stale lock. */
   #hasBackedUp = false;
 
-  constructor(connection: Connection) {
-    this.#connection = connection;
+  constructor(context: RepositoryContext) {
+    this.#context = context;
   }
 
   async snapshots(tags: readonly string[] = []): Promise<Snapshot[]> {
@@ -147,10 +147,10 @@ class OpenRepository implements ResticRepository {
     if (path !== undefined) await this.ls(snapshot, path);
     const wanted = path === undefined ? undefined : pathIn(snapshot, path);
     const isWanted = (each: string) => wanted === undefined || `${each}/`.startsWith(`${wanted}/`);
-    const holes = await this.#holesOf(snapshot);
+    const sparseInfo = await this.#sparseInfoOf(snapshot);
     const skipped: string[] = [];
     // Write the streamed files first, so that restic sets the times of their directories afterwards.
-    for (const file of holes.streamed ?? []) {
+    for (const file of sparseInfo.streamed ?? []) {
       const paths = file.paths.filter(isWanted);
       if (paths[0] === undefined) continue;
       await writeStreamedFile(
@@ -160,10 +160,10 @@ class OpenRepository implements ResticRepository {
       );
       skipped.push(...paths);
     }
-    const flags = [...(holes.streamed === undefined ? ["--sparse"] : []), ...restoreFilter(wanted, skipped)];
+    const flags = [...(sparseInfo.streamed === undefined ? ["--sparse"] : []), ...restoreFilter(wanted, skipped)];
     const args = ["restore", "--no-lock", "--json", "--verify", `--target=${target}`, ...flags, "--", snapshot.id];
     await this.#run(args, {}, (message) => reportProgress(message, onProgress));
-    for (const file of holes.files) if (isWanted(file.path)) await digHoles(target + file.path);
+    for (const file of sparseInfo.files) if (isWanted(file.path)) await digHoles(target + file.path);
   }
 
   async ls(snapshot: Snapshot, path: string): Promise<SnapshotEntry[]> {
@@ -185,7 +185,7 @@ class OpenRepository implements ResticRepository {
   async sizeBytes(snapshot: Snapshot): Promise<number> {
     const [stats, { files, streamed }] = await Promise.all([
       this.#runForJson(["stats", "--no-lock", "--json", "--", snapshot.id]),
-      this.#holesOf(snapshot),
+      this.#sparseInfoOf(snapshot),
     ]);
     const holeBytes = (streamed ?? files).reduce((sum, file) => sum + file.holeBytes, 0);
     // If a sparse file has several hard links, its holes may be counted more than once, so the difference may be zero
@@ -210,7 +210,7 @@ class OpenRepository implements ResticRepository {
     const excludes = (options.excludes ?? []).map(
       (pattern) => `--exclude=${escapePattern(directory)}${pattern.startsWith("/") ? "" : "/**/"}${pattern}`,
     );
-    const repository = await realpath(repositoryLocation(this.#connection.repository)).catch(() => "");
+    const repository = await realpath(repositoryLocation(this.#context.repository)).catch(() => "");
     if (repository.startsWith(`${directory}/`)) excludes.push(`--exclude=${escapePattern(repository)}`);
     // Naming the directory, rather than ".", also saves its own owner and mode, and works if it is empty.
     return this.#backUp([...excludes, "--", `./${basename(directory)}`], { cwd: dirname(directory) }, options);
@@ -236,8 +236,8 @@ class OpenRepository implements ResticRepository {
     return this.#run(["check", "--no-lock", parts === 1 ? "--read-data" : `--read-data-subset=${part}/${parts}`]);
   }
 
-  async #holesOf({ id }: Snapshot): Promise<Holes> {
-    const cached = this.#holes.get(id);
+  async #sparseInfoOf({ id }: Snapshot): Promise<SparseFileInfo> {
+    const cached = this.#sparseInfoCache.get(id);
     if (cached !== undefined) return cached;
     const search = ["find", "--no-lock", "--json", `--snapshot=${id}`, "--blob", zeroBlobId()];
     const files = await readSparseFiles(this.#output(search, {}));
@@ -245,14 +245,14 @@ class OpenRepository implements ResticRepository {
     const streamed = (await this.#version)?.startsWith("0.14.")
       ? await chooseStreamedFiles(files, readTree)
       : undefined;
-    this.#holes.set(id, { files, streamed });
+    this.#sparseInfoCache.set(id, { files, streamed });
     return { files, streamed };
   }
 
   async #backUp(source: readonly string[], invocation: Invocation, options: BackupOptions): Promise<BackupSummary> {
     const { tags, parentId, onProgress } = options;
     const flags = [...tags.map((tag) => `--tag=${tag}`), ...(parentId === undefined ? [] : [`--parent=${parentId}`])];
-    const signal = AbortSignal.any([this.#connection.signal, ...(options.signal ? [options.signal] : [])]);
+    const signal = AbortSignal.any([this.#context.signal, ...(options.signal ? [options.signal] : [])]);
     let summary: z.infer<typeof Summary> | undefined;
     let unreadable: string | undefined;
     const onIncomplete = (stderr: string) => {
@@ -291,16 +291,16 @@ class OpenRepository implements ResticRepository {
       } catch (error) {
         const isLocked = error instanceof ResticError && error.code === "Locked";
         if (!isLocked || invocation.input !== undefined || attempt === lockAttempts) throw error;
-        const { signal = this.#connection.signal } = invocation;
+        const { signal = this.#context.signal } = invocation;
         if (attempt > 1) await sleep(lockRetryMs, undefined, { signal }).catch(() => undefined);
         await this.unlock();
       }
   }
 
   async *#output(args: readonly string[], invocation: Invocation): AsyncGenerator<Uint8Array> {
-    this.#version ??= versionOf(this.#connection.program);
+    this.#version ??= versionOf(this.#context.program);
     await this.#version;
-    yield* runRestic({ ...this.#connection, ...invocation, args });
+    yield* runRestic({ ...this.#context, ...invocation, args });
   }
 }
 

@@ -24,9 +24,9 @@ export interface ResticCommand {
   readonly onIncomplete?: (stderr: string) => void;
 }
 
-const stderrBytes = 16 * 1024;
-const monitorMs = 500;
-const stallMs = 15 * 60_000;
+const maxStderrBytes = 16 * 1024;
+const monitorIntervalMs = 500;
+const stallTimeoutMs = 15 * 60_000;
 /**
  * How long restic gets to remove its lock after SIGINT. After that it is killed and no longer awaited, because a
  * process on a hung file system may never exit.
@@ -37,15 +37,15 @@ const inheritedVariables = /^(PATH|TMPDIR|SSL_CERT_(FILE|DIR)|(HTTPS?|NO)_PROXY|
 /** Yields standard output, and throws at its end if restic failed. Leaving the iteration early stops restic. */
 export async function* runRestic(command: ResticCommand): AsyncGenerator<Buffer> {
   const { repository, signal, args } = command;
-  const aborted = () => new ResticError("Aborted", `restic ${args[0]} was cancelled`);
+  const abortError = () => new ResticError("Aborted", `restic ${args[0]} was cancelled`);
   const caPem = repository.s3?.caPem;
   const caDirectory = caPem === undefined ? undefined : await mkdtemp(join(tmpdir(), "wherry-restic-"));
   try {
     const caFlags = caDirectory === undefined ? [] : [`--cacert=${caDirectory}/ca.pem`];
     if (caDirectory !== undefined) await writeFile(`${caDirectory}/ca.pem`, caPem ?? "");
-    if (signal.aborted) throw aborted();
+    if (signal.aborted) throw abortError();
     const running = new ResticProcess(command, caFlags);
-    const abort = () => running.stop(aborted());
+    const abort = () => running.stop(abortError());
     signal.addEventListener("abort", abort);
     try {
       yield* running.output();
@@ -87,8 +87,8 @@ class ResticProcess {
     this.#child = child;
     child.stderr?.on("data", (chunk: Buffer) => {
       const text = this.#stderr + chunk.toString();
-      const half = stderrBytes / 2;
-      this.#stderr = text.length > stderrBytes ? `${text.slice(0, half)}\n${text.slice(-half)}` : text;
+      const half = maxStderrBytes / 2;
+      this.#stderr = text.length > maxStderrBytes ? `${text.slice(0, half)}\n${text.slice(-half)}` : text;
     });
     child.on("error", (error) => {
       this.#failure ??= { error: new ResticError("Failed", `cannot start restic with setpriv: ${error.message}`) };
@@ -174,13 +174,13 @@ class ResticProcess {
       // restic is stalled.
       if (readBytes > lastActivity.readBytes + 1e6 || cpuTicks > lastActivity.cpuTicks + 500)
         lastActivity = { atMs: performance.now(), readBytes, cpuTicks };
-      else if (performance.now() - lastActivity.atMs > stallMs) {
-        const message = `restic ${args[0]} made no progress for ${stallMs / 60_000} minutes: check that ${repository.to} responds`;
+      else if (performance.now() - lastActivity.atMs > stallTimeoutMs) {
+        const message = `restic ${args[0]} made no progress for ${stallTimeoutMs / 60_000} minutes: check that ${repository.to} responds`;
         this.stop(new ResticError("Failed", message));
       }
     };
     // Ignore errors, because the files in /proc disappear when the process exits.
-    return setInterval(() => void check().catch(() => undefined), monitorMs);
+    return setInterval(() => void check().catch(() => undefined), monitorIntervalMs);
   }
 }
 

@@ -73,7 +73,7 @@ export interface StreamedFile {
  * The minimum total hole size for streaming a file. Each streamed file needs its own restic process. The limit is high
  * enough to exclude PostgreSQL WAL segments, of which there can be hundreds.
  */
-const streamedHoleBytes = 16 * 1024 ** 2;
+const minStreamedHoleBytes = 16 * 1024 ** 2;
 
 /**
  * Selects the files to stream instead of restoring them normally. restic 0.14 allocates every file in full, which may
@@ -84,16 +84,18 @@ export async function chooseStreamedFiles(
   files: readonly SparseFile[],
   readTree: (id: string) => Promise<unknown>,
 ): Promise<StreamedFile[]> {
-  const found: (SparseFile & Pick<StreamedFile, "node">)[] = [];
-  const large = files.filter(({ holeBytes }) => holeBytes >= streamedHoleBytes);
-  for (const [tree, siblings] of Map.groupBy(large, (file) => file.tree)) {
+  const candidates: (SparseFile & Pick<StreamedFile, "node">)[] = [];
+  const filesWithLargeHoles = files.filter(({ holeBytes }) => holeBytes >= minStreamedHoleBytes);
+  for (const [tree, siblings] of Map.groupBy(filesWithLargeHoles, (file) => file.tree)) {
     const { nodes } = z.object({ nodes: z.array(z.looseObject({ name: z.string() })) }).parse(await readTree(tree));
     for (const file of siblings) {
       const { data: node } = TreeNode.safeParse(nodes.find(({ name }) => name === basename(file.path)));
-      if (node !== undefined && !node.extended_attributes?.length) found.push({ ...file, node });
+      if (node !== undefined && !node.extended_attributes?.length) candidates.push({ ...file, node });
     }
   }
-  const byInode = Map.groupBy(found, ({ node, path }) => (node.links > 1 ? `${node.device_id}:${node.inode}` : path));
+  const byInode = Map.groupBy(candidates, ({ node, path }) =>
+    node.links > 1 ? `${node.device_id}:${node.inode}` : path,
+  );
   return [...byInode.values()].flatMap(([first, ...others]) =>
     first === undefined ? [] : [{ ...first, paths: [first, ...others].map(({ path }) => path) }],
   );
@@ -152,9 +154,9 @@ function dataRanges(chunk: Uint8Array, position: number): [start: number, end: n
  */
 export async function digHoles(path: string): Promise<void> {
   // The file may not be found, because restic alters a name that is not valid UTF-8 in its output.
-  const before = await lstat(path, { bigint: true }).catch(() => undefined);
-  if (before === undefined || !before.isFile()) return;
+  const originalStats = await lstat(path, { bigint: true }).catch(() => undefined);
+  if (originalStats === undefined || !originalStats.isFile()) return;
   await runCommand("fallocate", ["--dig-holes", "--", path]).catch(() => undefined);
-  const time = `@${before.mtimeNs / 1_000_000_000n}.${String(before.mtimeNs % 1_000_000_000n).padStart(9, "0")}`;
-  if (before.mtimeNs >= 0n) await runCommand("touch", ["-m", `--date=${time}`, "--", path]);
+  const time = `@${originalStats.mtimeNs / 1_000_000_000n}.${String(originalStats.mtimeNs % 1_000_000_000n).padStart(9, "0")}`;
+  if (originalStats.mtimeNs >= 0n) await runCommand("touch", ["-m", `--date=${time}`, "--", path]);
 }

@@ -48,7 +48,7 @@ async function until(condition: () => boolean | Promise<boolean>): Promise<void>
 }
 
 /** Waits for two iterations of the guard's loop. A fixed sleep could be too short on a busy host. */
-async function twoPasses(): Promise<void> {
+async function waitTwoIterations(): Promise<void> {
   const { length } = watchdogWrites();
   await until(() => watchdogWrites().length >= length + 2);
 }
@@ -57,7 +57,7 @@ test("the guard feeds the watchdog until it is released, and then closes it with
   const guard = newGuard();
   await guard.enforce([]);
   const pid = guardPid();
-  await twoPasses();
+  await waitTwoIterations();
   await guard.release();
   expect(watchdogWrites()).toMatch(/^\.+V$/);
   await until(() => !existsSync(`/proc/${pid}`));
@@ -71,7 +71,7 @@ test.each(["SIGKILL", "SIGSTOP"])("a guard that gets %s does not close the watch
   process.kill(pid, name);
   await guard.enforce([]);
   await until(() => !existsSync(`/proc/${pid}`));
-  await twoPasses();
+  await waitTwoIterations();
   expect(watchdogWrites()).not.toContain("V");
 });
 
@@ -82,9 +82,9 @@ test("a restarted node takes over the running guard and its orders", async () =>
   ];
   await newGuard().enforce(orders);
   const pid = guardPid();
-  const next = newGuard();
-  expect(await next.inherited()).toEqual(orders);
-  await next.enforce([]);
+  const restartedGuard = newGuard();
+  expect(await restartedGuard.inherited()).toEqual(orders);
+  await restartedGuard.enforce([]);
   expect(guardPid()).toBe(pid);
 });
 
@@ -143,47 +143,47 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
   }
 
   test("freezes all containers of a pod when its lease expires, and thaws them on renewal", async () => {
-    const { uid, order, startWriter, written, writes } = await startPod();
+    const { uid, order, startWriter, written: logSize, writes: waitForWrite } = await startPod();
     const guard = newGuard();
     expect([await guard.canFreeze(uid), await guard.canFreeze(randomUUID())]).toEqual([true, false]);
     const expiresAtMs = guard.nowMs() + 1000;
     await guard.enforce(order(expiresAtMs));
     await until(() => guard.nowMs() > expiresAtMs);
-    await twoPasses();
-    const sizeWhenFrozen = written();
-    const late = startWriter("late").catch(() => undefined);
-    for (let round = 0; round < 3; round++) await twoPasses();
-    expect(written()).toBe(sizeWhenFrozen);
+    await waitTwoIterations();
+    const sizeWhenFrozen = logSize();
+    const lateWriterStart = startWriter("late").catch(() => undefined);
+    for (let round = 0; round < 3; round++) await waitTwoIterations();
+    expect(logSize()).toBe(sizeWhenFrozen);
     await guard.enforce(order(guard.nowMs() + 60_000));
-    await late;
-    await writes();
+    await lateWriterStart;
+    await waitForWrite();
   });
 
   test("docker unpause does not let a fenced pod write again", async () => {
-    const { runtime, id, order, written } = await startPod();
+    const { runtime, id, order, written: logSize } = await startPod();
     const guard = newGuard();
     await docker.getContainer(id).pause();
     await guard.enforce(order(0));
-    await twoPasses();
-    const sizeWhenFrozen = written();
+    await waitTwoIterations();
+    const sizeWhenFrozen = logSize();
     await docker.getContainer(id).unpause();
-    await twoPasses();
+    await waitTwoIterations();
     await guard.enforce(order("kill"));
     await until(async () => (await runtime.list()).containers.every(({ state }) => state === "exited"));
-    expect(written()).toBe(sizeWhenFrozen);
+    expect(logSize()).toBe(sizeWhenFrozen);
   });
 
   test("on SIGTERM, the guard freezes its pods before closing the watchdog", async () => {
-    const { order, written, writes } = await startPod();
+    const { order, written: logSize, writes: waitForWrite } = await startPod();
     const guard = newGuard();
     await guard.enforce(order(guard.nowMs() + 60_000));
     process.kill(guardPid(), "SIGTERM");
     await until(() => watchdogWrites().endsWith("V"));
-    const sizeWhenFrozen = written();
+    const sizeWhenFrozen = logSize();
     await guard.enforce(order(0));
-    await twoPasses();
-    expect(written()).toBe(sizeWhenFrozen);
+    await waitTwoIterations();
+    expect(logSize()).toBe(sizeWhenFrozen);
     await guard.release();
-    await writes();
+    await waitForWrite();
   });
 });

@@ -40,7 +40,7 @@ const pollMs = 50;
 
 /** Returns the guard's directory, which is unique to the data directory and the current boot. */
 export function guardDirectory(dataDir: string): string {
-  const identity = `${resolve(dataDir)}\n${textOf("/proc/sys/kernel/random/boot_id")}`;
+  const identity = `${resolve(dataDir)}\n${readTextOrEmpty("/proc/sys/kernel/random/boot_id")}`;
   return `/run/wherry-fence-${createHash("sha256").update(identity).digest("hex").slice(0, 16)}`;
 }
 
@@ -91,7 +91,8 @@ export class GuardProcess implements Guard {
     const { result, detail } = await this.#send("run", orders);
     if (result !== "no-watchdog") return;
     // A guard from an older Wherry release reports the cause only in its error file.
-    const cause = (detail || textOf(this.#path("error"))).split(": ").at(-1) || "the guard did not report the cause";
+    const cause =
+      (detail || readTextOrEmpty(this.#path("error"))).split(": ").at(-1) || "the guard did not report the cause";
     throw new Error(
       `cannot open the watchdog ${this.#watchdog}: ${cause}. If another process, such as systemd, uses it, name ` +
         'another device with "wherry up --watchdog-device"',
@@ -114,7 +115,7 @@ export class GuardProcess implements Guard {
   }
 
   #readOrders(): string[][] {
-    const text = textOf(this.#path("orders"));
+    const text = readTextOrEmpty(this.#path("orders"));
     return text === "" ? [] : text.split("\n").map((line) => line.split(" "));
   }
 
@@ -166,7 +167,7 @@ export class GuardProcess implements Guard {
     // Count polls instead of elapsed time, so that a pause of this process does not look like a hung guard.
     for (let poll = 0; poll < confirmTimeoutMs / pollMs; poll++) {
       const wasRunning = isRunning();
-      const [sequence, result = "", ...detail] = textOf(this.#path("status")).split(" ");
+      const [sequence, result = "", ...detail] = readTextOrEmpty(this.#path("status")).split(" ");
       if (Number(sequence) === this.#sequence && (action === "run" || result === "ok"))
         status = { result, detail: detail.join(" ") };
       // Keep polling after "no-watchdog", because the device stays busy briefly after the previous guard was killed.
@@ -179,8 +180,10 @@ export class GuardProcess implements Guard {
 
   /** Returns the PID of the running guard. The command line is checked too, because the PID may have been reused. */
   #pid(): number | undefined {
-    const pid = Number(textOf(this.#path("pid")));
-    return pid > 1 && textOf(`/proc/${pid}/cmdline`).split("\0")[1] === this.#path("guard.sh") ? pid : undefined;
+    const pid = Number(readTextOrEmpty(this.#path("pid")));
+    return pid > 1 && readTextOrEmpty(`/proc/${pid}/cmdline`).split("\0")[1] === this.#path("guard.sh")
+      ? pid
+      : undefined;
   }
 
   /** Starts the guard. Returns a function that reports whether the new process is still running. */
@@ -188,7 +191,7 @@ export class GuardProcess implements Guard {
     const { directory, clock, log } = this.#options;
     this.#replaceFile("guard.sh", guardScript);
     const unit = `--unit=wherry-fence-${process.pid}-${Math.round(clock.now())}.scope`;
-    const scope = [
+    const systemdRunCommand = [
       "systemd-run",
       "--scope",
       "--quiet",
@@ -197,7 +200,7 @@ export class GuardProcess implements Guard {
       "--description=Wherry's fencing guard",
       "--",
     ];
-    const [program = "", ...args] = [...(inScope ? scope : []), "bash", this.#path("guard.sh"), directory];
+    const [program = "", ...args] = [...(inScope ? systemdRunCommand : []), "bash", this.#path("guard.sh"), directory];
     const env = { PATH: process.env.PATH ?? "/usr/bin:/bin" };
     const child = spawn(program, args, { detached: true, stdio: "ignore", cwd: "/", env });
     let isRunning = true;
@@ -239,7 +242,7 @@ function cgroupsOf(podUid: string): string[] {
 }
 
 /** Returns the file's trimmed content, or "" if it cannot be read. */
-function textOf(path: string): string {
+function readTextOrEmpty(path: string): string {
   try {
     return readFileSync(path, "utf8").trim();
   } catch {

@@ -10,7 +10,7 @@ import { watchdogSeconds } from "../guard.ts";
 
 const toolTimeoutMs = 3000;
 /** WDIOF_MAGICCLOSE. A driver without this flag stops the watchdog when the guard dies, instead of rebooting. */
-const magicClose = 0x100;
+const magicCloseFlag = 0x100;
 
 /** Returns the path of a watchdog that resets the host after `watchdogSeconds`. Loads softdog if needed. */
 export async function prepareWatchdog(device: string): Promise<string> {
@@ -26,15 +26,15 @@ export async function prepareWatchdog(device: string): Promise<string> {
   const path = await realpath(device);
   const sysfs = `/sys/class/watchdog/${path === "/dev/watchdog" ? "watchdog0" : basename(path)}`;
   if (!/^\/dev\/watchdog\d*$/.test(path) || !existsSync(sysfs)) throw unusableError("is not a watchdog device");
-  const attribute = (name: string) => readFile(`${sysfs}/${name}`, "utf8").then(Number, () => undefined);
-  if ((await attribute("nowayout")) === 1)
+  const readAttribute = (name: string) => readFile(`${sysfs}/${name}`, "utf8").then(Number, () => undefined);
+  if ((await readAttribute("nowayout")) === 1)
     throw unusableError("cannot be stopped (nowayout), so an upgrade would reboot");
-  if ((((await attribute("options")) ?? magicClose) & magicClose) === 0)
+  if ((((await readAttribute("options")) ?? magicCloseFlag) & magicCloseFlag) === 0)
     throw unusableError("stops if its process dies");
   // Run wdctl only if the timeout is wrong. It stops a running watchdog, and a guard may be using this one.
-  if ((await attribute("timeout")) !== watchdogSeconds)
+  if ((await readAttribute("timeout")) !== watchdogSeconds)
     await tryRun("wdctl", "--settimeout", String(watchdogSeconds), path);
-  const timeout = await attribute("timeout");
+  const timeout = await readAttribute("timeout");
   if (timeout === undefined) throw unusableError(`does not report its timeout in ${sysfs}`);
   if (timeout !== watchdogSeconds)
     throw unusableError(

@@ -31,7 +31,7 @@ const extractOptions = [
  */
 const settleMs = 2000;
 
-const versionOf = ({ inode, ctime: changed, path }: Entry) => digestOf(`${inode} ${changed} ${path}`);
+const versionOf = ({ inode, ctime, path }: Entry) => digestOf(`${inode} ${ctime} ${path}`);
 /**
  * Identifies an entry for `prune`. A directory is identified by its path alone, because the second pass sets its
  * attributes again.
@@ -41,17 +41,17 @@ const bytesOf = (texts: readonly string[]) => Buffer.from(texts.join(""), "latin
 
 const sync = (directory: string, signal: AbortSignal) => runTool("sync", ["-f", "."], { directory, signal });
 
-async function baseline(directory: string, signal: AbortSignal): Promise<Baseline> {
+async function takeBaseline(directory: string, signal: AbortSignal): Promise<Baseline> {
   const settledBefore = (Date.now() - settleMs) / 1000;
   // Write out all dirty pages first, because a write through mmap updates the ctime only if its page is clean.
   await sync(directory, signal);
-  const versions = new Set<string>();
+  const settledVersions = new Set<string>();
   for await (const batch of listEntries(directory, true, signal))
-    for (const entry of batch) if (Number(entry.ctime) < settledBefore) versions.add(versionOf(entry));
+    for (const entry of batch) if (Number(entry.ctime) < settledBefore) settledVersions.add(versionOf(entry));
 
   // All names of a hard-linked file must be in one archive, or the copy would have two files.
   const changedHardLinkInodes = new Set<string>();
-  const isChanged = (entry: Entry) => changedHardLinkInodes.has(entry.inode) || !versions.has(versionOf(entry));
+  const isChanged = (entry: Entry) => changedHardLinkInodes.has(entry.inode) || !settledVersions.has(versionOf(entry));
   return {
     async *unchanged(signal) {
       for await (const batch of listEntries(directory, false, signal))
@@ -65,14 +65,14 @@ async function baseline(directory: string, signal: AbortSignal): Promise<Baselin
         for await (const batch of listEntries(directory, false, signal))
           yield bytesOf(batch.filter((entry) => entry.isDirectory || isChanged(entry)).map(({ path }) => `${path}\0`));
       })();
-      const names = ["--no-recursion", "--null", "--verbatim-files-from", "--no-unquote", "--files-from=-"];
-      return toolOutput("tar", [...createOptions, ...names], { directory, signal, input });
+      const fileListOptions = ["--no-recursion", "--null", "--verbatim-files-from", "--no-unquote", "--files-from=-"];
+      return toolOutput("tar", [...createOptions, ...fileListOptions], { directory, signal, input });
     },
   };
 }
 
 export const realDirectoryCopies: DirectoryCopies = {
-  baseline,
+  baseline: takeBaseline,
   sync,
 
   archive: (directory, isLive, signal) =>

@@ -39,11 +39,11 @@ export async function* listEntries(directory: string, isLive: boolean, signal: A
     incompleteEntry = fields.slice(completeFieldCount).join("\0");
     const batch: Entry[] = [];
     for (let index = 0; index < completeFieldCount; index += fieldsPerEntry) {
-      const [numbers = "", target = "", path = ""] = fields.slice(index, index + fieldsPerEntry);
-      const [type, inode = "", links, changed = "", size, metadata] = numbers.split(" ");
+      const [statFields = "", target = "", path = ""] = fields.slice(index, index + fieldsPerEntry);
+      const [type, inode = "", links, ctime = "", size, metadata] = statFields.split(" ");
       const isDirectory = type === "d";
       const attributes = [type, isDirectory ? "" : size, metadata, target, path].join("\0");
-      batch.push({ path, isDirectory, inode, links: Number(links), ctime: changed, attributes });
+      batch.push({ path, isDirectory, inode, links: Number(links), ctime, attributes });
     }
     yield batch;
   }

@@ -28,9 +28,9 @@ export async function* toolOutput(
   const child = spawn(program, args, { cwd: directory, env, stdio: ["pipe", "pipe", "pipe"] });
   const kill = () => void child.kill("SIGKILL");
   signal.addEventListener("abort", kill, { once: true });
-  let errors = "";
+  let stderrText = "";
   child.stderr.on("data", (chunk: Buffer) => {
-    if (errors.length < maxErrorLength) errors += chunk.toString();
+    if (stderrText.length < maxErrorLength) stderrText += chunk.toString();
   });
   const exited = new Promise<number | Error>((resolve) => {
     child.on("error", (cause) => resolve(new Error(`cannot run ${program} in ${directory}`, { cause })));
@@ -41,16 +41,16 @@ export async function* toolOutput(
   child.stdin.on("error", () => undefined);
   let inputFailure: { readonly error: unknown } | undefined;
   let hasExited = false;
-  let resume = () => {};
+  let resumeWriting = () => {};
   void exited.then(() => {
     hasExited = true;
-    resume();
+    resumeWriting();
   });
   const inputWritten = (async () => {
     for await (const chunk of input ?? []) {
       if (hasExited) return;
       await new Promise<void>((resolve) => {
-        resume = resolve;
+        resumeWriting = resolve;
         child.stdin.write(chunk, () => resolve());
       });
     }
@@ -70,7 +70,7 @@ export async function* toolOutput(
     if (code instanceof Error) throw code;
     if (code !== 0 && !tolerated.includes(code))
       throw new Error(
-        `${program} failed in ${directory} with exit code ${code}: ${errors.trim().slice(0, maxErrorLength)}`,
+        `${program} failed in ${directory} with exit code ${code}: ${stderrText.trim().slice(0, maxErrorLength)}`,
       );
   } finally {
     signal.removeEventListener("abort", kill);

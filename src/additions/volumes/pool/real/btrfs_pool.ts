@@ -102,22 +102,22 @@ export class BtrfsPool implements Pool {
   }
 
   async create(volume: string, limitBytes: number): Promise<void> {
-    const data = this.dataPath(volume);
+    const dataPath = this.dataPath(volume);
     await this.#subvolumes.open({ mayCreate: true });
     await this.#subvolumes.change(volume, async () => {
-      if (await exists(data)) return this.#quotas.limit(volume, data, limitBytes);
+      if (await exists(dataPath)) return this.#quotas.limit(volume, dataPath, limitBytes);
       await mkdir(this.directoryOf(volume), { recursive: true, mode: 0o700 });
-      await btrfs("subvolume", "create", `${data}.new`);
-      await chmod(`${data}.new`, 0o777);
-      await this.#quotas.limit(volume, `${data}.new`, limitBytes);
-      await rename(`${data}.new`, data);
+      await btrfs("subvolume", "create", `${dataPath}.new`);
+      await chmod(`${dataPath}.new`, 0o777);
+      await this.#quotas.limit(volume, `${dataPath}.new`, limitBytes);
+      await rename(`${dataPath}.new`, dataPath);
     });
   }
 
   async hasData(volume: string): Promise<boolean> {
     return (
       (await this.#subvolumes.openIfInitialized()) &&
-      this.#subvolumes.locked(volume, () => exists(this.dataPath(volume)))
+      this.#subvolumes.withVolumeLock(volume, () => exists(this.dataPath(volume)))
     );
   }
 
@@ -129,22 +129,22 @@ export class BtrfsPool implements Pool {
 
   async fitQuota(volume: string, sizeBytes: number): Promise<void> {
     await this.#subvolumes.open();
-    const apply = await this.#quotas.planFit(volume, await this.#subvolumes.data(volume), sizeBytes);
-    if (apply !== undefined) await this.#subvolumes.locked(volume, apply);
+    const applyQuota = await this.#quotas.planFit(volume, await this.#subvolumes.data(volume), sizeBytes);
+    if (applyQuota !== undefined) await this.#subvolumes.withVolumeLock(volume, applyQuota);
   }
 
   async usage(volume: string): Promise<VolumeUsage> {
     await this.#subvolumes.open();
-    const data = await this.#subvolumes.data(volume);
+    const dataPath = await this.#subvolumes.data(volume);
     // Called for its side effect: it starts a rescan if the kernel has stopped quota accounting.
-    await showQuota(data);
-    const { usedBytes, sizeBytes: limitBytes } = await this.#quotas.describe(volume, data);
+    await showQuota(dataPath);
+    const { usedBytes, sizeBytes: limitBytes } = await this.#quotas.describe(volume, dataPath);
     const { freeBytes } = await this.#fileSystem.space();
     return { usedBytes, limitBytes, availableBytes: Math.max(0, Math.min(limitBytes - usedBytes, freeBytes)) };
   }
 
   nestedSubvolumes(volume: string): Promise<string[]> {
-    return this.#subvolumes.locked(volume, () => this.#subvolumes.nested(volume));
+    return this.#subvolumes.withVolumeLock(volume, () => this.#subvolumes.nestedSubvolumes(volume));
   }
 
   async remove(volume: string): Promise<void> {
@@ -161,7 +161,7 @@ export class BtrfsPool implements Pool {
   }
 
   snapshot(volume: string, name: string): Promise<Snapshot> {
-    return this.#subvolumes.locked(volume, () => this.#subvolumes.snapshot(volume, name));
+    return this.#subvolumes.withVolumeLock(volume, () => this.#subvolumes.snapshot(volume, name));
   }
 
   snapshots(volume: string): Promise<Snapshot[]> {
@@ -169,7 +169,7 @@ export class BtrfsPool implements Pool {
   }
 
   snapshotBytes(volume: string, name: string): Promise<{ totalBytes: number; exclusiveBytes: number }> {
-    return this.#subvolumes.locked(volume, async () => {
+    return this.#subvolumes.withVolumeLock(volume, async () => {
       await this.#subvolumes.find(volume, name);
       const { usedBytes, exclusiveBytes } = await showQuota(this.snapshotPath(volume, name));
       return { totalBytes: usedBytes, exclusiveBytes };
@@ -207,7 +207,7 @@ export class BtrfsPool implements Pool {
   }
 
   hasChangedSince(volume: string, snapshot: string): Promise<boolean> {
-    return this.#subvolumes.locked(volume, () => this.#subvolumes.hasChanged(volume, snapshot));
+    return this.#subvolumes.withVolumeLock(volume, () => this.#subvolumes.hasChanged(volume, snapshot));
   }
 
   async *send(
@@ -229,47 +229,47 @@ export class BtrfsPool implements Pool {
 
   clone(volume: string, snapshot: string, options: { keepAs: string; limitBytes: number }): Promise<void> {
     return this.#subvolumes.change(volume, async () => {
-      const data = this.dataPath(volume);
+      const dataPath = this.dataPath(volume);
       await this.#subvolumes.find(volume, snapshot);
-      const hadData = await this.#subvolumes.keep(volume, options.keepAs);
-      await btrfs("subvolume", "snapshot", this.snapshotPath(volume, snapshot), `${data}.new`);
+      const hadData = await this.#subvolumes.preserveAsSnapshot(volume, options.keepAs);
+      await btrfs("subvolume", "snapshot", this.snapshotPath(volume, snapshot), `${dataPath}.new`);
       // If the volume is damaged, the clone may share the damaged blocks, so mark it as damaged until the next scrub.
-      await this.#scrubber.propagateDamage(volume, "data", `${data}.new`);
-      await this.#quotas.restoreHoles(`${data}.new`, options.limitBytes);
-      await this.#quotas.limit(volume, `${data}.new`, options.limitBytes);
-      await this.#subvolumes.replaceData(volume, `${data}.new`, hadData);
+      await this.#scrubber.propagateDamage(volume, "data", `${dataPath}.new`);
+      await this.#quotas.restoreHoles(`${dataPath}.new`, options.limitBytes);
+      await this.#quotas.limit(volume, `${dataPath}.new`, options.limitBytes);
+      await this.#subvolumes.replaceData(volume, `${dataPath}.new`, hadData);
     });
   }
 
   async stage(volume: string, bytes: number): Promise<string> {
-    const stage = this.#stagePath(volume);
+    const stagePath = this.#stagePath(volume);
     await this.#subvolumes.open({ mayCreate: true });
     await this.discardStage(volume);
     checkRestoreFits(volume, bytes, await this.#space.measure());
     await this.#space.grow(bytes);
     await this.#subvolumes.change(volume, async () => {
       await mkdir(this.directoryOf(volume), { recursive: true, mode: 0o700 });
-      await btrfs("subvolume", "create", stage);
-      await chmod(stage, 0o777);
+      await btrfs("subvolume", "create", stagePath);
+      await chmod(stagePath, 0o777);
     });
-    this.#space.stages.set(volume, bytes);
-    return stage;
+    this.#space.stagedRestoreBytes.set(volume, bytes);
+    return stagePath;
   }
 
   commitStage(volume: string, options: { keepAs: string; limitBytes: number }): Promise<void> {
     return this.#subvolumes.change(volume, async () => {
-      const stage = this.#stagePath(volume);
-      if (!(await exists(stage))) throw new PoolError("NotFound", `volume ${volume} has no staged data`);
-      await syncFileSystem(stage);
-      const hadData = await this.#subvolumes.keep(volume, options.keepAs);
-      await this.#quotas.limit(volume, stage, options.limitBytes);
-      await this.#subvolumes.replaceData(volume, stage, hadData);
-      this.#space.stages.delete(volume);
+      const stagePath = this.#stagePath(volume);
+      if (!(await exists(stagePath))) throw new PoolError("NotFound", `volume ${volume} has no staged data`);
+      await syncFileSystem(stagePath);
+      const hadData = await this.#subvolumes.preserveAsSnapshot(volume, options.keepAs);
+      await this.#quotas.limit(volume, stagePath, options.limitBytes);
+      await this.#subvolumes.replaceData(volume, stagePath, hadData);
+      this.#space.stagedRestoreBytes.delete(volume);
     });
   }
 
   async discardStage(volume: string): Promise<void> {
-    this.#space.stages.delete(volume);
+    this.#space.stagedRestoreBytes.delete(volume);
     if (!(await this.#subvolumes.openIfInitialized())) return;
     await this.#subvolumes.change(volume, () => removeWithSubvolumes(this.#stagePath(volume)));
   }
@@ -277,7 +277,7 @@ export class BtrfsPool implements Pool {
   async retire(volume: string, keepAs: string): Promise<void> {
     if (!(await this.#subvolumes.openIfInitialized())) return;
     await this.#subvolumes.change(volume, async () => {
-      if (await this.#subvolumes.keep(volume, keepAs)) {
+      if (await this.#subvolumes.preserveAsSnapshot(volume, keepAs)) {
         // If the data was damaged, mark the node's snapshots as damaged too. They share its blocks, and now serve as
         // the standby copy.
         await this.#scrubber.propagateDamage(volume, "copy", this.snapshotPath(volume, keepAs));
@@ -307,7 +307,7 @@ export class BtrfsPool implements Pool {
   }
 
   writeLineage(volume: string, text: string): Promise<void> {
-    return this.#subvolumes.locked(volume, () => writeAtomically(`${this.directoryOf(volume)}/lineage`, text));
+    return this.#subvolumes.withVolumeLock(volume, () => writeAtomically(`${this.directoryOf(volume)}/lineage`, text));
   }
 
   #stagePath(volume: string): string {

@@ -82,7 +82,7 @@ function fallocate(path: Buffer, mode: number, start: bigint, end: bigint): Buff
  * Returns the two fallocate commands that replace writes of zeros. The first allocates the last byte, because the
  * writes may have extended the file and punching a hole would not. The second punches the hole.
  */
-const punch = ({ path, start, end }: Hole) => [
+const punchHoleCommands = ({ path, start, end }: Hole) => [
   fallocate(path, 0, end - 1n, end),
   fallocate(path, punchMode, start, end),
 ];
@@ -127,7 +127,7 @@ class HoleFilter {
       return [];
     }
     this.#hole = hole;
-    return [...(previous === undefined ? [] : punch(previous)), ...(hole === undefined ? [command] : [])];
+    return [...(previous === undefined ? [] : punchHoleCommands(previous)), ...(hole === undefined ? [command] : [])];
   }
 }
 
@@ -146,8 +146,9 @@ export async function* withHoles(stream: AsyncIterable<Uint8Array>): AsyncIterab
     if (state === "header") {
       if (buffered.length < streamHeader.length + commandHeaderBytes) continue;
       const header = buffered.subarray(0, streamHeader.length);
-      const isIncrement = header.equals(streamHeader) && buffered.readUInt16LE(header.length + 4) === commands.snapshot;
-      state = isIncrement ? "commands" : "unchanged";
+      const isIncremental =
+        header.equals(streamHeader) && buffered.readUInt16LE(header.length + 4) === commands.snapshot;
+      state = isIncremental ? "commands" : "unchanged";
       output.push(header);
       buffered = buffered.subarray(header.length);
     }
@@ -187,7 +188,7 @@ export async function canReceiveHoles(): Promise<boolean> {
  */
 export async function digHoles(path: string, limitSeconds: number): Promise<void> {
   const script = 'for f; do t=$(stat -c %.9Y "$f") && fallocate --dig-holes "$f"; touch -m -d "@$t" "$f"; done';
-  const files = [path, "-xdev", "-type", "f", "-size", "+1M", "!", "-perm", "/111"];
-  const find = ["find", ...files, "-exec", "sh", "-c", script, "sh", "{}", "+"];
+  const findCriteria = [path, "-xdev", "-type", "f", "-size", "+1M", "!", "-perm", "/111"];
+  const find = ["find", ...findCriteria, "-exec", "sh", "-c", script, "sh", "{}", "+"];
   await run("timeout", [String(limitSeconds), ...find]).catch(() => undefined);
 }

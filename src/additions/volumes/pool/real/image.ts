@@ -10,7 +10,7 @@ import { PoolError } from "../pool.ts";
 import { btrfs, execute, run, syncFileSystem } from "./btrfs.ts";
 
 const mebibyte = 2 ** 20;
-const shrinkLimitMs = 45_000;
+const shrinkTimeoutMs = 45_000;
 
 async function allocate(image: string, offset: number, length: number): Promise<void> {
   await execute("fallocate", "--offset", String(offset), "--length", String(length), image);
@@ -38,8 +38,8 @@ export async function mountImage(image: string, target: string): Promise<void> {
   if (blocks * 512 < size) await allocate(image, 0, size);
   await mkdir(target, { recursive: true, mode: 0o700 });
   // --nooverlap reuses a device that already has the image. Two devices on one image would corrupt it.
-  const attach = ["--find", "--show", "--nooverlap", "--sector-size", "4096", image];
-  const device = (await execute("losetup", ...attach)).stdout.trim();
+  const losetupArgs = ["--find", "--show", "--nooverlap", "--sector-size", "4096", image];
+  const device = (await execute("losetup", ...losetupArgs)).stdout.trim();
   try {
     // Without direct I/O the pool is still safe, but its pages are cached twice.
     await execute("losetup", "--direct-io=on", device).catch(() => undefined);
@@ -80,7 +80,7 @@ export async function growImage(image: string, target: string, bytes: number): P
 /** Shrinks the file system from `size` by `bytes`, or by less if btrfs cannot free that much space. */
 async function shrinkFileSystem(target: string, size: number, bytes: number): Promise<void> {
   // If the timeout interrupts a resize, the next attempt continues from the chunks that were already moved.
-  const signal = AbortSignal.timeout(shrinkLimitMs);
+  const signal = AbortSignal.timeout(shrinkTimeoutMs);
   const resize = (step: number) => {
     const newSize = size - Math.ceil(step / mebibyte) * mebibyte;
     return run("btrfs", ["filesystem", "resize", String(newSize), target], { signal });

@@ -45,7 +45,7 @@ export class IncomingStreams {
    * Aborts the incoming streams if the pool is short of space. This is needed for stalled streams, because `limit`
    * checks the space only when a chunk arrives.
    */
-  stopIfShort(input: BudgetInput): void {
+  stopIfLowOnSpace(input: BudgetInput): void {
     if (!planBudget(input).isShort) return;
     for (const { volume, stop, writtenBytes } of this.#streams)
       if (writtenBytes > 0) stop.abort(noSpaceForCopy(volume, input));

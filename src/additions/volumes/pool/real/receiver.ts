@@ -45,7 +45,7 @@ export class Receiver {
 
   async #receive(incomingStream: IncomingStream, name: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal) {
     const { volume, stop } = incomingStream;
-    const incoming = `${this.#subvolumes.directoryOf(volume)}/incoming`;
+    const incomingDirectory = `${this.#subvolumes.directoryOf(volume)}/incoming`;
     const isReplacement = (await this.#scrubber.snapshots(volume)).some((each) => each.name === name && each.isDamaged);
     if (!isReplacement) await this.#subvolumes.checkUnused(volume, name);
     this.#canReceiveHoles ||= await canReceiveHoles();
@@ -53,27 +53,32 @@ export class Receiver {
     signal.addEventListener("abort", abort);
     if (signal.aborted) abort();
     try {
-      await removeWithSubvolumes(incoming);
-      await mkdir(incoming, { recursive: true, mode: 0o700 });
-      const limited = this.#space.incoming.limit(incomingStream, this.#canReceiveHoles ? withHoles(stream) : stream);
-      await receiveStream(incoming, limited, stop.signal);
-      const received = (await exists(`${incoming}/data`)) ? await showSubvolume(`${incoming}/data`) : undefined;
-      if (received?.receivedUuid === undefined || !received.isReadOnly)
+      await removeWithSubvolumes(incomingDirectory);
+      await mkdir(incomingDirectory, { recursive: true, mode: 0o700 });
+      const limitedStream = this.#space.incoming.limit(
+        incomingStream,
+        this.#canReceiveHoles ? withHoles(stream) : stream,
+      );
+      await receiveStream(incomingDirectory, limitedStream, stop.signal);
+      const subvolume = (await exists(`${incomingDirectory}/data`))
+        ? await showSubvolume(`${incomingDirectory}/data`)
+        : undefined;
+      if (subvolume?.receivedUuid === undefined || !subvolume.isReadOnly)
         throw new PoolError("BadStream", `the stream for volume ${volume} ended before its snapshot was complete`);
-      await syncFileSystem(incoming);
+      await syncFileSystem(incomingDirectory);
       await this.#subvolumes.change(volume, async () => {
         const isDamaged = await this.#scrubber.damageCheck(volume);
-        const parent = (await this.#subvolumes.list(volume)).find(([, { uuid }]) => uuid === received.parentUuid);
+        const parent = (await this.#subvolumes.list(volume)).find(([, { uuid }]) => uuid === subvolume.parentUuid);
         if (parent !== undefined && isDamaged(...parent))
           throw new PoolError("BadStream", `the copy of volume ${volume} is damaged, so it must be sent in full`);
         if (isReplacement) await removeWithSubvolumes(this.#subvolumes.snapshotDirectory(volume, name));
         await mkdir(`${this.#subvolumes.directoryOf(volume)}/snapshots`, { recursive: true, mode: 0o700 });
-        await rename(incoming, this.#subvolumes.snapshotDirectory(volume, name));
+        await rename(incomingDirectory, this.#subvolumes.snapshotDirectory(volume, name));
       });
-      return toSnapshot(name, received);
+      return toSnapshot(name, subvolume);
     } catch (error) {
       // If this cleanup fails too, the next stream removes the directory.
-      await removeWithSubvolumes(incoming).catch(() => undefined);
+      await removeWithSubvolumes(incomingDirectory).catch(() => undefined);
       const cause =
         stop.signal.reason instanceof PoolError ? stop.signal.reason : asNoSpace(error, this.#subvolumes.root);
       const isFull = cause instanceof PoolError && cause.code === "NoSpace";

@@ -92,18 +92,23 @@ export async function isScrubDue(root: string, counters: Counters): Promise<bool
   return ageMs >= (record.errors > 0 ? intervalAfterErrorsMs : intervalMs);
 }
 
-export async function scrub(root: string, counters: Counters, targets: readonly ScrubTarget[], stop: AbortSignal) {
-  const signal = AbortSignal.any([stop, AbortSignal.timeout(timeoutMs)]);
-  const scratch = `${root}/scrub`;
-  await removeWithSubvolumes(scratch);
+export async function scrub(
+  root: string,
+  counters: Counters,
+  targets: readonly ScrubTarget[],
+  stopSignal: AbortSignal,
+) {
+  const signal = AbortSignal.any([stopSignal, AbortSignal.timeout(timeoutMs)]);
+  const scratchSnapshot = `${root}/scrub`;
+  await removeWithSubvolumes(scratchSnapshot);
   const errors = await countErrors(root, counters, signal);
   const damagedVolumes = new Set<string>();
   // A scrub names the damaged files only in the kernel's log, so each volume is read to find them.
   for (const { volume, withPath } of errors > 0 ? targets : []) {
     // Check a private snapshot, because replication replaces its own snapshots every few seconds.
-    if (!(await withPath(async (path) => void (await btrfs("subvolume", "snapshot", path, scratch))))) continue;
+    if (!(await withPath(async (path) => void (await btrfs("subvolume", "snapshot", path, scratchSnapshot))))) continue;
     try {
-      const file = await firstUnreadableFile(scratch, signal);
+      const file = await firstUnreadableFile(scratchSnapshot, signal);
       if (file === undefined) continue;
       // Record the damage for the latest subvolume, because snapshots that were received during the check share the
       // damaged blocks. `withPath` holds the volume's lock.
@@ -112,7 +117,7 @@ export async function scrub(root: string, counters: Counters, targets: readonly 
         await recordDamage(root, { volume, part, file, lastSubvolume: (await showSubvolume(path)).number });
       });
     } finally {
-      await removeWithSubvolumes(scratch);
+      await removeWithSubvolumes(scratchSnapshot);
     }
   }
   const deviceErrors = await counters.readErrors();
@@ -126,12 +131,11 @@ export async function scrub(root: string, counters: Counters, targets: readonly 
 
 async function countErrors(root: string, counters: Counters, signal: AbortSignal): Promise<number> {
   // Limit the speed only on devices that have no limit yet.
-  const unsetSpeedLimitFiles: string[] = [];
+  const speedLimitFiles: string[] = [];
   for (const device of await counters.devices())
     if ((await readText(`${device}/scrub_speed_max`))?.trim() === "0")
-      unsetSpeedLimitFiles.push(`${device}/scrub_speed_max`);
-  const setSpeed = (speed: number) =>
-    Promise.allSettled(unsetSpeedLimitFiles.map((file) => writeFile(file, String(speed))));
+      speedLimitFiles.push(`${device}/scrub_speed_max`);
+  const setSpeed = (speed: number) => Promise.allSettled(speedLimitFiles.map((file) => writeFile(file, String(speed))));
   // Cancel the scrub explicitly, because the kernel continues it even if the process is killed.
   const cancel = () => void btrfs("scrub", "cancel", root).catch(() => undefined);
   signal.addEventListener("abort", cancel);

@@ -22,7 +22,7 @@ export class Scrubber {
     const targets: ScrubTarget[] = [];
     for (const volume of await listNames(`${this.#subvolumes.root}/volumes`)) {
       const withPath: ScrubTarget["withPath"] = (use) =>
-        this.#subvolumes.locked(volume, async () => {
+        this.#subvolumes.withVolumeLock(volume, async () => {
           // Check only now whether this node has the volume's writable data or a standby copy, because that can change
           // during a scrub of several hours.
           const part = (await exists(this.#subvolumes.dataPath(volume))) ? "data" : "copy";
@@ -42,7 +42,7 @@ export class Scrubber {
     if (record === undefined || record.errors === 0) return undefined;
     const volumes: PoolDamage["volumes"][number][] = [];
     for (const { volume } of record.damaged) {
-      const damage = await this.#subvolumes.locked(volume, () => this.#damageOf(volume));
+      const damage = await this.#subvolumes.withVolumeLock(volume, () => this.#damageOf(volume));
       if (damage !== undefined) volumes.push({ volume, part: damage.part, file: damage.file });
     }
     return volumes.length === 0 && record.damaged.length > 0 ? undefined : { volumes };
@@ -51,7 +51,7 @@ export class Scrubber {
   /** The volume's snapshots, oldest first, with the damaged ones marked. */
   async snapshots(volume: string): Promise<Snapshot[]> {
     if (!(await this.#subvolumes.openIfInitialized())) return [];
-    return this.#subvolumes.locked(volume, async () => {
+    return this.#subvolumes.withVolumeLock(volume, async () => {
       const isDamaged = await this.damageCheck(volume);
       return (await this.#subvolumes.list(volume)).map(([name, subvolume]) => ({
         ...toSnapshot(name, subvolume),

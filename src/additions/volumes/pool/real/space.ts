@@ -19,7 +19,7 @@ const surplusDelayMs = 30_000;
 export class PoolSpaceManager {
   readonly incoming = new IncomingStreams({ measure: () => this.grow(), freeDeleted: () => this.freeDeleted() });
   /** The expected size of each restore in progress, by volume name. */
-  readonly stages = new Map<string, number>();
+  readonly stagedRestoreBytes = new Map<string, number>();
   readonly #subvolumes: Subvolumes;
   readonly #quotas: VolumeQuotas;
   #surplusSinceMs: number | undefined;
@@ -31,7 +31,7 @@ export class PoolSpaceManager {
 
   async ensureHeadroom(): Promise<PoolSpace> {
     const input = await this.grow();
-    this.incoming.stopIfShort(input);
+    this.incoming.stopIfLowOnSpace(input);
     checkNotNearlyFull(input);
     return input.space;
   }
@@ -43,10 +43,11 @@ export class PoolSpaceManager {
   async shrink(): Promise<void> {
     if (!(await this.#subvolumes.openIfInitialized())) return;
     await this.#subvolumes.locks.run("", async () => {
-      const plan = planShrink(await this.#measureOpen());
+      const plan = planShrink(await this.#measureOpenedPool());
       const nowMs = performance.now();
       // Free space does not count as surplus while a restore is staged, because the image has just grown for it.
-      this.#surplusSinceMs = plan === undefined || this.stages.size > 0 ? undefined : (this.#surplusSinceMs ?? nowMs);
+      this.#surplusSinceMs =
+        plan === undefined || this.stagedRestoreBytes.size > 0 ? undefined : (this.#surplusSinceMs ?? nowMs);
       if (plan === undefined || (!plan.isUrgent && nowMs - (this.#surplusSinceMs ?? nowMs) < surplusDelayMs)) return;
       await this.#subvolumes.fileSystem.shrink(plan.bytes);
     });
@@ -62,17 +63,17 @@ export class PoolSpaceManager {
 
   async measure(): Promise<BudgetInput> {
     await this.#subvolumes.open();
-    return this.#measureOpen();
+    return this.#measureOpenedPool();
   }
 
-  async #measureOpen(): Promise<BudgetInput> {
+  async #measureOpenedPool(): Promise<BudgetInput> {
     const volumes: LiveVolume[] = [];
     for (const name of await listNames(`${this.#subvolumes.root}/volumes`)) {
       const data = `${this.#subvolumes.root}/volumes/${name}/data`;
       // Ignore errors, because the volume is not locked and its data can vanish at any time.
       const live = (await exists(data)) ? await this.#quotas.describe(name, data).catch(() => undefined) : undefined;
       if (live === undefined) this.#quotas.forget(name);
-      const stagedBytes = this.stages.get(name);
+      const stagedBytes = this.stagedRestoreBytes.get(name);
       if (live !== undefined) volumes.push(live);
       else if (stagedBytes !== undefined) volumes.push({ name, sizeBytes: stagedBytes, usedBytes: 0 });
     }
@@ -95,9 +96,9 @@ export class PoolSpaceManager {
     const input = await this.measure();
     if (planGrowth(input, extraBytes) === 0) return input;
     return this.#subvolumes.locks.run("", async () => {
-      const bytes = planGrowth(await this.#measureOpen(), extraBytes);
+      const bytes = planGrowth(await this.#measureOpenedPool(), extraBytes);
       if (bytes > 0) await this.#subvolumes.fileSystem.grow(bytes);
-      return this.#measureOpen();
+      return this.#measureOpenedPool();
     });
   }
 }

@@ -18,8 +18,8 @@ export async function removeWithSubvolumes(path: string): Promise<void> {
   if (stats.isDirectory() && stats.ino === subvolumeInode) {
     await btrfs("subvolume", "delete", path).catch(async () => {
       // The deletion fails if a pod created nested subvolumes. Delete them all with find(1), the innermost first.
-      const subvolumes = ["-depth", "-type", "d", "-inum", String(subvolumeInode)];
-      await execute("find", path, ...subvolumes, "-exec", "btrfs", "subvolume", "delete", "{}", "+");
+      const findArguments = ["-depth", "-type", "d", "-inum", String(subvolumeInode)];
+      await execute("find", path, ...findArguments, "-exec", "btrfs", "subvolume", "delete", "{}", "+");
     });
     return;
   }

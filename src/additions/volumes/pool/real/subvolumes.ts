@@ -59,7 +59,7 @@ export class Subvolumes {
   }
 
   /** Runs `action` under the volume's lock, after completing or undoing an interrupted `create` or `clone`. */
-  async locked<T>(volume: string, action: () => Promise<T>): Promise<T> {
+  async withVolumeLock<T>(volume: string, action: () => Promise<T>): Promise<T> {
     const data = this.dataPath(volume);
     await this.open();
     return this.locks.run(volume, async () => {
@@ -73,7 +73,7 @@ export class Subvolumes {
 
   /** Like `withVolumeLock`, but also syncs the file system afterwards, so that the change is durable. */
   change(volume: string, action: () => Promise<void>): Promise<void> {
-    return this.locked(volume, async () => {
+    return this.withVolumeLock(volume, async () => {
       await action();
       await syncFileSystem(this.root);
     });
@@ -133,7 +133,7 @@ export class Subvolumes {
   }
 
   /** Returns the relative paths of the subvolumes that were created inside the volume's data. */
-  async nested(volume: string): Promise<string[]> {
+  async nestedSubvolumes(volume: string): Promise<string[]> {
     const children = await childSubvolumes(await this.data(volume));
     return children.map((path) => path.split(`${volume}/data/`).at(-1) ?? path);
   }
@@ -142,9 +142,9 @@ export class Subvolumes {
    * Preserves the volume's current data as the snapshot `keepAs`, unless that snapshot already equals it. Returns false
    * if the volume has no data.
    */
-  async keep(volume: string, keepAs: string): Promise<boolean> {
+  async preserveAsSnapshot(volume: string, keepAs: string): Promise<boolean> {
     if (!(await exists(this.dataPath(volume)))) return false;
-    const nested = await this.nested(volume);
+    const nested = await this.nestedSubvolumes(volume);
     if (nested.length > 0)
       throw new PoolError(
         "Nested",

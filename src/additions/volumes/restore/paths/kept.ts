@@ -51,20 +51,20 @@ export async function findExcluded(
   root: string,
   excludes: readonly string[],
 ): Promise<string[]> {
-  const kept: string[] = [];
+  const excludedPaths: string[] = [];
   const visit = async (prefix: string, patterns: readonly Pattern[]): Promise<void> => {
     if (patterns.length === 0) return;
     const directory = prefix === "" ? root : `${root}/${prefix.slice(0, -1)}`;
     if ((await files.kindOf(directory)) !== "directory") return;
     for (const name of await files.list(directory)) {
-      const below = patterns.flatMap((pattern) => advance(pattern, name));
-      if (below.some(({ length }) => length === 0)) kept.push(prefix + name);
-      else await visit(`${prefix}${name}/`, below);
+      const remainders = patterns.flatMap((pattern) => advance(pattern, name));
+      if (remainders.some(({ length }) => length === 0)) excludedPaths.push(prefix + name);
+      else await visit(`${prefix}${name}/`, remainders);
     }
   };
   await visit(
     "",
     excludes.map(compile).filter(({ length }) => length > 0),
   );
-  return kept;
+  return excludedPaths;
 }

@@ -47,7 +47,7 @@ function read(root: string): Tree {
   return Object.fromEntries(names.map((name) => [name, readFileSync(`${root}/${name}`, "utf8")]));
 }
 
-function nodeWith(saved: Tree, changes: Partial<RestoreFiles> = {}, options: Partial<NodePathsOptions> = {}) {
+function nodeWithBackup(saved: Tree, changes: Partial<RestoreFiles> = {}, options: Partial<NodePathsOptions> = {}) {
   const repository: Partial<ResticRepository> = {
     sizeBytes: async () => 1,
     restore: async ({ root }, target) => write(`${target}/${root}`, saved),
@@ -87,7 +87,7 @@ test("moves a replaced directory or file to the trash, from where it can be rest
   for (const name of ["", "sub/file"]) {
     const path = `${testRoot}/data${name.length}`;
     write(path, { [name]: "new" });
-    const { restore } = nodeWith({ [name]: "saved" });
+    const { restore } = nodeWithBackup({ [name]: "saved" });
     expect(await restore({ path })).toEqual([{ [name]: "new" }]);
     expect(read(path)).toEqual({ [name]: "saved" });
     expect(await restore({ path }, "0")).toEqual([{ [name]: "saved" }]);
@@ -96,7 +96,7 @@ test("moves a replaced directory or file to the trash, from where it can be rest
 });
 
 test("creates missing parent directories and leaves no temporary files", async () => {
-  const { node, restore } = nodeWith({ file: "saved" });
+  const { node, restore } = nodeWithBackup({ file: "saved" });
   const path = `${testRoot}/shop/db/data`;
   expect(await node.inspect({ path })).toEqual({ contains: "nothing", exists: false });
   expect(await restore({ path })).toEqual([]);
@@ -110,7 +110,7 @@ test("a restore leaves excluded files, other bind mounts, mount points and the b
   write(path, preserved);
   const scope = { path, excludes: ["/videos", "*.log"], keep: [`${path}/app/inner`] };
   const saved = { "app/code": "saved", "app/inner/b": "saved", "disk/c": "saved" };
-  const { node, restore } = nodeWith(saved, { mountsBelow: async () => [`${path}/disk`] });
+  const { node, restore } = nodeWithBackup(saved, { mountsBelow: async () => [`${path}/disk`] });
   expect((await node.inspect({ ...scope, keep: [...scope.keep, `${path}/backups`] })).contains).toBe("nothing");
   write(path, { "app/code": "new", extra: "new" });
   expect(await restore(scope)).toEqual([{ "app/code": "new", extra: "new" }]);
@@ -122,7 +122,7 @@ test("restores into a mount point without replacing the directory itself", async
   write(path, { a: "new", b: "new" });
   const { ino } = statSync(path);
   const isMountPoint = async (each: string) => each === path;
-  const failing = nodeWith(
+  const crashingNode = nodeWithBackup(
     { a: "saved" },
     {
       isMountPoint,
@@ -132,10 +132,10 @@ test("restores into a mount point without replacing the directory itself", async
       },
     },
   );
-  await expect(failing.restore({ path })).rejects.toThrow("power cut");
+  await expect(crashingNode.restore({ path })).rejects.toThrow("power cut");
   mkdirSync(Buffer.concat([Buffer.from(`${path}/caf`), Buffer.of(0xe9)]));
   const trashed: string[][] = [];
-  const { restore } = nodeWith(
+  const { restore } = nodeWithBackup(
     { a: "saved" },
     { isMountPoint },
     {
@@ -157,7 +157,7 @@ test("restores into a mount point without replacing the directory itself", async
 test("refuses to restore into Wherry's own directory or a system path, even through a symbolic link", async () => {
   symlinkSync(`${testRoot}/wherry/store`, `${testRoot}/link`);
   const resolve = async (path: string) => (path === `${testRoot}/system` ? "/usr/bin" : realRestoreFiles.resolve(path));
-  const { node } = nodeWith({}, { resolve });
+  const { node } = nodeWithBackup({}, { resolve });
   await expect(node.inspect({ path: `${testRoot}/link/sub` })).rejects.toThrow("belongs to Wherry or Docker");
   await expect(node.inspect({ path: `${testRoot}/system` })).rejects.toThrow("part of the host's system");
 });
@@ -165,11 +165,11 @@ test("refuses to restore into Wherry's own directory or a system path, even thro
 test("rejects a commit if pods are not blocked from the path, or a container still uses it", async () => {
   const path = `${testRoot}/data`;
   write(path, { file: "new" });
-  await expect(nodeWith({ file: "saved" }, {}, { isHeld: async () => false }).restore({ path })).rejects.toThrow(
+  await expect(nodeWithBackup({ file: "saved" }, {}, { isHeld: async () => false }).restore({ path })).rejects.toThrow(
     "no hold",
   );
   const findUse = async () => ({ podUids: [], running: "shop/db" });
-  await expect(nodeWith({ file: "saved" }, {}, { findUse }).restore({ path })).rejects.toThrow("shop/db");
+  await expect(nodeWithBackup({ file: "saved" }, {}, { findUse }).restore({ path })).rejects.toThrow("shop/db");
   expect(read(path)).toEqual({ file: "new" });
 });
 

@@ -18,7 +18,7 @@ import { unsafePathReason } from "../replace_path.ts";
 import { checkFreeSpace, withProgress } from "../staging.ts";
 import { findExcluded } from "./kept.ts";
 import {
-  type CommitPath,
+  type CommitPathRequest,
   commitHostPath,
   discardHostPath,
   hostPathUse,
@@ -26,7 +26,7 @@ import {
   type PathScope,
   type PathSource,
   type PathState,
-  type StagePath,
+  type StagePathRequest,
   stageHostPath,
 } from "./operations.ts";
 import { pathDigest } from "./path_hold.ts";
@@ -56,18 +56,18 @@ interface Stage {
   /** The path with its symbolic links resolved. */
   readonly target: string;
   /** The work directory, which contains the staged data. */
-  readonly work: string;
+  readonly workDirectory: string;
   /** The restored directory or file. */
   readonly root: string;
 }
 
 /** The name of the work directory, which contains the staged data and the trash. Backups exclude this name. */
-const workName = ".wherry-restore";
+const workDirectoryName = ".wherry-restore";
 /** Entries that a new file system or a fresh Git clone has. They do not count as a workload's data. */
 export const placeholders = ["lost+found", ".gitkeep", ".keep", ".gitignore"];
 
 const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
-const stageIn = (work: string, target: string) => `${work}/stage-${pathDigest(target)}`;
+const stagePathIn = (workDirectory: string, target: string) => `${workDirectory}/stage-${pathDigest(target)}`;
 /** The path and the directories above it, nearest first. The last one is "", the root. */
 const ancestry = (path: string): string[] => (path === "" ? [""] : [path, ...ancestry(parentOf(path))]);
 const nothingChangedError = (message: string, code = 409) => new StatusError(code, unsafePathReason, message);
@@ -85,7 +85,7 @@ export function servePaths(handlers: OperationHandlers, options: NodePathsOption
 export class NodePaths {
   readonly #options: NodePathsOptions;
   readonly #stages = new Map<string, Stage>();
-  readonly #busy = new Set<string>();
+  readonly #busyTargets = new Set<string>();
 
   constructor(options: NodePathsOptions) {
     this.#options = options;
@@ -101,23 +101,23 @@ export class NodePaths {
     return { contains: hasData ? "data" : "nothing", exists: true };
   }
 
-  async stage({ source, ...scope }: StagePath, context: OperationContext<RestoreProgress>) {
+  async stage({ source, ...scope }: StagePathRequest, context: OperationContext<RestoreProgress>) {
     const { files, random } = this.#options;
     const target = await this.#resolve(scope.path);
     return this.#exclusively(target, async () => {
       for (const [id, earlier] of this.#stages) if (earlier.target === target) this.#stages.delete(id);
       await this.#tryRemoveStage(target);
-      const work = await this.#workDirectory(target);
+      const workDirectory = await this.#workDirectory(target);
       try {
-        const { root, bytes } = await this.#writeStage(stageIn(work, target), source, context);
+        const { root, bytes } = await this.#writeStage(stagePathIn(workDirectory, target), source, context);
         const kind = await files.kindOf(root);
         if (kind === undefined || kind === "symlink")
           throw nothingChangedError(`the backup of ${scope.path} has no data`);
-        await files.sync(work);
+        await files.sync(workDirectory);
         // Preserve the backup's destination if it is inside the target, because no backup contains it.
         const keep = [...(scope.keep ?? []), ...("repository" in source ? [source.repository.to] : [])];
         const id = Buffer.from(random.bytes(8)).toString("hex");
-        this.#stages.set(id, { id, scope: { ...scope, keep }, target, work, root });
+        this.#stages.set(id, { id, scope: { ...scope, keep }, target, workDirectory, root });
         return { stageId: id, bytes };
       } catch (error) {
         await this.#tryRemoveStage(target);
@@ -126,7 +126,7 @@ export class NodePaths {
     });
   }
 
-  async commit(request: CommitPath): Promise<string[]> {
+  async commit(request: CommitPathRequest): Promise<string[]> {
     const { nodeName, isHeld, findUse } = this.#options;
     const { path, stageId } = request;
     const target = await this.#resolve(path);
@@ -140,9 +140,9 @@ export class NodePaths {
         throw nothingChangedError(
           `node ${nodeName} finds no hold on ${path}: another command released it, or a server runs an earlier release. Upgrade all servers, and run the restore again`,
         );
-      const { running } = await findUse(path);
-      if (running !== undefined)
-        throw nothingChangedError(`pod ${running} on node ${nodeName} may be using ${path}: stop it first`);
+      const { running: runningPod } = await findUse(path);
+      if (runningPod !== undefined)
+        throw nothingChangedError(`pod ${runningPod} on node ${nodeName} may be using ${path}: stop it first`);
       this.#stages.delete(stageId);
       try {
         return await this.#swap(stage, request);
@@ -182,7 +182,7 @@ export class NodePaths {
   }
 
   /** Replaces the target with the staged data. Returns the trash paths of the replaced data. */
-  async #swap({ scope, target, work, root }: Stage, request: CommitPath): Promise<string[]> {
+  async #swap({ scope, target, workDirectory, root }: Stage, request: CommitPathRequest): Promise<string[]> {
     const { files, trash } = this.#options;
     const { itemId: id, namespace, path, group, replacement } = request;
     const trashPaths: string[] = [];
@@ -191,18 +191,18 @@ export class NodePaths {
       const entry = await trash.put({
         path: old,
         reason: "restored",
-        baseDirectory: work,
+        baseDirectory: workDirectory,
         hostPath,
         group,
         replacement,
       });
       if (entry !== undefined) trashPaths.push(entry.path);
     };
-    const kept = await this.#preservedEntries(target, scope);
-    const isInPlace = kept.length > 0 || (await files.isMountPoint(target));
-    const swaps = isInPlace ? await planSwap(files, target, root, kept) : [];
+    const preservedEntries = await this.#preservedEntries(target, scope);
+    const isInPlace = preservedEntries.length > 0 || (await files.isMountPoint(target));
+    const swaps = isInPlace ? await planSwap(files, target, root, preservedEntries) : [];
     // Keep the replaced files outside the staged data, so that cleaning up after a crash cannot delete them.
-    const replacedPath = `${work}/old-${pathDigest(target)}-${nameOf(target).slice(0, 100)}`;
+    const replacedPath = `${workDirectory}/old-${pathDigest(target)}-${nameOf(target).slice(0, 100)}`;
     // First trash any replaced files that an interrupted restore left at this path.
     await putInTrash(replacedPath);
     if (isInPlace) {
@@ -223,20 +223,20 @@ export class NodePaths {
   /** Lists the existing entries that the restore must preserve, relative to `target`. */
   async #preservedEntries(target: string, { excludes = [], keep = [] }: PathScope): Promise<string[]> {
     const { files, ownDirectories } = this.#options;
-    const named = [...keep, ...(await ownDirectories())].filter((path) => path.startsWith("/"));
+    const listedPaths = [...keep, ...(await ownDirectories())].filter((path) => path.startsWith("/"));
     const protectedPaths = [
-      ...(await Promise.all(named.map((path) => files.resolve(path)))),
+      ...(await Promise.all(listedPaths.map((path) => files.resolve(path)))),
       ...(await files.mountsBelow(target)),
     ];
     const workDirectories = [target, ...protectedPaths]
       .flatMap(ancestry)
-      .map((directory) => `${directory}/${workName}`);
-    const inside = [...new Set([...protectedPaths, ...workDirectories])].filter((path) =>
+      .map((directory) => `${directory}/${workDirectoryName}`);
+    const pathsInTarget = [...new Set([...protectedPaths, ...workDirectories])].filter((path) =>
       path.startsWith(`${target}/`),
     );
     return findExcluded(files, target, [
       ...excludes,
-      ...inside.map((path) => exactPattern(path.slice(target.length + 1))),
+      ...pathsInTarget.map((path) => exactPattern(path.slice(target.length + 1))),
     ]);
   }
 
@@ -244,16 +244,16 @@ export class NodePaths {
   async #resolve(path: string): Promise<string> {
     const { files, nodeName, ownDirectories } = this.#options;
     const target = await files.resolve(path);
-    const rejection = (why: string) => {
+    const unsafePathError = (why: string) => {
       const subject = target === path ? "it" : `it resolves to ${target}, which`;
       const advice = "Mount another directory in the workload, or restore without it";
       return nothingChangedError(`cannot restore ${path} on node ${nodeName}: ${subject} ${why}. ${advice}`, 403);
     };
-    if (isSystemPath(path) || isSystemPath(target)) throw rejection("is part of the host's system");
+    if (isSystemPath(path) || isSystemPath(target)) throw unsafePathError("is part of the host's system");
     for (const ownDirectory of await ownDirectories())
       if (isWithin(target, await files.resolve(ownDirectory)))
-        throw rejection(`is in ${ownDirectory}, which belongs to Wherry or Docker`);
-    if (target.split("/").includes(workName)) throw rejection("is in the work directory of a restore");
+        throw unsafePathError(`is in ${ownDirectory}, which belongs to Wherry or Docker`);
+    if (target.split("/").includes(workDirectoryName)) throw unsafePathError("is in the work directory of a restore");
     return target;
   }
 
@@ -267,15 +267,15 @@ export class NodePaths {
     for (const directory of candidates) {
       const kind = await files.kindOf(directory || "/");
       if (kind === undefined) continue;
-      const work = `${directory}/${workName}`;
-      const existing = kind === "directory" ? await files.kindOf(work) : kind;
-      if (existing === undefined || existing === "directory") return work;
-      const obstacle = kind === "directory" ? work : directory;
+      const workDirectory = `${directory}/${workDirectoryName}`;
+      const existingKind = kind === "directory" ? await files.kindOf(workDirectory) : kind;
+      if (existingKind === undefined || existingKind === "directory") return workDirectory;
+      const obstacle = kind === "directory" ? workDirectory : directory;
       throw nothingChangedError(
         `cannot restore ${target} on node ${nodeName}: ${obstacle} is not a directory. Move it away`,
       );
     }
-    return `/${workName}`;
+    return `/${workDirectoryName}`;
   }
 
   /**
@@ -286,27 +286,31 @@ export class NodePaths {
     const { files, log } = this.#options;
     try {
       for (const directory of ancestry(target)) {
-        const work = `${directory}/${workName}`;
-        if ((await files.kindOf(directory || "/")) !== "directory" || (await files.kindOf(work)) !== "directory")
+        const workDirectory = `${directory}/${workDirectoryName}`;
+        if (
+          (await files.kindOf(directory || "/")) !== "directory" ||
+          (await files.kindOf(workDirectory)) !== "directory"
+        )
           continue;
-        await files.remove(stageIn(work, target));
+        await files.remove(stagePathIn(workDirectory, target));
         // Remove an empty work directory only if no other restore is running, because another restore may be about to
         // use it.
-        if ((await files.list(work)).length === 0 && this.#busy.size === 1) await files.remove(work);
+        if ((await files.list(workDirectory)).length === 0 && this.#busyTargets.size === 1)
+          await files.remove(workDirectory);
       }
     } catch (error) {
       log.warn("cannot remove the temporary files of a restore", { path: target, error: describeError(error) });
     }
   }
 
-  async #exclusively<T>(target: string, work: () => Promise<T>): Promise<T> {
-    if (this.#busy.has(target))
+  async #exclusively<T>(target: string, action: () => Promise<T>): Promise<T> {
+    if (this.#busyTargets.has(target))
       throw nothingChangedError(`another restore of ${target} is running: wait until it finishes`);
-    this.#busy.add(target);
+    this.#busyTargets.add(target);
     try {
-      return await work();
+      return await action();
     } finally {
-      this.#busy.delete(target);
+      this.#busyTargets.delete(target);
     }
   }
 }

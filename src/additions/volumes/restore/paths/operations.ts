@@ -54,25 +54,25 @@ export const PathSource = z.union([
 ]);
 export type PathSource = z.infer<typeof PathSource>;
 
-const StagePath = PathScope.extend({ source: PathSource });
-export type StagePath = z.infer<typeof StagePath>;
+const StagePathRequest = PathScope.extend({ source: PathSource });
+export type StagePathRequest = z.infer<typeof StagePathRequest>;
 
 /** Writes the data to a temporary directory near the path, and syncs it. The path's pods may keep running. */
-export const stageHostPath: Operation<StagePath, { stageId: string; bytes: number }, RestoreProgress> = {
-  ...operation("restore-path-stage", StagePath, z.object({ stageId: z.string(), bytes: z.number() })),
+export const stageHostPath: Operation<StagePathRequest, { stageId: string; bytes: number }, RestoreProgress> = {
+  ...operation("restore-path-stage", StagePathRequest, z.object({ stageId: z.string(), bytes: z.number() })),
   progress: RestoreProgress,
 };
 
 const StageName = z.object({ path: AbsolutePath, stageId: z.string() });
 
 /** A commit request. The fields after `path` and `stageId` are recorded in the trash entry of the replaced data. */
-const CommitPath = StageName.extend({
+const CommitPathRequest = StageName.extend({
   itemId: z.string(),
   namespace: z.string(),
   group: z.string().optional(),
   replacement: Replacement.optional(),
 });
-export type CommitPath = z.infer<typeof CommitPath>;
+export type CommitPathRequest = z.infer<typeof CommitPathRequest>;
 
 /**
  * Replaces the path's contents with the staged data. The path must have a hold (a marker that keeps pods from mounting
@@ -80,7 +80,7 @@ export type CommitPath = z.infer<typeof CommitPath>;
  */
 export const commitHostPath = operation(
   "restore-path-commit",
-  CommitPath,
+  CommitPathRequest,
   z.object({ trashPaths: z.array(z.string()) }),
 );
 

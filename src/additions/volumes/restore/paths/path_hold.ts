@@ -56,16 +56,16 @@ export async function updatePathHold(
 ): Promise<void> {
   const key = pathDigest(path);
   for (let attempt = 1; ; attempt++) {
-    const stored = await findHolds(client, nodeName);
-    const before = parsePathHolds(stored?.data).get(key);
+    const configMap = await findHolds(client, nodeName);
+    const before = parsePathHolds(configMap?.data).get(key);
     const after = change(before);
     if (after === before) return;
-    const { [key]: _, ...otherHolds } = stored?.data ?? {};
+    const { [key]: _, ...otherHolds } = configMap?.data ?? {};
     const data = after === undefined ? otherHolds : { ...otherHolds, [key]: JSON.stringify(after) };
     try {
-      await (stored === undefined
+      await (configMap === undefined
         ? client.create(configMapKind, { metadata: pathHoldsObject(nodeName), data })
-        : client.update(configMapKind, { ...editable(stored), data }));
+        : client.update(configMapKind, { ...editable(configMap), data }));
       return;
     } catch (error) {
       if (!(isConflict(error) || isAlreadyExists(error)) || attempt === maxAttempts) throw error;

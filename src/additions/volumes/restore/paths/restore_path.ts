@@ -75,24 +75,24 @@ export async function stagePath(
   return {
     bytes,
     async hold() {
-      let isNew = false;
+      let isNewHold = false;
       const reason = `its data is being restored from ${isUndelete ? "the trash" : "a backup"}`;
       const data = { ...(request.isNew && { isNew: "true" }), ...(group && !isUndelete && { runId: group }) };
       const newHold = { version: 1, operation: restoreOperation, path, reason, finish, data } as const;
       // Take over any earlier restore's hold, because every restore replaces the entire path.
-      await updatePathHold(client, request, (held) => {
-        isNew = held === undefined;
-        return { ...newHold, since: held?.since ?? rfc3339(clock.now()), pods: held?.pods };
+      await updatePathHold(client, request, (existingHold) => {
+        isNewHold = existingHold === undefined;
+        return { ...newHold, since: existingHold?.since ?? rfc3339(clock.now()), pods: existingHold?.pods };
       });
       // Record which pods use the path now. Restoring another volume of the same workload may re-create them before
       // `stop` is called, and the new pods need not be stopped.
       podUids = (await caller.call(nodeName, hostPathUse, { path }).catch(() => undefined))?.podUids;
-      return isNew;
+      return isNewHold;
     },
     stop: () => stopPathPods(cluster, request, { signal, report, force, podUids }),
     async commit() {
-      const commit = { path, stageId, itemId, namespace, group, replacement };
-      const [trashPath, ...laterTrashPaths] = (await caller.call(nodeName, commitHostPath, commit)).trashPaths;
+      const commitRequest = { path, stageId, itemId, namespace, group, replacement };
+      const [trashPath, ...laterTrashPaths] = (await caller.call(nodeName, commitHostPath, commitRequest)).trashPaths;
       for (const other of laterTrashPaths)
         report?.(`an earlier restore of ${path} was interrupted, so a part of the replaced data is in ${other}`);
       return { trashPath };

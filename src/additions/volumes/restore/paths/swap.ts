@@ -41,10 +41,10 @@ export async function planSwap(
         unsafePathReason,
         `${target}${suffix} is not a directory in the backup, but now contains a mount or excluded files, which a restore leaves in place. Move them away, and run the restore again`,
       );
-    const movable = async (root: string) =>
+    const listMovableEntries = async (root: string) =>
       (await files.list(root + suffix)).filter((name) => !preserved.has(`${suffix}/${name}`));
-    const incoming = staged === undefined ? [] : await movable(staged);
-    swaps.push({ suffix, outgoing: await movable(target), incoming, isStaged: kind !== undefined });
+    const incoming = staged === undefined ? [] : await listMovableEntries(staged);
+    swaps.push({ suffix, outgoing: await listMovableEntries(target), incoming, isStaged: kind !== undefined });
   }
   return swaps;
 }

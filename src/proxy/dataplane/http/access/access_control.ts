@@ -1,6 +1,6 @@
 import { describeError } from "../../../../env/log.ts";
 import type { HttpAccessFilter, SatisfyAny } from "../../../../ingress/http_access.ts";
-import { signInRedirect, withoutIdentity } from "./auth_headers.ts";
+import { signInRedirect, stripIdentityHeaders } from "./auth_headers.ts";
 import { Passwords } from "./basic_auth.ts";
 import { ClientCertificates } from "./client_certificates.ts";
 import { ForwardAuthenticator, type ForwardAuthOptions } from "./forward_auth.ts";
@@ -72,19 +72,19 @@ export class AccessControl {
     const { basicAuth, allowed: allowedSources = [], denied: deniedSources = [] } = filter;
     const service = "subrequest" in filter ? filter : undefined;
     // Whichever check admits the request, strip the password and any client-supplied identity headers.
-    const remove = [
+    const headersToRemove = [
       ...(basicAuth === undefined ? [] : ["authorization"]),
-      ...((service && withoutIdentity(service.subrequest, access.request).remove) ?? []),
+      ...((service && stripIdentityHeaders(service.subrequest, access.request).remove) ?? []),
     ];
-    const admitted = { requestChange: { remove } };
+    const admitVerdict = { requestChange: { remove: headersToRemove } };
     const address = access.client.address();
-    if (isWithin(address, allowedSources) && !isWithin(address, deniedSources)) return admitted;
+    if (isWithin(address, allowedSources) && !isWithin(address, deniedSources)) return admitVerdict;
     const passwordVerdict = basicAuth === undefined ? denied(403) : await this.#passwords.check(basicAuth, access);
-    if (passwordVerdict.denial === undefined) return admitted;
+    if (passwordVerdict.denial === undefined) return admitVerdict;
     if (service === undefined) return passwordVerdict;
     const serviceVerdict = await this.#forwardAuth.check(service, access, this.#certificates.headers(access));
     if (serviceVerdict.denial === undefined)
-      return { ...serviceVerdict, requestChange: { ...serviceVerdict.requestChange, remove } };
+      return { ...serviceVerdict, requestChange: { ...serviceVerdict.requestChange, remove: headersToRemove } };
     if (basicAuth === undefined || ![401, 403].includes(serviceVerdict.denial.status)) return serviceVerdict;
     const { signInUrl } = service.subrequest;
     return signInUrl === undefined ? passwordVerdict : signInRedirect(signInUrl, new RequestVariables(access));

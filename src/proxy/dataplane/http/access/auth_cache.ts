@@ -54,11 +54,11 @@ export class AuthCache {
 /** Returns how long to cache a response: the configured duration, or less if the response's headers require it. */
 function lifetimeOf({ status, headers }: SubrequestResponse, { durations }: AuthCacheSettings, nowMs: number): number {
   const header = (name: string) => headerValues(headers, name).join(",").toLowerCase();
-  const control = header("cache-control");
+  const cacheControl = header("cache-control");
   const varies = header("vary").replace(/accept-encoding|[ ,]/g, "") !== "";
-  if (header("set-cookie") !== "" || varies || /no-store|no-cache|private/.test(control)) return 0;
+  if (header("set-cookie") !== "" || varies || /no-store|no-cache|private/.test(cacheControl)) return 0;
   const configuredMs = durations.find(({ statuses }) => statuses?.includes(status) ?? true)?.ms ?? 0;
-  const [, seconds] = /s-maxage=(\d+)/.exec(control) ?? /max-age=(\d+)/.exec(control) ?? [];
+  const [, seconds] = /s-maxage=(\d+)/.exec(cacheControl) ?? /max-age=(\d+)/.exec(cacheControl) ?? [];
   if (seconds !== undefined) return Math.min(configuredMs, Number(seconds) * 1000);
   const [expires] = headerValues(headers, "expires");
   return expires === undefined ? configuredMs : Math.min(configuredMs, Date.parse(expires) - nowMs);

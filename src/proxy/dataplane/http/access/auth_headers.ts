@@ -56,7 +56,7 @@ export function subrequestHeaders(
  * Returns a header change that strips client-supplied copies of the identity headers, which only the authentication
  * service may set.
  */
-export function withoutIdentity({ responseHeaders }: AuthSubrequest, request: ClientRequest): HttpHeaderChange {
+export function stripIdentityHeaders({ responseHeaders }: AuthSubrequest, request: ClientRequest): HttpHeaderChange {
   return { remove: spellingsOf(responseHeaders, request) };
 }
 
@@ -69,23 +69,23 @@ export function verdictOf(
 ): AccessVerdict {
   const cookies = headerValues(headers, "set-cookie");
   if (status === 401 || status === 403) {
-    const redirects = status === 401 && subrequest.signInUrl !== undefined;
-    const setCookies = redirects || subrequest.alwaysSetCookie ? headersNamed("set-cookie", cookies) : [];
-    if (redirects) return signInRedirect(subrequest.signInUrl, variables, setCookies);
+    const shouldRedirect = status === 401 && subrequest.signInUrl !== undefined;
+    const setCookies = shouldRedirect || subrequest.alwaysSetCookie ? headersNamed("set-cookie", cookies) : [];
+    if (shouldRedirect) return signInRedirect(subrequest.signInUrl, variables, setCookies);
     const challenges =
       status === 401 ? headersNamed("www-authenticate", headerValues(headers, "www-authenticate")) : [];
     return denied(status, [...challenges, ...setCookies]);
   }
   const identity = subrequest.responseHeaders
-    .map((name) => ({ name, value: asText(headerValues(headers, name).join(", ")) }))
+    .map((name) => ({ name, value: decodeHeaderValue(headerValues(headers, name).join(", ")) }))
     .filter(({ value }) => value !== "");
   // Pass on the request ID, so that the backend and the authentication service log the same ID.
-  const id = subrequest.responseHeaders.includes("x-request-id")
+  const requestIdHeaders = subrequest.responseHeaders.includes("x-request-id")
     ? []
     : [{ name: "x-request-id", value: variables.get("req_id") }];
-  const requestChange = { ...withoutIdentity(subrequest, request), set: [...identity, ...id] };
+  const requestChange = { ...stripIdentityHeaders(subrequest, request), set: [...identity, ...requestIdHeaders] };
   if (cookies.length === 0) return { requestChange };
-  const add = cookies.map((cookie) => ({ name: "set-cookie", value: asText(cookie) }));
+  const add = cookies.map((cookie) => ({ name: "set-cookie", value: decodeHeaderValue(cookie) }));
   return {
     requestChange,
     responseChange: { add, ...(subrequest.alwaysSetCookie ? {} : { statuses: cookieStatuses }) },
@@ -103,7 +103,7 @@ const headersNamed = (name: string, values: readonly string[]): Headers => value
  * Decodes a raw (Latin-1) header value as UTF-8 if it is valid UTF-8. This is needed because the values in a header
  * change are encoded as UTF-8 when they are sent.
  */
-function asText(value: string): string {
+function decodeHeaderValue(value: string): string {
   const bytes = Buffer.from(value, "latin1");
   return isUtf8(bytes) ? bytes.toString() : value;
 }

@@ -35,7 +35,7 @@ test.each(Object.entries(hashes))("a %s hash accepts only the correct password",
   bench.secrets.set("users", { auth: `${user}:${hash}\n` });
   expect(await bench.serve(annotatedIngress("web", settings))).toEqual([]);
   // Run twice, so that the second round tests the cached password.
-  for (let time = 0; time < 2; time++) {
+  for (let round = 0; round < 2; round++) {
     expect(await bench.status(basicAuthHeader(`${user}:sécret`))).toBe(200);
     for (const wrong of ["Sécret", "", "sécret\0", hash])
       expect(await bench.status(basicAuthHeader(`${user}:${wrong}`))).toBe(401);
@@ -45,7 +45,7 @@ test.each(Object.entries(hashes))("a %s hash accepts only the correct password",
 test("the password does not reach the backend", async () => {
   bench.secrets.set("users", { auth: `ann:${hashes.sha1}` });
   await bench.serve(annotatedIngress("web", settings));
-  for (let time = 0; time < 2; time++)
+  for (let round = 0; round < 2; round++)
     expect(await bench.received(basicAuthHeader("ann:sécret"))).not.toHaveProperty("authorization");
 });
 
@@ -131,12 +131,12 @@ describe("the cost of password checks", () => {
   test("a job that has waited too long is not started", async () => {
     let nowMs = 0;
     const queue = new FairQueue({ ...realClock, monotonicMs: () => nowMs }, { total: 4, perClient: 4, waitMs: 10 });
-    const slow = async () => {
+    const slowJob = async () => {
       await Promise.resolve();
       nowMs += 11;
       return "done";
     };
-    expect(await Promise.all([queue.run("a", slow), queue.run("b", slow)])).toEqual(["done", "busy"]);
-    expect(await queue.run("b", slow)).toBe("done");
+    expect(await Promise.all([queue.run("a", slowJob), queue.run("b", slowJob)])).toEqual(["done", "busy"]);
+    expect(await queue.run("b", slowJob)).toBe("done");
   });
 });

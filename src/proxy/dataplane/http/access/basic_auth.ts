@@ -11,7 +11,7 @@ import { type AccessRequest, type AccessVerdict, denied, headerValues } from "./
 
 const maxCached = 1000;
 const queueLimits = { total: 256, perClient: 16, waitMs: 10_000 };
-const admitted: AccessVerdict = { requestChange: { remove: ["authorization"] } };
+const allowVerdict: AccessVerdict = { requestChange: { remove: ["authorization"] } };
 
 export function basicCredentials({ headers }: ClientRequest): { user: string; password: Buffer } | undefined {
   const [, encoded] = /^basic +([\w+/=-]+) *$/i.exec(headerValues(headers, "authorization").join()) ?? [];
@@ -24,7 +24,7 @@ export function basicCredentials({ headers }: ClientRequest): { user: string; pa
 export class Passwords {
   readonly #hashes = new WeakMap<BasicAuth, ReadonlyMap<string, string>>();
   /** Passwords are cached as an HMAC with this key, so that no plaintext stays in memory. */
-  readonly #key = randomBytes(32);
+  readonly #hmacKey = randomBytes(32);
   readonly #verifiedPasswords = new Set<string>();
   /**
    * Password checks in progress. A browser sends many requests with the same password at once, and these requests share
@@ -41,31 +41,35 @@ export class Passwords {
     const credentials = basicCredentials(request);
     const hash = credentials && this.#hashesOf(filter).get(credentials.user);
     if (credentials === undefined || hash === undefined) return challenge(filter.realm);
-    const id = createHmac("sha256", this.#key).update(`${hash}\n`).update(credentials.password).digest("base64");
-    if (this.#verifiedPasswords.has(id)) return admitted;
-    const checking = this.#pendingChecks.get(id) ?? this.#verify(id, client.address(), credentials.password, hash);
-    return checking.then((result) => {
+    const cacheKey = createHmac("sha256", this.#hmacKey)
+      .update(`${hash}\n`)
+      .update(credentials.password)
+      .digest("base64");
+    if (this.#verifiedPasswords.has(cacheKey)) return allowVerdict;
+    const pendingCheck =
+      this.#pendingChecks.get(cacheKey) ?? this.#verify(cacheKey, client.address(), credentials.password, hash);
+    return pendingCheck.then((result) => {
       if (result === "busy") return denied(503, ["retry-after", "1"]);
-      return result ? admitted : challenge(filter.realm);
+      return result ? allowVerdict : challenge(filter.realm);
     });
   }
 
-  #verify(id: string, address: string, password: Buffer, hash: string): Promise<boolean | "busy"> {
-    const checking = this.#queue
+  #verify(cacheKey: string, address: string, password: Buffer, hash: string): Promise<boolean | "busy"> {
+    const pendingCheck = this.#queue
       .run(clientKey(address), () => matchesHash(password, hash).catch(() => false))
       .then((result) => {
-        this.#pendingChecks.delete(id);
-        if (result === true) this.#remember(id);
+        this.#pendingChecks.delete(cacheKey);
+        if (result === true) this.#remember(cacheKey);
         return result;
       });
-    this.#pendingChecks.set(id, checking);
-    return checking;
+    this.#pendingChecks.set(cacheKey, pendingCheck);
+    return pendingCheck;
   }
 
-  #remember(id: string): void {
+  #remember(cacheKey: string): void {
     const [oldest = ""] = this.#verifiedPasswords;
     if (this.#verifiedPasswords.size >= maxCached) this.#verifiedPasswords.delete(oldest);
-    this.#verifiedPasswords.add(id);
+    this.#verifiedPasswords.add(cacheKey);
   }
 
   #hashesOf(filter: BasicAuth): ReadonlyMap<string, string> {

@@ -92,16 +92,16 @@ test.each([
 );
 
 test("the backend and the authentication service get the certificate's names as OpenSSL prints them", async () => {
-  let seen: StringMap = {};
+  let authServiceHeaders: StringMap = {};
   const service = bench.backend(({ headers }) => {
-    seen = Object.fromEntries(headers);
+    authServiceHeaders = Object.fromEntries(headers);
     return new Response();
   });
   bench.services.set("auth", [service]);
   const authSettings = { "auth-url": "http://auth.shop.svc/", "auth-tls-pass-certificate-to-upstream": "true" };
   expect(await bench.serve(annotatedIngress("web", { ...settings, ...authSettings }))).toEqual([]);
   const subject = openssl("x509", "-in", "ann.crt", "-noout", "-subject", "-nameopt", "RFC2253");
-  for (const headers of [(await send("ann")).received, seen])
+  for (const headers of [(await send("ann")).received, authServiceHeaders])
     expect(headers).toMatchObject({
       "ssl-client-verify": "SUCCESS",
       "ssl-client-subject-dn": subject.trim().replace("subject=", ""),
@@ -211,7 +211,7 @@ test.each(["team.test", "*.team.test"])(
   },
 );
 
-const ownCa = { "auth-tls-secret": "ca" };
+const ownCaSettings = { "auth-tls-secret": "ca" };
 
 function sharedWithAll(ingress: TestIngress): TestIngress {
   const annotations = { ...ingress.metadata.annotations, "wherry.io/share-hosts-with": "*" };
@@ -228,8 +228,8 @@ function serveTenants(teamSecret: StringMap, { owned = "", team = "", shop = "" 
   const owner = owned === "" ? [] : [sharedWithAll(inNamespace("owner", annotatedIngress("web", {}, { host: owned })))];
   return bench.serve(
     ...owner.map((ingress) => ({ ...ingress, spec: { rules: [{ host: owned }] } })),
-    inNamespace("team", annotatedIngress("web", ownCa, { host: team, path: "/team" })),
-    annotatedIngress("web", ownCa, { host: shop, path: "/shop" }),
+    inNamespace("team", annotatedIngress("web", ownCaSettings, { host: team, path: "/team" })),
+    annotatedIngress("web", ownCaSettings, { host: shop, path: "/shop" }),
   );
 }
 const statusesAt = (path: string, ...users: (string | undefined)[]) =>
@@ -265,7 +265,7 @@ test("another namespace's Secret does not change which clients a route admits", 
 });
 
 /** Returns a CA whose name has one attribute. Its signature is invalid, which does not matter for a root. */
-function caNamed(oid: readonly number[], valueTag: number): string {
+function caWithName(oid: readonly number[], valueTag: number): string {
   const attribute = writeDer(derTags.sequence, writeDer(derTags.oid, oid), writeDer(valueTag, [0x31]));
   const name = writeDer(derTags.sequence, writeDer(0x31, attribute));
   const [signed, ...signature] = childrenOf(readDer(new X509Certificate(read("rival.crt")).raw)?.[0]);
@@ -275,8 +275,8 @@ function caNamed(oid: readonly number[], valueTag: number): string {
 }
 
 test("the handshake omits CA names that OpenSSL or Java cannot parse", async () => {
-  const cas = [0x02, 0x04, 0x1a, 0x80].map((tag) => caNamed([0x55, 4, 3], tag));
-  await serveTenants({ "ca.crt": cas.join("") + caNamed([0x55, ...Array(5000).fill(1)], 0x0c) + read("first.crt") });
+  const cas = [0x02, 0x04, 0x1a, 0x80].map((tag) => caWithName([0x55, 4, 3], tag));
+  await serveTenants({ "ca.crt": cas.join("") + caWithName([0x55, ...Array(5000).fill(1)], 0x0c) + read("first.crt") });
   const client = ["openssl", "s_client", "-connect", `${address}:${bench.securePort}`, "-servername", "app.test"];
   const output = await new Response(Bun.spawn(client, { stderr: "ignore" }).stdout).text();
   const names = /CA names\n(.*?)\nRequested/s.exec(output)?.[1]?.replaceAll(" ", "").split("\n");
@@ -284,11 +284,11 @@ test("the handshake omits CA names that OpenSSL or Java cannot parse", async () 
 });
 
 test("enforces large CA bundles and revocation lists, also after they change", async () => {
-  const large = { "ca.crt": read("root.crt").repeat(10), "ca.crl": pki.revocationList("root", []).repeat(20) };
-  bench.secrets.set("ca", large);
+  const largeSecret = { "ca.crt": read("root.crt").repeat(10), "ca.crl": pki.revocationList("root", []).repeat(20) };
+  bench.secrets.set("ca", largeSecret);
   await bench.serve(annotatedIngress("web", settings));
   expect(await statusesOf("ann", "bob", "eve")).toEqual([200, 200, 400]);
-  bench.secrets.set("ca", { ...large, "ca.crl": read("root.crl").repeat(20) });
+  bench.secrets.set("ca", { ...largeSecret, "ca.crl": read("root.crl").repeat(20) });
   await bench.serve(annotatedIngress("web", settings));
   expect(await statusesOf("ann", "bob", "eve")).toEqual([200, 400, 400]);
 });
@@ -303,7 +303,9 @@ test("parses a CA Secret once, and stores one copy of it for all routes", () => 
       return data;
     },
   };
-  const ingresses = Array.from({ length: 20 }, (_, at) => annotatedIngress(`web${at}`, ownCa, { path: `/${at}` }));
+  const ingresses = Array.from({ length: 20 }, (_, at) =>
+    annotatedIngress(`web${at}`, ownCaSettings, { path: `/${at}` }),
+  );
   const { secure: hosts } = ingressRoutes(clusterOf(ingresses, { secrets: [secret] }), 0);
   const state = withSharedCas({ listeners: [{ port: 443, tls: true, hosts }], certificates: [] });
   expect(reads).toBe(1);
@@ -341,8 +343,8 @@ test.each([
   ["a revocation list is added", "ann", settings, 200],
   ["its certificate is revoked", "bob", settings, 400],
   ["the host gets its first CA", "ann", {}, 421],
-])("an open connection is checked again and then closed if %s", async (_, user, before, status) => {
-  await bench.serve(annotatedIngress("web", before));
+])("an open connection is checked again and then closed if %s", async (_, user, initialSettings, status) => {
+  await bench.serve(annotatedIngress("web", initialSettings));
   const socket = connect({ host: address, port: bench.securePort, ...tlsOptionsOf(user) });
   const session = connectHttp2(`https://${address}:${bench.securePort}`, tlsOptionsOf(user));
   const statuses = async () => {
@@ -382,18 +384,24 @@ test.each(["TLSv1.2", "TLSv1.3"] as const)("a resumed %s session is checked agai
 });
 
 test("a certificate from the host owner's CA is not reported as verified to another namespace's backends", async () => {
-  let seen: string | null = null;
+  let authServiceVerifyHeader: string | null = null;
   const service = bench.backend(({ headers }) => {
-    seen = headers.get("ssl-client-verify");
+    authServiceVerifyHeader = headers.get("ssl-client-verify");
     return new Response();
   });
   bench.services.set("auth", [service]);
   bench.secrets.set("team/ca", { "ca.crt": read("rival.crt") });
-  const lenient = { ...ownCa, "auth-tls-verify-client": "optional_no_ca", "auth-url": "http://auth.shop.svc/" };
+  const lenientSettings = {
+    ...ownCaSettings,
+    "auth-tls-verify-client": "optional_no_ca",
+    "auth-url": "http://auth.shop.svc/",
+  };
   await bench.serve(
-    sharedWithAll(inNamespace("team", annotatedIngress("web", ownCa, { path: "/team" }))),
-    annotatedIngress("web", lenient, { path: "/shop" }),
+    sharedWithAll(inNamespace("team", annotatedIngress("web", ownCaSettings, { path: "/team" }))),
+    annotatedIngress("web", lenientSettings, { path: "/shop" }),
   );
   const { received } = await send("eve", { path: "/shop" });
-  expect([seen, received["ssl-client-verify"]]).toEqual(Array(2).fill("FAILED:unable to get local issuer certificate"));
+  expect([authServiceVerifyHeader, received["ssl-client-verify"]]).toEqual(
+    Array(2).fill("FAILED:unable to get local issuer certificate"),
+  );
 });

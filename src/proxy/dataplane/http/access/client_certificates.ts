@@ -13,7 +13,7 @@ type Header = { readonly name: string; readonly value: string };
  */
 type Outcome = { readonly subject: string; readonly headers: readonly Header[] } | "rejected" | "misdirected";
 
-const anonymous: Outcome = { subject: "", headers: [{ name: "ssl-client-verify", value: "NONE" }] };
+const anonymousOutcome: Outcome = { subject: "", headers: [{ name: "ssl-client-verify", value: "NONE" }] };
 
 /** Applies a route's requirements to the certificate of a client's connection. */
 export class ClientCertificates {
@@ -26,10 +26,11 @@ export class ClientCertificates {
     if (outcome === "misdirected") return denied(access.client.publicListener.isSecure ? 421 : 403);
     if (outcome === "rejected") return rejection(filter);
     const remove = spellingsOf(clientCertificateHeaders, access.request);
-    const admitted = { requestChange: { remove, set: outcome.headers } };
-    if (filter.subjectPattern === undefined) return admitted;
+    const allowVerdict = { requestChange: { remove, set: outcome.headers } };
+    if (filter.subjectPattern === undefined) return allowVerdict;
     const pattern = compilePattern(filter.subjectPattern, "anywhere");
-    const verdict = () => (outcome !== anonymous && Array.isArray(pattern?.(outcome.subject)) ? admitted : denied(403));
+    const verdict = () =>
+      outcome !== anonymousOutcome && Array.isArray(pattern?.(outcome.subject)) ? allowVerdict : denied(403);
     return patternsLoading()?.then(verdict) ?? verdict();
   }
 
@@ -48,8 +49,8 @@ export class ClientCertificates {
     const isRequired = filter.verify === "on";
     const admitsAll = filter.verify === "any";
     if (peer.status === "notRequested")
-      return isRequired || (client.publicListener.isSecure && !admitsAll) ? "misdirected" : anonymous;
-    if (peer.status === "none") return isRequired ? "rejected" : anonymous;
+      return isRequired || (client.publicListener.isSecure && !admitsAll) ? "misdirected" : anonymousOutcome;
+    if (peer.status === "none") return isRequired ? "rejected" : anonymousOutcome;
     const { certificate } = peer;
     if (peer.status !== "verified") {
       const isTolerated = admitsAll || (filter.verify === "optional_no_ca" && peer.status === "untrusted");
@@ -71,12 +72,12 @@ function rejection({ errorPage }: ClientCertificate): AccessVerdict {
 
 function outcomeWithHeaders(
   certificate: X509Certificate,
-  verify: string,
+  verifyResult: string,
   { passCertificate }: ClientCertificate,
 ): Outcome {
   const subject = distinguishedName(certificate.subject);
   const headers = [
-    { name: "ssl-client-verify", value: verify },
+    { name: "ssl-client-verify", value: verifyResult },
     { name: "ssl-client-subject-dn", value: subject },
     { name: "ssl-client-issuer-dn", value: distinguishedName(certificate.issuer) },
     { name: "ssl-client-cert", value: passCertificate ? encodeURIComponent(certificate.toString()) : "" },
@@ -87,9 +88,9 @@ function outcomeWithHeaders(
 /** Converts the runtime's format (one escaped component per line, undefined if empty) to RFC 2253, as nginx does. */
 function distinguishedName(lines: string | undefined): string {
   const components = (lines ?? "").split("\n").map((line) => line.split(" + ").reverse().join("+"));
-  const escaped = (text: string) => Buffer.from(text).toString("hex").toUpperCase().replace(/../g, "\\$&");
+  const hexEscape = (text: string) => Buffer.from(text).toString("hex").toUpperCase().replace(/../g, "\\$&");
   return components
     .reverse()
     .join(",")
-    .replace(/[^ -~]+/g, escaped);
+    .replace(/[^ -~]+/g, hexEscape);
 }

@@ -38,9 +38,9 @@ export async function shaCrypt(algorithm: "sha256" | "sha512", password: Buffer,
   const parts = [password, salt, Buffer.alloc(password.length, alternate)];
   for (let bits = password.length; bits > 0; bits >>= 1) parts.push((bits & 1) === 1 ? alternate : password);
   const first = digest(algorithm, parts);
-  const derived = (from: Buffer, times: number) =>
+  const deriveBytes = (from: Buffer, times: number) =>
     Buffer.alloc(from.length, digest(algorithm, new Array<Buffer>(times).fill(from)));
-  const [key, derivedSalt] = [derived(password, password.length), derived(salt, 16 + (first[0] ?? 0))];
+  const [key, derivedSalt] = [deriveBytes(password, password.length), deriveBytes(salt, 16 + (first[0] ?? 0))];
   const hash = await stretch(algorithm, first, key, derivedSalt, Math.max(1000, Number(rounds)));
   return `${prefix}${encode(hash, shaByteOrder[algorithm])}`;
 }

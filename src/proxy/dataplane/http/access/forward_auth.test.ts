@@ -5,7 +5,7 @@ import { address } from "../ingress_proxy.test_support.ts";
 import { AccessBench, annotatedIngress, basicAuthHeader, type StringMap } from "./access.test_support.ts";
 import { AuthCache } from "./auth_cache.ts";
 
-const url = { "auth-url": "http://auth.shop.svc.cluster.local/check" };
+const authUrlAnnotation = { "auth-url": "http://auth.shop.svc.cluster.local/check" };
 
 let bench: AccessBench;
 let calls: { method: string; url: string; headers: StringMap; body: string }[];
@@ -28,7 +28,7 @@ beforeEach(() => {
 afterEach(() => bench.close());
 
 test("maps the authentication service's status: 2xx allows, 401 and 403 deny, and all others fail with 500", async () => {
-  expect(await bench.serve(annotatedIngress("web", url))).toEqual([]);
+  expect(await bench.serve(annotatedIngress("web", authUrlAnnotation))).toEqual([]);
   const expected = { 200: 200, 202: 200, 204: 200, 401: 401, 403: 403, 302: 500, 404: 500, 429: 500, 503: 500 };
   for (const [authStatus, status] of Object.entries(expected)) {
     respondWith(Number(authStatus), [["www-authenticate", "Bearer"]]);
@@ -43,11 +43,11 @@ test("the subrequest describes the original request without its body or forged h
   bench.services.set("app", [
     bench.backend(async (request) => new Response(`${request.headers.get("x-request-id")} ${await request.text()}`)),
   ]);
-  await bench.serve(annotatedIngress("web", url));
+  await bench.serve(annotatedIngress("web", authUrlAnnotation));
   const forged = ["x-original-url", "x_original_method", "x-forwarded-uri", "x-forwarded-host", "ssl-client-verify"];
   const headers = { cookie: "session=1", ...Object.fromEntries(forged.map((name) => [name, "forged"])) };
   const text = await bench.text("app.test:8080", "/a%20b?c=d", { method: "POST", body: "order", headers });
-  expect(calls).toMatchObject([{ method: "GET", url: url["auth-url"], body: "" }]);
+  expect(calls).toMatchObject([{ method: "GET", url: authUrlAnnotation["auth-url"], body: "" }]);
   expect(calls[0]?.headers).toMatchObject({
     cookie: "session=1",
     "x-original-url": "http://app.test:8080/a%20b?c=d",
@@ -63,7 +63,7 @@ test("the subrequest describes the original request without its body or forged h
 test("the method, the URL and the headers of the subrequest can be configured", async () => {
   bench.configMaps.set("extra", { "X-Tenant": "$namespace/$cookie_tenant\n", "X-Real-IP": "" });
   const settings = {
-    "auth-url": `${url["auth-url"]}?host=$host&uri=$escaped_request_uri&token=$http_x_token`,
+    "auth-url": `${authUrlAnnotation["auth-url"]}?host=$host&uri=$escaped_request_uri&token=$http_x_token`,
     "auth-method": "POST",
     "auth-request-redirect": "https://$host/back",
     "auth-proxy-set-headers": "shop/extra",
@@ -84,14 +84,14 @@ test("the method, the URL and the headers of the subrequest can be configured", 
 });
 
 test("a variable cannot move the subrequest outside its path", async () => {
-  await bench.serve(annotatedIngress("web", { "auth-url": `${url["auth-url"]}/$http_x_token` }));
+  await bench.serve(annotatedIngress("web", { "auth-url": `${authUrlAnnotation["auth-url"]}/$http_x_token` }));
   for (const token of ["../health", "%2e%2E%2fhealth", ".."])
     expect(await bench.status({ "x-token": token })).toBe(403);
   expect(calls).toEqual([]);
 });
 
 describe("auth-response-headers", () => {
-  const settings = { ...url, "auth-response-headers": "X-User, X-Groups,Authorization" };
+  const settings = { ...authUrlAnnotation, "auth-response-headers": "X-User, X-Groups,Authorization" };
   const forged = { "x-user": "forged", x_user: "forged", "x.groups": "forged", "X-Groups": "forged" };
 
   test("forwards the service's values to the backend and drops the client's values", async () => {
@@ -130,7 +130,7 @@ test.each([
   [{ "auth-signin": "https://sso.test/" }, "https://sso.test/?rd=http://app.test%2Fa%3Fb%3D%2520"],
   [{ "auth-signin": "/in?x=1", "auth-signin-redirect-param": "next" }, "/in?x=1&next=http://app.test%2Fa%3Fb%3D%2520"],
 ])("redirects a 401 to the sign-in page with %j", async (settings, location) => {
-  await bench.serve(annotatedIngress("web", { ...url, ...settings }));
+  await bench.serve(annotatedIngress("web", { ...authUrlAnnotation, ...settings }));
   respondWith(401, [["set-cookie", "state=1"]]);
   const { status, headers } = await bench.get("app.test", "/a?b=%20");
   expect([status, headers.get("location"), headers.get("set-cookie")]).toEqual([302, location, "state=1"]);
@@ -147,7 +147,7 @@ test.each([
 ])(
   "forwards cookies as nginx does (auth-always-set-cookie %s, service status %d, backend status %d)",
   async (always, service, backend, isSet) => {
-    await bench.serve(annotatedIngress("web", { ...url, "auth-always-set-cookie": always }));
+    await bench.serve(annotatedIngress("web", { ...authUrlAnnotation, "auth-always-set-cookie": always }));
     respondWith(service, [
       ["set-cookie", "a=1"],
       ["set-cookie", "b=2"],
@@ -166,14 +166,14 @@ describe("authentication service failures", () => {
   };
 
   test("responds with 500 if no endpoint of the service is reachable", async () => {
-    const working = bench.services.get("auth") ?? [];
+    const workingEndpoints = bench.services.get("auth") ?? [];
     for (const [endpoints, status] of [
       [[], 500],
       [[closedPort()], 500],
-      [[closedPort(), ...working], 200],
+      [[closedPort(), ...workingEndpoints], 200],
     ] as const) {
       bench.services.set("auth", [...endpoints]);
-      await bench.serve(annotatedIngress("web", url));
+      await bench.serve(annotatedIngress("web", authUrlAnnotation));
       expect([await bench.status(), await bench.status()]).toEqual([status, status]);
     }
   });
@@ -199,7 +199,7 @@ describe("authentication service failures", () => {
 });
 
 describe("auth-cache-key", () => {
-  const settings = { ...url, "auth-cache-key": "$http_a$http_b", "auth-response-headers": "x-user" };
+  const settings = { ...authUrlAnnotation, "auth-cache-key": "$http_a$http_b", "auth-response-headers": "x-user" };
 
   test("reuses a cached response and its headers after a configuration update", async () => {
     respond = ({ headers }) => new Response(null, { headers: { "x-user": `${headers.get("a")}` } });
@@ -216,7 +216,9 @@ describe("auth-cache-key", () => {
     expect([await bench.status({ a: "1" }), await bench.status()]).toEqual([200, 200]);
     respondWith(403);
     expect([await bench.status({ a: "1" }, "/admin"), await bench.status()]).toEqual([403, 403]);
-    await bench.serve(annotatedIngress("web", { ...settings, "auth-url": `${url["auth-url"]}?group=admins` }));
+    await bench.serve(
+      annotatedIngress("web", { ...settings, "auth-url": `${authUrlAnnotation["auth-url"]}?group=admins` }),
+    );
     expect(await bench.status({ a: "1" })).toBe(403);
   });
 
@@ -246,14 +248,14 @@ describe("auth-cache-key", () => {
 
 describe("an auth-url on the request's own host", () => {
   const sameHostAuth = { "auth-url": "https://$host/oauth2/auth" };
-  const signIn = (host: string, annotations: StringMap = {}, to = "auth") =>
+  const oauthIngress = (host: string, annotations: StringMap = {}, to = "auth") =>
     annotatedIngress(`oauth2-${host}`, annotations, { host, path: "/oauth2", to });
 
   test.each(["$host", "$http_host", "app.test"])(
     "routes the subrequest for host %s to the Ingress that serves its path",
     async (host) => {
-      const limited = signIn("app.test", { "limit-rpm": "1", "limit-burst-multiplier": "0" });
-      await bench.serve(annotatedIngress("web", { "auth-url": `https://${host}/oauth2/auth` }), limited);
+      const rateLimitedIngress = oauthIngress("app.test", { "limit-rpm": "1", "limit-burst-multiplier": "0" });
+      await bench.serve(annotatedIngress("web", { "auth-url": `https://${host}/oauth2/auth` }), rateLimitedIngress);
       expect(await bench.status({}, "/page", "app.test:1")).toBe(200);
       expect(calls).toMatchObject([
         { url: "http://app.test/oauth2/auth", headers: { "x-original-url": "http://app.test:1/page" } },
@@ -282,7 +284,11 @@ describe("an auth-url on the request's own host", () => {
     "does not let the Host header select another Ingress's authentication service (Ingress host %j)",
     async (host) => {
       respondWith(401);
-      await bench.serve(annotatedIngress("web", sameHostAuth, { host }), signIn(host), signIn("other.test", {}, "app"));
+      await bench.serve(
+        annotatedIngress("web", sameHostAuth, { host }),
+        oauthIngress(host),
+        oauthIngress("other.test", {}, "app"),
+      );
       expect([await bench.status({}, "/", "any.test"), await bench.status({}, "/", "other.test")]).toEqual([401, 401]);
     },
   );

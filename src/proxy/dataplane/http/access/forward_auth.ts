@@ -46,7 +46,7 @@ export interface ForwardAuthOptions {
 const maxInFlight = 1024;
 const maxInFlightPerClient = 512;
 const logIntervalMs = 60_000;
-const dotSegment = /(\/|\\|%2f|%5c)(\.|%2e){2}($|[/\\;]|%2f|%5c)/i;
+const dotDotSegmentPattern = /(\/|\\|%2f|%5c)(\.|%2e){2}($|[/\\;]|%2f|%5c)/i;
 
 /** Sends subrequests to authentication services, which decide whether a request is served. */
 export class ForwardAuthenticator {
@@ -56,7 +56,7 @@ export class ForwardAuthenticator {
   readonly #subrequests = new WeakSet<ClientRequest>();
   readonly #fingerprints = new WeakMap<AuthService, string>();
   /** The routes whose failure was logged since `#loggedSinceMs`. */
-  readonly #logged = new Set<string>();
+  readonly #loggedRoutes = new Set<string>();
   #loggedSinceMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ForwardAuthOptions) {
@@ -72,7 +72,7 @@ export class ForwardAuthenticator {
   async check(
     service: AuthService,
     access: AccessRequest,
-    certificate: HttpHeaderChange["set"],
+    certificateHeaders: HttpHeaderChange["set"],
   ): Promise<AccessVerdict> {
     const { client, request, match } = access;
     // If a subrequest reaches this check, the authentication URL itself requires authentication. Stop the infinite
@@ -93,7 +93,7 @@ export class ForwardAuthenticator {
     const releaseRoute = releaseClient && this.#inFlight.acquire(match.route.key, maxInFlight);
     try {
       if (releaseRoute === undefined) return denied(503, ["retry-after", "1"]);
-      const result = await this.#send(service, access, variables, certificate);
+      const result = await this.#send(service, access, variables, certificateHeaders);
       if (cacheKey !== undefined && subrequest.cache !== undefined && "status" in result)
         this.#cache.set(cacheKey, result, subrequest.cache);
       return this.#verdict(service, result, access, variables);
@@ -107,19 +107,19 @@ export class ForwardAuthenticator {
     service: AuthService,
     { client, request, match }: AccessRequest,
     variables: RequestVariables,
-    certificate: HttpHeaderChange["set"],
+    certificateHeaders: HttpHeaderChange["set"],
   ): Promise<SubrequestResult> {
     const { clock, route } = this.#options;
     const { subrequest } = service;
     const head = {
       method: subrequest.method,
       target: variables.expandUrl(subrequest.target),
-      headers: subrequestHeaders(subrequest, variables, certificate),
+      headers: subrequestHeaders(subrequest, variables, certificateHeaders),
       length: 0,
       upgrade: undefined,
     };
     // A variable must not move the subrequest outside the configured path.
-    if (dotSegment.test(head.target.replace(/\?.*/, ""))) return { status: 403, headers: [] };
+    if (dotDotSegmentPattern.test(head.target.replace(/\?.*/, ""))) return { status: 403, headers: [] };
     if ("backend" in service) {
       const backend = match.data.filterBackends.get(service.backend);
       if (backend === undefined) return { failure: "it has no backend" };
@@ -134,14 +134,14 @@ export class ForwardAuthenticator {
     const host = service.fixedHost ?? ownHostFor(request.host, service.ownHosts);
     const routeFor = (routedHost: string) => {
       const authority = service.fixedHost ?? request.host;
-      const local = { ...request, ...head, host: routedHost, authority, expectsContinue: false };
-      this.#subrequests.add(local);
-      return route?.(client, local, service.isSecure);
+      const localRequest = { ...request, ...head, host: routedHost, authority, expectsContinue: false };
+      this.#subrequests.add(localRequest);
+      return route?.(client, localRequest, service.isSecure);
     };
-    const { route: found, response, call } = (await routeFor(host)) ?? {};
+    const { route: matchedRoute, response, call } = (await routeFor(host)) ?? {};
     // If the authentication service's Ingress is missing, the subrequest may match another application's catch-all
     // route. That application must not approve requests.
-    const isCatchAll = call !== undefined && host !== "" && (await routeFor(""))?.route?.key === found?.key;
+    const isCatchAll = call !== undefined && host !== "" && (await routeFor(""))?.route?.key === matchedRoute?.key;
     if (call !== undefined && !isCatchAll) return sendSubrequest(call.backend, call.head, clock, subrequest.timeoutMs);
     if (response?.status === 403) return { status: 403, headers: [] };
     const cause = response?.status === 508 ? "requires authentication itself" : `gets ${response?.status ?? 404}`;
@@ -164,11 +164,11 @@ export class ForwardAuthenticator {
   #logFailure(route: string, reason: string): void {
     const { clock, log } = this.#options;
     if (clock.monotonicMs() - this.#loggedSinceMs > logIntervalMs) {
-      this.#logged.clear();
+      this.#loggedRoutes.clear();
       this.#loggedSinceMs = clock.monotonicMs();
     }
-    if (this.#logged.has(route)) return;
-    this.#logged.add(route);
+    if (this.#loggedRoutes.has(route)) return;
+    this.#loggedRoutes.add(route);
     log.warn("the authentication service of auth-url failed, so requests get 500", { route, reason });
   }
 

@@ -74,12 +74,12 @@ describe("rate limits", () => {
 
   test("limit-connections counts requests until they complete", async () => {
     const [arrived, finish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-    const slow = async () => {
+    const slowHandler = async () => {
       arrived.resolve();
       await finish.promise;
       return new Response();
     };
-    bench.services.set("app", [bench.backend(slow)]);
+    bench.services.set("app", [bench.backend(slowHandler)]);
     await bench.serve(annotatedIngress("web", { "limit-connections": "1" }));
     const first = bench.status();
     await arrived.promise;

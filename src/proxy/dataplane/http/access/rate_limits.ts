@@ -32,10 +32,10 @@ export class RateLimits {
     const nowMs = this.#clock.monotonicMs();
     const buckets = rates.map(({ requests, perMs, burst }) => {
       const key = `${client} ${requests}/${perMs}`;
-      const emptyMs = Math.max(nowMs, this.#current.get(key) ?? this.#previous.get(key) ?? nowMs);
+      const emptyAtMs = Math.max(nowMs, this.#current.get(key) ?? this.#previous.get(key) ?? nowMs);
       const intervalMs = perMs / requests;
       // The 0.001 absorbs accumulated floating-point errors.
-      return { key, emptyMs, intervalMs, waitMs: emptyMs - nowMs - (burst + 0.001) * intervalMs };
+      return { key, emptyMs: emptyAtMs, intervalMs, waitMs: emptyAtMs - nowMs - (burst + 0.001) * intervalMs };
     });
     const waitMs = Math.max(0, ...buckets.map((bucket) => bucket.waitMs));
     // A rejected request does not count against any bucket.
@@ -46,8 +46,8 @@ export class RateLimits {
     return release === undefined ? denied(503, ["retry-after", "1"]) : { release };
   }
 
-  #store(key: string, emptyMs: number): void {
-    this.#current.set(key, emptyMs);
+  #store(key: string, emptyAtMs: number): void {
+    this.#current.set(key, emptyAtMs);
     if (this.#current.size < this.#generationSize) return;
     this.#previous = this.#current;
     this.#current = new Map();

@@ -33,11 +33,11 @@ export class RequestVariables {
   expandUrl(template: string): string {
     // Encode "?", "#" and "&" so that a variable cannot start a query or fragment, except in the variables that hold
     // the request's own query. $uri is already decoded, so its "%" must be encoded too.
-    const encoded = (name: AuthVariable) => {
+    const encodedValueOf = (name: AuthVariable) => {
       if (["request_uri", "is_args", "args", "query_string"].includes(name)) return this.get(name);
       return percentEncode(this.get(name), name === "uri" ? /[%?#&]/g : /[?#&]/g);
     };
-    return percentEncode(expandVariables(toBytes(template), encoded), /[^!-~]/g);
+    return percentEncode(expandVariables(toBytes(template), encodedValueOf), /[^!-~]/g);
   }
 
   get(name: AuthVariable): string {

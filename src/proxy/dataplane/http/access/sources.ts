@@ -1,10 +1,10 @@
 import { CidrSet } from "../../../../ingress/cidr.ts";
 
-const parsed = new WeakMap<readonly string[], CidrSet>();
+const cidrSetCache = new WeakMap<readonly string[], CidrSet>();
 
 /** Whether an address is in one of the CIDR ranges. The parsed ranges are cached for each `cidrs` array. */
 export function isWithin(address: string, cidrs: readonly string[]): boolean {
-  const set = parsed.get(cidrs) ?? new CidrSet(cidrs);
-  parsed.set(cidrs, set);
+  const set = cidrSetCache.get(cidrs) ?? new CidrSet(cidrs);
+  cidrSetCache.set(cidrs, set);
   return set.has(address);
 }

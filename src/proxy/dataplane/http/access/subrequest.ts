@@ -20,7 +20,7 @@ const maxAttempts = 3;
  */
 const maxDiscardedBytes = 64 << 10;
 const discardTimeoutMs = 1000;
-const idempotent: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"]);
+const idempotentMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"]);
 
 /** Sends a request without a body, and returns the response's status and headers, or a failure. Never throws. */
 export function sendSubrequest(
@@ -73,7 +73,7 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
       return;
     }
     this.#endpoint = endpoint;
-    const idleConnection = this.#isReused ? undefined : endpoint.take(idempotent.has(this.#head.method));
+    const idleConnection = this.#isReused ? undefined : endpoint.take(idempotentMethods.has(this.#head.method));
     this.#isReused = idleConnection !== undefined;
     if (idleConnection !== undefined) {
       this.connected(idleConnection);
@@ -100,9 +100,9 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
     this.#attempt(reason);
   }
 
-  callFailed(reason: string): void {
+  upstreamFailed(reason: string): void {
     this.#call = undefined;
-    if (this.#hasResponse || !idempotent.has(this.#head.method)) {
+    if (this.#hasResponse || !idempotentMethods.has(this.#head.method)) {
       this.#stop(reason);
       return;
     }
@@ -141,7 +141,7 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
   }
 
   informationalResponse(): void {}
-  callWritable(): void {}
+  upstreamWritable(): void {}
 
   /** Cancels all timers and I/O. Resolves the subrequest with `failure`, unless a response has already arrived. */
   #stop(failure: string): void {

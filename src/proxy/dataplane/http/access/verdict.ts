@@ -35,8 +35,8 @@ export const canonicalName = (name: string): string => name.toLowerCase().replac
 
 /** The request's header names that a backend could confuse with one of `names`. */
 export function spellingsOf(names: readonly string[], { headers }: ClientRequest): string[] {
-  const wanted = new Set(names.map(canonicalName));
-  return headers.filter((name, at) => at % 2 === 0 && wanted.has(canonicalName(name)));
+  const canonicalNames = new Set(names.map(canonicalName));
+  return headers.filter((name, at) => at % 2 === 0 && canonicalNames.has(canonicalName(name)));
 }
 
 /** Returns all values of a header. `name` must be in lower case. */

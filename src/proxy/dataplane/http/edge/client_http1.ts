@@ -14,7 +14,7 @@ import type { Origin } from "./trusted_proxy.ts";
 
 /** The first half of the HTTP/2 client preface (RFC 9113, 3.4). */
 const http2Preface = "PRI * HTTP/2.0\r\n\r\n";
-const never = Number.POSITIVE_INFINITY;
+const noDeadline = Number.POSITIVE_INFINITY;
 /** The idle timeout while the listener is draining, that is, while another proxy process takes over. */
 const drainTimeoutMs = 5000;
 /**
@@ -36,7 +36,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   readonly #wire: Wire;
   readonly #owner: ClientOwner;
   /** The deadline between requests. During a request, the `Exchange` enforces the timeouts instead. */
-  #deadlineMs = never;
+  #deadlineMs = noDeadline;
   readonly #head = new HeadReader();
   readonly #body = new BodyReader();
   #origin: Origin;
@@ -52,7 +52,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   #hasResponseStarted = false;
   #isChunked = false;
   #isKeepAlive = false;
-  #hasEnded = false;
+  #hasClientHalfClosed = false;
   /** If true, no more requests are accepted, and input is discarded. */
   #isClosing = false;
   #isDetached = false;
@@ -91,7 +91,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   /** Reports that `bufferedBytes` may have grown. */
-  buffered(): void {
+  bufferGrew(): void {
     this.#link.remeasure();
   }
 
@@ -104,7 +104,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
 
   data(chunk: Uint8Array): void {
     if (this.#isClosing) {
-      this.#drop(chunk.length);
+      this.#discardInput(chunk.length);
       return;
     }
     this.#input = this.#input === undefined ? chunk : Buffer.concat([this.#input, chunk]);
@@ -117,7 +117,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   ended(): void {
-    this.#hasEnded = true;
+    this.#hasClientHalfClosed = true;
     if (this.#isClosing || (this.#request === undefined && this.#input === undefined)) this.#wire.close();
     else if (this.#request !== undefined) this.#afterHalfClose();
   }
@@ -154,9 +154,9 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
         this.#setTimeout(lingerMs);
         return;
       }
-    this.#deadlineMs = never;
+    this.#deadlineMs = noDeadline;
     if (this.#isClosing) this.#wire.close();
-    else if (this.#hasEnded) this.#wire.reset();
+    else if (this.#hasClientHalfClosed) this.#wire.reset();
     else if (this.#head.hasPartialHead) this.#reject(408);
     else this.#close();
   }
@@ -182,8 +182,8 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     }
     this.#isReading = false;
     if (this.#input === undefined || this.#isClosing) return;
-    this.#pause(true);
-    this.buffered();
+    this.#setPaused(true);
+    this.bufferGrew();
   }
 
   get #wantsInput(): boolean {
@@ -192,9 +192,9 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
 
   #readNext(): void {
     if (this.#isClosing) return;
-    this.#pause(false);
+    this.#setPaused(false);
     this.#read();
-    if (!this.#hasEnded || this.#isReading || this.#isClosing) return;
+    if (!this.#hasClientHalfClosed || this.#isReading || this.#isClosing) return;
     if (this.#request !== undefined) this.#afterHalfClose();
     else if (this.#input === undefined) this.#close();
   }
@@ -236,7 +236,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#isKeepAlive = request.isKeepAlive;
     this.#isRequestComplete = request.length === 0;
     this.#mustSendContinue = request.expectsContinue && !this.#isRequestComplete;
-    this.#deadlineMs = never;
+    this.#deadlineMs = noDeadline;
     this.#origin = this.#link.originOf(request);
     this.#body.begin(request.length);
     const exchange = this.#owner.exchange(this, request);
@@ -259,10 +259,10 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
       this.#mustSendContinue = false;
       this.#wire.writeText("HTTP/1.1 100 Continue\r\n\r\n");
     }
-    this.#pause(!shouldRead);
+    this.#setPaused(!shouldRead);
   }
 
-  #pause(isPaused: boolean): void {
+  #setPaused(isPaused: boolean): void {
     if (this.#isPaused === isPaused) return;
     this.#isPaused = isPaused;
     if (isPaused) this.#wire.pause();
@@ -282,7 +282,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     const hasBody = this.#request?.method !== "HEAD" && status !== 204 && status !== 304;
     this.#hasResponseStarted = true;
     // Cancel the half-close timeout: once the response has started, the client gets all of it.
-    this.#deadlineMs = never;
+    this.#deadlineMs = noDeadline;
     this.#isChunked = hasBody && length < 0 && !isHttp10;
     if (!this.#isRequestComplete || this.#owner.isDraining || (hasBody && length < 0 && isHttp10))
       this.#isKeepAlive = false;
@@ -356,8 +356,8 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     if (this.#isClosing) return;
     this.#isClosing = true;
     this.#input = undefined;
-    this.#pause(false);
-    if (this.#hasEnded) {
+    this.#setPaused(false);
+    if (this.#hasClientHalfClosed) {
       this.#wire.close();
       return;
     }
@@ -365,7 +365,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#setTimeout(lingerMs);
   }
 
-  #drop(bytes: number): void {
+  #discardInput(bytes: number): void {
     this.#discardedBytes += bytes;
     if (this.#discardedBytes > lingerBytes) this.#wire.reset();
   }

@@ -34,7 +34,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
   /** When the connection last had a request. PINGs do not count. */
   #activeMs: number;
   /** Whether a stream was opened since the last check. */
-  #hasOpened = false;
+  #hasOpenedStream = false;
   #isDraining = false;
   /** Caches the last request head, because the next one is often identical. */
   #lastHeaders: HeaderList | undefined;
@@ -73,13 +73,13 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
     const requests = this.#requests.list();
     const hasAnyProgressed = requests.filter((request) => request.takeProgress()).length > 0;
     for (const request of requests) request.check(nowMs, hasAnyProgressed);
-    if (this.#hasOpened || requests.length > 0 || this.link.wire.unwrittenBytes > 0) this.#activeMs = nowMs;
-    this.#hasOpened = false;
+    if (this.#hasOpenedStream || requests.length > 0 || this.link.wire.unwrittenBytes > 0) this.#activeMs = nowMs;
+    this.#hasOpenedStream = false;
     if (nowMs - this.#activeMs >= this.link.edge.settings.idleTimeoutMs) this.http2.end(errorCode.noError, "idle");
   }
 
   opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
-    this.#hasOpened = true;
+    this.#hasOpenedStream = true;
     if (headers !== this.#lastHeaders || isEnd !== this.#lastIsEnd) {
       this.#lastRequest = readHttp2Request(headers, isEnd);
       this.#lastHeaders = headers;
@@ -143,9 +143,9 @@ class Http2Request implements StreamOwner, Client {
   #receivedBytes = 0;
   #unreadBytes = 0;
   /** The response headers, held back so that they are sent together with the first part of the body. */
-  #head: Uint8Array | undefined;
-  #length = 0;
-  #headBytes: number | undefined;
+  #responseHead: Uint8Array | undefined;
+  #responseLength = 0;
+  #requestHeadBytes: number | undefined;
   /** The total number of response bytes queued on the stream. */
   #queuedBytes = 0;
   /** The number of response bytes that had been sent at the last check. */
@@ -187,17 +187,20 @@ class Http2Request implements StreamOwner, Client {
   }
 
   get bufferedBytes(): number {
-    this.#headBytes ??= this.#request.headers.reduce((sum, text) => sum + text.length, this.#request.target.length);
-    return this.#headBytes + this.#stream.waitingBytes + this.#exchange.bufferedBytes;
+    this.#requestHeadBytes ??= this.#request.headers.reduce(
+      (sum, text) => sum + text.length,
+      this.#request.target.length,
+    );
+    return this.#requestHeadBytes + this.#stream.queuedBytes + this.#exchange.bufferedBytes;
   }
 
-  buffered(): void {
+  bufferGrew(): void {
     this.#connection.link.remeasure();
   }
 
   /** Returns whether the client has read part of the response since the last call. */
   takeProgress(): boolean {
-    const sentBytes = this.#queuedBytes - this.#stream.waitingBytes;
+    const sentBytes = this.#queuedBytes - this.#stream.queuedBytes;
     this.#hasProgressed = sentBytes !== this.#sentBytes;
     this.#sentBytes = sentBytes;
     return this.#hasProgressed;
@@ -208,8 +211,8 @@ class Http2Request implements StreamOwner, Client {
    * for other streams to be sent.
    */
   check(nowMs: number, hasAnyProgressed: boolean): void {
-    const { waitingBytes, sendWindow } = this.#stream;
-    if (waitingBytes === 0 || this.#hasProgressed || (sendWindow > 0 && hasAnyProgressed)) {
+    const { queuedBytes, sendWindow } = this.#stream;
+    if (queuedBytes === 0 || this.#hasProgressed || (sendWindow > 0 && hasAnyProgressed)) {
       this.#stalledSinceMs = undefined;
       return;
     }
@@ -285,21 +288,21 @@ class Http2Request implements StreamOwner, Client {
     const hasBody = this.#request.method !== "HEAD" && status !== 204 && status !== 304;
     const block = encodeResponseHeaders(status, headers, hasBody ? length : -1);
     if (length >= 0 || length === noBody) {
-      this.#head = block;
-      this.#length = Math.max(0, length);
+      this.#responseHead = block;
+      this.#responseLength = Math.max(0, length);
     } else this.#connection.http2.sendHeaders(this.#stream, block);
   }
 
   send(bytes: Uint8Array, from: number, to: number): boolean {
     const { http2 } = this.#connection;
     const view = from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to);
-    const head = this.#head;
+    const head = this.#responseHead;
     this.#queuedBytes += view.length;
     if (head !== undefined) {
-      this.#head = undefined;
-      if (view.length === this.#length) {
+      this.#responseHead = undefined;
+      if (view.length === this.#responseLength) {
         http2.respond(this.#stream, head, view);
-        if (this.#stream.waitingBytes > 0) this.buffered();
+        if (this.#stream.queuedBytes > 0) this.bufferGrew();
         return true;
       }
       http2.sendHeaders(this.#stream, head);
@@ -310,8 +313,8 @@ class Http2Request implements StreamOwner, Client {
 
   finish(trailers: Headers | undefined): void {
     const { http2 } = this.#connection;
-    const head = this.#head;
-    this.#head = undefined;
+    const head = this.#responseHead;
+    this.#responseHead = undefined;
     if (head !== undefined && trailers === undefined) http2.respond(this.#stream, head, empty);
     else {
       if (head !== undefined) http2.sendHeaders(this.#stream, head);

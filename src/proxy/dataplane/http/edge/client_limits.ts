@@ -33,9 +33,9 @@ export class ClientLimits {
   readonly #onExceeded: (limit: LimitName, client: string) => void;
   #isEvicting = false;
 
-  constructor(limits: Limits, exceeded: (limit: LimitName, client: string) => void) {
+  constructor(limits: Limits, onExceeded: (limit: LimitName, client: string) => void) {
     this.limits = limits;
-    this.#onExceeded = exceeded;
+    this.#onExceeded = onExceeded;
   }
 
   /**
@@ -88,8 +88,8 @@ export class ClientLimits {
     const candidates = this.#total.bufferedBytes > this.limits.maxBufferedBytes ? this.#clients.values() : [usage];
     for (const { holders } of candidates) for (const holder of holders) holder.remeasure();
     for (let limit = this.#exceededLimit(usage); limit !== undefined; limit = this.#exceededLimit(usage)) {
-      const client = limit === "maxBufferedBytes" ? fullest(this.#clients.values()) : usage;
-      const holder = client && fullest(client.holders);
+      const client = limit === "maxBufferedBytes" ? withMostBufferedBytes(this.#clients.values()) : usage;
+      const holder = client && withMostBufferedBytes(client.holders);
       if (client === undefined || holder === undefined) return;
       this.#onExceeded(limit, client.key);
       holder.evict();
@@ -97,7 +97,7 @@ export class ClientLimits {
   }
 }
 
-function fullest<T extends { readonly bufferedBytes: number }>(items: Iterable<T>): T | undefined {
+function withMostBufferedBytes<T extends { readonly bufferedBytes: number }>(items: Iterable<T>): T | undefined {
   let found: T | undefined;
   for (const item of items) if (item.bufferedBytes > (found?.bufferedBytes ?? 0)) found = item;
   return found;

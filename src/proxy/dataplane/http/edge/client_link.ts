@@ -16,7 +16,7 @@ export interface ClientOwner {
   /** Whether the listener is draining. Each connection then closes after its current request. */
   readonly isDraining: boolean;
   exchange(client: Client, request: ClientRequest): ClientEvents;
-  /** Switches to HTTP/2 without ALPN (prior knowledge). `first` holds the bytes that have already been read. */
+  /** Switches to HTTP/2 without ALPN (prior knowledge). `initialBytes` holds the bytes that have already been read. */
   switchToHttp2(link: ClientLink, first: Uint8Array): void;
 }
 
@@ -56,14 +56,14 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   /** The received part of the ClientHello. Undefined unless the owner routes by server name. */
   #hello: Buffer | undefined;
   #lastWrittenBytes = 0;
-  #progressMs: number;
+  #lastProgressMs: number;
 
   constructor(wire: AcceptedWire, edge: Edge, owner: LinkOwner) {
     this.wire = wire;
     this.edge = edge;
     this.#owner = owner;
     this.#acceptedMs = edge.clock.monotonicMs();
-    this.#progressMs = this.#acceptedMs;
+    this.#lastProgressMs = this.#acceptedMs;
     this.#peer = { address: wire.address(), publicListener: owner.publicListener };
   }
 
@@ -96,17 +96,17 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
     this.#usage = this.edge.limits.admit(address === undefined || this.#isTrusted ? undefined : clientKey(address));
   }
 
-  #open(first: Uint8Array): void {
+  #open(initialBytes: Uint8Array): void {
     if (this.#owner.routesByServerName) {
-      this.#readHello(Buffer.from(first));
+      this.#readHello(Buffer.from(initialBytes));
       return;
     }
     if (this.#owner.publicListener.isSecure) {
-      this.wire.startTls(first, () => this.#owner.serve(this));
+      this.wire.startTls(initialBytes, () => this.#owner.serve(this));
       return;
     }
     this.#owner.serve(this);
-    if (first.length > 0) this.wire.events.data(first);
+    if (initialBytes.length > 0) this.wire.events.data(initialBytes);
   }
 
   #readHello(bytes: Buffer): void {
@@ -126,7 +126,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   #releaseUsage(): void {
     const usage = this.#usage;
     if (usage === undefined) return;
-    this.#report(0);
+    this.#setBufferedBytes(0);
     this.countRequests(0);
     this.#usage = undefined;
     this.edge.limits.release(usage);
@@ -156,10 +156,10 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
    * the connection may be reset.
    */
   remeasure(): void {
-    this.#report(this.wire.unwrittenBytes + (this.connection?.bufferedBytes ?? 0));
+    this.#setBufferedBytes(this.wire.unwrittenBytes + (this.connection?.bufferedBytes ?? 0));
   }
 
-  #report(bytes: number): void {
+  #setBufferedBytes(bytes: number): void {
     const change = bytes - this.bufferedBytes;
     if (change === 0 || this.#usage === undefined) return;
     this.bufferedBytes = bytes;
@@ -178,9 +178,9 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
       if (nowMs - this.#acceptedMs >= headerTimeoutMs) wire.reset();
       return;
     }
-    if (wire.unwrittenBytes === 0 || wire.writtenBytes !== this.#lastWrittenBytes) this.#progressMs = nowMs;
+    if (wire.unwrittenBytes === 0 || wire.writtenBytes !== this.#lastWrittenBytes) this.#lastProgressMs = nowMs;
     this.#lastWrittenBytes = wire.writtenBytes;
-    if (nowMs - this.#progressMs >= bodyTimeoutMs) wire.reset();
+    if (nowMs - this.#lastProgressMs >= bodyTimeoutMs) wire.reset();
     else connection.check(nowMs);
     this.remeasure();
   }

@@ -42,7 +42,7 @@ describe.each([
 
   async function forwardedValuesFor(client: Peer, request = get()): Promise<string> {
     client.received = "";
-    await client.send(request).receives(">");
+    await client.send(request).waitForText(">");
     return /<(.*)>/.exec(client.received)?.[1] ?? "";
   }
 
@@ -73,7 +73,7 @@ describe.each([
 
   test("serves the HTTPS routes of an Ingress if a trusted proxy has terminated TLS", async () => {
     const path = { type: "prefix", value: "/" } as const;
-    const hosts = (key: string, body: string) => {
+    const hostWithRoute = (key: string, body: string) => {
       const routes: HttpRoute[] = [{ key, path, filters: [{ type: "answer", status: 200, body }], backends: [] }];
       return { name: key.startsWith("ingress") ? "a" : "b", routes };
     };
@@ -81,7 +81,7 @@ describe.each([
       port: 0,
       address,
       tls,
-      hosts: ["ingress/x/y/0", "httproute/x/y/0"].map((key) => hosts(key, tls ? "<secure>" : "<plain>")),
+      hosts: ["ingress/x/y/0", "httproute/x/y/0"].map((key) => hostWithRoute(key, tls ? "<secure>" : "<plain>")),
     }));
     await bench.ingressProxy.apply({ listeners, certificates: [], settings: { trustedProxies: [address] } }).opened;
     [bench.port = 0] = bench.ingressProxy.boundPorts;
@@ -128,9 +128,11 @@ describe.each([
     bench.settings = { proxyProtocolFrom: [address] };
     await bench.apply({ a: [{ to: [echo()] }] });
     const clientWithoutHeader = dial(bench).send(get());
-    await clientWithoutHeader.closes();
+    await clientWithoutHeader.waitForClose();
     expect([clientWithoutHeader.received, bench.warnings]).toEqual(["", [expect.stringContaining("PROXY protocol")]]);
-    await dial(bench, false, secondClient).send(`PROXY TCP4 6.6.6.6 1.1.1.1 1 1\r\n${get()}`).receives("HTTP/1.1 400 ");
+    await dial(bench, false, secondClient)
+      .send(`PROXY TCP4 6.6.6.6 1.1.1.1 1 1\r\n${get()}`)
+      .waitForText("HTTP/1.1 400 ");
     for (const isSecure of [false, true])
       expect(await forwardedValuesFor(dial(bench, isSecure, secondClient))).toStartWith("127.0.0.2 ");
   });
@@ -140,9 +142,9 @@ describe.each([
     await bench.apply({ a: [{ to: [echo()] }] });
     const held = [dial(bench), dial(bench, false, { port: bench.securePort })];
     await until(() => bench.budget.open === 2, "two connections");
-    await dial(bench).closes();
+    await dial(bench).waitForClose();
     expect(await forwardedValuesFor(dial(bench, false, secondClient))).toStartWith("127.0.0.2 ");
-    await dial(bench, false, secondClient).closes();
+    await dial(bench, false, secondClient).waitForClose();
     expect(bench.warnings).toEqual([
       expect.stringContaining("connections-per-client was"),
       expect.stringContaining("max-connections was"),
@@ -181,7 +183,7 @@ describe.each([
     );
     await dial(bench)
       .send(Buffer.concat([http2Start, ...requests]))
-      .closes();
+      .waitForClose();
     expect(bench.warnings).toEqual([expect.stringContaining(warning)]);
     expect(await forwardedValuesFor(bystander)).toStartWith("127.0.0.2 ");
   });
@@ -196,7 +198,7 @@ describe.each([
     await until(() => served() > 0, "the first response");
     expect(served()).toBeLessThan(600);
     client.socket.resume().end();
-    await client.closes();
+    await client.waitForClose();
     expect(client.received.split("|").length - 1).toBe(600);
   });
 });

@@ -30,7 +30,7 @@ export class Edge {
   readonly clock: Clock;
   readonly #log: Log;
   readonly #connections = new Set<CheckedConnection>();
-  readonly #warnedMs = new Map<string, number>();
+  readonly #lastWarningMs = new Map<string, number>();
   #timer: Timer | undefined;
 
   constructor(clock: Clock, log: Log, budget: ConnectionBudget) {
@@ -48,7 +48,7 @@ export class Edge {
 
   watch(connection: CheckedConnection): void {
     this.#connections.add(connection);
-    this.#schedule();
+    this.#scheduleCheck();
   }
 
   unwatch(connection: CheckedConnection): void {
@@ -57,8 +57,8 @@ export class Edge {
 
   warn(message: string, fields: Readonly<Record<string, string | number>>): void {
     const nowMs = this.clock.monotonicMs();
-    if (nowMs - (this.#warnedMs.get(message) ?? Number.NEGATIVE_INFINITY) < warnIntervalMs) return;
-    this.#warnedMs.set(message, nowMs);
+    if (nowMs - (this.#lastWarningMs.get(message) ?? Number.NEGATIVE_INFINITY) < warnIntervalMs) return;
+    this.#lastWarningMs.set(message, nowMs);
     this.#log.warn(message, fields);
   }
 
@@ -71,12 +71,12 @@ export class Edge {
     });
   }
 
-  #schedule(): void {
+  #scheduleCheck(): void {
     if (this.#timer !== undefined) return;
     const { idleTimeoutMs, headerTimeoutMs, bodyTimeoutMs } = this.settings;
     this.#timer = this.clock.schedule(Math.min(4000, idleTimeoutMs, headerTimeoutMs, bodyTimeoutMs) / 4, () => {
       this.#timer = undefined;
-      if (this.#connections.size > 0) this.#schedule();
+      if (this.#connections.size > 0) this.#scheduleCheck();
       const nowMs = this.clock.monotonicMs();
       for (const connection of this.#connections) connection.check(nowMs);
     });

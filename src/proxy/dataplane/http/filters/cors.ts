@@ -21,17 +21,17 @@ export function corsOutcome(cors: Cors, { method, headers }: ClientRequest): Cor
   if (!cors.origins.some((pattern) => matchesOrigin(pattern, origin)))
     return isPreflight ? { response: { status: 204, headers: [], body: "" } } : {};
   const allowsAnyOrigin = cors.origins.includes("*") && !cors.credentials;
-  const common = [{ name: "access-control-allow-origin", value: allowsAnyOrigin ? "*" : origin }];
-  if (!allowsAnyOrigin) common.push({ name: "vary", value: "Origin" });
-  if (cors.credentials) common.push({ name: "access-control-allow-credentials", value: "true" });
+  const corsHeaders = [{ name: "access-control-allow-origin", value: allowsAnyOrigin ? "*" : origin }];
+  if (!allowsAnyOrigin) corsHeaders.push({ name: "vary", value: "Origin" });
+  if (cors.credentials) corsHeaders.push({ name: "access-control-allow-credentials", value: "true" });
   const { exposed = [] } = cors;
-  if (exposed.length > 0) common.push({ name: "access-control-expose-headers", value: exposed.join(", ") });
+  if (exposed.length > 0) corsHeaders.push({ name: "access-control-expose-headers", value: exposed.join(", ") });
   if (!isPreflight) {
     const isVary = ({ name }: { readonly name: string }) => name === "vary";
-    return { change: { set: common.filter((header) => !isVary(header)), add: common.filter(isVary) } };
+    return { change: { set: corsHeaders.filter((header) => !isVary(header)), add: corsHeaders.filter(isVary) } };
   }
   const requestedHeaders = headerValue(headers, "access-control-request-headers");
-  const allowed = cors.headers.includes("*") ? (requestedHeaders ?? "") : cors.headers.join(", ");
+  const allowedHeaders = cors.headers.includes("*") ? (requestedHeaders ?? "") : cors.headers.join(", ");
   const methods = cors.methods.includes("*")
     ? (headerValue(headers, "access-control-request-method") ?? "")
     : cors.methods.join(", ");
@@ -39,10 +39,10 @@ export function corsOutcome(cors: Cors, { method, headers }: ClientRequest): Cor
     response: {
       status: 204,
       headers: [
-        ...common.flatMap(({ name, value }) => [name, value]),
+        ...corsHeaders.flatMap(({ name, value }) => [name, value]),
         "access-control-allow-methods",
         methods,
-        ...(allowed === "" ? [] : ["access-control-allow-headers", allowed]),
+        ...(allowedHeaders === "" ? [] : ["access-control-allow-headers", allowedHeaders]),
         ...(cors.maxAgeSeconds === undefined ? [] : ["access-control-max-age", String(cors.maxAgeSeconds)]),
       ],
       body: "",

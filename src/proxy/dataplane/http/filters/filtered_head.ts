@@ -8,9 +8,9 @@ import { areValidFields, hostOf, isValidTarget, withoutFraming } from "../messag
  */
 export function checkedHead(head: UpstreamRequestHead): UpstreamRequestHead | undefined {
   const headers = withoutFraming(head.headers);
-  const hostAt =
+  const hostIndex =
     headers === head.headers ? -1 : head.headers.findLastIndex((text, at) => at % 2 === 0 && text === "host");
-  const authority = hostAt < 0 ? head.authority : (head.headers[hostAt + 1] ?? "");
+  const authority = hostIndex < 0 ? head.authority : (head.headers[hostIndex + 1] ?? "");
   const isValid = isValidTarget(head.method, head.target) && hostOf(authority) !== undefined && areValidFields(headers);
   return isValid ? { ...head, authority, headers } : undefined;
 }

@@ -44,10 +44,10 @@ const header = (plan: Plan, name: string) => {
 };
 
 describe("a redirect", () => {
-  const secure = { type: "redirect", scheme: "https", status: 308 } as const;
+  const toHttps = { type: "redirect", scheme: "https", status: 308 } as const;
   test.each<[string, HttpFilter, RequestOptions, string]>([
-    ["to HTTPS keeps path and query", secure, { target: "/a?b=c" }, "https://shop.example/a?b=c"],
-    ["includes a port that is not the scheme's default", { ...secure, port: 8443 }, {}, "https://shop.example:8443/"],
+    ["to HTTPS keeps path and query", toHttps, { target: "/a?b=c" }, "https://shop.example/a?b=c"],
+    ["includes a port that is not the scheme's default", { ...toHttps, port: 8443 }, {}, "https://shop.example:8443/"],
     ["stays on the listener's port", { type: "redirect", host: "b", status: 302 }, { port: 8080 }, "http://b:8080/"],
     [
       "replaces the route's prefix",

@@ -29,7 +29,7 @@ export function forwardedHeaders(client: Client, request: ClientRequest, newId: 
   const { headers } = request;
   const forwarded: string[] = [];
   let id: string | undefined;
-  let chain: string | undefined;
+  let claimedForwardedFor: string | undefined;
   let claimedHost: string | undefined;
   for (let at = 0; at < headers.length; at += 2) {
     const name = headers[at] ?? "";
@@ -38,7 +38,8 @@ export function forwardedHeaders(client: Client, request: ClientRequest, newId: 
     if (name.charCodeAt(0) !== 120 || !isProxyHeader(name)) forwarded.push(name, value);
     else if (name === "x-request-id") id = value;
     else if (name === "x-forwarded-host") claimedHost = value;
-    else if (name === "x-forwarded-for") chain = chain === undefined ? value : `${chain}, ${value}`;
+    else if (name === "x-forwarded-for")
+      claimedForwardedFor = claimedForwardedFor === undefined ? value : `${claimedForwardedFor}, ${value}`;
   }
   const address = client.address();
   const scheme = client.publicListener.isSecure ? "https" : "http";
@@ -60,13 +61,13 @@ export function forwardedHeaders(client: Client, request: ClientRequest, newId: 
     "x-scheme",
     scheme,
   );
-  if (chain !== undefined) forwarded.push("x-original-forwarded-for", chain);
+  if (claimedForwardedFor !== undefined) forwarded.push("x-original-forwarded-for", claimedForwardedFor);
   if (claimedHost !== undefined) forwarded.push("x-original-forwarded-host", claimedHost);
   return forwarded;
 }
 
 /** Returns a generator of IDs with 32 hexadecimal digits. It fetches random bytes in batches. */
-export function requestIds(randomBytes: (length: number) => Uint8Array): () => string {
+export function createRequestIdGenerator(randomBytes: (length: number) => Uint8Array): () => string {
   const digits = 32;
   let hex = "";
   let at = 0;

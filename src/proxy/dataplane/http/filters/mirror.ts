@@ -6,7 +6,7 @@ import type { Wire } from "../transport/wire.ts";
 import type { Endpoint, EndpointConnection, EndpointOutcome } from "../upstream/endpoints.ts";
 
 /** The maximum number of bytes to buffer for a slow mirror. If it is exceeded, the mirrored request is abandoned. */
-const maxWaitingBytes = 256 << 10;
+const maxBufferedBytes = 256 << 10;
 
 /** A mirrored request, whose response is discarded. It never delays the original request. */
 export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
@@ -16,8 +16,8 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
   readonly #head: UpstreamRequestHead;
   #connecting: { cancel(): void } | undefined;
   #call: UpstreamRequest | undefined;
-  #waiting: Uint8Array[] = [];
-  #waitingBytes = 0;
+  #bufferedChunks: Uint8Array[] = [];
+  #bufferedBytes = 0;
   #isPaused = false;
   #isEndPending = false;
   #isFinished = false;
@@ -39,20 +39,20 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
     this.#connecting = undefined;
     this.#call = connection.request(this.#head, this);
     if (this.#isFinished) this.#call.cancel();
-    else this.callWritable();
+    else this.upstreamWritable();
   }
 
   data(bytes: Uint8Array, from: number, to: number): void {
     if (this.#isFinished) return;
-    this.#waiting.push(bytes.subarray(from, to));
-    this.#waitingBytes += to - from;
-    if (this.#waitingBytes > maxWaitingBytes) this.stop();
-    else if (!this.#isPaused) this.callWritable();
+    this.#bufferedChunks.push(bytes.subarray(from, to));
+    this.#bufferedBytes += to - from;
+    if (this.#bufferedBytes > maxBufferedBytes) this.stop();
+    else if (!this.#isPaused) this.upstreamWritable();
   }
 
   finish(): void {
     this.#isEndPending = true;
-    if (!this.#isPaused) this.callWritable();
+    if (!this.#isPaused) this.upstreamWritable();
   }
 
   /** Abandons the mirrored request, for example because the original request was not completed. */
@@ -67,17 +67,17 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
     this.stop();
   }
 
-  callWritable(): void {
+  upstreamWritable(): void {
     const call = this.#call;
     if (call === undefined) return;
     this.#isPaused = false;
-    while (this.#waiting.length > 0 && !this.#isPaused) {
-      const part = this.#waiting.shift();
+    while (this.#bufferedChunks.length > 0 && !this.#isPaused) {
+      const part = this.#bufferedChunks.shift();
       if (part === undefined) break;
-      this.#waitingBytes -= part.length;
+      this.#bufferedBytes -= part.length;
       this.#isPaused = !call.send(part, 0, part.length);
     }
-    if (this.#waiting.length > 0 || !this.#isEndPending) return;
+    if (this.#bufferedChunks.length > 0 || !this.#isEndPending) return;
     this.#isEndPending = false;
     call.finish(undefined);
   }
@@ -89,10 +89,10 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
   refused(): void {
     this.#deadlines.unwatch(this);
     this.#isFinished = true;
-    this.#waiting = [];
+    this.#bufferedChunks = [];
   }
 
-  callFailed(): void {
+  upstreamFailed(): void {
     this.#call = undefined;
     this.refused();
   }
@@ -104,7 +104,7 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
 
   switchedProtocols(_headers: Headers, _upgrade: string, wire: Wire): void {
     wire.reset();
-    this.callFailed();
+    this.upstreamFailed();
   }
 
   informationalResponse(): void {}

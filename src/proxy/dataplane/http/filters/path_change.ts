@@ -3,19 +3,19 @@ import { asBytes, encodePath, encodeUnprintable, normalPath, pathOf, queryOf } f
 import type { Match } from "../routing/route_table.ts";
 
 /** Applies a Gateway API path modifier to a request target. The client's query and escapes are preserved. */
-export function changedTarget(change: HttpPathChange, target: string, match: Match<unknown>): string {
+export function rewriteTarget(change: HttpPathChange, target: string, match: Match<unknown>): string {
   const value = encodeUnprintable(asBytes(change.value)).replace(/#|%(?![0-9a-f]{2})/gi, encodePath);
-  const changed = changedPath(change.type, pathOf(value), pathOf(target), match);
+  const changed = rewritePath(change.type, pathOf(value), pathOf(target), match);
   const path = changed.startsWith("/") ? changed : `/${changed}`;
   if (!value.includes("?")) return path + target.slice(pathOf(target).length);
-  const ownQuery = change.type === "regex" ? withCaptures(queryOf(value), match) : queryOf(value);
-  return `${path}?${[ownQuery, queryOf(target)].filter((query) => query !== "").join("&")}`;
+  const modifierQuery = change.type === "regex" ? withCaptures(queryOf(value), match) : queryOf(value);
+  return `${path}?${[modifierQuery, queryOf(target)].filter((query) => query !== "").join("&")}`;
 }
 
-function changedPath(type: HttpPathChange["type"], value: string, rawPath: string, match: Match<unknown>): string {
+function rewritePath(type: HttpPathChange["type"], value: string, rawPath: string, match: Match<unknown>): string {
   if (type === "full") return value;
   if (type === "regex") return withCaptures(value, match);
-  const suffix = afterPrefix(rawPath, match);
+  const suffix = pathAfterPrefix(rawPath, match);
   return suffix === "" ? value : value.replace(/\/+$/, "") + suffix;
 }
 
@@ -27,7 +27,7 @@ function withCaptures(value: string, { captures }: Match<unknown>): string {
  * Returns the part of the path after the route's prefix. Keeps the client's percent-encoding if the raw path splits
  * cleanly at the prefix and the remainder has no dot segments. Otherwise, re-encodes the normalized path.
  */
-function afterPrefix(rawPath: string, { route, path }: Match<unknown>): string {
+function pathAfterPrefix(rawPath: string, { route, path }: Match<unknown>): string {
   const prefix = route.path.type === "prefix" ? (normalPath(asBytes(route.path.value)) ?? "").replace(/\/$/, "") : "";
   let end = 0;
   for (let segments = prefix.split("/").length - 1; segments > 0; segments--)

@@ -8,7 +8,7 @@ import { expand } from "../routing/nginx_variables.ts";
 import { encodeUnprintable } from "../routing/request_path.ts";
 import type { Match } from "../routing/route_table.ts";
 import { corsOutcome } from "./cors.ts";
-import { changedTarget } from "./path_change.ts";
+import { rewriteTarget } from "./path_change.ts";
 import { redirectResponse } from "./redirect.ts";
 
 const isAccessFilter = (filter: HttpFilter): filter is HttpAccessFilter => accessFilterTypes.includes(filter.type);
@@ -25,15 +25,15 @@ export class Plan {
   readonly #client: Client;
   readonly #request: ClientRequest;
   readonly #match: Match<unknown>;
-  readonly #fraction: () => number;
+  readonly #random: () => number;
 
-  constructor(client: Client, request: ClientRequest, match: Match<unknown>, fraction: () => number) {
+  constructor(client: Client, request: ClientRequest, match: Match<unknown>, random: () => number) {
     this.target = request.target;
     this.authority = request.authority;
     this.#client = client;
     this.#request = request;
     this.#match = match;
-    this.#fraction = fraction;
+    this.#random = random;
   }
 
   /**
@@ -67,10 +67,10 @@ export class Plan {
         break;
       case "rewrite":
         if (filter.host !== undefined) this.authority = filter.host;
-        if (filter.path !== undefined) this.target = changedTarget(filter.path, this.target, match);
+        if (filter.path !== undefined) this.target = rewriteTarget(filter.path, this.target, match);
         break;
       case "mirror":
-        if (filter.percent === undefined || this.#fraction() * 100 < filter.percent) this.mirrors.push(filter.backend);
+        if (filter.percent === undefined || this.#random() * 100 < filter.percent) this.mirrors.push(filter.backend);
         break;
       case "nginxRewrite": {
         const target = rewrittenTarget(filter, { client, request, match });

@@ -2,7 +2,7 @@ import type { HttpFilter } from "../../../../ingress/http_state.ts";
 import type { LocalResponse } from "../error_pages.ts";
 import type { ClientRequest, PublicListener } from "../interfaces.ts";
 import type { Match } from "../routing/route_table.ts";
-import { changedTarget } from "./path_change.ts";
+import { rewriteTarget } from "./path_change.ts";
 
 type Redirect = Extract<HttpFilter, { type: "redirect" }>;
 
@@ -19,7 +19,7 @@ export function redirectResponse(
   // If the scheme changes, the port defaults to that scheme's default port.
   const port = to.port ?? (to.scheme === undefined ? publicListener.port : defaultPorts[scheme]);
   const portSuffix = port === defaultPorts[scheme] ? "" : `:${port}`;
-  const target = to.path === undefined ? request.target : changedTarget(to.path, request.target, match);
+  const target = to.path === undefined ? request.target : rewriteTarget(to.path, request.target, match);
   return {
     status: to.status,
     headers: ["location", `${scheme}://${to.host ?? request.host}${portSuffix}${target}`],

@@ -176,11 +176,11 @@ function applyConnectionHeader(framing: Framing, headers: string[], isKeepAliveB
   const upgrade = options.includes("upgrade") ? framing.upgrade : undefined;
   const isConnectionOption = (name: string) =>
     name === "close" || name === "keep-alive" || name === "upgrade" || name === "te";
-  const named = options.filter((option) => option !== "" && !isConnectionOption(option));
-  if (named.length === 0) return { headers, isKeepAlive, upgrade };
+  const headersToRemove = options.filter((option) => option !== "" && !isConnectionOption(option));
+  if (headersToRemove.length === 0) return { headers, isKeepAlive, upgrade };
   const kept: string[] = [];
   for (let at = 0; at < headers.length; at += 2)
-    if (!named.includes(headers[at] ?? "")) kept.push(headers[at] ?? "", headers[at + 1] ?? "");
+    if (!headersToRemove.includes(headers[at] ?? "")) kept.push(headers[at] ?? "", headers[at + 1] ?? "");
   return { headers: kept, isKeepAlive, upgrade };
 }
 
@@ -202,9 +202,9 @@ export function parseRequestHead(text: string): RequestHead {
   let target = rawTarget;
   let authority = framing.host;
   if (!rawTarget.startsWith("/")) {
-    const [, named, rest = ""] = absoluteForm.exec(rawTarget) ?? [];
-    if (named !== undefined) {
-      authority = named;
+    const [, targetAuthority, rest = ""] = absoluteForm.exec(rawTarget) ?? [];
+    if (targetAuthority !== undefined) {
+      authority = targetAuthority;
       target = rest.startsWith("/") ? rest : `/${rest}`;
     }
   }

@@ -5,7 +5,7 @@ import { BadMessage } from "./head.ts";
 /** The maximum size of a message head. It allows large cookies but bounds the memory use of many connections. */
 export const maxHeadBytes = 64 << 10;
 
-const end = Buffer.from("\r\n\r\n", "latin1");
+const headTerminator = Buffer.from("\r\n\r\n", "latin1");
 const empty = Buffer.alloc(0);
 const [cr, lf] = [13, 10];
 
@@ -29,9 +29,10 @@ export class HeadReader {
    * BadMessage if the head is too large or is not HTTP.
    */
   read(chunk: Uint8Array, from: number): number {
-    const found = this.#partialHeadBytes > 0 ? -1 : Buffer.prototype.indexOf.call(chunk, end, from);
-    const to = found + end.length;
-    if (found < 0 || to - from > maxHeadBytes) return this.#readPart(chunk, from);
+    const terminatorIndex =
+      this.#partialHeadBytes > 0 ? -1 : Buffer.prototype.indexOf.call(chunk, headTerminator, from);
+    const to = terminatorIndex + headTerminator.length;
+    if (terminatorIndex < 0 || to - from > maxHeadBytes) return this.#readPartialHead(chunk, from);
     this.#text = Buffer.prototype.latin1Slice.call(chunk, from, to);
     return to;
   }
@@ -43,20 +44,20 @@ export class HeadReader {
     return text;
   }
 
-  #readPart(chunk: Uint8Array, from: number): number {
-    const before = this.#partialHeadBytes;
-    const partialHead = this.#append(chunk.subarray(from, from + maxHeadBytes - before));
-    const found = partialHead.indexOf(end, Math.max(0, before - 3));
-    if (found >= 0) {
+  #readPartialHead(chunk: Uint8Array, from: number): number {
+    const previousLength = this.#partialHeadBytes;
+    const partialHead = this.#append(chunk.subarray(from, from + maxHeadBytes - previousLength));
+    const terminatorIndex = partialHead.indexOf(headTerminator, Math.max(0, previousLength - 3));
+    if (terminatorIndex >= 0) {
       this.#buffer = empty;
       this.#partialHeadBytes = 0;
-      this.#text = partialHead.toString("latin1", 0, found + end.length);
-      return from + found + end.length - before;
+      this.#text = partialHead.toString("latin1", 0, terminatorIndex + headTerminator.length);
+      return from + terminatorIndex + headTerminator.length - previousLength;
     }
     // Reject non-HTTP input and bare LF line endings now. Such input never contains the end of a head, so the sender
     // would otherwise have to wait for the timeout.
     if (tokenChars[partialHead[0] ?? 0] !== 1) throw new BadMessage(400, "the message is not HTTP");
-    for (let at = partialHead.indexOf(lf, before); at >= 0; at = partialHead.indexOf(lf, at + 1))
+    for (let at = partialHead.indexOf(lf, previousLength); at >= 0; at = partialHead.indexOf(lf, at + 1))
       if (partialHead[at - 1] !== cr) throw new BadMessage(400, "a line ends with LF instead of CRLF");
     if (partialHead.length >= maxHeadBytes) throw new BadMessage(431, `more than ${maxHeadBytes} bytes of headers`);
     return chunk.length;

@@ -19,7 +19,7 @@ import { chunkedBody } from "./head.ts";
 export type Http2RequestResult = ClientRequest | "malformed" | 400 | 431;
 
 /** Parses an HTTP/2 request. Accepts only requests that can be forwarded over HTTP/1.1 with the same meaning. */
-export function readHttp2Request(list: HeaderList, isEnd: boolean): Http2RequestResult {
+export function readHttp2Request(list: HeaderList, endsStream: boolean): Http2RequestResult {
   if (list === oversizedHeaders) return 431;
   const head = readRequestHead(list);
   if (head === undefined || !isValidMethod(head.method) || !areValidHttp2Fields(list, head.firstRegularIndex))
@@ -43,7 +43,7 @@ export function readHttp2Request(list: HeaderList, isEnd: boolean): Http2Request
       case "content-length":
         if (length !== undefined) return "malformed";
         length = lengthOf(value);
-        if (length === undefined || (isEnd && length > 0)) return "malformed";
+        if (length === undefined || (endsStream && length > 0)) return "malformed";
         break;
       case "expect":
         expectsContinue = true;
@@ -66,8 +66,8 @@ export function readHttp2Request(list: HeaderList, isEnd: boolean): Http2Request
     host,
     authority,
     headers,
-    length: isEnd ? 0 : (length ?? chunkedBody),
+    length: endsStream ? 0 : (length ?? chunkedBody),
     upgrade: undefined,
-    expectsContinue: expectsContinue && !isEnd,
+    expectsContinue: expectsContinue && !endsStream,
   };
 }

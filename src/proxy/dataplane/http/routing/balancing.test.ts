@@ -10,13 +10,14 @@ beforeAll(async () => {
 });
 afterAll(() => bench.close());
 
-const main = (annotations: Strings = {}, path = "/") =>
+const mainIngress = (annotations: Strings = {}, path = "/") =>
   nginxIngress("main", annotations, { paths: [{ path, to: "main" }] });
-const canary = (annotations: Strings, path = "/", to = "next") =>
+const canaryIngress = (annotations: Strings, path = "/", to = "next") =>
   nginxIngress("canary", { canary: "true", ...annotations }, { paths: [{ path, to }] });
-const pod = async (headers: Strings = {}, target = "/") => (await bench.send({ target, headers })).received?.pod;
-const service = async (headers?: Strings) => (await pod(headers))?.split("/")[0];
-const setCookie = async (headers: Strings = {}, target = "/") =>
+const respondingPod = async (headers: Strings = {}, target = "/") =>
+  (await bench.send({ target, headers })).received?.pod;
+const respondingService = async (headers?: Strings) => (await respondingPod(headers))?.split("/")[0];
+const setCookieHeader = async (headers: Strings = {}, target = "/") =>
   (await bench.send({ target, headers })).headers["set-cookie"];
 
 describe("a canary", () => {
@@ -38,22 +39,22 @@ describe("a canary", () => {
     [{ ...byHeader, "canary-by-cookie": "beta" }, { "x-canary": "never", cookie: "beta=always" }, "main"],
   ])("with %j sends %j to %s", async (annotations, headers, expected) => {
     // Create the canary first, to check that it does not take over the route by being the older Ingress.
-    expect(await bench.apply(canary(annotations), main())).toEqual([]);
-    expect(await service(headers)).toBe(expected);
+    expect(await bench.apply(canaryIngress(annotations), mainIngress())).toEqual([]);
+    expect(await respondingService(headers)).toBe(expected);
   });
 
   test("gets its share of the total weight", async () => {
-    await bench.apply(main(), canary({ "canary-weight": "250", "canary-weight-total": "1000" }));
+    await bench.apply(mainIngress(), canaryIngress({ "canary-weight": "250", "canary-weight-total": "1000" }));
     let count = 0;
-    for (let n = 0; n < 200; n++) if ((await service()) === "next") count++;
+    for (let n = 0; n < 200; n++) if ((await respondingService()) === "next") count++;
     // 50 are expected, with a standard deviation of 6.
     expect(count).toBeWithin(15, 90);
   });
 
   test("inherits access control and rewrites from the main Ingress", async () => {
     const events = await bench.apply(
-      main({ ...basicAuth, "rewrite-target": "/x" }),
-      canary({ ...fullWeight, "rewrite-target": "/y" }),
+      mainIngress({ ...basicAuth, "rewrite-target": "/x" }),
+      canaryIngress({ ...fullWeight, "rewrite-target": "/y" }),
     );
     expect((await bench.send("/")).status).toBe(401);
     expect((await bench.send({ target: "/", headers: credentials })).received).toMatchObject({
@@ -65,44 +66,54 @@ describe("a canary", () => {
 
   test("uses its own affinity annotation only with affinity-canary-behavior: legacy", async () => {
     const withAffinity = { ...fullWeight, affinity: "cookie" };
-    expect(await bench.apply(main(), canary(withAffinity))).toEqual([expect.stringMatching(/inherits .*: affinity$/)]);
-    expect(await setCookie()).toBeUndefined();
-    expect(await bench.apply(main(), canary({ ...withAffinity, "affinity-canary-behavior": "legacy" }))).toEqual([]);
-    expect(await setCookie()).toStartWith("INGRESSCOOKIE=");
+    expect(await bench.apply(mainIngress(), canaryIngress(withAffinity))).toEqual([
+      expect.stringMatching(/inherits .*: affinity$/),
+    ]);
+    expect(await setCookieHeader()).toBeUndefined();
+    expect(
+      await bench.apply(mainIngress(), canaryIngress({ ...withAffinity, "affinity-canary-behavior": "legacy" })),
+    ).toEqual([]);
+    expect(await setCookieHeader()).toStartWith("INGRESSCOOKIE=");
   });
 
   test("gets no requests if it has no pods or has an unsupported access-control annotation", async () => {
-    for (const unusable of [canary(fullWeight, "/", "empty"), canary({ ...fullWeight, "auth-type": "digest" })]) {
-      await bench.apply(main(), unusable);
-      expect(await service()).toBe("main");
+    for (const unusable of [
+      canaryIngress(fullWeight, "/", "empty"),
+      canaryIngress({ ...fullWeight, "auth-type": "digest" }),
+    ]) {
+      await bench.apply(mainIngress(), unusable);
+      expect(await respondingService()).toBe("main");
     }
   });
 
   test("is not served without a main Ingress for its path", async () => {
-    expect(await bench.apply(main({}, "/a"), canary(fullWeight, "/b"))).toEqual([
+    expect(await bench.apply(mainIngress({}, "/a"), canaryIngress(fullWeight, "/b"))).toEqual([
       expect.stringMatching(/^CanaryIgnored/),
     ]);
     expect((await bench.send("/b")).status).toBe(404);
   });
 
   test("keeps a session on the backend where it began", async () => {
-    await bench.apply(main({ affinity: "cookie" }), canary(byHeader));
-    const sessionOf = async (side: string) => (await setCookie({ "x-canary": side }))?.split(";")[0] ?? "";
-    expect(await service({ cookie: await sessionOf("always") })).toBe("next");
-    expect(await service({ cookie: await sessionOf("never"), "x-canary": "always" })).toBe("main");
-    await bench.apply(main({ affinity: "cookie" }), canary({ ...byHeader, "affinity-canary-behavior": "legacy" }));
+    await bench.apply(mainIngress({ affinity: "cookie" }), canaryIngress(byHeader));
+    const sessionOf = async (side: string) => (await setCookieHeader({ "x-canary": side }))?.split(";")[0] ?? "";
+    expect(await respondingService({ cookie: await sessionOf("always") })).toBe("next");
+    expect(await respondingService({ cookie: await sessionOf("never"), "x-canary": "always" })).toBe("main");
+    await bench.apply(
+      mainIngress({ affinity: "cookie" }),
+      canaryIngress({ ...byHeader, "affinity-canary-behavior": "legacy" }),
+    );
     expect(await sessionOf("always")).toBe("");
   });
 });
 
 describe("the affinity cookie", () => {
-  const attributes = async (headers?: Strings) => (await setCookie(headers, "/app"))?.split("; ").slice(1);
+  const cookieAttributes = async (headers?: Strings) => (await setCookieHeader(headers, "/app"))?.split("; ").slice(1);
 
   test("has the rule's path and no SameSite by default", async () => {
-    await bench.apply(main({ affinity: "cookie" }, "/app"));
-    expect(await setCookie({}, "/app")).toMatch(/^INGRESSCOOKIE=\w+; Path=\/app; HttpOnly$/);
-    await bench.apply(main({ affinity: "cookie", "use-regex": "true" }, "/app(.*)"));
-    expect(await attributes()).toEqual(["Path=/", "HttpOnly"]);
+    await bench.apply(mainIngress({ affinity: "cookie" }, "/app"));
+    expect(await setCookieHeader({}, "/app")).toMatch(/^INGRESSCOOKIE=\w+; Path=\/app; HttpOnly$/);
+    await bench.apply(mainIngress({ affinity: "cookie", "use-regex": "true" }, "/app(.*)"));
+    expect(await cookieAttributes()).toEqual(["Path=/", "HttpOnly"]);
   });
 
   test("includes every configured attribute", async () => {
@@ -116,8 +127,8 @@ describe("the affinity cookie", () => {
       samesite: "strict",
     };
     const annotations = Object.entries(options).map(([name, value]) => [`session-cookie-${name}`, value]);
-    expect(await bench.apply(main({ affinity: "cookie", ...Object.fromEntries(annotations) }))).toEqual([]);
-    const cookie = (await setCookie()) ?? "";
+    expect(await bench.apply(mainIngress({ affinity: "cookie", ...Object.fromEntries(annotations) }))).toEqual([]);
+    const cookie = (await setCookieHeader()) ?? "";
     expect(cookie).toMatch(
       /^stay=\w+; Path=\/p; Expires=[^;]+; Max-Age=60; Domain=.shop.test; Secure; HttpOnly; SameSite=Strict$/,
     );
@@ -125,19 +136,22 @@ describe("the affinity cookie", () => {
   });
 
   test("omits SameSite=None for browsers that reject it", async () => {
-    const conditional = { "session-cookie-samesite": "None", "session-cookie-conditional-samesite-none": "true" };
-    await bench.apply(main({ affinity: "cookie", ...conditional }));
-    expect(await attributes({ "user-agent": "Chrome/120.0" })).toContain("SameSite=None");
-    expect(await attributes({ "user-agent": "Chrome/66.0" })).toEqual(["Path=/", "HttpOnly"]);
+    const conditionalSameSite = {
+      "session-cookie-samesite": "None",
+      "session-cookie-conditional-samesite-none": "true",
+    };
+    await bench.apply(mainIngress({ affinity: "cookie", ...conditionalSameSite }));
+    expect(await cookieAttributes({ "user-agent": "Chrome/120.0" })).toContain("SameSite=None");
+    expect(await cookieAttributes({ "user-agent": "Chrome/66.0" })).toEqual(["Path=/", "HttpOnly"]);
   });
 });
 
 test("upstream-hash-by keeps each key on one pod, and uses all pods", async () => {
-  expect(await bench.apply(main({ "upstream-hash-by": "$http_x_user" }))).toEqual([]);
+  expect(await bench.apply(mainIngress({ "upstream-hash-by": "$http_x_user" }))).toEqual([]);
   const pods = new Set<string | undefined>();
   for (let user = 0; user < 60; user++) {
-    const first = await pod({ "x-user": `user-${user}` });
-    expect(await pod({ "x-user": `user-${user}` }, "/other")).toBe(first);
+    const first = await respondingPod({ "x-user": `user-${user}` });
+    expect(await respondingPod({ "x-user": `user-${user}` }, "/other")).toBe(first);
     pods.add(first);
   }
   expect(pods.size).toBe(3);

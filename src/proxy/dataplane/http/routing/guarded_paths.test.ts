@@ -24,7 +24,7 @@ const status = async (target: string) => (await bench.send(target)).status;
 const useRegex = { "use-regex": "true" };
 
 /** The ways in which common servers interpret a request path. */
-const servers: Readonly<Record<string, (path: string) => string>> = {
+const pathInterpreters: Readonly<Record<string, (path: string) => string>> = {
   verbatim: (path) => path,
   decoding: percentDecoded,
   urlStandard: (path) => percentDecoded(URL.parse(path, "http://backend")?.pathname ?? ""),
@@ -70,14 +70,15 @@ test("no server interprets an unguarded request's path as a guarded path", () =>
       fc.array(fc.tuple(separator, segment), { maxLength: 4 }),
     )
     .map((parts) => parts.flat(2).join(""));
-  const passes = (name: string, target: string) => {
+  const isServedUnguarded = (name: string, target: string) => {
     const match = table.find({ method: "GET", host: name, target, headers: [] });
     return typeof match !== "string" && match.route.filters === undefined && !match.alsoGuardedBy?.length;
   };
   const property = fc.property(path, (target) => {
-    for (const interpret of Object.values(servers)) {
-      if (passes("blocklist", target)) expect(interpret(target)).not.toMatch(/^\/admin(\/|$)/);
-      if (passes("allowlist", target) && interpret(target) !== "") expect(interpret(target)).toMatch(/^\/open(\/|$)/);
+    for (const interpret of Object.values(pathInterpreters)) {
+      if (isServedUnguarded("blocklist", target)) expect(interpret(target)).not.toMatch(/^\/admin(\/|$)/);
+      if (isServedUnguarded("allowlist", target) && interpret(target) !== "")
+        expect(interpret(target)).toMatch(/^\/open(\/|$)/);
     }
   });
   fc.assert(property, { seed: 1, numRuns: 3000 });

@@ -80,8 +80,11 @@ export class IngressBench {
       );
     const { plain, findings } = ingressRoutes({ ...clusterOf(ingresses, { secrets: [users] }), slices }, 0);
     // Pass the state through JSON and the protocol's validation, as for a real proxy.
-    const sent = JSON.stringify({ listeners: [{ port: 80, address, tls: false, hosts: plain }], certificates: [] });
-    const state = checkHttp(JSON.parse(sent), "state");
+    const stateJson = JSON.stringify({
+      listeners: [{ port: 80, address, tls: false, hosts: plain }],
+      certificates: [],
+    });
+    const state = checkHttp(JSON.parse(stateJson), "state");
     await this.#bench.ingressProxy.apply({
       ...state,
       listeners: state.listeners.map((listener) => ({ ...listener, port: 0 })),
@@ -122,8 +125,14 @@ export class IngressBench {
 /** Sends a request over a raw socket, because `fetch` would normalise the target. */
 export async function send(to: net.NetConnectOpts, request: TestRequest): Promise<TestResponse> {
   const { method = "GET", target, body = "" } = request;
-  const sent = { host: request.host ?? host, ...request.headers, ...(body && { "content-length": body.length }) };
-  const lines = Object.entries({ ...sent, connection: "close" }).map(([name, value]) => `${name}: ${value}\r\n`);
+  const requestHeaders = {
+    host: request.host ?? host,
+    ...request.headers,
+    ...(body && { "content-length": body.length }),
+  };
+  const lines = Object.entries({ ...requestHeaders, connection: "close" }).map(
+    ([name, value]) => `${name}: ${value}\r\n`,
+  );
   const socket = net.connect(to);
   let text = "";
   socket.on("data", (chunk: Buffer) => {

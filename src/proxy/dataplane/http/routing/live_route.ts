@@ -49,14 +49,14 @@ export class Backends {
   routeOf(route: HttpRoute, metrics: RouteMetrics): LiveRoute {
     const backends = route.backends.filter(({ weight }) => weight > 0).map((backend) => this.acquire(backend));
     const canary = route.backends.find((backend) => backend.canary !== undefined);
-    const called = filterBackends(route);
+    const calledByFilters = filterBackends(route);
     return {
       key: route.key,
       backends,
       weight: backends.reduce((sum, { state }) => sum + state.weight, 0),
       canary: canary?.canary && new Canary(this.acquire(canary), canary.canary),
       metrics,
-      filterBackends: new Map(called.map((backend) => [backend, this.acquire(backend)])),
+      filterBackends: new Map(calledByFilters.map((backend) => [backend, this.acquire(backend)])),
     };
   }
 

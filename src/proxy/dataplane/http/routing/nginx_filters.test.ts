@@ -23,8 +23,8 @@ test.each([
   ["/u/(?<name>\\w+)", "/$namespace/$name", "/u/ann", "/shop/ann"],
   ["/(.*)", "$1", "/x", "/x"],
   ["/", "/x?from=$uri", "/a%0D%0Ab", "/x?from=/a%0D%0Ab"],
-])("path %s with rewrite-target %s forwards %s as %s", async (path, to, target, expected) => {
-  expect((await send(path, { "rewrite-target": to }, target)).received?.target).toBe(expected);
+])("path %s with rewrite-target %s forwards %s as %s", async (path, rewriteTarget, target, expected) => {
+  expect((await send(path, { "rewrite-target": rewriteTarget }, target)).received?.target).toBe(expected);
 });
 
 test.each<[Record<string, string>, string, string]>([
@@ -50,12 +50,12 @@ test("from-to-www-redirect keeps the port, the path and the query", async () => 
 });
 
 test("enable-cors sends a literal * by default and never echoes an unlisted origin", async () => {
-  const allowed = async (annotations: Record<string, string>) => {
+  const allowOriginHeader = async (annotations: Record<string, string>) => {
     const request = { target: "/", headers: { origin: "https://other.test" } };
     return (await send("/", { "enable-cors": "true", ...annotations }, request)).headers["access-control-allow-origin"];
   };
-  expect(await allowed({})).toBe("*");
-  expect(await allowed({ "cors-allow-origin": "https://a.test, *" })).toBe("*");
-  expect(await allowed({ "cors-allow-origin": "https://a.test" })).toBeUndefined();
-  expect(await allowed({ "cors-allow-origin": "https://*.test" })).toBe("https://other.test");
+  expect(await allowOriginHeader({})).toBe("*");
+  expect(await allowOriginHeader({ "cors-allow-origin": "https://a.test, *" })).toBe("*");
+  expect(await allowOriginHeader({ "cors-allow-origin": "https://a.test" })).toBeUndefined();
+  expect(await allowOriginHeader({ "cors-allow-origin": "https://*.test" })).toBe("https://other.test");
 });

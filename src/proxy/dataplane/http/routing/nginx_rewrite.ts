@@ -30,12 +30,12 @@ export function nginxRedirectResponse(redirect: NginxRedirect, context: RequestC
 
 function queryFor({ query, keepsQuery }: NginxRewrite | NginxRedirect, context: RequestContext): string {
   const { target } = context.request;
-  const original = keepsQuery ? queryOf(target) : "";
-  if (query === undefined) return original;
+  const originalQuery = keepsQuery ? queryOf(target) : "";
+  if (query === undefined) return originalQuery;
   // nginx escapes captures only if the path contains "%" or "+".
-  const escapes = /[%+]/.test(pathOf(target));
+  const escapesCaptures = /[%+]/.test(pathOf(target));
   const expandedQuery = expand(query, context, (value, part) =>
-    escapes && isDecoded(part) ? encodeQueryText(value) : value,
+    escapesCaptures && isDecoded(part) ? encodeQueryText(value) : value,
   );
-  return encodeUnprintable(expandedQuery) + (original === "" ? "" : `&${original}`);
+  return encodeUnprintable(expandedQuery) + (originalQuery === "" ? "" : `&${originalQuery}`);
 }

@@ -1,6 +1,6 @@
 import { percentDecoded } from "./request_path.ts";
 
-const ambiguous = /[%\\;]|\/\/|\/\./;
+const ambiguousSyntax = /[%\\;]|\/\/|\/\./;
 /**
  * Limits on the number and total length of a path's interpretations ("readings"), to bound the work per request.
  * Ordinary URLs have only a few.
@@ -38,9 +38,9 @@ const stages: readonly (readonly ((path: string) => string)[])[] = [
  * are too many interpretations to check.
  */
 export function pathReadings(rawPath: string): Iterable<string> | undefined {
-  if (!ambiguous.test(rawPath)) return [];
+  if (!ambiguousSyntax.test(rawPath)) return [];
   const path = withTextDecoded(rawPath);
-  if (!ambiguous.test(path)) return [];
+  if (!ambiguousSyntax.test(path)) return [];
   const readings = new Set([path]);
   for (const steps of stages) {
     for (const reading of [...readings]) for (const step of steps) readings.add(step(reading));

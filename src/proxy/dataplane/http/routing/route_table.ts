@@ -79,11 +79,11 @@ export class RouteTable<T> {
 
     // A backend may interpret the path differently, so also apply the access control of the routes that those paths
     // match.
-    const readings = pathReadings(rawPath);
-    if (readings === undefined) return "badPath";
+    const interpretations = pathReadings(rawPath);
+    if (interpretations === undefined) return "badPath";
     const candidates = [...(match.alsoGuardedBy ?? [])];
-    for (const reading of readings) {
-      const other = reading === path ? "none" : firstMatch(entries, reading, request);
+    for (const interpretation of interpretations) {
+      const other = interpretation === path ? "none" : firstMatch(entries, interpretation, request);
       if (other === "tooLong") return other;
       if (other !== "none") candidates.push(other, ...(other.alsoGuardedBy ?? []));
     }
@@ -95,9 +95,9 @@ export class RouteTable<T> {
     const exact = this.#exact.get(host);
     if (exact !== undefined) return exact;
     for (const wildcard of this.#wildcards) {
-      const labels = host.length - wildcard.suffix.length;
-      if (labels <= 0 || !host.endsWith(wildcard.suffix)) continue;
-      if (!wildcard.isOneLabel || !host.slice(0, labels).includes(".")) return wildcard;
+      const prefixLength = host.length - wildcard.suffix.length;
+      if (prefixLength <= 0 || !host.endsWith(wildcard.suffix)) continue;
+      if (!wildcard.isOneLabel || !host.slice(0, prefixLength).includes(".")) return wildcard;
     }
     return this.#defaultHost;
   }
@@ -148,7 +148,8 @@ function recordHiddenRoutes<T>(entries: readonly Entry<T>[]): void {
   for (const [at, { route, hidden }] of entries.entries()) {
     const literal = literals[at] ?? "";
     if (literal === route.path.value) continue;
-    const isHidden = (other: number) => other > at && (literals[other]?.length ?? 0) > Math.max(1, literal.length);
-    hidden.push(...entries.filter((_, other) => isHidden(other)));
+    const isHidden = (otherIndex: number) =>
+      otherIndex > at && (literals[otherIndex]?.length ?? 0) > Math.max(1, literal.length);
+    hidden.push(...entries.filter((_, otherIndex) => isHidden(otherIndex)));
   }
 }

@@ -11,11 +11,11 @@ export function identityProblem(
 ): Error | undefined {
   if (altNames === undefined) return checkServerIdentity(name, certificate);
   // Splitting on ", " is safe, because the runtime escapes any comma inside a name.
-  const present = (certificate.subjectaltname ?? "").split(", ");
-  const hasDnsNames = present.some((altName) => altName.startsWith("DNS:"));
+  const certificateNames = (certificate.subjectaltname ?? "").split(", ");
+  const hasDnsNames = certificateNames.some((altName) => altName.startsWith("DNS:"));
   const isMatch = altNames.some(
     ({ type, value }) =>
-      present.includes(`${type}:${value}`) ||
+      certificateNames.includes(`${type}:${value}`) ||
       (type === "DNS" && hasDnsNames && !checkServerIdentity(value, certificate)),
   );
   return isMatch ? undefined : new Error("the certificate has none of the expected subject alternative names");

@@ -18,10 +18,12 @@ export class KeyPairs {
 
   /** Returns undefined if the certificate or key is invalid, or if they do not match. */
   acquire({ certificate, key, hosts }: HttpCertificate): KeyPair | undefined {
-    const name = certificate + key;
-    if (this.#nextPairs.has(name)) return this.#nextPairs.get(name);
-    const pair = this.#currentPairs.has(name) ? this.#currentPairs.get(name) : this.#check({ certificate, key }, hosts);
-    this.#nextPairs.set(name, pair);
+    const cacheKey = certificate + key;
+    if (this.#nextPairs.has(cacheKey)) return this.#nextPairs.get(cacheKey);
+    const pair = this.#currentPairs.has(cacheKey)
+      ? this.#currentPairs.get(cacheKey)
+      : this.#check({ certificate, key }, hosts);
+    this.#nextPairs.set(cacheKey, pair);
     return pair;
   }
 

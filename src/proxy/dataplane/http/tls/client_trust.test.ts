@@ -20,10 +20,10 @@ test("the handshake advertises each CA once, and advertises no CAs if they are t
 });
 
 test("invalid clients are disconnected only if every route requires the same CA", () => {
-  const strict = (ca: string) => route(ca, { inHandshake: true });
-  expect(trustOf(strict("a"), strict("a"))?.required?.ca).toBe("a");
-  for (const other of [strict("b"), route("a"), { ...route("a"), filters: [] }])
-    expect(trustOf(strict("a"), other)?.required).toBeUndefined();
+  const strictRoute = (ca: string) => route(ca, { inHandshake: true });
+  expect(trustOf(strictRoute("a"), strictRoute("a"))?.required?.ca).toBe("a");
+  for (const other of [strictRoute("b"), route("a"), { ...route("a"), filters: [] }])
+    expect(trustOf(strictRoute("a"), other)?.required).toBeUndefined();
 });
 
 test("reuses the trust object of unchanged CAs, so that the TLS context is reused", () => {

@@ -23,40 +23,45 @@ export class ClientTrusts {
   /** The trusted CAs, by host name. Hosts without a CA are included, because only the most specific name applies. */
   readonly #hosts = new Map<string, ClientTrust | undefined>();
   /** The wildcards that match more than one label, as ".example.com". */
-  readonly #deepSuffixes: string[] = [];
+  readonly #multiLabelSuffixes: string[] = [];
   /** The verifiers, keyed by CA and then by revocation list. */
   readonly #verifiers = new Map<string, Map<string | undefined, FilterVerifier>>();
   /** The trust objects, keyed by their verifiers, so that hosts with the same CAs share one object. */
-  readonly #byContent = new Map<string, ClientTrust>();
+  readonly #trustsByKey = new Map<string, ClientTrust>();
   readonly #sharedPems: HttpState["sharedPems"];
 
   /** Unchanged objects are taken from `previous`, so that parsed CAs and TLS contexts are reused. */
   constructor(listeners: readonly HttpListener[], previous?: ClientTrusts, sharedPems?: HttpState["sharedPems"]) {
     this.#sharedPems = sharedPems;
     for (const host of listeners.flatMap(({ tls, hosts }) => (tls ? hosts : []))) {
-      if (host.wildcardLabels === "many") this.#deepSuffixes.push(host.name.slice(1));
+      if (host.wildcardLabels === "many") this.#multiLabelSuffixes.push(host.name.slice(1));
       this.#hosts.set(host.name, this.#hosts.get(host.name) ?? this.#trustOf(host, previous ?? this));
     }
-    this.#deepSuffixes.sort((a, b) => b.length - a.length);
+    this.#multiLabelSuffixes.sort((a, b) => b.length - a.length);
   }
 
   for(serverName: string): ClientTrust | undefined {
-    if (this.#byContent.size === 0) return undefined;
+    if (this.#trustsByKey.size === 0) return undefined;
     const name = [serverName, serverName.replace(/^[^.]+/, "*")].find((candidate) => this.#hosts.has(candidate));
-    const suffix = this.#deepSuffixes.find((candidate) => serverName.endsWith(candidate));
+    const suffix = this.#multiLabelSuffixes.find((candidate) => serverName.endsWith(candidate));
     return this.#hosts.get(name ?? (suffix === undefined ? "" : `*${suffix}`));
   }
 
   #trustOf({ routes }: HttpHost, previous: ClientTrusts): ClientTrust | undefined {
-    const byRoute = routes.map(({ filters = [] }) => filters.filter((filter) => filter.type === "clientCertificate"));
-    const filters = byRoute.flat();
+    const filtersByRoute = routes.map(({ filters = [] }) =>
+      filters.filter((filter) => filter.type === "clientCertificate"),
+    );
+    const filters = filtersByRoute.flat();
     if (filters.length === 0) return undefined;
     const verifiers = [...new Set(filters.map((filter) => this.#verifierOf(filter, previous)))];
-    const isRequired = verifiers.length === 1 && byRoute.every((own) => own.some(({ inHandshake }) => inHandshake));
+    const isRequired =
+      verifiers.length === 1 &&
+      filtersByRoute.every((routeFilters) => routeFilters.some(({ inHandshake }) => inHandshake));
     const required = isRequired ? filters.find(({ inHandshake }) => inHandshake) : undefined;
-    const content = `${verifiers.map(({ verifier }) => verifier.id)} ${required?.depth}`;
-    const trust = this.#byContent.get(content) ?? previous.#byContent.get(content) ?? sharedTrust(verifiers, required);
-    this.#byContent.set(content, trust);
+    const trustKey = `${verifiers.map(({ verifier }) => verifier.id)} ${required?.depth}`;
+    const trust =
+      this.#trustsByKey.get(trustKey) ?? previous.#trustsByKey.get(trustKey) ?? sharedTrust(verifiers, required);
+    this.#trustsByKey.set(trustKey, trust);
     return trust;
   }
 

@@ -122,17 +122,17 @@ test.each([
 });
 
 test("if there are revocation lists, every CA in the chain needs a current list", () => {
-  const [ofRoot, ofMiddle] = [pki.revocationList("root", ["ann"]), pki.revocationList("middle", [])];
+  const [rootCrl, middleCrl] = [pki.revocationList("root", ["ann"]), pki.revocationList("middle", [])];
   const expired = ["-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200102000000Z"];
-  expectVerdict(true, ["bob", "middle"], ["root"], ofRoot + ofMiddle);
-  expectVerdict(false, ["ann"], ["root"], ofRoot);
+  expectVerdict(true, ["bob", "middle"], ["root"], rootCrl + middleCrl);
+  expectVerdict(false, ["ann"], ["root"], rootCrl);
   for (const crl of [
-    ofRoot,
-    ofMiddle,
-    ofRoot + pki.revocationList("middle", ["bob"]),
-    ofRoot + pki.revocationList("middle", [], ...expired),
-    ofMiddle + pki.revocationList("root", ["middle"]),
-    ofMiddle + pki.revocationList("namesake", []),
+    rootCrl,
+    middleCrl,
+    rootCrl + pki.revocationList("middle", ["bob"]),
+    rootCrl + pki.revocationList("middle", [], ...expired),
+    middleCrl + pki.revocationList("root", ["middle"]),
+    middleCrl + pki.revocationList("namesake", []),
   ])
     expectVerdict(false, ["bob", "middle"], ["root"], crl);
   expect(verify(["ann"], ["root"], "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----").status).toBe("invalid");
@@ -203,10 +203,13 @@ test("the number of comparisons with name constraints is limited", () => {
 });
 
 test("limits signature checks on revocation lists without missing a revocation", () => {
-  const [own, revoking] = [pki.revocationList("root", []), pki.revocationList("root", ["ann"])];
-  const [foreign, foreignRevoking] = [pki.revocationList("namesake", []), pki.revocationList("namesake", ["ann"])];
+  const [emptyCrl, revokingCrl] = [pki.revocationList("root", []), pki.revocationList("root", ["ann"])];
+  const [foreignEmptyCrl, foreignRevokingCrl] = [
+    pki.revocationList("namesake", []),
+    pki.revocationList("namesake", ["ann"]),
+  ];
   const statusWith = (crl: string) => verify(["ann"], ["root"], crl).status;
-  expect(statusWith(foreign.repeat(3) + own.repeat(100))).toBe("verified");
-  expect(statusWith(foreign.repeat(100) + own)).toBe("invalid");
-  expect(statusWith(own + foreignRevoking.repeat(100) + revoking)).toBe("invalid");
+  expect(statusWith(foreignEmptyCrl.repeat(3) + emptyCrl.repeat(100))).toBe("verified");
+  expect(statusWith(foreignEmptyCrl.repeat(100) + emptyCrl)).toBe("invalid");
+  expect(statusWith(emptyCrl + foreignRevokingCrl.repeat(100) + revokingCrl)).toBe("invalid");
 });

@@ -13,7 +13,7 @@ import {
   isSelfIssued,
   oids,
   readCertificateFields,
-  type Signed,
+  type SignatureInfo,
 } from "./x509_fields.ts";
 
 /**
@@ -52,7 +52,7 @@ const supportedExtensions: ReadonlySet<string> = new Set([
   oids.netscapeCertType,
 ]);
 
-const tooComplex = "certificate chain too complex";
+const tooComplexMessage = "certificate chain too complex";
 
 /** Counts the work for one chain against the limits. */
 class Budget {
@@ -65,7 +65,7 @@ class Budget {
   }
 
   /** Verifies a signature and counts it against the limit. Always returns false once the budget is spent. */
-  verifySignature(signed: Signed, issuer: CertificateFields): boolean {
+  verifySignature(signed: SignatureInfo, issuer: CertificateFields): boolean {
     this.#signatures++;
     return !this.isSpent && signed.isSignedBy(issuer.x509);
   }
@@ -85,7 +85,7 @@ export class ClientVerifier {
   readonly crl: string | undefined;
   #trusted: readonly CertificateFields[] | undefined;
   #roots: ReadonlySet<CertificateFields> | undefined;
-  #lists: RevocationLists | undefined;
+  #revocationLists: RevocationLists | undefined;
   /**
    * Cached results, keyed by a connection's chain and then by depth, so that a chain is not verified again for each
    * request.
@@ -117,16 +117,16 @@ export class ClientVerifier {
   }
 
   /** Searches depth first for a valid path to a self-signed CA. Trusted issuers are tried before the client's. */
-  #search(certificate: X509Certificate, sent: readonly X509Certificate[], depth: number): PeerCertificate {
+  #search(certificate: X509Certificate, sentIntermediates: readonly X509Certificate[], depth: number): PeerCertificate {
     const leaf = readCertificateFields(certificate);
     let reason = validityProblem(leaf);
     if (reason !== undefined) return { status: "invalid", certificate, reason };
-    this.#trusted ??= parseCertificates(pemBlocks(this.ca, "CERTIFICATE"), (pem) =>
+    this.#trusted ??= collectCertificates(pemBlocks(this.ca, "CERTIFICATE"), (pem) =>
       readCertificateFields(new X509Certificate(pem)),
     );
-    this.#roots ??= new Set(parseCertificates(this.#trusted, (ca) => (isSelfSigned(ca) ? ca : [])));
+    this.#roots ??= new Set(collectCertificates(this.#trusted, (ca) => (isSelfSigned(ca) ? ca : [])));
     const roots = this.#roots;
-    const intermediates = parseCertificates(parseCertificates(sent, readCertificateFields), (ca) =>
+    const intermediates = collectCertificates(collectCertificates(sentIntermediates, readCertificateFields), (ca) =>
       isSelfSigned(ca) ? [] : ca,
     );
     const candidates = [...this.#trusted, ...intermediates];
@@ -152,7 +152,7 @@ export class ClientVerifier {
   /** Checks a path whose signatures are valid. The path starts with the leaf and ends with the root. */
   #pathProblem(path: readonly CertificateFields[], budget: Budget): string | undefined {
     budget.chargePath(path);
-    if (budget.isSpent) return tooComplex;
+    if (budget.isSpent) return tooComplexMessage;
     for (const [at, certificate] of path.entries()) {
       const issuer = path[at + 1];
       const isRoot = issuer === undefined;
@@ -163,7 +163,7 @@ export class ClientVerifier {
         (at === 0 ? undefined : issuerProblem(certificate, path.slice(1, at), isRoot)) ??
         this.#revocationProblem(certificate, issuer ?? certificate, at === 0 || !isRoot, budget);
       // If the budget ran out, a list that revokes the certificate may have been skipped, so reject the chain.
-      if (budget.isSpent) return tooComplex;
+      if (budget.isSpent) return tooComplexMessage;
       if (problem !== undefined) return problem;
     }
     return satisfiesNameConstraints(path) ? undefined : "name constraints violation";
@@ -175,11 +175,13 @@ export class ClientVerifier {
    */
   #revocationProblem(subject: CertificateFields, issuer: CertificateFields, needsList: boolean, budget: Budget) {
     if (this.crl === undefined) return undefined;
-    this.#lists ??= new RevocationLists(this.crl);
-    const isAuthentic = (list: Signed) =>
+    this.#revocationLists ??= new RevocationLists(this.crl);
+    const isAuthentic = (list: SignatureInfo) =>
       allows(issuer, oids.keyUsage, keyUsages.crlSign) && budget.verifySignature(list, issuer);
-    if (this.#lists.isRevoked(subject, issuer, isAuthentic)) return "certificate revoked";
-    return !needsList || this.#lists.covers(subject, issuer, isAuthentic) ? undefined : "unable to get certificate CRL";
+    if (this.#revocationLists.isRevoked(subject, issuer, isAuthentic)) return "certificate revoked";
+    return !needsList || this.#revocationLists.covers(subject, issuer, isAuthentic)
+      ? undefined
+      : "unable to get certificate CRL";
   }
 }
 
@@ -187,7 +189,7 @@ export class ClientVerifier {
  * Maps each item with `read`, which returns [] to drop the item. Malformed certificates are skipped, because the path
  * may not need them.
  */
-function parseCertificates<T>(items: readonly T[], read: (item: T) => CertificateFields | []): CertificateFields[] {
+function collectCertificates<T>(items: readonly T[], read: (item: T) => CertificateFields | []): CertificateFields[] {
   return items.flatMap((item) => {
     try {
       return read(item);

@@ -37,15 +37,16 @@ export function satisfiesNameConstraints(path: readonly CertificateFields[]): bo
   let names: readonly Name[] = [];
   let comparisons = 0;
   return path.every((certificate, at) => {
-    const below = names;
+    const subordinateNames = names;
     // A self-issued CA certificate, which a CA uses to roll over its key, is exempt.
-    if (at === 0 || !isSelfIssued(certificate)) names = [...below, ...namesOf(certificate, at === 0).map(decode)];
+    if (at === 0 || !isSelfIssued(certificate))
+      names = [...subordinateNames, ...namesOf(certificate, at === 0).map(decode)];
     const constraints = childrenOf(certificate.extensions.get(oids.nameConstraints)?.value);
     const [permitted = [], excluded = []] = [subtreeTags.permitted, subtreeTags.excluded].map((kind) =>
       childrenOf(constraints.find(({ tag }) => tag === kind)).flatMap((subtree) => childrenOf(subtree).slice(0, 1)),
     );
-    comparisons += below.length * (permitted.length + excluded.length);
-    return comparisons <= maxComparisons && areAllowed(below, permitted.map(decode), excluded.map(decode));
+    comparisons += subordinateNames.length * (permitted.length + excluded.length);
+    return comparisons <= maxComparisons && areAllowed(subordinateNames, permitted.map(decode), excluded.map(decode));
   });
 }
 

@@ -39,8 +39,11 @@ export class TestPki {
   readonly issue = (name: string, subject: string, issuer?: string, ...extensions: string[]): void => {
     const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", `${name}.key`];
     const signer = issuer === undefined ? [] : ["-CA", `${issuer}.crt`, "-CAkey", `${issuer}.key`];
-    const added = (extensions.length > 0 ? extensions : ["basicConstraints=CA:FALSE"]).flatMap((it) => ["-addext", it]);
-    const content = ["-utf8", "-subj", subject, ...added, "-config", "openssl.cnf"];
+    const extensionArgs = (extensions.length > 0 ? extensions : ["basicConstraints=CA:FALSE"]).flatMap((it) => [
+      "-addext",
+      it,
+    ]);
+    const content = ["-utf8", "-subj", subject, ...extensionArgs, "-config", "openssl.cnf"];
     this.openssl("req", "-x509", ...key, ...signer, ...content, "-out", `${name}.crt`);
   };
 

@@ -74,12 +74,12 @@ function withScope(list: RevocationList): ScopedList {
   const scope = childrenOf(extensions.get(oids.issuingDistributionPoint)?.value);
   const point = scope.find(({ tag }) => tag === scopeTags.distributionPoint);
   const names = point && namesOf(point);
-  const limits = [...new Set(scope.filter((field) => field !== point).map(({ tag }) => tag))];
+  const restrictionTags = [...new Set(scope.filter((field) => field !== point).map(({ tag }) => tag))];
   return {
     ...list,
     covers: (points, isCa) =>
       isSupported &&
-      limits.every((tag) => tag === (isCa ? scopeTags.onlyCas : scopeTags.onlyUserCertificates)) &&
+      restrictionTags.every((tag) => tag === (isCa ? scopeTags.onlyCas : scopeTags.onlyUserCertificates)) &&
       (names?.some((name) => points.has(name)) ?? true),
   };
 }

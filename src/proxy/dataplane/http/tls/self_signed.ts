@@ -19,17 +19,17 @@ const [sequence, set, oid, utf8, integer, bits, octets, time] = [0x30, 0x31, 0x0
 const hex = (digits: string) => Buffer.from(digits, "hex");
 
 const ecdsaWithSha256 = der(sequence, der(oid, hex("2a8648ce3d040302")));
-const commonName = hex("550403");
-const alternativeNames = hex("551d11");
+const commonNameOid = hex("550403");
+const subjectAltNameOid = hex("551d11");
 
 const timeText = (epochMs: number) =>
   Buffer.from(`${new Date(epochMs).toISOString().replace(/\D/g, "").slice(0, 14)}Z`);
 
 /** Generates a key pair whose certificate is valid for ten years, starting one day before `nowMs`. */
-export function selfSigned(name: string, nowMs: number): KeyPair {
+export function createSelfSigned(name: string, nowMs: number): KeyPair {
   const dayMs = 86_400_000;
   const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-  const subject = der(sequence, der(set, der(sequence, der(oid, commonName), der(utf8, Buffer.from(name)))));
+  const subject = der(sequence, der(set, der(sequence, der(oid, commonNameOid), der(utf8, Buffer.from(name)))));
   const names = der(sequence, der(0x82, Buffer.from(name)));
   const body = der(
     sequence,
@@ -40,7 +40,7 @@ export function selfSigned(name: string, nowMs: number): KeyPair {
     der(sequence, der(time, timeText(nowMs - dayMs)), der(time, timeText(nowMs + 3650 * dayMs))),
     subject,
     publicKey.export({ type: "spki", format: "der" }),
-    der(0xa3, der(sequence, der(sequence, der(oid, alternativeNames), der(octets, names)))),
+    der(0xa3, der(sequence, der(sequence, der(oid, subjectAltNameOid), der(octets, names)))),
   );
   const signature = sign("sha256", body, privateKey);
   const certificate = der(sequence, body, ecdsaWithSha256, der(bits, Buffer.from([0]), signature));

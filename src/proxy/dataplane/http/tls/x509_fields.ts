@@ -31,14 +31,14 @@ interface Extension {
   readonly value: DerElement;
 }
 
-export interface Signed {
+export interface SignatureInfo {
   /** The digest of the signature algorithm. It is null for Ed25519, and undefined for an unsupported algorithm. */
   readonly digest: string | null | undefined;
   /** Whether the signature was made with the issuer's key. Never throws. */
   isSignedBy(issuer: X509Certificate): boolean;
 }
 
-export interface CertificateFields extends Signed {
+export interface CertificateFields extends SignatureInfo {
   readonly x509: X509Certificate;
   readonly isVersion1: boolean;
   readonly serial: string;
@@ -47,7 +47,7 @@ export interface CertificateFields extends Signed {
   readonly extensions: ReadonlyMap<string, Extension>;
 }
 
-export interface RevocationList extends Signed {
+export interface RevocationList extends SignatureInfo {
   /** The issuer's name, in the format of `comparableName`. */
   readonly issuer: string;
   readonly thisUpdateMs: number;
@@ -87,8 +87,8 @@ export const childrenOf = (element: DerElement | undefined): DerElement[] =>
 
 /** Throws if the certificate is malformed. */
 export function readCertificateFields(x509: X509Certificate): CertificateFields {
-  const [signed, , signature] = childrenOf(readDer(x509.raw)?.[0]);
-  const fields = childrenOf(signed);
+  const [signedData, , signature] = childrenOf(readDer(x509.raw)?.[0]);
+  const fields = childrenOf(signedData);
   const isVersion1 = fields[0]?.tag !== derTags.context0;
   const [serial, algorithm, , , subject] = fields.slice(isVersion1 ? 0 : 1);
   return {
@@ -97,7 +97,7 @@ export function readCertificateFields(x509: X509Certificate): CertificateFields 
     serial: hexOf(required(serial)),
     subject: required(subject),
     extensions: readExtensions(fields.find(({ tag }) => tag === tags.certificateExtensions)),
-    ...readSignature(required(signed), required(algorithm), required(signature)),
+    ...readSignature(required(signedData), required(algorithm), required(signature)),
   };
 }
 
@@ -105,7 +105,7 @@ export function readCertificateFields(x509: X509Certificate): CertificateFields 
  * Reads a signature, and returns its digest and a function that verifies it. `X509Certificate.verify` is not used,
  * because it rejects the salt length that OpenSSL 3.0 chooses for RSA-PSS.
  */
-function readSignature(signed: DerElement, algorithm: DerElement, signature: DerElement): Signed {
+function readSignature(signedData: DerElement, algorithm: DerElement, signature: DerElement): SignatureInfo {
   const [identifier, parameters] = childrenOf(algorithm);
   const oid = hexOf(required(identifier));
   const isPss = oid === oids.rsaPss;
@@ -118,7 +118,7 @@ function readSignature(signed: DerElement, algorithm: DerElement, signature: Der
       try {
         const key = issuer.publicKey;
         if (digest === null && key.asymmetricKeyType !== "ed25519") return false;
-        return verify(digest, signed.encoded, { key, ...padding }, signature.content.subarray(1));
+        return verify(digest, signedData.encoded, { key, ...padding }, signature.content.subarray(1));
       } catch {
         // The key's type is not supported, or does not match the algorithm.
         return false;
@@ -127,7 +127,7 @@ function readSignature(signed: DerElement, algorithm: DerElement, signature: Der
   };
 }
 
-function pssDigestOf(parameters: DerElement | undefined): Signed["digest"] {
+function pssDigestOf(parameters: DerElement | undefined): SignatureInfo["digest"] {
   const field = childrenOf(parameters).find(({ tag }) => tag === derTags.context0);
   return field === undefined ? "sha1" : digests.get(hexOf(required(childrenOf(childrenOf(field)[0])[0])));
 }
@@ -148,18 +148,18 @@ function readExtensions(tagged: DerElement | undefined): Map<string, Extension> 
 /** Throws if the list is malformed. */
 export function readRevocationList(pem: string): RevocationList {
   const der = Buffer.from(pem.replace(/-----[^-]*-----/g, ""), "base64");
-  const [signed, , signature] = childrenOf(readDer(der)?.[0]);
-  const fields = childrenOf(signed);
-  const [algorithm, issuer, thisUpdate, ...optional] = fields.slice(fields[0]?.tag === derTags.integer ? 1 : 0);
-  const nextUpdate = optional.find(({ tag }) => tag === tags.utcTime || tag === tags.generalizedTime);
-  const entries = childrenOf(optional.find(({ tag }) => tag === derTags.sequence));
+  const [signedData, , signature] = childrenOf(readDer(der)?.[0]);
+  const fields = childrenOf(signedData);
+  const [algorithm, issuer, thisUpdate, ...optionalFields] = fields.slice(fields[0]?.tag === derTags.integer ? 1 : 0);
+  const nextUpdate = optionalFields.find(({ tag }) => tag === tags.utcTime || tag === tags.generalizedTime);
+  const entries = childrenOf(optionalFields.find(({ tag }) => tag === derTags.sequence));
   return {
     issuer: comparableName(required(issuer)),
     thisUpdateMs: timeOf(required(thisUpdate)),
     nextUpdateMs: nextUpdate === undefined ? Number.POSITIVE_INFINITY : timeOf(nextUpdate),
     serials: new Set(entries.map((entry) => hexOf(required(childrenOf(entry)[0])))),
-    extensions: readExtensions(optional.find(({ tag }) => tag === derTags.context0)),
-    ...readSignature(required(signed), required(algorithm), required(signature)),
+    extensions: readExtensions(optionalFields.find(({ tag }) => tag === derTags.context0)),
+    ...readSignature(required(signedData), required(algorithm), required(signature)),
   };
 }
 

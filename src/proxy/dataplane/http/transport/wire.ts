@@ -47,7 +47,7 @@ export interface AcceptedWire extends Wire {
    * `initialData` holds handshake bytes that were already read, which is possible only on a listener with
    * `hasPreamble`. If `offersHttp` is false, no ALPN protocols are offered and no client certificate is requested.
    */
-  startTls(first: Uint8Array, secured: () => void, options?: { readonly offersHttp: boolean }): void;
+  startTls(initialData: Uint8Array, onSecured: () => void, options?: { readonly offersHttp: boolean }): void;
   /** Verifies the client's certificate against this CA, if the handshake requested one and the host has the CA. */
   peerCertificate(ca: ClientCa): PeerCertificate;
   /**

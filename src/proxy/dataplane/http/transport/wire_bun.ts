@@ -41,16 +41,16 @@ const keepAliveMs = 60_000;
  */
 const batch = Buffer.allocUnsafeSlow(64 << 10);
 /** The maximum size of a write that is added to the batch. Larger writes go directly to the socket. */
-const smallBytes = 16 << 10;
-let batched = 0;
+const maxBatchedWriteBytes = 16 << 10;
+let batchedBytes = 0;
 let batchOwner: BunWire | undefined;
 let eventDepth = 0;
 
 function flushBatch(): void {
   const owner = batchOwner;
-  const length = batched;
+  const length = batchedBytes;
   batchOwner = undefined;
-  batched = 0;
+  batchedBytes = 0;
   if (owner !== undefined && length > 0) owner.writeOrQueue(batch, 0, length, true);
 }
 
@@ -76,18 +76,18 @@ class BunWire implements AcceptedWire {
   }
 
   get unwrittenBytes(): number {
-    return this.#queuedBytes + (batchOwner === this ? batched : 0);
+    return this.#queuedBytes + (batchOwner === this ? batchedBytes : 0);
   }
 
   address(): string {
     return this.#isClosed ? "" : this.socket.remoteAddress;
   }
 
-  startTls(first: Uint8Array, secured: () => void, { offersHttp } = { offersHttp: true }): void {
+  startTls(initialData: Uint8Array, onSecured: () => void, { offersHttp } = { offersHttp: true }): void {
     if (this.tls === undefined || this.#isClosed) return;
-    this.tls.secured = secured;
+    this.tls.secured = onSecured;
     this.tls.offersHttp = offersHttp;
-    this.tls.upgrade?.(this, first, offersHttp);
+    this.tls.upgrade?.(this, initialData, offersHttp);
   }
 
   peerCertificate(ca: ClientCa): PeerCertificate {
@@ -108,19 +108,19 @@ class BunWire implements AcceptedWire {
       return;
     }
     this.#reserveBatch(text.length);
-    batched += batch.write(text, batched, "latin1");
+    batchedBytes += batch.write(text, batchedBytes, "latin1");
     if (eventDepth === 0) flushBatch();
   }
 
   write(bytes: Uint8Array, from: number, to: number): boolean {
     if (this.#isClosed) return true;
     const length = to - from;
-    if (length <= smallBytes) {
+    if (length <= maxBatchedWriteBytes) {
       this.#reserveBatch(length);
-      if (length < 64) for (let at = from; at < to; at++) batch[batched++] = bytes[at] ?? 0;
+      if (length < 64) for (let at = from; at < to; at++) batch[batchedBytes++] = bytes[at] ?? 0;
       else {
-        batch.set(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), batched);
-        batched += length;
+        batch.set(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), batchedBytes);
+        batchedBytes += length;
       }
       if (eventDepth === 0) flushBatch();
     } else {
@@ -131,7 +131,7 @@ class BunWire implements AcceptedWire {
   }
 
   #reserveBatch(length: number): void {
-    if (batchOwner !== this || batched + length > batch.length) {
+    if (batchOwner !== this || batchedBytes + length > batch.length) {
       flushBatch();
       batchOwner = this;
     }
@@ -189,7 +189,7 @@ class BunWire implements AcceptedWire {
   reset(): void {
     if (batchOwner === this) {
       batchOwner = undefined;
-      batched = 0;
+      batchedBytes = 0;
     }
     this.#queue = [];
     this.#queuedBytes = 0;
@@ -222,13 +222,13 @@ class BunWire implements AcceptedWire {
     this.#isClosed = true;
     if (batchOwner === this) {
       batchOwner = undefined;
-      batched = 0;
+      batchedBytes = 0;
     }
-    const lost = this.#queuedBytes > 0 ? new Error("closed before all data was written") : undefined;
+    const unwrittenDataError = this.#queuedBytes > 0 ? new Error("closed before all data was written") : undefined;
     this.#queue = [];
     this.#queuedBytes = 0;
     try {
-      this.events.closed(error ?? lost);
+      this.events.closed(error ?? unwrittenDataError);
     } finally {
       this.whenClosed?.();
     }
@@ -237,7 +237,7 @@ class BunWire implements AcceptedWire {
 
 interface ServerTls {
   /** Starts the handshake on a socket that was accepted without TLS. */
-  readonly upgrade: ((wire: BunWire, first: Uint8Array, offersHttp: boolean) => void) | undefined;
+  readonly upgrade: ((wire: BunWire, initialData: Uint8Array, offersHttp: boolean) => void) | undefined;
   readonly tlsHost: (serverName: string) => TlsHost;
   secured?: () => void;
   offersHttp?: boolean;
@@ -267,8 +267,8 @@ function dispatch(wire: BunWire | undefined, handler: (wire: BunWire) => void): 
   }
 }
 
-const ended = (wire: BunWire) => wire.events.ended();
-const drained = (wire: BunWire) => wire.drain();
+const notifyEnded = (wire: BunWire) => wire.events.ended();
+const drainWire = (wire: BunWire) => wire.drain();
 
 /** All sockets share these handlers. The per-socket state is in socket.data. */
 const handlers = {
@@ -283,10 +283,10 @@ const handlers = {
     }
   },
   drain(socket: Socket<BunWire>) {
-    dispatch(socket.data, drained);
+    dispatch(socket.data, drainWire);
   },
   end(socket: Socket<BunWire>) {
-    dispatch(socket.data, ended);
+    dispatch(socket.data, notifyEnded);
   },
   close(socket: Socket<BunWire>, error?: Error) {
     dispatch(socket.data, (wire) => wire.handleClose(error));
@@ -381,14 +381,14 @@ function limitUnsentBytes(libc: Libc, listener: number): void {
 export const bunWires: Wires = {
   async listen({ address, port, tlsHost, hasPreamble = false }, accept) {
     const libc = await loadLibc().catch(() => undefined);
-    const secure = tlsHost && serverTls(tlsHost);
+    const tlsConfig = tlsHost && serverTls(tlsHost);
     const upgrade = (wire: BunWire, initialData: Uint8Array, offersHttp: boolean) => {
       const plain: Socket<BunWire | undefined> = wire.socket;
       plain.data = undefined;
-      const tls = offersHttp ? secure?.tls : secure?.withoutAlpn;
+      const tls = offersHttp ? tlsConfig?.tls : tlsConfig?.withoutAlpn;
       const options = {
         tls,
-        socket: secure?.socket,
+        socket: tlsConfig?.socket,
         data: wire,
         isServer: true,
         ...(initialData.length > 0 ? { initialData } : {}),
@@ -402,14 +402,14 @@ export const bunWires: Wires = {
     const open = (socket: Socket<BunWire>) => {
       const wire = new BunWire(socket);
       if (tlsHost !== undefined) wire.tls = { upgrade: hasPreamble ? upgrade : undefined, tlsHost };
-      if (!hasPreamble) secure?.socket.open(socket);
+      if (!hasPreamble) tlsConfig?.socket.open(socket);
       dispatch(wire, accept);
     };
     const common = { hostname: address, port, allowHalfOpen: true, reusePort: true, ipv6Only: address === "::" };
     const server =
-      secure === undefined || hasPreamble
+      tlsConfig === undefined || hasPreamble
         ? Bun.listen<BunWire>({ ...common, socket: { ...handlers, open } })
-        : Bun.listen<BunWire>({ ...common, tls: secure.tls, socket: { ...secure.socket, open } });
+        : Bun.listen<BunWire>({ ...common, tls: tlsConfig.tls, socket: { ...tlsConfig.socket, open } });
     // Safe cast: a listener has `fd`, although Bun's types omit it.
     if (libc !== undefined) limitUnsentBytes(libc, (server as unknown as { readonly fd: number }).fd);
     return { port: server.port, stop: () => server.stop(false) };
@@ -417,8 +417,8 @@ export const bunWires: Wires = {
 
   connect({ address, port, tls }: WireConnectOptions, outcome) {
     let isSettled = false;
-    let handshaking: Socket<BunWire> | undefined;
-    const failed = (error: Error) => {
+    let handshakingSocket: Socket<BunWire> | undefined;
+    const onFailure = (error: Error) => {
       if (isSettled) return;
       isSettled = true;
       eventDepth++;
@@ -428,20 +428,20 @@ export const bunWires: Wires = {
         if (--eventDepth === 0) flushBatch();
       }
     };
-    const opened = (socket: Socket<BunWire>) => {
+    const onOpen = (socket: Socket<BunWire>) => {
       // Bun cannot cancel a connection attempt, so a cancelled attempt is closed here.
       if (isSettled) return void socket.terminate();
       isSettled = true;
-      handshaking = undefined;
+      handshakingSocket = undefined;
       const wire = new BunWire(socket);
       wire.protocol = tls === undefined ? "" : socket.alpnProtocol || "";
-      dispatch(wire, (opened) => outcome.opened(opened));
+      dispatch(wire, (openedWire) => outcome.opened(openedWire));
     };
     const common = { hostname: address, port, allowHalfOpen: true };
     const socket = { ...handlers, connectError() {} };
     const attempt =
       tls === undefined
-        ? Bun.connect<BunWire>({ ...common, socket: { ...socket, open: opened } })
+        ? Bun.connect<BunWire>({ ...common, socket: { ...socket, open: onOpen } })
         : Bun.connect<BunWire>({
             ...common,
             tls: {
@@ -455,25 +455,25 @@ export const bunWires: Wires = {
               ...socket,
               open(socket) {
                 if (isSettled) socket.terminate();
-                else handshaking = socket;
+                else handshakingSocket = socket;
               },
               handshake(socket, _isDone, error) {
                 const problem = handshakeProblem(socket, error, tls.verify);
-                if (problem === undefined) return opened(socket);
-                failed(problem);
+                if (problem === undefined) return onOpen(socket);
+                onFailure(problem);
                 socket.terminate();
               },
               close(socket, error) {
-                failed(error ?? new Error("closed before the TLS handshake"));
+                onFailure(error ?? new Error("closed before the TLS handshake"));
                 handlers.close(socket, error);
               },
             },
           });
-    attempt.catch((error: unknown) => failed(error instanceof Error ? error : new Error(String(error))));
+    attempt.catch((error: unknown) => onFailure(error instanceof Error ? error : new Error(String(error))));
     return {
       cancel() {
         isSettled = true;
-        handshaking?.terminate();
+        handshakingSocket?.terminate();
       },
     };
   },
@@ -497,8 +497,8 @@ function handshakeProblem(
   if (verify === undefined) return undefined;
   // Ignore Bun's name mismatch error. Bun checks the certificate against the SNI name, but the expected name may
   // differ. That check comes after the chain is verified.
-  const isOtherName = !!error && "code" in error && error.code === "ERR_TLS_CERT_ALTNAME_INVALID";
-  return error && !isOtherName ? error : identityProblem(verify, socket.getPeerCertificate());
+  const isNameMismatch = !!error && "code" in error && error.code === "ERR_TLS_CERT_ALTNAME_INVALID";
+  return error && !isNameMismatch ? error : identityProblem(verify, socket.getPeerCertificate());
 }
 
 /** Encodes names in ALPN's wire format, with a length byte before each. */

@@ -20,7 +20,7 @@ const keepAliveMs = 60_000;
 
 let reportError: (error: unknown) => void = () => {};
 
-type Handshake = (plain: net.Socket, secured: (socket: tls.TLSSocket) => void) => void;
+type Handshake = (plain: net.Socket, onSecured: (socket: tls.TLSSocket) => void) => void;
 
 class NodeWire implements AcceptedWire {
   events: StreamEvents = noEvents;
@@ -42,30 +42,30 @@ class NodeWire implements AcceptedWire {
   #attach(socket: net.Socket): void {
     this.#socket = socket;
     if (socket instanceof tls.TLSSocket) this.protocol = socket.alpnProtocol || "";
-    socket.on("data", this.#data).on("drain", this.#drained).on("end", this.#ended).on("close", this.#closed);
+    socket.on("data", this.#onData).on("drain", this.#onDrain).on("end", this.#onEnd).on("close", this.#onClose);
     socket.on("error", (error) => {
       this.#failure = error;
     });
   }
 
-  readonly #data = (chunk: Uint8Array) => this.#dispatch(() => this.events.data(chunk));
-  readonly #drained = () => this.#dispatch(() => this.events.drained());
-  readonly #ended = () => this.#dispatch(() => this.events.ended());
+  readonly #onData = (chunk: Uint8Array) => this.#dispatch(() => this.events.data(chunk));
+  readonly #onDrain = () => this.#dispatch(() => this.events.drained());
+  readonly #onEnd = () => this.#dispatch(() => this.events.ended());
 
-  readonly #closed = (): void => {
+  readonly #onClose = (): void => {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#dispatch(() => this.events.closed(this.#failure));
     this.whenClosed?.();
   };
 
-  startTls(first: Uint8Array, secured: () => void, { offersHttp } = { offersHttp: true }): void {
-    const plain = this.#socket;
-    plain.pause().off("data", this.#data).off("drain", this.#drained).off("end", this.#ended);
-    if (first.length > 0) plain.unshift(first);
-    this.#handshake?.(offersHttp)(plain, (socket) => {
+  startTls(firstChunk: Uint8Array, onSecured: () => void, { offersHttp } = { offersHttp: true }): void {
+    const plainSocket = this.#socket;
+    plainSocket.pause().off("data", this.#onData).off("drain", this.#onDrain).off("end", this.#onEnd);
+    if (firstChunk.length > 0) plainSocket.unshift(firstChunk);
+    this.#handshake?.(offersHttp)(plainSocket, (socket) => {
       this.#attach(socket);
-      this.#dispatch(secured);
+      this.#dispatch(onSecured);
     });
   }
 
@@ -168,17 +168,17 @@ function createHandshake(tlsHost: (serverName: string) => TlsHost, offersHttp: b
       SNICallback: (name, done) => done(null, contexts.of({ ...tlsHost(name.toLowerCase()), clientTrust: undefined })),
     },
     (socket) => {
-      const secured = pending.get(keyOf(socket));
-      if (secured === undefined) socket.destroy();
-      else secured(socket);
+      const onSecured = pending.get(keyOf(socket));
+      if (onSecured === undefined) socket.destroy();
+      else onSecured(socket);
     },
   );
   server.on("tlsClientError", (_error, socket) => socket.destroy());
-  return (plain, secured) => {
+  return (plain, onSecured) => {
     const key = keyOf(plain);
-    pending.set(key, secured);
+    pending.set(key, onSecured);
     plain.once("close", () => {
-      if (pending.get(key) === secured) pending.delete(key);
+      if (pending.get(key) === onSecured) pending.delete(key);
     });
     server.emit("connection", plain);
   };
@@ -186,30 +186,33 @@ function createHandshake(tlsHost: (serverName: string) => TlsHost, offersHttp: b
 
 export const nodeWires: Wires = {
   listen({ address, port, tlsHost }, accept) {
-    const [forHttp, plain] = [true, false].map((offersHttp) => tlsHost && createHandshake(tlsHost, offersHttp));
-    const handshake = forHttp && plain && ((offersHttp: boolean) => (offersHttp ? forHttp : plain));
+    const [httpHandshake, nonHttpHandshake] = [true, false].map(
+      (offersHttp) => tlsHost && createHandshake(tlsHost, offersHttp),
+    );
+    const handshake =
+      httpHandshake && nonHttpHandshake && ((offersHttp: boolean) => (offersHttp ? httpHandshake : nonHttpHandshake));
     const server = net.createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
       accept(new NodeWire(socket, handshake)),
     );
     return startListening(server, { host: address, port, reusePort: true, ipv6Only: address === "::" });
   },
 
-  connect({ address, port, tls: secure }, outcome) {
+  connect({ address, port, tls: tlsOptions }, outcome) {
     const options = { host: address, port, allowHalfOpen: true, noDelay: true };
     const socket =
-      secure === undefined
+      tlsOptions === undefined
         ? net.connect(options)
         : tls.connect({
             ...options,
-            rejectUnauthorized: secure.verify !== undefined,
+            rejectUnauthorized: tlsOptions.verify !== undefined,
             checkServerIdentity: (_host: string, certificate: tls.PeerCertificate) =>
-              secure.verify && identityProblem(secure.verify, certificate),
-            ...(secure.pair && { cert: secure.pair.certificate, key: secure.pair.key }),
-            ...(secure.verify?.ca === undefined ? {} : { ca: secure.verify.ca }),
-            ALPNProtocols: [...secure.protocols],
-            ...(secure.serverName === "" ? {} : { servername: secure.serverName }),
+              tlsOptions.verify && identityProblem(tlsOptions.verify, certificate),
+            ...(tlsOptions.pair && { cert: tlsOptions.pair.certificate, key: tlsOptions.pair.key }),
+            ...(tlsOptions.verify?.ca === undefined ? {} : { ca: tlsOptions.verify.ca }),
+            ALPNProtocols: [...tlsOptions.protocols],
+            ...(tlsOptions.serverName === "" ? {} : { servername: tlsOptions.serverName }),
           });
-    return watchConnect(socket, secure === undefined ? "connect" : "secureConnect", {
+    return watchConnect(socket, tlsOptions === undefined ? "connect" : "secureConnect", {
       opened: () => outcome.opened(new NodeWire(socket)),
       failed: (error) => outcome.failed(error),
     });

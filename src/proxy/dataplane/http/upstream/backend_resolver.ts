@@ -25,8 +25,10 @@ export class BackendResolver {
   async addressesOf(name: string): Promise<readonly string[]> {
     const { lookup, clusterNetworks, warn } = this.#options;
     const { addresses } = await lookup(name);
-    const cluster = new CidrSet(clusterNetworks());
-    const usable = addresses.filter((address) => forbiddenAddressKind(address) === undefined && !cluster.has(address));
+    const clusterCidrs = new CidrSet(clusterNetworks());
+    const usable = addresses.filter(
+      (address) => forbiddenAddressKind(address) === undefined && !clusterCidrs.has(address),
+    );
     if (addresses.length === 0) warn("cannot resolve the name of an Ingress backend; its requests fail", { name });
     else if (usable.length === 0)
       warn(

@@ -57,7 +57,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   #isPaused = false;
   #mayUpgrade = false;
   /** The response has ended, but `responseEnded` has not been called yet. */
-  #isComplete = false;
+  #isResponseComplete = false;
   #trailers: Headers | undefined;
   #isClosed = false;
   /** Caches the last response head, because the next one is often identical. */
@@ -118,12 +118,12 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
 
   cancel(): void {
     this.#events = undefined;
-    this.#end();
+    this.#closeConnection();
   }
 
   /** Closes an idle connection. */
   close(): void {
-    this.#end();
+    this.#closeConnection();
   }
 
   // Socket events.
@@ -137,14 +137,14 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   }
 
   drained(): void {
-    this.#events?.callWritable();
+    this.#events?.upstreamWritable();
   }
 
   ended(): void {
     if (this.#body.endsByClose()) {
       this.#isKeepAlive = false;
       this.bodyEnded(undefined);
-      this.#complete();
+      this.#finishResponse();
     } else this.#fail("the connection was closed before the response was complete");
   }
 
@@ -159,7 +159,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   #read(chunk: Uint8Array): void {
     const events = this.#events;
     let at = 0;
-    while (at < chunk.length && events !== undefined && this.#events === events && !this.#isComplete) {
+    while (at < chunk.length && events !== undefined && this.#events === events && !this.#isResponseComplete) {
       if (this.#body.isReading) {
         at = this.#body.read(chunk, at, this);
         continue;
@@ -183,8 +183,8 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     }
     // Extra bytes would be parsed as the response to the next client's request, so do not reuse the connection.
     if (at < chunk.length) this.#isKeepAlive = false;
-    if (this.#isComplete) this.#complete();
-    else if (at < chunk.length) this.#end();
+    if (this.#isResponseComplete) this.#finishResponse();
+    else if (at < chunk.length) this.#closeConnection();
   }
 
   #parse(text: string): ResponseHead {
@@ -214,13 +214,13 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   }
 
   bodyEnded(trailers: Headers | undefined): void {
-    this.#isComplete = true;
+    this.#isResponseComplete = true;
     this.#trailers = trailers;
   }
 
-  #complete(): void {
+  #finishResponse(): void {
     const [events, trailers] = [this.#events, this.#trailers];
-    this.#isComplete = false;
+    this.#isResponseComplete = false;
     this.#events = undefined;
     // Reading may still be paused if the response ended while the client was slow.
     this.readResponse(true);
@@ -228,11 +228,11 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     // response arrived before the request was complete.
     if (this.#isKeepAlive && this.#isRequestSent && !this.#isClosed && this.wire.unwrittenBytes === 0)
       this.#owner.connectionIdle(this);
-    else this.#end();
+    else this.#closeConnection();
     events?.responseEnded(trailers);
   }
 
-  #end(): void {
+  #closeConnection(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#owner.connectionLost(this);
@@ -243,7 +243,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   #fail(reason: string): void {
     const events = this.#events;
     this.#events = undefined;
-    this.#end();
-    events?.callFailed(reason, true);
+    this.#closeConnection();
+    events?.upstreamFailed(reason, true);
   }
 }

@@ -24,7 +24,7 @@ const limits = { streamWindowBytes: 256 << 10, connectionWindowBytes: 1 << 30 };
 /** An HTTP/2 connection to an endpoint, which multiplexes requests. */
 export class Http2Endpoint implements Http2ConnectionOwner {
   /** When the connection was last picked for a request, in monotonic time. */
-  usedMs = 0;
+  lastUsedMs = 0;
   readonly http2: Http2Connection;
   readonly #onLost: (connection: Http2Endpoint) => void;
 
@@ -97,7 +97,7 @@ class Http2Call implements StreamOwner, UpstreamRequest {
   }
 
   get bufferedBytes(): number {
-    return this.#stream.waitingBytes;
+    return this.#stream.queuedBytes;
   }
 
   send(bytes: Uint8Array, from: number, to: number): boolean {
@@ -184,17 +184,17 @@ class Http2Call implements StreamOwner, UpstreamRequest {
   #fail(reason: string): void {
     this.#isFinished = true;
     this.#http2.reset(this.#stream, errorCode.protocolError);
-    this.#events.callFailed(reason, true);
+    this.#events.upstreamFailed(reason, true);
   }
 
   closed(_code: number, reason: string, mayBeProcessed: boolean): void {
     if (this.#isFinished) return;
     this.#isFinished = true;
-    this.#events.callFailed(reason, mayBeProcessed);
+    this.#events.upstreamFailed(reason, mayBeProcessed);
   }
 
   writable(): void {
-    if (!this.#isFinished) this.#events.callWritable();
+    if (!this.#isFinished) this.#events.upstreamWritable();
   }
 }
 

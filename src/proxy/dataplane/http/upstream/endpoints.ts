@@ -64,13 +64,13 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   /** The HTTP/2 connections, each of which is shared by many requests. */
   readonly #http2Connections: Http2Endpoint[] = [];
   /** The requests that wait for a new HTTP/2 connection. */
-  #waiting: EndpointOutcome[] | undefined;
-  #sharedAttempt: { cancel(): void } | undefined;
+  #http2Waiters: EndpointOutcome[] | undefined;
+  #http2Attempt: { cancel(): void } | undefined;
   #token: string | undefined;
   /** For a DNS name, the index of the resolved address to try next. It stays on an address that works. */
   #nextAddress = 0;
   /** The IP addresses that this endpoint has connected to. */
-  readonly #dialed = new Set<string>();
+  readonly #dialedAddresses = new Set<string>();
 
   constructor(target: EndpointTarget, options: EndpointOptions, onIdle: () => void) {
     this.address = target.address;
@@ -89,7 +89,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
 
   /** Returns a pooled connection, if there is a suitable one. */
   take(canResend: boolean): EndpointConnection | undefined {
-    if (this.#isHttp2) return this.#takeShared();
+    if (this.#isHttp2) return this.#takeHttp2();
     const last = this.#idleConnections.at(-1);
     if (last === undefined) return undefined;
     if (!canResend && this.#options.clock.monotonicMs() - last.idleSinceMs > maxIdleWithoutRetryMs) return undefined;
@@ -99,22 +99,22 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
 
   /** Whether the endpoint may have an open connection to an address that a NetworkPolicy now restricts. */
   get bypassesPolicy(): boolean {
-    return [...this.#dialed].some((address) => this.#options.isRestricted(address, this.port));
+    return [...this.#dialedAddresses].some((address) => this.#options.isRestricted(address, this.port));
   }
 
   get #isHttp2(): boolean {
     return this.protocol === "h2c" || this.protocol === "h2";
   }
 
-  #takeShared(): Http2Endpoint | undefined {
+  #takeHttp2(): Http2Endpoint | undefined {
     const connection = this.#http2Connections.find(({ canTake }) => canTake);
-    if (connection !== undefined) connection.usedMs = this.#options.clock.monotonicMs();
+    if (connection !== undefined) connection.lastUsedMs = this.#options.clock.monotonicMs();
     return connection;
   }
 
   /** Opens a connection. No callback is called after `cancel`. */
   connect(outcome: EndpointOutcome): { cancel(): void } {
-    if (this.#isHttp2) return this.#connectShared(outcome);
+    if (this.#isHttp2) return this.#connectHttp2(outcome);
     return this.open({
       opened: (wire) => outcome.connected(new Http1Endpoint(wire, this)),
       failed: (error) => outcome.refused(error.message),
@@ -156,7 +156,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
       const error = new Error(`${address}:${port} forwards to pods with a NetworkPolicy: use their Service's name`);
       return this.#options.clock.schedule(0, () => outcome.failed(error));
     }
-    this.#dialed.add(address);
+    this.#dialedAddresses.add(address);
     const id = this.#target.tls?.clientCertificate;
     const pair = id === undefined ? undefined : this.#options.clientCertificate(id);
     const tls = { serverName, protocols: protocol === "h2" ? ["h2"] : [], verify, pair };
@@ -165,26 +165,26 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   }
 
   /** Opens one HTTP/2 connection for all requests that arrive while it is being established. */
-  #connectShared(outcome: EndpointOutcome): { cancel(): void } {
-    const waiting = this.#waiting ?? [];
+  #connectHttp2(outcome: EndpointOutcome): { cancel(): void } {
+    const waiting = this.#http2Waiters ?? [];
     waiting.push(outcome);
     const cancel = () => {
       const at = waiting.indexOf(outcome);
       if (at >= 0) waiting.splice(at, 1);
       // Cancel the connection attempt once no request is waiting for it. Otherwise a stalled handshake would block
       // every later request.
-      if (waiting.length > 0 || this.#waiting !== waiting) return;
-      this.#waiting = undefined;
-      this.#sharedAttempt?.cancel();
+      if (waiting.length > 0 || this.#http2Waiters !== waiting) return;
+      this.#http2Waiters = undefined;
+      this.#http2Attempt?.cancel();
     };
-    if (this.#waiting !== undefined) return { cancel };
-    this.#waiting = waiting;
+    if (this.#http2Waiters !== undefined) return { cancel };
+    this.#http2Waiters = waiting;
     const { clock, wires } = this.#options;
     const settle = (notify: (outcome: EndpointOutcome) => void) => {
-      this.#waiting = undefined;
+      this.#http2Waiters = undefined;
       for (const waiter of waiting.splice(0)) notify(waiter);
     };
-    this.#sharedAttempt = this.open({
+    this.#http2Attempt = this.open({
       opened: (wire) => {
         const onLost = (connection: Http2Endpoint) => {
           const at = this.#http2Connections.indexOf(connection);
@@ -197,7 +197,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
           () => clock.monotonicMs(),
           onLost,
         );
-        connection.usedMs = clock.monotonicMs();
+        connection.lastUsedMs = clock.monotonicMs();
         if (this.isPresent) this.#http2Connections.push(connection);
         settle((waiter) => waiter.connected(connection));
         if (!this.isPresent) connection.drain();
@@ -225,11 +225,11 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
 
   /** Closes connections that have been idle for too long. Returns whether any connection remains. */
   sweep(): boolean {
-    const beforeMs = this.#options.clock.monotonicMs() - idleTimeoutMs;
-    while ((this.#idleConnections[0]?.idleSinceMs ?? Number.POSITIVE_INFINITY) < beforeMs)
+    const idleCutoffMs = this.#options.clock.monotonicMs() - idleTimeoutMs;
+    while ((this.#idleConnections[0]?.idleSinceMs ?? Number.POSITIVE_INFINITY) < idleCutoffMs)
       this.#idleConnections.shift()?.close();
     for (const connection of [...this.#http2Connections])
-      if (connection.http2.size === 0 && connection.usedMs < beforeMs) connection.drain();
+      if (connection.http2.size === 0 && connection.lastUsedMs < idleCutoffMs) connection.drain();
     return this.#idleConnections.length + this.#http2Connections.length > 0;
   }
 
@@ -257,15 +257,15 @@ export class Endpoints {
   /** The endpoints of a backend, for a state that is being prepared. */
   acquireAll({ endpoints, dnsName, protocol, tls }: HttpBackend): Endpoint[] {
     const addresses = dnsName === undefined ? endpoints : [{ address: dnsName.name, port: dnsName.port }];
-    const shared = { protocol, isNamed: dnsName !== undefined, ...(tls === undefined ? {} : { tls }) };
-    return addresses.map(({ address, port }) => this.#acquire({ address, port, ...shared }));
+    const commonFields = { protocol, isNamed: dnsName !== undefined, ...(tls === undefined ? {} : { tls }) };
+    return addresses.map(({ address, port }) => this.#acquire({ address, port, ...commonFields }));
   }
 
   #acquire(target: EndpointTarget): Endpoint {
     const key = `${target.protocol} ${target.address}:${target.port} ${JSON.stringify(target.tls)}`;
     const existing = this.#nextEndpoints.get(key) ?? this.#currentEndpoints.get(key);
     const endpoint =
-      existing?.bypassesPolicy === false ? existing : new Endpoint(target, this.#options, this.#sweepLater);
+      existing?.bypassesPolicy === false ? existing : new Endpoint(target, this.#options, this.#scheduleSweep);
     this.#nextEndpoints.set(key, endpoint);
     return endpoint;
   }
@@ -284,12 +284,12 @@ export class Endpoints {
     this.#sweepTimer?.cancel();
   }
 
-  readonly #sweepLater = (): void => {
+  readonly #scheduleSweep = (): void => {
     this.#sweepTimer ??= this.#options.clock.schedule(sweepIntervalMs, () => {
       this.#sweepTimer = undefined;
       let hasConnections = false;
       for (const endpoint of this.#currentEndpoints.values()) if (endpoint.sweep()) hasConnections = true;
-      if (hasConnections) this.#sweepLater();
+      if (hasConnections) this.#scheduleSweep();
     });
   };
 }

@@ -9,7 +9,7 @@ import type { RestrictedFrontends } from "../../../../ingress/http_state.ts";
 export class RestrictedTargets {
   readonly #localAddresses: () => readonly string[];
   /** The restricted frontends that have a specific address, as "ADDRESS:PORT". */
-  #addressed: ReadonlySet<string> = new Set();
+  #addressPorts: ReadonlySet<string> = new Set();
   #nodePorts: ReadonlySet<number> = new Set();
   #nodeAddresses: ReadonlySet<string> = new Set();
 
@@ -18,16 +18,16 @@ export class RestrictedTargets {
   }
 
   configure(frontends: RestrictedFrontends | undefined): void {
-    this.#addressed = new Set(frontends?.addressed);
+    this.#addressPorts = new Set(frontends?.addressed);
     this.#nodePorts = new Set(frontends?.nodePorts);
     this.#nodeAddresses = new Set(frontends?.nodeAddresses);
   }
 
   has(target: string, port: number): boolean {
-    if (this.#addressed.size === 0 && this.#nodePorts.size === 0) return false;
+    if (this.#addressPorts.size === 0 && this.#nodePorts.size === 0) return false;
     const parsed = parseBackendHost(target);
     const address = parsed.type === "address" ? parsed.address : target;
-    if (this.#addressed.has(`${address}:${port}`)) return true;
+    if (this.#addressPorts.has(`${address}:${port}`)) return true;
     return this.#nodePorts.has(port) && (this.#nodeAddresses.has(address) || this.#localAddresses().includes(address));
   }
 }

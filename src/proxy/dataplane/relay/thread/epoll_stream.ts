@@ -35,9 +35,9 @@ export class EpollStream implements Stream, Watcher {
    * error or an urgent byte can also cut a read short.
    */
   #mustReadUntilEmpty = false;
-  #hasEnded = false;
+  #hasReceivedEof = false;
   #isPaused = false;
-  #isReadDue = false;
+  #isReadScheduled = false;
   #afterFlush: "finish" | "close" | undefined;
 
   constructor(loop: EventLoop, fd: number) {
@@ -53,11 +53,11 @@ export class EpollStream implements Stream, Watcher {
     if (!(events & failed)) return;
     // Forward the data that arrived before the RST, until the other side applies back-pressure.
     while (this.#mayRead) this.#read();
-    this.#end(new Error("the connection was reset"));
+    this.#closeAndNotify(new Error("the connection was reset"));
   }
 
   get #mayRead(): boolean {
-    return this.#hasInput && !this.#isPaused && !this.#hasEnded && this.#fd >= 0;
+    return this.#hasInput && !this.#isPaused && !this.#hasReceivedEof && this.#fd >= 0;
   }
 
   /**
@@ -72,17 +72,17 @@ export class EpollStream implements Stream, Watcher {
       this.events?.data(new Uint8Array(buffer, 0, count));
       this.#readLater();
     } else if (count === 0) {
-      this.#hasEnded = true;
+      this.#hasReceivedEof = true;
       this.events?.ended();
     } else if (errno() === abi.EAGAIN) this.#hasInput = false;
-    else this.#end(lastError("read"));
+    else this.#closeAndNotify(lastError("read"));
   }
 
   #readLater(): void {
-    if (!this.#mayRead || this.#isReadDue) return;
-    this.#isReadDue = true;
-    this.#loop.later(() => {
-      this.#isReadDue = false;
+    if (!this.#mayRead || this.#isReadScheduled) return;
+    this.#isReadScheduled = true;
+    this.#loop.defer(() => {
+      this.#isReadScheduled = false;
       this.#read();
     });
   }
@@ -106,7 +106,7 @@ export class EpollStream implements Stream, Watcher {
     const error = lastError("write");
     this.reset();
     // Defer the event, so that it is not delivered inside the caller's `write`.
-    this.#loop.later(() => this.events?.closed(error));
+    this.#loop.defer(() => this.events?.closed(error));
     return 0;
   }
 
@@ -138,7 +138,7 @@ export class EpollStream implements Stream, Watcher {
   }
 
   close(): void {
-    if (this.#queue === undefined) this.#end(undefined);
+    if (this.#queue === undefined) this.#closeAndNotify(undefined);
     else this.#afterFlush = "close";
   }
 
@@ -152,7 +152,7 @@ export class EpollStream implements Stream, Watcher {
     this.#release();
   }
 
-  #end(error: Error | undefined): void {
+  #closeAndNotify(error: Error | undefined): void {
     if (this.#fd < 0) return;
     this.#release();
     this.events?.closed(error);

@@ -12,7 +12,7 @@ const allEvents = readable | urgent | writable | peerFinished | abi.EPOLLET;
 const batchSize = 256;
 /** The size of `struct epoll_event`, in 32-bit words. */
 const eventSize = abi["sizeof(struct epoll_event)"] / 4;
-const dataAt = abi["offsetof(struct epoll_event, data)"] / 4;
+const dataOffset = abi["offsetof(struct epoll_event, data)"] / 4;
 
 export interface Watcher {
   handleEvents(events: number): void;
@@ -27,7 +27,7 @@ export class EventLoop implements Clock {
   readonly #fd = system.epoll_create1(abi.EPOLL_CLOEXEC);
   readonly #events = new Int32Array(batchSize * eventSize);
   readonly #eventsPointer = ptr(this.#events);
-  readonly #interest = new Int32Array(eventSize);
+  readonly #registration = new Int32Array(eventSize);
   /**
    * The watchers, indexed by file descriptor. A descriptor number can be reused within one batch of events, so each
    * event also has a serial number that is checked against `#serials`.
@@ -63,17 +63,17 @@ export class EventLoop implements Clock {
   }
 
   /** Runs `work` in the next loop iteration. That iteration does not wait for events. */
-  later(work: () => void): void {
+  defer(work: () => void): void {
     this.#deferredWork.push(work);
   }
 
   /** Watches the descriptor until `release`. Returns false if the kernel cannot register it. */
   watch(fd: number, watcher: Watcher): boolean {
     this.#serial = (this.#serial + 1) | 0;
-    this.#interest[0] = allEvents;
-    this.#interest[dataAt] = fd;
-    this.#interest[dataAt + 1] = this.#serial;
-    if (system.epoll_ctl(this.#fd, abi.EPOLL_CTL_ADD, fd, this.#interest) < 0) return false;
+    this.#registration[0] = allEvents;
+    this.#registration[dataOffset] = fd;
+    this.#registration[dataOffset + 1] = this.#serial;
+    if (system.epoll_ctl(this.#fd, abi.EPOLL_CTL_ADD, fd, this.#registration) < 0) return false;
     this.setWatcher(fd, watcher);
     this.#serials[fd] = this.#serial;
     return true;
@@ -92,13 +92,13 @@ export class EventLoop implements Clock {
 
   /** Runs one iteration, waiting at most `timeoutMs` for work. Returns false if no descriptor had an event. */
   runOnce(timeoutMs: number): boolean {
-    const waitMs = this.#deferredWork.length > 0 ? 0 : Math.min(timeoutMs, this.#untilTimerMs());
+    const waitMs = this.#deferredWork.length > 0 ? 0 : Math.min(timeoutMs, this.#msUntilNextTimer());
     // The count is negative if a signal interrupted the wait.
     const count = system.epoll_wait(this.#fd, this.#eventsPointer, batchSize, waitMs);
     const events = this.#events;
     for (let at = 0; at < count * eventSize; at += eventSize) {
-      const fd = events[at + dataAt] ?? 0;
-      if (this.#serials[fd] === events[at + dataAt + 1]) this.#watchers[fd]?.handleEvents(events[at] ?? 0);
+      const fd = events[at + dataOffset] ?? 0;
+      if (this.#serials[fd] === events[at + dataOffset + 1]) this.#watchers[fd]?.handleEvents(events[at] ?? 0);
     }
     if (this.#deferredWork.length > 0) {
       const due = this.#deferredWork;
@@ -109,7 +109,7 @@ export class EventLoop implements Clock {
     return count > 0;
   }
 
-  #untilTimerMs(): number {
+  #msUntilNextTimer(): number {
     let firstMs = Number.POSITIVE_INFINITY;
     for (const timers of this.#timers.values())
       firstMs = Math.min(firstMs, timers.values().next().value?.atMs ?? firstMs);

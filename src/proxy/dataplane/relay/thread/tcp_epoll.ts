@@ -5,7 +5,7 @@
 import { abi } from "../../../../env/real/linux_abi.ts";
 import { formatIpv4, ipv4Octets } from "../../../../lib/ipv4.ts";
 import type { EndpointAddress } from "../../../state.ts";
-import type { ConnectOutcome, Listening, TcpSockets } from "../stream.ts";
+import type { ConnectOutcome, TcpListener, TcpSockets } from "../stream.ts";
 import { EpollStream } from "./epoll_stream.ts";
 import { type EventLoop, failed, hungUp, type Watcher } from "./event_loop.ts";
 import { resetOnClose, reuseAddress, setNoDelay, setQuickAck } from "./socket_options.ts";
@@ -47,14 +47,14 @@ export function epollTcp(loop: EventLoop): TcpSockets {
   };
 }
 
-class Listener implements Listening, Watcher {
+class Listener implements TcpListener, Watcher {
   readonly port: number;
   readonly #loop: EventLoop;
   readonly #accept: Parameters<TcpSockets["listen"]>[2];
   #fd = system.socket(abi.AF_INET, abi.SOCK_STREAM | socketFlags, 0);
   #isAcceptScheduled = false;
 
-  constructor(loop: EventLoop, at: EndpointAddress, accept: Parameters<TcpSockets["listen"]>[2]) {
+  constructor(loop: EventLoop, listenAddress: EndpointAddress, accept: Parameters<TcpSockets["listen"]>[2]) {
     this.#loop = loop;
     this.#accept = accept;
     const fd = this.#fd;
@@ -62,11 +62,11 @@ class Listener implements Listening, Watcher {
     reuseAddress(fd);
     setNoDelay(fd);
     if (
-      system.bind(fd, sockaddrOf(at), sockaddr.length) < 0 ||
+      system.bind(fd, sockaddrOf(listenAddress), sockaddr.length) < 0 ||
       system.listen(fd, backlog) < 0 ||
       !loop.watch(fd, this)
     ) {
-      const error = lastError(`listen on ${at.address}:${at.port}`);
+      const error = lastError(`listen on ${listenAddress.address}:${listenAddress.port}`);
       this.stop();
       throw error;
     }
@@ -85,7 +85,7 @@ class Listener implements Listening, Watcher {
       }
       this.#register(fd, sockaddrView.getUint32(4), sockaddrView.getUint16(2));
     }
-    this.#loop.later(this.#deferAccept());
+    this.#loop.defer(this.#deferAccept());
   }
 
   /** Marks an accept as scheduled, and returns the callback that performs it. */
@@ -99,8 +99,8 @@ class Listener implements Listening, Watcher {
 
   #register(fd: number, address: number, port: number): void {
     const client = new EpollStream(this.#loop, fd);
-    const dotted = () => formatIpv4(address);
-    if (this.#loop.watch(fd, client)) client.events = this.#accept(client, dotted, () => port);
+    const clientAddress = () => formatIpv4(address);
+    if (this.#loop.watch(fd, client)) client.events = this.#accept(client, clientAddress, () => port);
     else client.reset();
   }
 
@@ -129,7 +129,7 @@ class ConnectAttempt implements Watcher {
       if (hasBegun && loop.watch(fd, this)) return;
     }
     const error = lastError(`connect to ${endpoint.address}:${endpoint.port}`);
-    loop.later(() => this.#fail(error));
+    loop.defer(() => this.#fail(error));
   }
 
   /** Handles the first event on the connecting socket, which reports whether the connection succeeded. */

@@ -80,17 +80,17 @@ test("reports a port that is in use and keeps accepting commands", async () => {
 
 test("an endpoint that never accepts is skipped after two seconds", async () => {
   // Create a listening socket that never accepts, and fill its accept queue with one client.
-  const silent = system.socket(2, 1, 0);
-  cleanUps.push(() => system.close(silent));
+  const listenerFd = system.socket(2, 1, 0);
+  cleanUps.push(() => system.close(listenerFd));
   const socketAddress = Uint8Array.of(2, 0, 0, 0, 127, 0, 0, 1, ...new Uint8Array(8));
   expect([
-    system.bind(silent, socketAddress, 16),
-    system.listen(silent, 0),
-    system.getsockname(silent, socketAddress, Int32Array.of(16)),
+    system.bind(listenerFd, socketAddress, 16),
+    system.listen(listenerFd, 0),
+    system.getsockname(listenerFd, socketAddress, Int32Array.of(16)),
   ]).toEqual([0, 0, 0]);
-  const first = system.socket(2, 1, 0);
-  cleanUps.push(() => system.close(first));
-  expect(system.connect(first, socketAddress, 16)).toBe(0);
+  const clientFd = system.socket(2, 1, 0);
+  cleanUps.push(() => system.close(clientFd));
+  expect(system.connect(clientFd, socketAddress, 16)).toBe(0);
   const { relays } = await start();
   const { port } = await relays.open(
     bind,

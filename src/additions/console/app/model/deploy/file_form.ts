@@ -30,12 +30,12 @@ export const emptyFileForm: FileForm = {
   prune: false,
 };
 
-const pastedManifest = "manifest.yaml";
+const pastedManifestName = "manifest.yaml";
 
 export function fileName({ path, text = "" }: RequestFile): string {
   return (
     path ||
-    (/^\W*(apiVersion|kind)["']?\s*:/m.test(text) && !/^services:/m.test(text) ? pastedManifest : "compose.yaml")
+    (/^\W*(apiVersion|kind)["']?\s*:/m.test(text) && !/^services:/m.test(text) ? pastedManifestName : "compose.yaml")
   );
 }
 
@@ -72,17 +72,17 @@ export function withFiles(files: readonly RequestFile[], added: readonly Request
 export function requestOf(
   form: FileForm,
   usedVariables?: Inspection["variables"],
-  saved: FileForm["variables"] = {},
+  savedVariables: FileForm["variables"] = {},
 ): DeployRequest | undefined {
   const files = form.files.filter((file) => !isBlank(file)).map((file) => ({ ...file, path: fileName(file) }));
   if (files.length === 0) return undefined;
   const isUsed = (name: string) =>
-    Object.hasOwn(saved, name) || (usedVariables?.some((one) => one.name === name) ?? true);
+    Object.hasOwn(savedVariables, name) || (usedVariables?.some((one) => one.name === name) ?? true);
   const paths = files.map(({ path }) => path);
   return {
     files,
     // List the paths explicitly. Otherwise the server would prefer a Compose file, and skip a malformed manifest.
-    ...(paths.includes(pastedManifest) ? { paths: paths.filter((path) => /\.(ya?ml|json)$/.test(path)) } : {}),
+    ...(paths.includes(pastedManifestName) ? { paths: paths.filter((path) => /\.(ya?ml|json)$/.test(path)) } : {}),
     ...(paths.length === 1 ? { paths } : {}),
     variables: Object.fromEntries(Object.entries(form.variables).filter(([name, value]) => value && isUsed(name))),
     profiles: form.profiles.split(/[\s,]+/).filter(Boolean),
@@ -112,12 +112,12 @@ export function rebaseForm(form: FileForm, base: FileForm, latest: FileForm): Fi
   const paths = new Set([...form.files, ...latest.files].map(fileName));
   const files = [...paths].flatMap((path) => {
     const versions = [form, base, latest].map((one) => one.files.find((file) => fileName(file) === path));
-    const [editedContent, before, latestContent] = versions.map((file) => file?.text ?? file?.base64);
-    if (editedContent !== before && latestContent !== before && editedContent !== latestContent)
+    const [editedContent, baseContent, latestContent] = versions.map((file) => file?.text ?? file?.base64);
+    if (editedContent !== baseContent && latestContent !== baseContent && editedContent !== latestContent)
       throw new Error(
         `Another deployment changed ${path} while you were editing it. Copy your changes, and reload the page.`,
       );
-    return versions[editedContent === before ? 2 : 0] ?? [];
+    return versions[editedContent === baseContent ? 2 : 0] ?? [];
   });
   const variables = withEdits(latest.variables, base.variables, form.variables);
   return { ...withEdits(latest, base, form), files, variables };

@@ -80,7 +80,7 @@ export function imageObjects(form: ImageForm): object[] {
   const name = appNameOf(form);
   const [port, domain, mountPath] = [Number(form.port), form.domain.trim().toLowerCase(), form.mountPath.trim()];
   const labels = { app: name };
-  const object = (apiVersion: string, kind: string, objectName: string, rest: object) => ({
+  const buildObject = (apiVersion: string, kind: string, objectName: string, rest: object) => ({
     apiVersion,
     kind,
     metadata: { name: objectName, labels },
@@ -114,11 +114,11 @@ export function imageObjects(form: ImageForm): object[] {
   };
   const ingress = hostIngress(name, domain, serviceBackend(name, port), form.tls === "none" ? undefined : form.tls);
   return [
-    secrets.size > 0 && object("v1", "Secret", secretName, { stringData: Object.fromEntries(secrets) }),
-    mountPath !== "" && object("v1", "PersistentVolumeClaim", claimName, { spec: claim }),
-    object("apps/v1", "Deployment", name, { spec: deployment }),
-    port > 0 && object("v1", "Service", name, { spec: { selector: labels, ports: [{ port }] } }),
+    secrets.size > 0 && buildObject("v1", "Secret", secretName, { stringData: Object.fromEntries(secrets) }),
+    mountPath !== "" && buildObject("v1", "PersistentVolumeClaim", claimName, { spec: claim }),
+    buildObject("apps/v1", "Deployment", name, { spec: deployment }),
+    port > 0 && buildObject("v1", "Service", name, { spec: { selector: labels, ports: [{ port }] } }),
     domain !== "" &&
-      object("networking.k8s.io/v1", "Ingress", name, { ...ingress, metadata: { ...ingress.metadata, labels } }),
+      buildObject("networking.k8s.io/v1", "Ingress", name, { ...ingress, metadata: { ...ingress.metadata, labels } }),
   ].filter((one) => one !== false);
 }

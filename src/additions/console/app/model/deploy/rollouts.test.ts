@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type ObservedApp, type UnfinishedWorkload, unfinishedOf } from "./rollouts.ts";
+import { type ObservedApp, type UnfinishedWorkload, unfinishedWorkloads } from "./rollouts.ts";
 
 const rollout = (state: "progressing" | "held") => ({ rollout: { state, reason: "" } });
 
@@ -18,5 +18,5 @@ test.each<[string, Partial<ObservedApp["status"]> | undefined, UnfinishedWorkloa
 ])("a %s with the status %j has the unfinished state %s", (kind, status, expected) => {
   const ref = { apiVersion: kind === "Job" ? "batch/v1" : "apps/v1", kind, namespace: "shop", name: "a" };
   const apps = status ? [{ ...ref, status: { state: "healthy", reason: undefined, ...status } as const }] : [];
-  expect(unfinishedOf([ref], apps)[0]?.state).toBe(expected);
+  expect(unfinishedWorkloads([ref], apps)[0]?.state).toBe(expected);
 });

@@ -21,7 +21,7 @@ export interface UnfinishedWorkload {
  * Returns the applied workloads that are not running yet. A workload is finished if it runs its new version, has
  * completed or is stopped.
  */
-export function unfinishedOf(applied: readonly ObjectRef[], apps: readonly ObservedApp[]): UnfinishedWorkload[] {
+export function unfinishedWorkloads(applied: readonly ObjectRef[], apps: readonly ObservedApp[]): UnfinishedWorkload[] {
   return applied.flatMap(({ apiVersion, kind, namespace, name }): UnfinishedWorkload[] => {
     if (!/^(apps\/v1 (Deployment|StatefulSet|DaemonSet)|batch\/v1 Job)$/.test(`${apiVersion} ${kind}`)) return [];
     const app = apps.find((one) => one.kind === kind && one.namespace === namespace && one.name === name);

@@ -31,6 +31,6 @@ function clockFindings(nodes: Forecast["nodes"]): Finding[] {
 
 /** How many store revisions a server is behind the most up-to-date server. */
 export function lagOf({ nodes }: Pick<Forecast, "nodes">, name: string): number | undefined {
-  const own = nodes.find((node) => node.name === name);
-  return own && Math.max(...nodes.map(({ revision }) => revision)) - own.revision;
+  const server = nodes.find((node) => node.name === name);
+  return server && Math.max(...nodes.map(({ revision }) => revision)) - server.revision;
 }

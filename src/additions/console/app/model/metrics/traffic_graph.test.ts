@@ -20,7 +20,7 @@ test("sixty apps fit the width of a phone without overflow or overlap", () => {
   expect(boxes).toHaveLength(60);
   for (const [at, { x, y }] of boxes.entries()) {
     expect([x >= 0, x + boxWidth <= width, y + boxHeight <= height]).toEqual([true, true, true]);
-    const covered = boxes.slice(at + 1).filter((other) => other.y === y && Math.abs(other.x - x) < boxWidth);
-    expect(covered).toEqual([]);
+    const overlappingBoxes = boxes.slice(at + 1).filter((other) => other.y === y && Math.abs(other.x - x) < boxWidth);
+    expect(overlappingBoxes).toEqual([]);
   }
 });

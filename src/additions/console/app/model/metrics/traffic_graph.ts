@@ -55,9 +55,9 @@ export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], 
     if (layer.length === 0) continue;
     // Distribute the boxes evenly over the rows.
     const rows = Math.ceil(layer.length / columns);
-    const inRow = Math.ceil(layer.length / rows);
+    const boxesPerRow = Math.ceil(layer.length / rows);
     for (let row = 0; row < rows; row++) {
-      const keysOfRow = layer.slice(row * inRow, (row + 1) * inRow);
+      const keysOfRow = layer.slice(row * boxesPerRow, (row + 1) * boxesPerRow);
       // A row with few boxes gets wider spacing.
       const pitch = Math.min(boxWidth * 1.7, (width + gap) / keysOfRow.length);
       const left = (width - (keysOfRow.length - 1) * pitch - boxWidth) / 2;

@@ -49,14 +49,14 @@ export function portsOf({ services, template, pods }: Pick<App, "services" | "te
   // Prefer ClusterIP Services, because a LoadBalancer Service exposes the same ports under different (host) port
   // numbers.
   const clusterIpServices = services.filter(({ spec }) => (spec.type ?? "ClusterIP") === "ClusterIP");
-  const ofServices = (clusterIpServices.length > 0 ? clusterIpServices : services).flatMap(
+  const servicePorts = (clusterIpServices.length > 0 ? clusterIpServices : services).flatMap(
     ({ spec }) => spec.ports ?? [],
   );
-  const ofContainers = [...template.containers, { ports: pods.flatMap(imagePortsOf) }].flatMap(({ ports = [] }) =>
+  const containerPorts = [...template.containers, { ports: pods.flatMap(imagePortsOf) }].flatMap(({ ports = [] }) =>
     ports.map(({ containerPort, name, protocol }) => ({ port: containerPort, name, protocol })),
   );
   const all = tcpPortsOf<{ port: number; protocol?: string | undefined }>(
-    ofServices.length > 0 ? ofServices : ofContainers,
+    servicePorts.length > 0 ? servicePorts : containerPorts,
   );
   const unique = all.filter(({ port }, at) => all.findIndex((other) => other.port === port) === at);
   return { ports: unique.map(({ port }) => port), obvious: obviousHttpPort(unique)?.port };
@@ -95,20 +95,24 @@ export function planDomain(
   const candidates = app.services.flatMap(({ metadata, spec }) =>
     tcpPortsOf(spec.ports ?? []).map((one) => ({ ...one, service: metadata.name })),
   );
-  const existing = candidates.find((one) => one.port === port) ?? candidates.find((one) => one.targetPort === port);
-  const compose = app.services.find((service) => hasAllPorts(service) && service.metadata.name === app.name);
-  if (existing === undefined && compose !== undefined) {
-    const { name, resourceVersion } = compose.metadata;
-    const patch = { metadata: { resourceVersion }, spec: { ports: withTcpPort(compose.spec.ports ?? [], port) } };
+  const existingPort = candidates.find((one) => one.port === port) ?? candidates.find((one) => one.targetPort === port);
+  const composeService = app.services.find((service) => hasAllPorts(service) && service.metadata.name === app.name);
+  if (existingPort === undefined && composeService !== undefined) {
+    const { name, resourceVersion } = composeService.metadata;
+    const patch = {
+      metadata: { resourceVersion },
+      spec: { ports: withTcpPort(composeService.spec.ports ?? [], port) },
+    };
     const ingress = hostIngress(freeName(name, objects.ingresses), host, serviceBackend(name, port), tls);
     return { ingress, servicePatch: { name, patch } };
   }
-  const wanted = app.name.replaceAll(".", "-").slice(0, 58);
-  const isFree = freeName(wanted, objects.services) === wanted;
-  const serviceName = existing?.service ?? (isFree ? wanted : freeName(`${wanted}-http`, objects.services));
-  const backend = serviceBackend(serviceName, existing?.port ?? port);
+  const preferredName = app.name.replaceAll(".", "-").slice(0, 58);
+  const isFree = freeName(preferredName, objects.services) === preferredName;
+  const serviceName =
+    existingPort?.service ?? (isFree ? preferredName : freeName(`${preferredName}-http`, objects.services));
+  const backend = serviceBackend(serviceName, existingPort?.port ?? port);
   const ingress = hostIngress(freeName(serviceName, objects.ingresses), host, backend, tls);
-  if (existing !== undefined) return { ingress };
+  if (existingPort !== undefined) return { ingress };
   // Omit the project's label, because the next Compose apply would otherwise report the Service as an orphan.
   const { [composeProjectLabel]: _, ...labels } = app.metadata.labels ?? {};
   const { matchLabels: selector = labels, matchExpressions = [] } = workload.spec?.selector ?? {};
@@ -131,9 +135,9 @@ export function withoutDomain(app: Pick<App, "services">, { spec }: Observed<Ing
     return paths.length === 0 ? [] : [{ host, http: { paths } }];
   });
   if (rules.length === 0 && spec.defaultBackend === undefined) return undefined;
-  const isGone = !rules.some((rule) => rule.host === host);
+  const isHostUnused = !rules.some((rule) => rule.host === host);
   const tls = spec.tls?.flatMap((entry) => {
-    if (!isGone || !entry.hosts?.includes(host)) return [entry];
+    if (!isHostUnused || !entry.hosts?.includes(host)) return [entry];
     return entry.hosts.length === 1 ? [] : [{ ...entry, hosts: entry.hosts.filter((one) => one !== host) }];
   });
   return { rules, tls };

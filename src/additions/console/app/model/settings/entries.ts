@@ -44,7 +44,7 @@ export function storedValue({ data = {} }: Store, key: string): string | undefin
   return Object.hasOwn(data, key) ? data[key] : undefined;
 }
 
-export const isKey = (key: string) => /^[\w.-]{1,253}$/.test(key) && key !== "." && !key.startsWith("..");
+export const isValidKey = (key: string) => /^[\w.-]{1,253}$/.test(key) && key !== "." && !key.startsWith("..");
 
 /**
  * Builds a merge patch for the edited keys, conditional on the resourceVersion of `latest`. A value of undefined in

@@ -8,7 +8,15 @@
  */
 import { composeProjectLabel, environmentLabel } from "../../../../wherry_api/deploy/compose_label.ts";
 import { labelValueOf, valuesLabel } from "../../../../wherry_api/deploy/values_label.ts";
-import { decodeValue, encodeValue, isKey, type Store, type StoreKind, type StoreName, storedValue } from "./entries.ts";
+import {
+  decodeValue,
+  encodeValue,
+  isValidKey,
+  type Store,
+  type StoreKind,
+  type StoreName,
+  storedValue,
+} from "./entries.ts";
 import { type Container, containersPatch, EditConflict, type Patch, type Workload } from "./workload.ts";
 
 type EnvVar = NonNullable<Container["env"]>[number];
@@ -93,11 +101,11 @@ export function variablesOf(container: Container, storeOf: (source: StoreName) =
     if (value.replaceAll("$$", "").includes("$(")) return { name, kind: "expanded", value, entry };
     return { name, kind: "plain", value: value.replaceAll("$$", "$"), entry };
   });
-  const overriding = envVariables.map((variable) => {
+  const variablesWithOverrides = envVariables.map((variable) => {
     const overrides = imported.findLast(({ name }) => name === variable.name)?.source;
     return overrides ? { ...variable, overrides } : variable;
   });
-  const byName = new Map([...imported, ...overriding].map((variable) => [variable.name, variable]));
+  const byName = new Map([...imported, ...variablesWithOverrides].map((variable) => [variable.name, variable]));
   return [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
@@ -131,7 +139,7 @@ export function planEnvironment(
   };
   const keyOf = (edit: VariableEdit) => {
     const isUnique = edits.every((other) => other === edit || other.name !== edit.name);
-    return isUnique && isKey(edit.name) && !/^\d/.test(edit.name) ? edit.name : `${edits.indexOf(edit)}`;
+    return isUnique && isValidKey(edit.name) && !/^\d/.test(edit.name) ? edit.name : `${edits.indexOf(edit)}`;
   };
   const objects = (["Secret", "ConfigMap"] as const).flatMap((kind) => {
     const data = edits.flatMap((edit) =>
@@ -149,21 +157,23 @@ export function planEnvironment(
     // Escape plain values, because Kubernetes expands $(NAME) and reads "$$" as "$".
     return [{ name: edit.name, value: edit.kind === "plain" ? edit.value.replace(/\$(?=[$(])/g, "$$$$") : edit.value }];
   };
-  const change = (container: Container) => {
+  const applyEdits = (container: Container) => {
     const containerEdits = edits.filter((edit) => edit.container === container.name);
     const { env = [] } = container;
-    const latest = (edit: VariableEdit) => env.findLast((entry) => entry.name === edit.name);
-    const conflicts = containerEdits.filter((edit) => JSON.stringify(latest(edit)) !== JSON.stringify(edit.entry));
+    const currentEntryOf = (edit: VariableEdit) => env.findLast((entry) => entry.name === edit.name);
+    const conflicts = containerEdits.filter(
+      (edit) => JSON.stringify(currentEntryOf(edit)) !== JSON.stringify(edit.entry),
+    );
     if (conflicts.length > 0) throw new EditConflict(conflicts.map((edit) => edit.name));
-    const added = (isNew: boolean) =>
+    const addedEntries = (isNew: boolean) =>
       containerEdits.filter((edit) => !edit.entry && edit.isNew === isNew).flatMap(entriesOf);
     const existingEntries = env.flatMap((entry) => {
       const edit = containerEdits.find((one) => one.name === entry.name);
-      return edit === undefined ? [entry] : entry === latest(edit) ? entriesOf(edit) : [];
+      return edit === undefined ? [entry] : entry === currentEntryOf(edit) ? entriesOf(edit) : [];
     });
     // Put overrides of `envFrom` variables first, because $(NAME) can refer only to earlier entries.
-    return { ...container, env: [...added(false), ...existingEntries, ...added(true)] };
+    return { ...container, env: [...addedEntries(false), ...existingEntries, ...addedEntries(true)] };
   };
   const containers = edits.map(({ container }) => container);
-  return { objects, patch: (latest) => containersPatch(latest, containers, change) };
+  return { objects, patch: (latest) => containersPatch(latest, containers, applyEdits) };
 }

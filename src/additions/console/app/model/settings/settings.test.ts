@@ -140,9 +140,13 @@ describe("workload", () => {
       containers: [{ name: "db", volumeMounts: [{ name: "a", mountPath: "/a" }] }],
       volumes: [{ name: "a", persistentVolumeClaim: { claimName: "a" } }],
     };
-    const risk = (type: string, maxSurge: string) =>
+    const countAtRisk = (type: string, maxSurge: string) =>
       volumesAtRisk({ spec: { template: { spec }, strategy: { type, rollingUpdate: { maxSurge } } } }).length;
-    expect([risk("RollingUpdate", "25%"), risk("RollingUpdate", "0%"), risk("Recreate", "1")]).toEqual([1, 0, 0]);
+    expect([
+      countAtRisk("RollingUpdate", "25%"),
+      countAtRisk("RollingUpdate", "0%"),
+      countAtRisk("Recreate", "1"),
+    ]).toEqual([1, 0, 0]);
   });
 });
 

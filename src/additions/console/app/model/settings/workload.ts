@@ -49,15 +49,17 @@ export class EditConflict extends Error {
  */
 export function containersPatch(
   { spec }: Workload,
-  edited: readonly string[],
+  editedNames: readonly string[],
   change: (container: Container) => object,
 ): Patch {
   const pod = (spec?.jobTemplate?.spec ?? spec)?.template?.spec ?? { containers: [] };
-  const missing = edited.filter((name) => !containersOf(pod).some((one) => one.name === name));
+  const missing = editedNames.filter((name) => !containersOf(pod).some((one) => one.name === name));
   if (missing.length > 0) throw new EditConflict(missing.map((name) => `the container ${name}`));
-  const changed = (list: readonly Container[] | undefined) =>
-    list?.map((one) => (edited.includes(one.name) ? change(one) : one));
-  const template = { spec: { containers: changed(pod.containers), initContainers: changed(pod.initContainers) } };
+  const applyChange = (list: readonly Container[] | undefined) =>
+    list?.map((one) => (editedNames.includes(one.name) ? change(one) : one));
+  const template = {
+    spec: { containers: applyChange(pod.containers), initContainers: applyChange(pod.initContainers) },
+  };
   return { spec: spec?.jobTemplate === undefined ? { template } : { jobTemplate: { spec: { template } } } };
 }
 
@@ -138,7 +140,7 @@ export function volumesAtRisk(workload: Workload): string[] {
 export const recreateStrategy = { strategy: { type: "Recreate", rollingUpdate: null } };
 
 /** Returns when a change to the pod template would take effect. */
-export function rolloutOf({ spec }: Workload): "now" | "nextStart" | "paused" | "onDelete" {
+export function rolloutTimingOf({ spec }: Workload): "now" | "nextStart" | "paused" | "onDelete" {
   if (spec?.jobTemplate !== undefined || isStopped({ ...(spec && { spec }) })) return "nextStart";
   return spec?.paused ? "paused" : spec?.updateStrategy?.type === "OnDelete" ? "onDelete" : "now";
 }

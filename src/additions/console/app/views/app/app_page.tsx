@@ -69,7 +69,7 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", 
         </a>
       </Empty>
     );
-  const related = {
+  const relatedObjects = {
     events: events.items,
     past: pastEvents,
     sources: origins.sources,
@@ -111,7 +111,7 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", 
       />
       {source?.state === "Failed" && tab === overviewTab && <StateNotice source={source} />}
       {app.health === "bad" && tab === overviewTab && (
-        <Why app={app} observation={observationOf(app, related, nowMs)} canRollBack={revisions.length > 1} />
+        <Why app={app} observation={observationOf(app, relatedObjects, nowMs)} canRollBack={revisions.length > 1} />
       )}
       <tab.View
         app={app}

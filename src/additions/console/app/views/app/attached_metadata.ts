@@ -11,15 +11,15 @@ export interface AttachedResourceStatus extends AttachedResource {
 }
 
 /** The app's volumes and configuration. Requests only the metadata of ConfigMaps and Secrets. */
-export function useAttached(app: App): AttachedResourceStatus[] {
-  const all = attachedResourcesOf(app);
+export function useAttachedResources(app: App): AttachedResourceStatus[] {
+  const resources = attachedResourcesOf(app);
   const pathIfUsed = (plural: string) =>
-    all.some((one) => one.plural === plural) ? pathOf("v1", plural, app.namespace) : undefined;
+    resources.some((one) => one.plural === plural) ? pathOf("v1", plural, app.namespace) : undefined;
   const lists = {
     configmaps: useLive<Pick<ManagedObject, "metadata">>(pathIfUsed("configmaps"), "metadata"),
     secrets: useLive<Pick<ManagedObject, "metadata">>(pathIfUsed("secrets"), "metadata"),
   };
-  return all.map((one) => {
+  return resources.map((one) => {
     const list = one.plural === "configmaps" || one.plural === "secrets" ? lists[one.plural] : undefined;
     const metadata = list?.items.find((item) => item.metadata.name === one.name)?.metadata;
     return { ...one, metadata, isMissing: list?.loaded === true && metadata === undefined };

@@ -2,19 +2,19 @@ import { Age, Card, TableHead, useShowMore } from "../../components.tsx";
 import { appChanges } from "../../model/changes.ts";
 import { strings } from "../../strings.ts";
 import { Icon } from "../../ui/index.ts";
-import { useAttached } from "./attached_metadata.ts";
+import { useAttachedResources } from "./attached_metadata.ts";
 import type { AppTabProps } from "./tab_props.ts";
 
 const { attachments: texts } = strings;
 const maxFields = 6;
 
 export function Changes({ app, events, nowMs }: Pick<AppTabProps, "app" | "events" | "nowMs">) {
-  const related = [
+  const relatedObjects = [
     ...app.services.map(({ metadata }) => ({ kind: "Service", metadata })),
     ...app.ingresses.map(({ metadata }) => ({ kind: "Ingress", metadata })),
-    ...useAttached(app).flatMap(({ kind, metadata }) => (metadata ? [{ kind, metadata }] : [])),
+    ...useAttachedResources(app).flatMap(({ kind, metadata }) => (metadata ? [{ kind, metadata }] : [])),
   ];
-  const [changes, more] = useShowMore(appChanges(app, events, related), 10);
+  const [changes, showMoreButton] = useShowMore(appChanges(app, events, relatedObjects), 10);
   if (changes.length === 0) return null;
   return (
     <Card title={texts.changes}>
@@ -40,7 +40,7 @@ export function Changes({ app, events, nowMs }: Pick<AppTabProps, "app" | "event
           ))}
         </tbody>
       </table>
-      {more}
+      {showMoreButton}
     </Card>
   );
 }

@@ -26,12 +26,12 @@ export function eventsOf(
 
 /** A list of events. The event for a crash also shows the container's last log lines. */
 export function Events({ events, nowMs }: { readonly events: readonly Observed<Event>[]; readonly nowMs: number }) {
-  const [shown, more] = useShowMore(events, 10);
-  if (shown.length === 0) return <p class="quiet">{strings.app.noEvents}</p>;
+  const [shownEvents, showMoreButton] = useShowMore(events, 10);
+  if (shownEvents.length === 0) return <p class="quiet">{strings.app.noEvents}</p>;
   return (
     <>
       <ul class="events">
-        {shown.map((event) => {
+        {shownEvents.map((event) => {
           const lines = event.metadata.annotations?.[lastLinesAnnotation];
           return (
             <li key={event.metadata.uid}>
@@ -49,7 +49,7 @@ export function Events({ events, nowMs }: { readonly events: readonly Observed<E
           );
         })}
       </ul>
-      {more}
+      {showMoreButton}
     </>
   );
 }

@@ -21,11 +21,11 @@ export function useLogTail({ namespace, status }: App, nowMs: number): LogTail |
   const [tail, setTail] = useState<LogTail>();
   // If the pods are healthy but unreachable, the log often shows on which port they listen.
   const pod = status.failingPods[0] ?? status.pods.at(-1);
-  const started = (pod ? statusesOf(pod) : []).filter((one) => one.state?.running ?? lastTermination(one));
+  const startedContainers = (pod ? statusesOf(pod) : []).filter((one) => one.state?.running ?? lastTermination(one));
   const container =
-    started.find((one) => lastTermination(one)?.exitCode && isContainerFailing(one, nowMs)) ??
-    started.find((one) => isContainerFailing(one, nowMs)) ??
-    started.at(-1);
+    startedContainers.find((one) => lastTermination(one)?.exitCode && isContainerFailing(one, nowMs)) ??
+    startedContainers.find((one) => isContainerFailing(one, nowMs)) ??
+    startedContainers.at(-1);
   const hasExited = container !== undefined && isContainerFailing(container, nowMs) && !!lastTermination(container);
   const previous = hasExited && container.state?.terminated === undefined;
   const name = pod?.metadata.name;

@@ -15,9 +15,9 @@ const [maxStoredLines, maxShownLines] = [20_000, 200];
  * The maximum number of logs to follow. Each log uses a stream on the page's single HTTP/2 connection, which watches
  * also need.
  */
-const maxFollowed = 50;
+const maxFollowedLogs = 50;
 /** New lines are rendered in batches, to limit the work for a container that logs quickly. */
-const drawEveryMs = 200;
+const renderIntervalMs = 200;
 
 interface LogsProps {
   readonly app: App;
@@ -54,60 +54,60 @@ export function Logs({ app, events }: LogsProps) {
   );
   return (
     <Card title={strings.app.logs}>
-      <Lines key={pod?.metadata.uid} pods={pods} events={pod === undefined ? events : []} choice={podSelect} />
+      <Lines key={pod?.metadata.uid} pods={pods} events={pod === undefined ? events : []} podSelect={podSelect} />
       <Command line={command(["logs", "-f", ...logsTarget, "--all-containers", "--prefix"], app.namespace)} />
     </Card>
   );
 }
 
 interface LinesProps extends Pick<App, "pods">, Pick<LogsProps, "events"> {
-  readonly choice: preact.VNode;
+  readonly podSelect: preact.VNode;
 }
 
-function Lines({ pods, events, choice }: LinesProps) {
+function Lines({ pods, events, podSelect }: LinesProps) {
   const [search, setSearch] = useState("");
   const [isFollowing, setFollowing] = useState(true);
   const [batchCount, setBatchCount] = useState(0);
-  const box = useRef<HTMLDivElement>(null);
+  const logBox = useRef<HTMLDivElement>(null);
   const { lines, add, live, seenPods } = useMemo(() => {
-    const all = new LogLines(maxStoredLines);
+    const storedLines = new LogLines(maxStoredLines);
     let isRenderScheduled = false;
     const addLine = (label: string, text: string, atMs: number) => {
-      all.add(label, text, atMs);
+      storedLines.add(label, text, atMs);
       if (isRenderScheduled) return;
       isRenderScheduled = true;
       setTimeout(() => {
         isRenderScheduled = false;
         setBatchCount((count) => count + 1);
-      }, drawEveryMs);
+      }, renderIntervalMs);
     };
-    return { lines: all, add: addLine, live: new LiveLogs(addLine), seenPods: new Set<string>() };
+    return { lines: storedLines, add: addLine, live: new LiveLogs(addLine), seenPods: new Set<string>() };
   }, []);
   const sources = useMemo(() => sourcesOf(pods), [pods]);
-  useEffect(() => live.follow(sources.slice(0, maxFollowed)), [sources]);
+  useEffect(() => live.follow(sources.slice(0, maxFollowedLogs)), [sources]);
   useEffect(() => () => live.follow([]), []);
   useEffect(() => {
     for (const { metadata } of pods) seenPods.add(metadata.name);
     const deletedPodEvents = events.filter(({ involvedObject }) => !seenPods.has(involvedObject.name ?? ""));
     for (const event of deletedPodEvents) {
-      const [name = "", last] = [event.involvedObject.name, event.metadata.annotations?.[lastLinesAnnotation]];
-      if (last === undefined) continue;
+      const [name = "", lastLines] = [event.involvedObject.name, event.metadata.annotations?.[lastLinesAnnotation]];
+      if (lastLines === undefined) continue;
       seenPods.add(name);
-      for (const text of last.split("\n")) add(strings.logs.gone(name), text, lastSeenMs(event));
+      for (const text of lastLines.split("\n")) add(strings.logs.gone(name), text, lastSeenMs(event));
     }
   }, [events, pods]);
   // While following is off, the version stays the same, so new lines are not rendered.
   const version = isFollowing ? batchCount : -1;
   const rows = useMemo(() => lines.newest(maxShownLines, search).map(rowOf), [version, search]);
   useLayoutEffect(() => {
-    if (isFollowing && box.current !== null) box.current.scrollTop = 0;
+    if (isFollowing && logBox.current !== null) logBox.current.scrollTop = 0;
   }, [isFollowing, search]);
 
   return (
     <>
       <div class="bar">
         <Search name={strings.logs.search} value={search} set={setSearch} />
-        {choice}
+        {podSelect}
         <label>
           <input
             type="checkbox"
@@ -117,9 +117,9 @@ function Lines({ pods, events, choice }: LinesProps) {
           {strings.logs.follow}
         </label>
       </div>
-      {sources.length > maxFollowed && <p class="quiet">{strings.logs.some(maxFollowed, sources.length)}</p>}
+      {sources.length > maxFollowedLogs && <p class="quiet">{strings.logs.some(maxFollowedLogs, sources.length)}</p>}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it must be scrollable by keyboard */}
-      <div class="logs" ref={box} tabIndex={0} role="log" aria-label={strings.app.logs} aria-live="off">
+      <div class="logs" ref={logBox} tabIndex={0} role="log" aria-label={strings.app.logs} aria-live="off">
         <div>
           {rows.length === maxShownLines && <p class="quiet">{strings.logs.dropped}</p>}
           {rows.length === 0 && <p class="quiet">{search === "" ? strings.logs.waiting : strings.logs.notFound}</p>}

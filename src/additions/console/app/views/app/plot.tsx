@@ -18,7 +18,7 @@ const height = 150;
 const integerTickSteps = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11].flatMap((power) =>
   [1, 2, 5].map((one) => one * 10 ** power),
 );
-const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "short" });
+const timeFormat = new Intl.DateTimeFormat("en-GB", { timeStyle: "short" });
 
 export function Plot({ name, times, values, text, marks, isCount = false }: PlotProps) {
   const container = useRef<HTMLDivElement>(null);
@@ -30,19 +30,19 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
     const parent = container.current;
     if (parent === null) return undefined;
     // A canvas does not support light-dark(), so set the colour on an element and read back its computed value.
-    const colour = (variable: string) => () => {
+    const colourGetter = (variable: string) => () => {
       parent.style.color = `var(${variable})`;
       return getComputedStyle(parent).color;
     };
-    const line = { stroke: colour("--line"), width: 1 };
-    const axis = { stroke: colour("--soft"), grid: line, ticks: line };
+    const line = { stroke: colourGetter("--line"), width: 1 };
+    const axis = { stroke: colourGetter("--soft"), grid: line, ticks: line };
     const bars = isCount ? uPlot.paths.bars?.({ size: [0.7, 12], align: -1 }) : undefined;
     const updateHoverLabel = ({ cursor: { idx }, data }: uPlot) => {
       const at = idx ?? data[0].length - 1;
       const [time = 0, value] = [data[0][at], data[1]?.[at]];
       if (hoverLabel.current)
         hoverLabel.current.textContent =
-          typeof value === "number" ? `${text(value)}, ${clock.format(time * 1000)}` : "";
+          typeof value === "number" ? `${text(value)}, ${timeFormat.format(time * 1000)}` : "";
     };
     const chart = new uPlot(
       {
@@ -52,21 +52,25 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
         cursor: { y: false, drag: { x: false } },
         scales: { y: { range: (_, __, highest) => [0, Math.max(1, highest) * 1.15] } },
         axes: [
-          { ...axis, size: 30, space: 70, values: (_, ticks) => ticks.map((time) => clock.format(time * 1000)) },
+          { ...axis, size: 30, space: 70, values: (_, ticks) => ticks.map((time) => timeFormat.format(time * 1000)) },
           { ...axis, size: 64, incrs: integerTickSteps, values: (_, ticks) => ticks.map(text) },
         ],
         series: [
           {},
           {
-            stroke: colour("--link"),
-            fill: colour("--info-tint"),
+            stroke: colourGetter("--link"),
+            fill: colourGetter("--info-tint"),
             width: 2,
-            ...(bars && { paths: bars, width: 0, fill: colour("--link"), points: { show: false } }),
+            ...(bars && { paths: bars, width: 0, fill: colourGetter("--link"), points: { show: false } }),
           },
         ],
         hooks: {
           draw: [
-            (drawn) => drawMarks(drawn, latestMarks.current, { deploy: colour("--good")(), event: colour("--bad")() }),
+            (drawnPlot) =>
+              drawMarks(drawnPlot, latestMarks.current, {
+                deploy: colourGetter("--good")(),
+                event: colourGetter("--bad")(),
+              }),
           ],
           setCursor: [updateHoverLabel],
           setData: [updateHoverLabel],
@@ -76,13 +80,13 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
       parent,
     );
     plot.current = chart;
-    const resized = new ResizeObserver(() => chart.setSize({ width: parent.clientWidth, height }));
-    resized.observe(parent);
+    const resizeObserver = new ResizeObserver(() => chart.setSize({ width: parent.clientWidth, height }));
+    resizeObserver.observe(parent);
     const scheme = matchMedia("(prefers-color-scheme: dark)");
     scheme.onchange = () => chart.redraw();
     return () => {
       scheme.onchange = null;
-      resized.disconnect();
+      resizeObserver.disconnect();
       chart.destroy();
     };
   }, []);

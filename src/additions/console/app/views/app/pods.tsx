@@ -9,7 +9,7 @@ import { strings } from "../../strings.ts";
 import { Badge, Icon } from "../../ui/index.ts";
 
 export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number }) {
-  const [shown, more] = useShowMore(app.pods, 20);
+  const [visiblePods, showMoreButton] = useShowMore(app.pods, 20);
   return (
     <>
       <table>
@@ -24,7 +24,7 @@ export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number
           </tr>
         </thead>
         <tbody>
-          {shown.map((pod) => {
+          {visiblePods.map((pod) => {
             const { status, ready, total, restarts } = podSummary(pod);
             const { name, namespace = "default", uid, creationTimestamp } = pod.metadata;
             return (
@@ -54,7 +54,7 @@ export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number
           })}
         </tbody>
       </table>
-      {more}
+      {showMoreButton}
     </>
   );
 }

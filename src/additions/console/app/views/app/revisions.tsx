@@ -19,18 +19,18 @@ const { revisions: texts } = strings;
 
 /** Shows the diff between two revisions of a workload, and offers a rollback. */
 export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
-  const [chosen, choose] = useState<{ readonly from?: number; readonly to?: number }>({});
+  const [selection, setSelection] = useState<{ readonly from?: number; readonly to?: number }>({});
   const { run, isBusy, failure } = useAction();
-  const [restored, setRestored] = useState<number>();
+  const [restoredRevision, setRestoredRevision] = useState<number>();
   const [current, previous] = revisions;
-  const from = revisions.find(({ number }) => number === chosen.from) ?? previous;
-  const to = revisions.find(({ number }) => number === chosen.to) ?? current;
+  const from = revisions.find(({ number }) => number === selection.from) ?? previous;
+  const to = revisions.find(({ number }) => number === selection.to) ?? current;
   const lines = useMemo(() => differenceOf(from?.template, to?.template), [from, to]);
   if (from === undefined || to === undefined) return null;
   const rollBack = async () => {
     const question = { title: texts.confirm(from.number), text: texts.consequences, verb: texts.verb };
     if (!(await confirmAction({ ...question, button: "primary" }))) return;
-    setRestored(undefined);
+    setRestoredRevision(undefined);
     await run(async () => {
       await applyChange({
         method: "PATCH",
@@ -38,25 +38,25 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
         contentType: "application/json-patch+json",
         body: [{ op: "replace", path: "/spec/template", value: from.template }],
       });
-      choose({});
-      setRestored(from.number);
+      setSelection({});
+      setRestoredRevision(from.number);
     });
   };
   const undo = ["rollout", "undo", `${app.typeName}/${app.name}`, `--to-revision=${from.number}`];
   return (
     <Card title={texts.title}>
-      {restored !== undefined && <Notice tone="good">{texts.done(restored)}</Notice>}
+      {restoredRevision !== undefined && <Notice tone="good">{texts.done(restoredRevision)}</Notice>}
       <div class="bar">
-        {(["from", "to"] as const).map((end) => (
+        {(["from", "to"] as const).map((side) => (
           <select
-            key={end}
-            aria-label={texts[end]}
-            value={{ from, to }[end].number}
-            onChange={({ currentTarget }) => choose({ ...chosen, [end]: Number(currentTarget.value) })}
+            key={side}
+            aria-label={texts[side]}
+            value={{ from, to }[side].number}
+            onChange={({ currentTarget }) => setSelection({ ...selection, [side]: Number(currentTarget.value) })}
           >
             {revisions.map(({ number, images, createdAt, cause }) => (
               <option key={number} value={number}>
-                {texts[end]} {number}:{" "}
+                {texts[side]} {number}:{" "}
                 {[
                   ...images.map(shortImage),
                   `${strings.age(nowMs - Date.parse(createdAt))} ${strings.ago}`,

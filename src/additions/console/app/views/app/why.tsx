@@ -23,9 +23,9 @@ export function Why({ app, observation, canRollBack }: WhyProps) {
   // If there is no live log, use the last log lines that the event history saved, but only for a crash. For other
   // causes those lines would be misleading.
   const lines = (tail ?? (cause?.id === "Crash" ? diagnosis.lastLogLines[0] : undefined))?.lines.join("\n");
-  const box = useRef<HTMLPreElement>(null);
-  useLayoutEffect(() => box.current?.scrollTo(0, box.current.scrollHeight), [lines]);
-  const tab = (name: string) => linkTo("app", app.namespace, app.typeName, app.name, name);
+  const logBox = useRef<HTMLPreElement>(null);
+  useLayoutEffect(() => logBox.current?.scrollTo(0, logBox.current.scrollHeight), [lines]);
+  const tabLink = (name: string) => linkTo("app", app.namespace, app.typeName, app.name, name);
   return (
     <section class={`card why tone-${app.status.state === "degraded" ? "warning" : "bad"}`}>
       <h2>
@@ -37,7 +37,7 @@ export function Why({ app, observation, canRollBack }: WhyProps) {
         <>
           <h3>{strings.app.lastLines}</h3>
           {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it must be scrollable by keyboard */}
-          <pre class="last-lines" ref={box} tabIndex={0}>
+          <pre class="last-lines" ref={logBox} tabIndex={0}>
             {lines}
           </pre>
         </>
@@ -53,13 +53,13 @@ export function Why({ app, observation, canRollBack }: WhyProps) {
       {(lines !== undefined || canRollBack) && (
         <div class="buttons">
           {lines !== undefined && (
-            <a class="button" href={tab("logs")}>
+            <a class="button" href={tabLink("logs")}>
               <Icon name="logs" />
               {strings.app.allLogs}
             </a>
           )}
           {canRollBack && (
-            <a class="button" href={tab("history")}>
+            <a class="button" href={tabLink("history")}>
               <Icon name="history" />
               {strings.app.compare}
             </a>

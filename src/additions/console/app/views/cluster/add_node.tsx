@@ -21,7 +21,7 @@ interface CreatedToken {
   readonly role: JoinRole;
   readonly token: string;
   /** The hosts that were in the cluster before the token was created. */
-  readonly known: ReadonlySet<string>;
+  readonly existingHosts: ReadonlySet<string>;
 }
 
 export function AddNode({ members, nowMs }: ViewProps) {
@@ -29,7 +29,7 @@ export function AddNode({ members, nowMs }: ViewProps) {
   const secrets = usePolled<{ readonly items?: readonly Observed<Secret>[] }>(tokensPath, 30_000);
   const [role, setRole] = useState<JoinRole>("agent");
   const [ttlSeconds, setTtlSeconds] = useState(3600);
-  const [invitation, setInvitation] = useState<CreatedToken>();
+  const [createdToken, setCreatedToken] = useState<CreatedToken>();
   const { run, isBusy, failure } = useAction();
   const voters = members.value?.members ?? [];
   // Whether each host is ready. A server is ready when its Node is. A witness has no Node, so it is ready when it is
@@ -43,12 +43,12 @@ export function AddNode({ members, nowMs }: ViewProps) {
     void run(async () => {
       const body = JSON.stringify({ ttlSeconds, role, description: text.description });
       const { token } = await read<{ readonly token: string }>("/wherry/v1/tokens", { method: "POST", body });
-      setInvitation({ role, token, known: new Set(hosts.keys()) });
+      setCreatedToken({ role, token, existingHosts: new Set(hosts.keys()) });
       secrets.refresh();
     });
   };
   const onRevoked = (id: string) => {
-    if (invitation?.token.includes(`.${id}.`)) setInvitation(undefined);
+    if (createdToken?.token.includes(`.${id}.`)) setCreatedToken(undefined);
     secrets.refresh();
   };
   const isLoading = [nodes.loaded || nodes.failure, members.value ?? members.failure].some((state) => !state);
@@ -81,23 +81,25 @@ export function AddNode({ members, nowMs }: ViewProps) {
           <Failure failure={failure} />
         </form>
       </Card>
-      {invitation && <Joining {...invitation} server={serverUrl(members.value, location.origin)} hosts={hosts} />}
+      {createdToken && (
+        <JoinInstructions {...createdToken} server={serverUrl(members.value, location.origin)} hosts={hosts} />
+      )}
       <Card title={strings.tokens.title}>
         <Failure failure={secrets.failure} />
-        {tokens && <Tokens tokens={tokens} revoked={onRevoked} nowMs={nowMs} />}
+        {tokens && <Tokens tokens={tokens} onRevoked={onRevoked} nowMs={nowMs} />}
       </Card>
     </>
   );
 }
 
-interface JoiningProps extends CreatedToken {
+interface JoinInstructionsProps extends CreatedToken {
   readonly server: string;
   /** Whether each host is ready, by name. */
   readonly hosts: ReadonlyMap<string, boolean>;
 }
 
-function Joining({ role, token, known, server, hosts }: JoiningProps) {
-  const newHosts = [...hosts].filter(([name]) => !known.has(name));
+function JoinInstructions({ role, token, existingHosts, server, hosts }: JoinInstructionsProps) {
+  const newHosts = [...hosts].filter(([name]) => !existingHosts.has(name));
   const unit = role === "witness" ? "wherry-witness" : "wherry";
   return (
     <Card title={text.run}>
@@ -121,17 +123,17 @@ function Joining({ role, token, known, server, hosts }: JoiningProps) {
 
 interface TokensProps {
   readonly tokens: readonly TokenSummary[];
-  readonly revoked: (id: string) => void;
+  readonly onRevoked: (id: string) => void;
   readonly nowMs: number;
 }
 
-function Tokens({ tokens, revoked, nowMs }: TokensProps) {
+function Tokens({ tokens, onRevoked, nowMs }: TokensProps) {
   const texts = strings.tokens;
   const { run, isBusy, failure } = useAction();
   const revoke = async (id: string) => {
     if (!(await confirmAction({ title: texts.revokeTitle(id), text: texts.revokeText, verb: texts.revoke }))) return;
     const path = `${secretsPath}/bootstrap-token-${encodeURIComponent(id)}`;
-    if (await run(() => call(path, { method: "DELETE" }))) revoked(id);
+    if (await run(() => call(path, { method: "DELETE" }))) onRevoked(id);
   };
   const expiry = (time: string) => {
     const leftMs = Date.parse(time) - nowMs;

@@ -34,7 +34,7 @@ export function Servers({ cluster, members }: ServersProps) {
   const membersWithoutNode = members.value?.members.filter(
     ({ name }) => !nodes.items.some(({ metadata }) => metadata.name === name),
   );
-  const [chosen, choose] = useState<string>();
+  const [selectedAppKey, selectApp] = useState<string>();
   const apps = cluster.apps;
   return (
     <>
@@ -64,7 +64,7 @@ export function Servers({ cluster, members }: ServersProps) {
           const ready = isNodeReady(node);
           const { cpu = "0", memory = "0" } = node.status.allocatable ?? {};
           const version = versionInKubelet(node.status.nodeInfo?.kubeletVersion);
-          const used = usage === undefined ? undefined : usageOf([usage]);
+          const totalUsage = usage === undefined ? undefined : usageOf([usage]);
           return (
             <section class={`card server ${ready ? "" : "bad"}`} key={name}>
               <div class="card-header">
@@ -73,22 +73,22 @@ export function Servers({ cluster, members }: ServersProps) {
               </div>
               <Role members={members.value} name={name} lag={forecast && lagOf(forecast, name)} />
               {version !== undefined && <p class="quiet">{strings.servers.version(version)}</p>}
-              {used !== undefined && (
+              {totalUsage !== undefined && (
                 <>
                   <Meter
                     name={strings.servers.cpu}
-                    share={used.cpuMilli / milliValue(parseQuantity(cpu))}
-                    text={`${cpuText(used.cpuMilli)} / ${cpu}`}
+                    share={totalUsage.cpuMilli / milliValue(parseQuantity(cpu))}
+                    text={`${cpuText(totalUsage.cpuMilli)} / ${cpu}`}
                   />
                   <Meter
                     name={strings.servers.memory}
-                    share={used.memoryBytes / integerValue(parseQuantity(memory))}
-                    text={`${formatBytes(used.memoryBytes)} / ${formatBytes(integerValue(parseQuantity(memory)))}`}
+                    share={totalUsage.memoryBytes / integerValue(parseQuantity(memory))}
+                    text={`${formatBytes(totalUsage.memoryBytes)} / ${formatBytes(integerValue(parseQuantity(memory)))}`}
                   />
                 </>
               )}
               <p>{strings.servers.pods(pods.length)}</p>
-              <Pods apps={apps} node={name} chosen={chosen} choose={choose} />
+              <Pods apps={apps} node={name} chosen={selectedAppKey} choose={selectApp} />
             </section>
           );
         })}
@@ -99,7 +99,7 @@ export function Servers({ cluster, members }: ServersProps) {
           </section>
         ))}
       </div>
-      <Traffic apps={apps} chosen={chosen} choose={choose} />
+      <Traffic apps={apps} chosen={selectedAppKey} choose={selectApp} />
       {members.failure !== undefined && <p class="quiet">{strings.servers.noMembers}</p>}
     </>
   );

@@ -22,7 +22,8 @@ const stateTones = {
   failed: "bad",
 } as const;
 
-const start = (request: object) => read<Upgrade>(upgradePath, { method: "POST", body: JSON.stringify(request) });
+const requestUpgrade = (request: object) =>
+  read<Upgrade>(upgradePath, { method: "POST", body: JSON.stringify(request) });
 
 export function UpgradePage({ nowMs }: ViewProps) {
   const versions = versionsOf(useNodes().items);
@@ -31,18 +32,19 @@ export function UpgradePage({ nowMs }: ViewProps) {
   // restart before the next poll.
   const [started, setStarted] = useState<{ readonly upgrade: Upgrade; readonly replaces: string | undefined }>();
   const upgrade = started !== undefined && started.replaces === value?.upgrade?.id ? started.upgrade : value?.upgrade;
-  const begin = async (request: object) => setStarted({ upgrade: await start(request), replaces: value?.upgrade?.id });
+  const begin = async (request: object) =>
+    setStarted({ upgrade: await requestUpgrade(request), replaces: value?.upgrade?.id });
   const isBusy = upgrade !== undefined && isRunning(upgrade);
   const [hasRun, setHasRun] = useState(false);
   useEffect(() => setHasRun((before) => before || isBusy), [isBusy]);
-  const rollback = useAction();
-  const rollBack = async ({ version }: Upgrade) => {
+  const rollbackAction = useAction();
+  const confirmRollback = async ({ version }: Upgrade) => {
     if (await confirmAction({ title: text.rollbackTitle(version), text: text.rollbackText, verb: text.rollback }))
-      await rollback.run(() => begin({ rollback: true, skipBackup: upgrade?.backup === undefined }));
+      await rollbackAction.run(() => begin({ rollback: true, skipBackup: upgrade?.backup === undefined }));
   };
   const canRollBack =
     upgrade?.archive !== undefined || upgrade?.phase === "failed" || upgrade?.nodes.some(({ skipped }) => skipped);
-  const hasChanged = upgrade?.nodes.some(({ state }) => state === "done" || upgrade.archive === undefined);
+  const hasChangedNodes = upgrade?.nodes.some(({ state }) => state === "done" || upgrade.archive === undefined);
   return (
     <>
       <PageHeader
@@ -55,14 +57,19 @@ export function UpgradePage({ nowMs }: ViewProps) {
             {text.reload}
           </button>
         )}
-        {upgrade !== undefined && !isBusy && canRollBack && hasChanged && (
-          <button type="button" class="danger" disabled={rollback.isBusy} onClick={() => rollBack(upgrade)}>
+        {upgrade !== undefined && !isBusy && canRollBack && hasChangedNodes && (
+          <button
+            type="button"
+            class="danger"
+            disabled={rollbackAction.isBusy}
+            onClick={() => confirmRollback(upgrade)}
+          >
             {text.rollback}
           </button>
         )}
       </PageHeader>
       {isBusy && failure !== undefined ? <Notice tone="info">{text.restarting}</Notice> : <Failure failure={failure} />}
-      <Failure failure={rollback.failure} />
+      <Failure failure={rollbackAction.failure} />
       {upgrade !== undefined && <Progress upgrade={upgrade} nowMs={nowMs} />}
       {value !== undefined && !isBusy && <UpgradeForm begin={begin} />}
     </>

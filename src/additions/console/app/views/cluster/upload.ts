@@ -4,7 +4,7 @@ import { archivePath, chunkBytes } from "../../../../upgrade/paths.ts";
 import { read } from "../../api.ts";
 import { strings } from "./strings.ts";
 
-const text = strings.upgrade;
+const messages = strings.upgrade;
 
 /**
  * Computes and returns the archive's SHA-256 checksum. Throws if it differs from the pasted checksum, or from the
@@ -12,16 +12,17 @@ const text = strings.upgrade;
  */
 export async function verifyArchive(archive: File, sums: File | undefined, pasted: string): Promise<string> {
   const { name, size } = archive;
-  if (size === 0 || size > 2 ** 30) throw new Error(text.tooLarge(name));
-  if (sums !== undefined && sums.size > 2 ** 20) throw new Error(text.tooLarge(sums.name));
-  const typed = /^\s*([0-9a-f]{64})(\s|$)/i.exec(pasted)?.[1]?.toLowerCase();
-  if (typed === undefined && (sums === undefined || pasted.trim() !== "")) throw new Error(text.noChecksum(name));
-  const listed = sums && checksumInList(await sums.text(), name);
-  if (sums !== undefined && listed === undefined) throw new Error(text.notListed(name));
+  if (size === 0 || size > 2 ** 30) throw new Error(messages.tooLarge(name));
+  if (sums !== undefined && sums.size > 2 ** 20) throw new Error(messages.tooLarge(sums.name));
+  const pastedChecksum = /^\s*([0-9a-f]{64})(\s|$)/i.exec(pasted)?.[1]?.toLowerCase();
+  if (pastedChecksum === undefined && (sums === undefined || pasted.trim() !== ""))
+    throw new Error(messages.noChecksum(name));
+  const listedChecksum = sums && checksumInList(await sums.text(), name);
+  if (sums !== undefined && listedChecksum === undefined) throw new Error(messages.notListed(name));
   const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", await archive.arrayBuffer()));
   const actual = Array.from(digest, (byte) => byte.toString(16).padStart(2, "0")).join("");
-  for (const expected of [typed, listed])
-    if (expected !== undefined && expected !== actual) throw new Error(text.damaged(name, actual, expected));
+  for (const expected of [pastedChecksum, listedChecksum])
+    if (expected !== undefined && expected !== actual) throw new Error(messages.damaged(name, actual, expected));
   return actual;
 }
 

@@ -57,7 +57,7 @@ type SavedClaim = BackupContentsSummary["claims"][number];
 
 function Namespace({ access, namespace }: { readonly access: BackupAccess; readonly namespace: string }) {
   const { value, failure } = useQuery<BackupContentsSummary>("backups/contents", { ...access, namespace });
-  const [browsed, setBrowsed] = useState<SavedClaim>();
+  const [openClaim, setOpenClaim] = useState<SavedClaim>();
   const [scope, setScope] = useState<RestoreScope>();
   if (value === undefined)
     return failure === undefined ? <p class="loading">{strings.loading}</p> : <Failure failure={failure} />;
@@ -81,7 +81,7 @@ function Namespace({ access, namespace }: { readonly access: BackupAccess; reado
                 <Badge tone={claim.hasData ? "good" : "warning"}>{claim.hasData ? text.saved : text.notSaved}</Badge>
                 {claim.warnings.length > 0 && <small class="problem">{claim.warnings.join("; ")}</small>}
               </span>
-              <button type="button" disabled={!claim.hasData} onClick={() => setBrowsed(claim)}>
+              <button type="button" disabled={!claim.hasData} onClick={() => setOpenClaim(claim)}>
                 {text.files}
               </button>
               <button
@@ -96,12 +96,12 @@ function Namespace({ access, namespace }: { readonly access: BackupAccess; reado
           ))}
         </ul>
       </Card>
-      {browsed !== undefined && (
+      {openClaim !== undefined && (
         <Files
-          key={browsed.name}
+          key={openClaim.name}
           access={access}
-          claim={browsed}
-          restore={(path) => setScope({ namespace, claim: browsed.name, path })}
+          claim={openClaim}
+          restore={(path) => setScope({ namespace, claim: openClaim.name, path })}
         />
       )}
       <Card title={text.objects(objects.length)}>
@@ -122,7 +122,7 @@ function Files({ access, claim, restore }: FilesProps) {
   const request = { ...access, volume: claim.volume, path: directory || undefined };
   const { value, failure } = useQuery<FileListing>("backups/files", request);
   const entries = value?.entries.toSorted((a, b) => Number(b.type === "dir") - Number(a.type === "dir")) ?? [];
-  const [shown, more] = useShowMore(entries, 50);
+  const [visibleEntries, showMoreButton] = useShowMore(entries, 50);
   const parts = directory === "" ? [] : directory.split("/");
   return (
     <Card title={text.filesOf(claim.name)}>
@@ -140,7 +140,7 @@ function Files({ access, claim, restore }: FilesProps) {
       {value === undefined && failure === undefined && <p class="loading">{strings.loading}</p>}
       {value?.entries.length === 0 && <p class="quiet">{text.emptyDirectory}</p>}
       <ul class="entries">
-        {shown.map(({ path, type, bytes }) => {
+        {visibleEntries.map(({ path, type, bytes }) => {
           const name = path.slice(path.lastIndexOf("/") + 1);
           return (
             <li key={path}>
@@ -162,7 +162,7 @@ function Files({ access, claim, restore }: FilesProps) {
           );
         })}
       </ul>
-      {more}
+      {showMoreButton}
       {value !== undefined && value.omitted > 0 && <p class="quiet">{text.omitted(value.omitted)}</p>}
     </Card>
   );

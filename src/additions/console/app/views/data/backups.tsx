@@ -20,7 +20,7 @@ export const localTime = (time: string) =>
 
 export function Backups({ nowMs }: ViewProps) {
   const { value: overview, failure, refresh } = useBackups(10_000);
-  const running = useJobs(["backup", "restore"], refresh);
+  const jobsState = useJobs(["backup", "restore"], refresh);
   const action = useAction();
   if (overview === undefined)
     return failure === undefined ? <p class="loading">{strings.loading}</p> : <Failure failure={failure} />;
@@ -32,7 +32,7 @@ export function Backups({ nowMs }: ViewProps) {
           {notice}
         </Notice>
       ))}
-      <JobCards jobs={running.jobs} nowMs={nowMs} />
+      <JobCards jobs={jobsState.jobs} nowMs={nowMs} />
     </>
   );
   if (schedule === undefined)
@@ -50,7 +50,7 @@ export function Backups({ nowMs }: ViewProps) {
   const tone = backupsTone(overview);
   const last = backups[0]?.created ?? overview.last;
   const dueMs = Date.parse(due ?? "") - nowMs;
-  const isBusy = action.isBusy || running.jobs.some(({ kind, state }) => kind === "backup" && state === "running");
+  const isBusy = action.isBusy || jobsState.jobs.some(({ kind, state }) => kind === "backup" && state === "running");
   return (
     <>
       <dl class="facts">
@@ -67,7 +67,7 @@ export function Backups({ nowMs }: ViewProps) {
           type="button"
           class="primary"
           disabled={isBusy}
-          onClick={() => action.run(() => send("POST", "backups").then(running.refresh))}
+          onClick={() => action.run(() => send("POST", "backups").then(jobsState.refresh))}
         >
           <Icon name="backup" />
           {text.now}
@@ -89,7 +89,7 @@ export function Backups({ nowMs }: ViewProps) {
 }
 
 function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
-  const [shown, more] = useShowMore(backups, 15);
+  const [visibleBackups, showMoreButton] = useShowMore(backups, 15);
   const keptBeyondPolicy = backups.filter(({ keptBecause }) => keptBecause !== undefined);
   const [, type, contents, archive] = text.columns;
   return (
@@ -97,7 +97,7 @@ function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
       <table class="data">
         <TableHead names={text.columns} />
         <tbody>
-          {shown.map(({ name, created, bytes, isScheduled, hasVolumeData, keptBecause }) => (
+          {visibleBackups.map(({ name, created, bytes, isScheduled, hasVolumeData, keptBecause }) => (
             <tr key={name}>
               <td>
                 <time dateTime={created}>{localTime(created)}</time>
@@ -113,7 +113,7 @@ function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
           ))}
         </tbody>
       </table>
-      {more}
+      {showMoreButton}
       {keptBeyondPolicy.length > 0 && (
         <>
           <p class="quiet">{text.keptNote}</p>

@@ -15,7 +15,7 @@ const tones = { running: "info", succeeded: "good", incomplete: "warning", faile
 const dayMs = 86_400_000;
 
 /** Polls the jobs of the given kinds, newest first. Calls `onFinished` whenever a job stops running. */
-export function useJobs(kinds: readonly DataJob["kind"][], finished: () => void) {
+export function useJobs(kinds: readonly DataJob["kind"][], onFinished: () => void) {
   const [everyMs, setEveryMs] = useState(10_000);
   const { value, refresh } = usePolled<{ readonly items: readonly DataJob[] }>(`${dataPath}/jobs`, everyMs);
   const jobs = (value?.items ?? [])
@@ -26,7 +26,7 @@ export function useJobs(kinds: readonly DataJob["kind"][], finished: () => void)
   const [knownFinishedIds, setKnownFinishedIds] = useState(finishedIds);
   useEffect(() => setEveryMs(isRunning ? 1000 : 10_000), [isRunning]);
   useEffect(() => {
-    if (knownFinishedIds !== undefined && finishedIds !== undefined && finishedIds !== knownFinishedIds) finished();
+    if (knownFinishedIds !== undefined && finishedIds !== undefined && finishedIds !== knownFinishedIds) onFinished();
     setKnownFinishedIds(finishedIds);
   }, [finishedIds]);
   return { jobs, refresh };

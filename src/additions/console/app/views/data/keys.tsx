@@ -82,7 +82,7 @@ interface KeyPromptProps {
 }
 
 export function KeyPrompt({ reason, wasRejected, submit }: KeyPromptProps) {
-  const [pasted, setPasted] = useState("");
+  const [pastedKey, setPastedKey] = useState("");
   const [error, setError] = useState<string>();
   const choose = async (file: File | undefined) => {
     if (file === undefined) return;
@@ -92,7 +92,7 @@ export function KeyPrompt({ reason, wasRejected, submit }: KeyPromptProps) {
   const unlock = (event: SubmitEvent) => {
     event.preventDefault();
     // Extract the key, because a key file that is pasted into this single-line input loses its line breaks.
-    submit(/AGE-SECRET-KEY-[0-9A-Z-]+/.exec(pasted)?.[0] ?? pasted);
+    submit(/AGE-SECRET-KEY-[0-9A-Z-]+/.exec(pastedKey)?.[0] ?? pastedKey);
   };
   return (
     <Card title={text.title}>
@@ -106,8 +106,8 @@ export function KeyPrompt({ reason, wasRejected, submit }: KeyPromptProps) {
             type="password"
             autocomplete="off"
             required
-            value={pasted}
-            onInput={({ currentTarget }) => setPasted(currentTarget.value)}
+            value={pastedKey}
+            onInput={({ currentTarget }) => setPastedKey(currentTarget.value)}
           />
         </Field>
         <button type="submit" class="primary">

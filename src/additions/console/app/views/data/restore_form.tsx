@@ -22,7 +22,7 @@ interface RestoreFormProps {
 }
 
 /** For each safety check that can be overridden, the text by which the server's error suggests the override. */
-const overrides = {
+const overrideHints = {
   allowMixed: "add --allow-mixed",
   allowSecondWriter: "add --allow-second-writer",
   allowNewUsers: "add --allow-new-users",
@@ -52,7 +52,7 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
       : { beside: text.beside, inPlace: text.inPlace };
   const [mode, setMode] = useState(claim === undefined ? "missing" : "beside");
   const [newName, setNewName] = useState(`${claim ?? namespace}-restored`);
-  const [previewed, setPreviewed] = useState<RestorePreview & { readonly choice: string }>();
+  const [lastPreview, setLastPreview] = useState<RestorePreview & { readonly choice: string }>();
   const [allowed, setAllowed] = useState({
     allowMixed: false,
     allowSecondWriter: false,
@@ -69,16 +69,16 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
   };
   const settingsKey = `${mode} ${newName} ${Object.values(allowed)}`;
   // A preview is valid only for the settings that it was computed with.
-  const preview = previewed?.choice === settingsKey ? previewed : undefined;
+  const preview = lastPreview?.choice === settingsKey ? lastPreview : undefined;
   const subject = [path, claim && `volume ${claim}`].filter(Boolean).join(" in ") || `namespace ${namespace}`;
   const showPreview = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () =>
-      setPreviewed({ ...(await send<RestorePreview>("POST", "backups/preview", request)), choice: settingsKey }),
+      setLastPreview({ ...(await send<RestorePreview>("POST", "backups/preview", request)), choice: settingsKey }),
     );
   };
   const restore = async ({ origin, warnings, created, claims }: RestorePreview) => {
-    const replaces = claims.some(({ action }) => action === "replace");
+    const replacesData = claims.some(({ action }) => action === "replace");
     const lines = [
       ...[origin, ...warnings].map((line) => `${line}.`),
       ...(created.length > 0 ? [`${text.created(created.length)}.`] : []),
@@ -88,8 +88,8 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
       title: text.confirm(subject),
       text: lines.join("\n\n"),
       verb: text.verb,
-      typeToConfirm: replaces ? (claim ?? namespace) : undefined,
-      button: replaces ? "danger" : "primary",
+      typeToConfirm: replacesData ? (claim ?? namespace) : undefined,
+      button: replacesData ? "danger" : "primary",
     });
     if (isConfirmed && (await run(() => send("POST", "backups/restore", request))))
       location.hash = linkTo("data", "backups");
@@ -112,7 +112,7 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
         {(["allowMixed", "allowSecondWriter", "allowNewUsers", "fromOtherCluster"] as const).map(
           (name) =>
             // Show the checkbox that overrides a safety check only after a server error has suggested its flag.
-            (allowed[name] || failure?.message.includes(overrides[name])) && (
+            (allowed[name] || failure?.message.includes(overrideHints[name])) && (
               <Choice key={name} checked={allowed[name]} set={() => setAllowed({ ...allowed, [name]: !allowed[name] })}>
                 {text[name]}
               </Choice>

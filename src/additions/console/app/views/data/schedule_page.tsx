@@ -69,14 +69,19 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
   });
   const isBucket = values.type === "bucket";
   const hasKey = key === undefined ? current !== undefined : key.isStored;
-  const change = async (request: () => Promise<unknown>) => {
+  const submitAndGoBack = async (request: () => Promise<unknown>) => {
     if (await run(request)) location.hash = backupsLink;
   };
   const save = async (event: SubmitEvent) => {
     event.preventDefault();
-    const question = { title: text.changeTitle, text: text.changeText, verb: text.save, button: "primary" } as const;
-    if (!hasKey || (current !== undefined && !(await confirmAction(question)))) return;
-    await change(async () => send("PUT", "backups/schedule", requestOf(await readSchedule())));
+    const confirmation = {
+      title: text.changeTitle,
+      text: text.changeText,
+      verb: text.save,
+      button: "primary",
+    } as const;
+    if (!hasKey || (current !== undefined && !(await confirmAction(confirmation)))) return;
+    await submitAndGoBack(async () => send("PUT", "backups/schedule", requestOf(await readSchedule())));
   };
   /**
    * Builds the save request. The API replaces the whole schedule, so unedited fields are taken from the latest stored
@@ -99,16 +104,16 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
     const savesVolumes = volumes === current?.volumes ? (latest?.volumes ?? volumes) : volumes;
     // Omit the optional fields unless they are needed, because a server on an earlier release rejects unknown fields.
     const bindMountsToSend = current === undefined ? (bindMounts ?? true) : bindMounts;
-    const choices = {
+    const optionalFields = {
       bindMounts: savesVolumes ? bindMountsToSend : undefined,
       acceptMissing: acceptMissing || undefined,
     };
-    return { ...destination, ...choices, schedule, retention, volumes: savesVolumes, recipient: key?.recipient };
+    return { ...destination, ...optionalFields, schedule, retention, volumes: savesVolumes, recipient: key?.recipient };
   };
   const turnOff = async () => {
     const consequences = text.offText(current?.recipients === undefined);
     if (await confirmAction({ title: text.offTitle, text: consequences, verb: text.off }))
-      await change(() => send("DELETE", "backups/schedule"));
+      await submitAndGoBack(() => send("DELETE", "backups/schedule"));
   };
   return (
     <form onSubmit={save}>

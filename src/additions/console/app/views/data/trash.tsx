@@ -25,11 +25,11 @@ export function Trash({ namespace, nowMs }: ViewProps) {
   const isDisabled = isBusy || jobs.some(({ state }) => state === "running");
   const undelete = async ({ id, name, kind }: TrashItem) => {
     const options = { replace: false, partial: false, allowMixed: false };
-    const forNamespace = kind === "namespace" ? (["allowSecondWriter", "allowNewUsers"] as const) : [];
+    const namespaceOptions = kind === "namespace" ? (["allowSecondWriter", "allowNewUsers"] as const) : [];
     const question = (
       <>
         <p>{text.undeleteText}</p>
-        {(["replace", "partial", "allowMixed", ...forNamespace] as const).map((option) => (
+        {(["replace", "partial", "allowMixed", ...namespaceOptions] as const).map((option) => (
           <Choice key={option} set={(checked) => Object.assign(options, { [option]: checked })}>
             {text[option]}
           </Choice>

@@ -67,7 +67,7 @@ interface VolumeTableProps {
 }
 
 export function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) {
-  const [shown, more] = useShowMore(volumes, 100);
+  const [visibleVolumes, showMoreButton] = useShowMore(volumes, 100);
   if (volumes.length === 0)
     return (
       <Empty icon="volume" title={text.none}>
@@ -75,18 +75,20 @@ export function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) 
       </Empty>
     );
   const [, app, used, node, storageClass, replica, backup] = text.columns;
-  const unsaved = volumes.filter((each) => !each.lastGoodBackup && each.lastBackupResult !== "excluded").length;
+  const neverBackedUpCount = volumes.filter(
+    (each) => !each.lastGoodBackup && each.lastBackupResult !== "excluded",
+  ).length;
   return (
     <>
-      {unsaved > 0 && (
+      {neverBackedUpCount > 0 && (
         <Notice tone="warning">
-          {text.neverSaved(unsaved)} <a href={linkTo("data", "backups")}>{text.toBackups}</a>
+          {text.neverSaved(neverBackedUpCount)} <a href={linkTo("data", "backups")}>{text.toBackups}</a>
         </Notice>
       )}
       <table class="data">
         <TableHead names={text.columns.filter((name) => appsOf !== undefined || name !== app)} />
         <tbody>
-          {shown.map((volume) => (
+          {visibleVolumes.map((volume) => (
             <tr key={volume.name}>
               <td>
                 <b>{volume.claim ?? volume.name}</b>{" "}
@@ -122,7 +124,7 @@ export function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) 
           ))}
         </tbody>
       </table>
-      {more}
+      {showMoreButton}
     </>
   );
 }

@@ -22,19 +22,19 @@ interface NewObject {
 /** The page #/create/GROUP/PLURAL, which creates an object from a YAML template. */
 export function CreateObject({ rest, namespace = "default" }: ViewProps) {
   const [group, plural] = [rest[0] || "apps/v1", rest[1] || "deployments"];
-  const { kinds: all, isLoaded, failure } = useKinds();
-  const kinds = all.filter(({ verbs }) => verbs.includes("create"));
-  const chosen = kinds.find((kind) => kind.group === group && kind.plural === plural);
+  const { kinds: servedKinds, isLoaded, failure } = useKinds();
+  const kinds = servedKinds.filter(({ verbs }) => verbs.includes("create"));
+  const selectedKind = kinds.find((kind) => kind.group === group && kind.plural === plural);
   return (
     <>
       <PageHeader title={texts.title} back={{ title: texts.objects, href: linkTo("browse", group, plural) }}>
         <KindSelect route="create" kinds={kinds} group={group} plural={plural} />
       </PageHeader>
       <Failure failure={failure} />
-      {chosen === undefined ? (
+      {selectedKind === undefined ? (
         isLoaded && <Notice tone="warning">{texts.unknown(plural)}</Notice>
       ) : (
-        <Draft key={`${group} ${plural}`} kind={chosen} namespace={namespace} />
+        <Draft key={`${group} ${plural}`} kind={selectedKind} namespace={namespace} />
       )}
     </>
   );

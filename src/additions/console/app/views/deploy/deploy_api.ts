@@ -16,11 +16,11 @@ import { decodeValue, type Store } from "../../model/settings/entries.ts";
 import { followRun } from "./run_stream.ts";
 import { strings } from "./strings.ts";
 
-export const tooLarge = () => new Error(strings.file.tooLarge(maxRequestBytes / 1000));
+export const tooLargeError = () => new Error(strings.file.tooLarge(maxRequestBytes / 1000));
 
 function bodyOf(request: object): string {
   const body = JSON.stringify(request);
-  if (new Blob([body]).size > maxRequestBytes) throw tooLarge();
+  if (new Blob([body]).size > maxRequestBytes) throw tooLargeError();
   return body;
 }
 
@@ -29,26 +29,30 @@ const query = async <T>(action: string, request: object) =>
 
 export const inspectFiles = (request: DeployRequest) => query<Inspection>("inspect", request);
 
-const idsOf = (preview: Preview | undefined) => preview?.hazards.map(({ id }) => id) ?? [];
+const hazardIdsOf = (preview: Preview | undefined) => preview?.hazards.map(({ id }) => id) ?? [];
 
 /**
  * Requests a preview as if the user had confirmed every hazard (a risk, such as data loss, that needs confirmation).
  * Any problems that remain in the result cannot be overridden.
  */
-async function previewConfirmed<T>(action: string, request: object, previewOf: (response: T) => Preview | undefined) {
+async function previewWithHazardsConfirmed<T>(
+  action: string,
+  request: object,
+  previewOf: (response: T) => Preview | undefined,
+) {
   const response = await query<T>(action, request);
-  const allow = idsOf(previewOf(response));
+  const allow = hazardIdsOf(previewOf(response));
   return allow.length === 0 ? response : query<T>(action, { ...request, allow });
 }
 
 export const previewFiles = (request: DeployRequest) =>
-  previewConfirmed<PreviewResponse>("preview", request, ({ preview }) => preview);
+  previewWithHazardsConfirmed<PreviewResponse>("preview", request, ({ preview }) => preview);
 
 export const previewRemoval = (request: RemovalRequest) =>
-  previewConfirmed<Preview>("preview-removal", request, (preview) => preview);
+  previewWithHazardsConfirmed<Preview>("preview-removal", request, (preview) => preview);
 
 /** Returns the request fields that tell the server which preview, and which of its hazards, the user has confirmed. */
-export const confirmationOf = (preview: Preview) => ({ digest: preview.digest, allow: idsOf(preview) });
+export const confirmationOf = (preview: Preview) => ({ digest: preview.digest, allow: hazardIdsOf(preview) });
 
 export const applyFiles = async (request: DeployRequest, onEvents: (events: readonly ApplyEvent[]) => void) =>
   followRun("apply", bodyOf(request), onEvents);
@@ -57,11 +61,11 @@ export const applyFiles = async (request: DeployRequest, onEvents: (events: read
  * Returns the API path of the Secret that stores a project's deployed files. Underscores in the project's name become
  * hyphens.
  */
-export const savedPath = (namespace: string, name: string) =>
+export const savedFilesSecretPath = (namespace: string, name: string) =>
   pathOf("v1", "secrets", namespace, savedFilesSecret(name.replaceAll("_", "-")));
 
 /** Parses a key of the Secret as JSON. Undefined if the key is missing, or is not valid JSON. */
-export function savedJson({ data }: Store, key: string): unknown {
+export function parseSavedJson({ data }: Store, key: string): unknown {
   try {
     return JSON.parse(decodeValue("Secret", data?.[key] ?? "") ?? "");
   } catch {
@@ -71,7 +75,7 @@ export function savedJson({ data }: Store, key: string): unknown {
 
 export function savedRequestOf(secret: Store): DeployRequest | undefined {
   // Check only the files here. The server validates the rest when the request is sent again.
-  const request = savedJson(secret, savedRequestKey) as DeployRequest | undefined;
+  const request = parseSavedJson(secret, savedRequestKey) as DeployRequest | undefined;
   const files = request?.files;
   return Array.isArray(files) && files[0] && files.every((file) => typeof file?.path === "string")
     ? request
@@ -79,7 +83,7 @@ export function savedRequestOf(secret: Store): DeployRequest | undefined {
 }
 
 export async function readSavedRequest(namespace: string, name: string): Promise<DeployRequest> {
-  const request = savedRequestOf(await read<Store>(savedPath(namespace, name)));
+  const request = savedRequestOf(await read<Store>(savedFilesSecretPath(namespace, name)));
   if (request === undefined) throw new Error(strings.file.notSaved(name));
   return request;
 }

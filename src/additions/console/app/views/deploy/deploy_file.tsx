@@ -79,11 +79,13 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
       const response = await previewFiles({ ...request, recreate });
       const { preview, problem = "", variables } = response;
       const wasShown = (name: string) => inspection?.variables.some((one) => one.name === name);
-      const isNew = variables.some((one) => lacksValue(one) && !wasShown(one.name) && !request.variables?.[one.name]);
+      const foundNewVariables = variables.some(
+        (one) => lacksValue(one) && !wasShown(one.name) && !request.variables?.[one.name],
+      );
       setInspection(response);
-      setHasNewVariables(isNew);
+      setHasNewVariables(foundNewVariables);
       if (preview === undefined || preview.problems.length > 0) setProblems(preview?.problems ?? [problem]);
-      else if (!isNew || recreate)
+      else if (!foundNewVariables || recreate)
         setPlan({ request: { ...request, ...requestOf(merged, variables, latest.variables), recreate }, preview });
     });
   };
@@ -221,12 +223,12 @@ function SavedList({ namespace }: { readonly namespace: string | undefined }) {
   return (
     <Card title={texts.saved}>
       <div class="buttons">
-        {items.map(({ metadata: { namespace: where, labels } }) => {
+        {items.map(({ metadata: { namespace: secretNamespace, labels } }) => {
           const name = labels[savedFilesLabel] ?? "";
           return (
-            <a key={`${where}/${name}`} class="button" href={linkTo("deploy", "file", where, name)}>
+            <a key={`${secretNamespace}/${name}`} class="button" href={linkTo("deploy", "file", secretNamespace, name)}>
               <Icon name="edit" />
-              {texts.edit(where === name ? name : `${name} (${where})`)}
+              {texts.edit(secretNamespace === name ? name : `${name} (${secretNamespace})`)}
             </a>
           );
         })}

@@ -17,7 +17,7 @@ import { type Plan, Review } from "./review.tsx";
 import { strings } from "./strings.ts";
 
 const { image: texts } = strings;
-const path = "app.json";
+const manifestPath = "app.json";
 
 export function DeployImage({ namespace = "", nowMs }: ViewProps) {
   const [form, setForm] = useState<ImageForm>({ ...emptyImageForm, namespace });
@@ -32,17 +32,18 @@ export function DeployImage({ namespace = "", nowMs }: ViewProps) {
     const formErrors = imageErrors(form);
     setErrors(formErrors);
     setProblems([]);
-    const [invalid] = Object.keys(formErrors);
-    if (invalid !== undefined) return event.currentTarget.querySelector<HTMLElement>(`[name=${invalid}]`)?.focus();
+    const [firstInvalidField] = Object.keys(formErrors);
+    if (firstInvalidField !== undefined)
+      return event.currentTarget.querySelector<HTMLElement>(`[name=${firstInvalidField}]`)?.focus();
     void action.run(async () => {
       const text = JSON.stringify({ apiVersion: "v1", kind: "List", items: imageObjects(form) });
-      const request = { files: [{ path, text }], namespace: form.namespace.trim() };
+      const request = { files: [{ path: manifestPath, text }], namespace: form.namespace.trim() };
       const { preview, problem = "" } = await previewFiles(request);
       const previewProblems = preview?.problems ?? [problem];
       if (preview?.changes.some(({ object, action: verb }) => object.kind === "Deployment" && verb !== "create"))
         setProblems([texts.exists(appNameOf(form), preview.namespace)]);
       else if (preview === undefined || previewProblems.length > 0)
-        setProblems(previewProblems.map((one) => one.replace(`${path}, line 1: `, "")));
+        setProblems(previewProblems.map((one) => one.replace(`${manifestPath}, line 1: `, "")));
       else setPlan({ request, preview });
     });
   };

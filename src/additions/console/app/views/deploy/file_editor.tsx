@@ -4,7 +4,7 @@ import { type Inspection, maxRequestBytes, type RequestFile } from "../../../../
 import { Card, Failure } from "../../components.tsx";
 import { baseName, emptyFileForm, fileName, uploadedFile, withFiles } from "../../model/deploy/file_form.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
-import { tooLarge } from "./deploy_api.ts";
+import { tooLargeError } from "./deploy_api.ts";
 import { plainTextInputProps } from "./preview_button.tsx";
 import { strings } from "./strings.ts";
 
@@ -20,24 +20,24 @@ const { file: texts } = strings;
 
 /** The pasted and uploaded files, one of which is shown for editing. */
 export function FileEditor({ files, selected, inspection, textarea, change }: FileEditorProps) {
-  const uploading = useAction();
+  const uploadAction = useAction();
   const file = files[selected] ?? { path: "", text: "" };
-  const isPasted = files.length === 1 && file.path === "";
+  const isSinglePastedFile = files.length === 1 && file.path === "";
   const edit = (fields: Partial<RequestFile>, index = selected) =>
     change(
       files.map((one, at) => (at === index ? { ...one, ...fields } : one)),
       index,
     );
-  const add = (added: readonly RequestFile[]) => {
-    const all = withFiles(files, added);
-    const shown = added.find(({ path }) => /compose\.ya?ml$/.test(path)) ?? added[0];
-    if (shown !== undefined) change(all, all.indexOf(shown));
+  const add = (newFiles: readonly RequestFile[]) => {
+    const all = withFiles(files, newFiles);
+    const fileToShow = newFiles.find(({ path }) => /compose\.ya?ml$/.test(path)) ?? newFiles[0];
+    if (fileToShow !== undefined) change(all, all.indexOf(fileToShow));
   };
-  const upload = (chosen: readonly File[]) =>
-    uploading.run(async () => {
+  const upload = (chosenFiles: readonly File[]) =>
+    uploadAction.run(async () => {
       const pathOf = (one: File) => one.webkitRelativePath.replace(/^[^/]*\//, "") || one.name;
-      const filesToUpload = chosen.filter((one) => !/(^|\/)(\.git|node_modules)\//.test(pathOf(one)));
-      if (filesToUpload.reduce((sum, { size }) => sum + size, 0) > maxRequestBytes) throw tooLarge();
+      const filesToUpload = chosenFiles.filter((one) => !/(^|\/)(\.git|node_modules)\//.test(pathOf(one)));
+      if (filesToUpload.reduce((sum, { size }) => sum + size, 0) > maxRequestBytes) throw tooLargeError();
       add(
         await Promise.all(
           filesToUpload.map(async (one) => uploadedFile(pathOf(one), new Uint8Array(await one.arrayBuffer()))),
@@ -48,7 +48,7 @@ export function FileEditor({ files, selected, inspection, textarea, change }: Fi
     const names = files.map(fileName);
     add([{ path: names.includes(".env") ? `file-${files.length + 1}` : ".env", text: "" }]);
   };
-  const unused = inspection?.unusedFiles ?? [];
+  const unusedPaths = inspection?.unusedFiles ?? [];
   return (
     <Card
       title={texts.files}
@@ -56,21 +56,21 @@ export function FileEditor({ files, selected, inspection, textarea, change }: Fi
         <>
           <UploadButton title={texts.upload} upload={upload} />
           <UploadButton title={texts.uploadDirectory} upload={upload} isDirectory />
-          <button type="button" disabled={isPasted && !file.text?.trim()} onClick={create}>
+          <button type="button" disabled={isSinglePastedFile && !file.text?.trim()} onClick={create}>
             <Icon name="plus" />
             {texts.newFile}
           </button>
         </>
       }
     >
-      <Failure failure={uploading.failure} />
-      {!isPasted && (
+      <Failure failure={uploadAction.failure} />
+      {!isSinglePastedFile && (
         <div class="bar file-list">
           {files.map((one, at) => (
             <button key={at} type="button" aria-pressed={at === selected} onClick={() => change(files, at)}>
               <Icon name="file" />
               {fileName(one)}
-              {!inspection?.problem && unused.includes(fileName(one)) && <small>{texts.unused}</small>}
+              {!inspection?.problem && unusedPaths.includes(fileName(one)) && <small>{texts.unused}</small>}
             </button>
           ))}
         </div>
@@ -82,8 +82,8 @@ export function FileEditor({ files, selected, inspection, textarea, change }: Fi
           <textarea
             {...plainTextInputProps}
             ref={textarea}
-            aria-label={isPasted ? texts.pasted : texts.contents(fileName(file))}
-            placeholder={isPasted ? texts.placeholder : undefined}
+            aria-label={isSinglePastedFile ? texts.pasted : texts.contents(fileName(file))}
+            placeholder={isSinglePastedFile ? texts.placeholder : undefined}
             rows={16}
             wrap="off"
             value={file.text.replaceAll(/\r\n?/g, "\n")}
@@ -91,7 +91,7 @@ export function FileEditor({ files, selected, inspection, textarea, change }: Fi
           />
         </div>
       )}
-      {!isPasted && (
+      {!isSinglePastedFile && (
         <div class="file-name">
           <Field label={texts.fileName} hint={texts.fileNameHint}>
             <input
@@ -113,12 +113,17 @@ export function FileEditor({ files, selected, inspection, textarea, change }: Fi
       {inspection !== undefined && inspection.missingFiles.length > 0 && (
         <Notice tone="info">
           {inspection.missingFiles.map((path) => {
-            const match = files.findIndex((one) => unused.includes(one.path) && baseName(one.path) === baseName(path));
+            const sameNameIndex = files.findIndex(
+              (one) => unusedPaths.includes(one.path) && baseName(one.path) === baseName(path),
+            );
             return (
               <p key={path}>
                 {texts.missing(path)}{" "}
-                <button type="button" onClick={() => (match < 0 ? add([{ path, text: "" }]) : edit({ path }, match))}>
-                  {match < 0 ? texts.add(path) : texts.use(files[match]?.path ?? "")}
+                <button
+                  type="button"
+                  onClick={() => (sameNameIndex < 0 ? add([{ path, text: "" }]) : edit({ path }, sameNameIndex))}
+                >
+                  {sameNameIndex < 0 ? texts.add(path) : texts.use(files[sameNameIndex]?.path ?? "")}
                 </button>
               </p>
             );

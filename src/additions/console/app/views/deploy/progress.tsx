@@ -4,7 +4,7 @@ import { useCluster } from "../../cluster.ts";
 import { Card, Health } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
-import { type UnfinishedWorkload, unfinishedOf } from "../../model/deploy/rollouts.ts";
+import { type UnfinishedWorkload, unfinishedWorkloads } from "../../model/deploy/rollouts.ts";
 import { linkToProject } from "../../model/projects.ts";
 import { Icon, Notice } from "../../ui/index.ts";
 import { errorsOf, outcomeOf } from "./run_stream.ts";
@@ -53,7 +53,7 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back }:
       {isOk === undefined && (
         <Notice tone={isRunning ? "info" : "warning"}>{isRunning ? texts.running : texts.lost(remainingCount)}</Notice>
       )}
-      {isOk === true && <Result unfinished={preview.project === undefined ? unfinishedOf(objects, apps) : []} />}
+      {isOk === true && <Result unfinished={preview.project === undefined ? unfinishedWorkloads(objects, apps) : []} />}
       {(errors.length > 0 || isOk === false) && (
         <Notice tone="bad">
           <strong>{texts.failed}</strong>

@@ -45,7 +45,9 @@ export async function confirmAndRemove(removal: Removal): Promise<void> {
   // If the preview with volumes fails, for example because the user may not delete PVCs, offer to delete only the app.
   const trashVolumes = await previewOption(request, true).catch(() => keepVolumes);
   let chosen = trashVolumes;
-  const text = <Effects {...removal} keeping={keepVolumes} trashing={trashVolumes} choose={(one) => (chosen = one)} />;
+  const text = (
+    <RemovalEffects {...removal} keeping={keepVolumes} trashing={trashVolumes} choose={(one) => (chosen = one)} />
+  );
   const question = { title: texts.question[subject](name), verb: texts.verb[subject], typeToConfirm: name, text };
   if (!(await confirmAction(question))) return;
   const page = location.hash;
@@ -66,7 +68,7 @@ interface EffectsProps extends Removal {
   readonly choose: (choice: RemovalOption) => void;
 }
 
-function Effects({ source, helm, domains, keeping, trashing, choose }: EffectsProps) {
+function RemovalEffects({ source, helm, domains, keeping, trashing, choose }: EffectsProps) {
   const [choice, setChoice] = useState(trashing);
   const deletedBy = ({ preview }: RemovalOption) =>
     preview.changes.flatMap(({ action, object }) => (action === "delete" ? object : []));

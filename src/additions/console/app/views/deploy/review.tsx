@@ -57,10 +57,11 @@ export function Review({ request, preview, reverts, nowMs, back }: ReviewProps) 
     if (removed.length > 0 && !(await confirmAction(question))) return;
     setEvents([]);
     const hasStarted = await run(async () => {
-      const all = await applyFiles({ ...request, ...confirmationOf(preview) }, setEvents);
+      const allEvents = await applyFiles({ ...request, ...confirmationOf(preview) }, setEvents);
       // The server reported no result, for example because it restarted. Preview again to find out what is left to
       // apply.
-      if (outcomeOf(all) === undefined) setRemaining((await previewFiles(request).catch(() => undefined))?.preview);
+      if (outcomeOf(allEvents) === undefined)
+        setRemaining((await previewFiles(request).catch(() => undefined))?.preview);
     });
     if (!hasStarted) setEvents(undefined);
   };

@@ -9,7 +9,7 @@ import { ApiFailure, call } from "../../api.ts";
 import { linesOf } from "../../live_objects.ts";
 
 /** A stream that is silent for this long is reconnected. The server sends an empty line every 15 seconds. */
-const silenceMs = 40_000;
+const silenceTimeoutMs = 40_000;
 const retryMs = 1000;
 const maxRetries = 300;
 
@@ -28,8 +28,8 @@ export async function followRun(
   let hasStarted = false;
   for (let retries = 0; retries < maxRetries; retries++) {
     const abort = new AbortController();
-    const watchSilence = () => setTimeout(() => abort.abort(), silenceMs);
-    let timer = watchSilence();
+    const startSilenceTimer = () => setTimeout(() => abort.abort(), silenceTimeoutMs);
+    let timer = startSilenceTimer();
     try {
       // If the server has already received this start request, repeating it attaches to the existing run.
       const request = { method: "POST", signal: abort.signal, ...(hasStarted ? {} : { body }) };
@@ -38,7 +38,7 @@ export async function followRun(
       let received = 0;
       for await (const line of linesOf(response)) {
         clearTimeout(timer);
-        timer = watchSilence();
+        timer = startSilenceTimer();
         retries = 0;
         // Skip the events that were already received, because every response begins with the run's first event.
         if (line === "" || ++received <= events.length) continue;

@@ -25,13 +25,13 @@ function hintOf({ isNeeded, isInEnvFile, generate, fallback = "" }: Variable): s
 export function Variables({ variables, values, set }: VariablesProps) {
   const [isRevealed, setRevealed] = useState(false);
   if (variables.length === 0) return null;
-  const reveal = variables.some(({ name }) => isSecretName(name)) && (
+  const revealCheckbox = variables.some(({ name }) => isSecretName(name)) && (
     <label>
       <input type="checkbox" checked={isRevealed} onChange={() => setRevealed(!isRevealed)} /> {texts.showValues}
     </label>
   );
   return (
-    <Card title={texts.variables} actions={reveal}>
+    <Card title={texts.variables} actions={revealCheckbox}>
       <div class="fields variables">
         {variables
           .toSorted((a, b) => Number(lacksValue(b)) - Number(lacksValue(a)))

@@ -44,8 +44,8 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
   const { run, isBusy, failure } = useAction();
   const [notes, setNotes] = useState<readonly string[]>([]);
   const [source] = sources;
-  const stoppable = apps.filter(({ typeName }) => isEditable(typeName));
-  const isIdle = (app: App) => isAppStopped(app, cronJobs);
+  const stoppableApps = apps.filter(({ typeName }) => isEditable(typeName));
+  const isStopped = (app: App) => isAppStopped(app, cronJobs);
   const editLink = source ? linkTo("sources", source.name, "edit") : saved?.editLink;
   const redeploy = async () => {
     if (saved !== undefined) return location.assign(`${saved.editLink}/redeploy`);
@@ -53,14 +53,14 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
     if (!(await confirmAction({ title: strings.redeployTitle(name), text, verb: strings.redeploy, button: "primary" })))
       return;
     for (const one of sources) await requestSource("POST", [one.name, "sync"]);
-    const restartable = apps.filter(({ typeName }) => verbsOf(resourceOf(typeName), ["patch"]).includes("restart"));
-    if (!source) await forEachApp(restartable, (app) => rollOut(app, { patch: () => restartPatch(app) }));
+    const restartableApps = apps.filter(({ typeName }) => verbsOf(resourceOf(typeName), ["patch"]).includes("restart"));
+    if (!source) await forEachApp(restartableApps, (app) => rollOut(app, { patch: () => restartPatch(app) }));
   };
   const setStopped = async (shouldStop: boolean) => {
     const question = { title: settings.run.stopTitle(name), text: strings.stopText, verb: settings.run.stop };
     if (shouldStop && !(await confirmAction(question))) return;
     if (exactName === undefined)
-      return forEachApp(stoppable, (app) => updateWorkload(app, (latest) => stopPatch(latest, shouldStop)));
+      return forEachApp(stoppableApps, (app) => updateWorkload(app, (latest) => stopPatch(latest, shouldStop)));
     // Let the server stop or start a Compose project, because the server follows the `depends_on` order.
     const send = (allow?: readonly string[]) =>
       followRun(shouldStop ? "stop" : "start", JSON.stringify({ namespace, project: exactName, allow }));
@@ -112,8 +112,8 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
           </a>
         )}
         {button("restart", strings.redeploy, redeploy)}
-        {stoppable.some(isIdle) && button("play", settings.run.start, () => setStopped(false))}
-        {!stoppable.every(isIdle) && button("stop", settings.run.stop, () => setStopped(true))}
+        {stoppableApps.some(isStopped) && button("play", settings.run.start, () => setStopped(false))}
+        {!stoppableApps.every(isStopped) && button("stop", settings.run.stop, () => setStopped(true))}
         {button("trash", strings.delete, remove)}
       </PageHeader>
       <Failure failure={failure} />

@@ -51,11 +51,11 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
   const [record, otherRecord] = new Set(appOrigins.flatMap((origin) => origin.record ?? []));
   const id = otherRecord ? undefined : record?.id;
   const isCompose = project.origin === "compose";
-  const unrecorded = useUnrecordedId(project, origins.loaded && !isCompose && !record && sources.length === 0);
-  const saved = useSavedFiles(isCompose ? project : (id ?? unrecorded.id), sources.length === 0);
-  const isLoaded = origins.loaded && unrecorded.loaded && saved.loaded;
+  const unrecordedId = useUnrecordedId(project, origins.loaded && !isCompose && !record && sources.length === 0);
+  const savedFiles = useSavedFiles(isCompose ? project : (id ?? unrecordedId.id), sources.length === 0);
+  const isLoaded = origins.loaded && unrecordedId.loaded && savedFiles.loaded;
   const addresses = apps.flatMap((app) => app.addresses.filter(({ isInternal }) => !isInternal));
-  const variables = sources.flatMap((source) => source.variables).concat(saved.files?.variables ?? []);
+  const variables = sources.flatMap((source) => source.variables).concat(savedFiles.files?.variables ?? []);
   return (
     <>
       <ProjectHeader
@@ -63,7 +63,7 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
         exactName={isCompose ? (id?.name ?? project.name) : undefined}
         cronJobs={cluster.objects.cronJobs}
         sources={sources}
-        saved={saved.files}
+        saved={savedFiles.files}
         isReady={isLoaded}
       />
       <section class="card project">
@@ -79,13 +79,13 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
             <StateNotice source={source} />
           </div>
         ))}
-        {sources.length === 0 && isLoaded && <p>{saved.files ? strings.saved : strings.notSaved}</p>}
+        {sources.length === 0 && isLoaded && <p>{savedFiles.files ? strings.saved : strings.notSaved}</p>}
       </Card>
       <Card title={strings.deployments}>
         {sources.map((source) => (
           <Commits key={source.name} source={source} nowMs={nowMs} />
         ))}
-        <SavedDeployments history={saved.files?.history ?? []} nowMs={nowMs} />
+        <SavedDeployments history={savedFiles.files?.history ?? []} nowMs={nowMs} />
         <TabLinks title={strings.revisions} apps={apps} tab="history" />
       </Card>
       <Card title={strings.domains}>
@@ -163,14 +163,16 @@ function Variables({ apps, namespace, ofProject: projectVariables }: VariablesPr
   const containers = (app: App) => containersOf(app.template);
   const { storeOf } = useStores(namespace, apps.flatMap(containers).flatMap(sourcesOf));
   const namesOf = (app: App) => containers(app).flatMap((one) => variablesOf(one, storeOf).map(({ name }) => name));
-  const list = (names: readonly string[]) => <dd class="mono">{[...new Set(names)].join(", ") || strings.none}</dd>;
+  const renderNames = (names: readonly string[]) => (
+    <dd class="mono">{[...new Set(names)].join(", ") || strings.none}</dd>
+  );
   return (
     <Card title={strings.variables}>
       <dl class="project-variables">
         {projectVariables.length > 0 && (
           <div>
             <dt>{strings.ofProject}</dt>
-            {list(projectVariables)}
+            {renderNames(projectVariables)}
           </div>
         )}
         {apps.map((app) => (
@@ -178,7 +180,7 @@ function Variables({ apps, namespace, ofProject: projectVariables }: VariablesPr
             <dt>
               <a href={linkToApp(app, "environment")}>{app.name}</a>
             </dt>
-            {list(namesOf(app))}
+            {renderNames(namesOf(app))}
           </div>
         ))}
       </dl>

@@ -16,7 +16,7 @@ import type { Project } from "../../model/projects.ts";
 import type { Store } from "../../model/settings/entries.ts";
 import { strings as shared } from "../../strings.ts";
 import { Badge, Icon } from "../../ui/index.ts";
-import { savedJson, savedPath, savedRequestOf } from "../deploy/deploy_api.ts";
+import { parseSavedJson, savedFilesSecretPath, savedRequestOf } from "../deploy/deploy_api.ts";
 import { strings } from "./strings.ts";
 
 export interface SavedFiles {
@@ -36,7 +36,7 @@ export function useUnrecordedId({ namespace, apps }: Project, isEnabled: boolean
   const { value, failure } = usePolled<{ readonly items?: readonly SavedSecret[] }>(path, 60_000);
   const saved = (value?.items ?? []).map((secret) => ({
     name: secret.metadata.labels?.[savedFilesLabel],
-    objects: savedJson(secret, savedObjectsKey),
+    objects: parseSavedJson(secret, savedObjectsKey),
   }));
   const name = savedNameOf(saved, apps);
   return {
@@ -49,10 +49,10 @@ export function useSavedFiles(
   id: { readonly namespace: string; readonly name: string } | undefined,
   isEnabled: boolean,
 ) {
-  const path = id && isEnabled ? savedPath(id.namespace, id.name) : undefined;
+  const path = id && isEnabled ? savedFilesSecretPath(id.namespace, id.name) : undefined;
   const { value, failure } = usePolled<Store>(path, 10_000);
   const request = value && savedRequestOf(value);
-  const history = value && savedJson(value, savedHistoryKey);
+  const history = value && parseSavedJson(value, savedHistoryKey);
   const files: SavedFiles | undefined = id &&
     request && {
       editLink: linkTo("deploy", "file", id.namespace, id.name),

@@ -30,16 +30,16 @@ interface Draft {
   readonly key: string;
 }
 
-const blank: Draft = { host: "", issuer: "auto", secretName: "", chain: "", key: "" };
+const emptyDraft: Draft = { host: "", issuer: "auto", secretName: "", chain: "", key: "" };
 
 export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
-  const [draft, setDraft] = useState(blank);
+  const [draft, setDraft] = useState(emptyDraft);
   const [errors, setErrors] = useState<Partial<Record<keyof Draft, string | undefined>>>({});
   const { run, isBusy, failure } = useAction();
   const portsId = useId();
   const { ports, obvious } = portsOf(app);
   const { issuer, chain, key, port = `${obvious ?? ""}` } = draft;
-  const isPasted = issuer === "own" && draft.secretName === "";
+  const usesPastedCertificate = issuer === "own" && draft.secretName === "";
   const bind = (field: keyof Draft) => ({
     value: field === "port" ? port : draft[field],
     onInput: ({ currentTarget: { value } }: { readonly currentTarget: { readonly value: string } }) => {
@@ -51,8 +51,11 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
     const host = draft.host.trim().toLowerCase();
     const problems = {
       host: domainProblem(host, cluster.objects.ingresses),
-      chain: isPasted && !chain.includes("-----BEGIN CERTIFICATE-----") ? texts.badChain : undefined,
-      key: isPasted && (!key.includes("PRIVATE KEY-----") || key.includes("ENCRYPTED")) ? texts.badKey : undefined,
+      chain: usesPastedCertificate && !chain.includes("-----BEGIN CERTIFICATE-----") ? texts.badChain : undefined,
+      key:
+        usesPastedCertificate && (!key.includes("PRIVATE KEY-----") || key.includes("ENCRYPTED"))
+          ? texts.badKey
+          : undefined,
     };
     setErrors(problems);
     if (Object.values(problems).some(Boolean)) return;
@@ -67,7 +70,7 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
     const data = { "tls.crt": encodeValue("Secret", chain), "tls.key": encodeValue("Secret", key) };
     const secret = { metadata: { name: secretName }, type: "kubernetes.io/tls", data };
     const objects: NewObject[] = [
-      ...(isPasted ? [{ resource: { group: "v1", plural: "secrets" }, body: secret }] : []),
+      ...(usesPastedCertificate ? [{ resource: { group: "v1", plural: "secrets" }, body: secret }] : []),
       ...(service ? [{ resource: { group: "v1", plural: "services" }, body: service }] : []),
       { resource: { group: "networking.k8s.io/v1", plural: "ingresses" }, body: ingress },
     ];
@@ -75,7 +78,7 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
       if (servicePatch)
         await mergePatch(pathOf("v1", "services", app.namespace, servicePatch.name), servicePatch.patch);
     });
-    setDraft(blank);
+    setDraft(emptyDraft);
   };
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
@@ -116,7 +119,7 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
             </select>
           </Field>
         )}
-        {isPasted && (
+        {usesPastedCertificate && (
           <div class="fields">
             <Field label={texts.chain} error={errors.chain}>
               <textarea {...noTextAssistance} {...bind("chain")} rows={5} />

@@ -33,7 +33,7 @@ const modeOf = ({ metadata }: Observed<Ingress>) =>
   tlsModes.find((mode) => mode === metadata.annotations?.[tlsAnnotation]);
 const ingressPath = ({ metadata }: Observed<Ingress>) =>
   pathOf("networking.k8s.io/v1", "ingresses", metadata.namespace, metadata.name);
-const printCa = command(
+const printCaCommand = command(
   ["get", "configmap", internalCaConfigMap.name, "-o", "jsonpath={.data.ca\\.crt}"],
   internalCaConfigMap.namespace,
 );
@@ -96,7 +96,7 @@ export function DomainsTab({ app, cluster, nowMs }: AppTabProps) {
         {domains.some(({ ingress }) => modeOf(ingress) === "internal") && (
           <>
             <p class="quiet footnote">{texts.trust}</p>
-            <Command line={printCa} />
+            <Command line={printCaCommand} />
           </>
         )}
       </Card>

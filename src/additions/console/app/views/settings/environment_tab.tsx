@@ -32,18 +32,19 @@ function Environment({ app }: { readonly app: App }) {
   const action = useAction();
   const save = async () => {
     const { objects, patch } = planEnvironment(app, edits, randomSuffix());
-    const created = objects.map((body) => ({ resource: { group: "v1", plural: pluralOf(body.kind) }, body }));
-    const rollout = await rollOut(app, { patch, objects: created });
+    const objectsToCreate = objects.map((body) => ({ resource: { group: "v1", plural: pluralOf(body.kind) }, body }));
+    const rollout = await rollOut(app, { patch, objects: objectsToCreate });
     if (rollout === undefined) return;
     setEdits((current) => current.filter((edit) => !edits.includes(edit)));
     setOutcome(strings.saved[rollout]);
   };
-  const lists = containers.map((container) => ({
+  const containerVariables = containers.map((container) => ({
     name: container.name,
     variables: variablesOf(container, stores.storeOf),
   }));
   const sourcesToCopy = edits.flatMap(({ container, name, value }) => {
-    const { source } = lists.find((one) => one.name === container)?.variables.find((one) => one.name === name) ?? {};
+    const { source } =
+      containerVariables.find((one) => one.name === container)?.variables.find((one) => one.name === name) ?? {};
     return source === undefined || value === undefined || source.name.startsWith(`${app.name}-env-`)
       ? []
       : `${source.kind} ${source.name}`;
@@ -58,17 +59,17 @@ function Environment({ app }: { readonly app: App }) {
       )}
       <Failure failure={stores.failure} />
       <div>
-        {lists.map(({ name, variables }) => (
+        {containerVariables.map(({ name, variables }) => (
           <Variables
             key={name}
             app={app}
             container={name}
-            title={lists.length > 1 ? texts.titleOf(name) : texts.title}
+            title={containerVariables.length > 1 ? texts.titleOf(name) : texts.title}
             variables={variables}
             edits={edits.filter(({ container }) => container === name)}
-            setEdits={(own) => {
+            setEdits={(containerEdits) => {
               setOutcome(undefined);
-              setEdits([...edits.filter(({ container }) => container !== name), ...own]);
+              setEdits([...edits.filter(({ container }) => container !== name), ...containerEdits]);
             }}
           />
         ))}
@@ -90,7 +91,7 @@ function Environment({ app }: { readonly app: App }) {
 }
 
 function MountedFiles({ app }: { readonly app: App }) {
-  const [opened, setOpened] = useState<StoreName>();
+  const [openStore, setOpenStore] = useState<StoreName>();
   const mounted = attachedResourcesOf(app).flatMap(({ kind, name, uses }) => {
     const paths = uses.filter((use) => use.startsWith("/"));
     // Skip the cluster's CA, which every pod with a ServiceAccount token mounts.
@@ -110,7 +111,7 @@ function MountedFiles({ app }: { readonly app: App }) {
               </div>
               <span class="mono">{paths.join(", ")}</span>
               <div class="buttons">
-                <button type="button" aria-label={`${texts.edit} ${name}`} onClick={() => setOpened({ kind, name })}>
+                <button type="button" aria-label={`${texts.edit} ${name}`} onClick={() => setOpenStore({ kind, name })}>
                   {texts.edit}
                 </button>
               </div>
@@ -118,7 +119,9 @@ function MountedFiles({ app }: { readonly app: App }) {
           ))}
         </ul>
       </Card>
-      {opened && <KeysForm key={`${opened.kind}/${opened.name}`} {...opened} namespace={app.namespace} app={app} />}
+      {openStore && (
+        <KeysForm key={`${openStore.kind}/${openStore.name}`} {...openStore} namespace={app.namespace} app={app} />
+      )}
     </>
   );
 }

@@ -9,7 +9,7 @@ import type { App } from "../../model/apps.ts";
 import { pathOf, withoutQuorum } from "../../model/paths.ts";
 import {
   decodeValue,
-  isKey,
+  isValidKey,
   keysPatch,
   pluralOf,
   type Store,
@@ -43,21 +43,21 @@ export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
   const [draft, setDraft] = useState<Draft>();
   const [outcome, setOutcome] = useState<string>();
   const action = useAction();
-  const restart = useAction();
+  const restartAction = useAction();
   const base = draft?.base ?? latest;
   if (base === undefined) return <Failure failure={failure} />;
   const edits: Draft["edits"] = draft?.edits ?? new Map();
-  const update = (changed: Draft["edits"]) => {
+  const update = (newEdits: Draft["edits"]) => {
     setOutcome(undefined);
-    setDraft(changed.size === 0 ? undefined : { base, edits: changed });
+    setDraft(newEdits.size === 0 ? undefined : { base, edits: newEdits });
   };
   const set = (key: string, value: string | undefined) => update(new Map(edits).set(key, value));
   const discard = () => {
     update(new Map());
     refresh();
   };
-  const restarts = app !== undefined && verbsOf(resourceOf(app.typeName), ["patch"]).includes("restart");
-  const verb = restarts ? strings.saveAndRestart : strings.save;
+  const canRestart = app !== undefined && verbsOf(resourceOf(app.typeName), ["patch"]).includes("restart");
+  const verb = canRestart ? strings.saveAndRestart : strings.save;
   const save = async () => {
     const question = { title: texts.title(kind, name), text: texts.text([...edits.keys()]), verb };
     let isSaved = false;
@@ -66,7 +66,7 @@ export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
       isSaved = true;
       discard();
     };
-    if (!restarts) {
+    if (!canRestart) {
       if (await confirmAction({ ...question, button: "primary" })) await write().then(() => setOutcome(texts.saved));
       return;
     }
@@ -75,20 +75,20 @@ export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
       if (rollout !== undefined) setOutcome(rollout === "now" ? texts.savedAndRestarted : strings.saved[rollout]);
     } catch (error) {
       if (!isSaved) throw error;
-      await restart.run(() =>
+      await restartAction.run(() =>
         Promise.reject(new Error(texts.notRestarted(error instanceof Error ? error.message : `${error}`))),
       );
     }
   };
   const keys = [...new Set([...Object.keys(base.data ?? {}), ...edits.keys()])];
   const isVersioned = [environmentLabel, valuesLabel].some((label) => base.metadata.labels?.[label] !== undefined);
-  const helm = base.metadata.annotations?.["meta.helm.sh/release-name"];
+  const helmRelease = base.metadata.annotations?.["meta.helm.sh/release-name"];
   return (
     <div>
       <Card title={`${kind} ${name}`}>
         {base.immutable && <Notice tone="info">{texts.immutable(kind)}</Notice>}
         {isVersioned && <Notice tone="warning">{texts.versioned}</Notice>}
-        {helm !== undefined && app === undefined && <Notice tone="warning">{texts.helm(helm)}</Notice>}
+        {helmRelease !== undefined && app === undefined && <Notice tone="warning">{texts.helm(helmRelease)}</Notice>}
         {keys.length === 0 && <p class="quiet">{texts.none}</p>}
         <ul class="value-rows">
           {keys.map((key) => {
@@ -113,13 +113,13 @@ export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
         {!base.immutable && (
           <AddRow
             problemOf={(key) =>
-              keys.includes(key) ? strings.value.exists(key) : isKey(key) ? undefined : texts.badKey
+              keys.includes(key) ? strings.value.exists(key) : isValidKey(key) ? undefined : texts.badKey
             }
             add={set}
           />
         )}
       </Card>
-      <Failure failure={restart.failure} />
+      <Failure failure={restartAction.failure} />
       <SaveBar count={edits.size} verb={verb} action={action} outcome={outcome} save={save} discard={discard} />
     </div>
   );

@@ -3,7 +3,7 @@
  * manager.
  */
 import { ApiFailure, applyChange, read } from "../../api.ts";
-import { changeOf, type Resource, resourceOf } from "../../model/actions.ts";
+import { changeRequestOf, type Resource, resourceOf } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
 import type { Patch, Workload } from "../../model/settings/workload.ts";
@@ -68,7 +68,7 @@ export async function createAll(namespace: string, objects: readonly NewObject[]
     // Keep the objects after a lost response or a timeout. The last step may have succeeded, and may need them.
     const isUncertain = error instanceof ApiFailure && (error.status === 0 || error.status >= 500);
     for (const { resource, body } of isUncertain ? [] : created)
-      await applyChange(changeOf({ verb: "delete" }, resource, { namespace, name: body.metadata.name })).catch(
+      await applyChange(changeRequestOf({ verb: "delete" }, resource, { namespace, name: body.metadata.name })).catch(
         () => undefined,
       );
     throw error;

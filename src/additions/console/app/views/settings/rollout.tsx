@@ -1,13 +1,13 @@
 /** Changes that replace an app's pods, and their confirmation dialogs. */
 import { type Scalable, scaleWarning } from "../../../../diagnosis/app_settings/scale_warning.ts";
 import { read } from "../../api.ts";
-import { changeOf, type Resource, resourceOf, type Target } from "../../model/actions.ts";
+import { changeRequestOf, type Resource, resourceOf, type Target } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
 import {
   type Patch,
   recreateStrategy,
-  rolloutOf,
+  rolloutTimingOf,
   volumesAtRisk,
   type Workload,
 } from "../../model/settings/workload.ts";
@@ -34,19 +34,19 @@ export async function rollOut(app: App, { patch, objects = [], question, before 
   // Build the patch now and discard it, so that a conflict is thrown before anything is created.
   patch(workload);
   const volumes = volumesAtRisk(workload);
-  let recreates = volumes.length > 0;
-  if (question !== undefined || recreates) {
+  let usesRecreate = volumes.length > 0;
+  if (question !== undefined || usesRecreate) {
     const text = (
       <>
         {question && <p>{question.text}</p>}
-        {recreates && (
+        {usesRecreate && (
           <>
             <Notice tone="warning">{strings.overlap.text(volumes)}</Notice>
             <label class="choice">
               <input
                 type="checkbox"
                 defaultChecked
-                onChange={({ currentTarget }) => (recreates = currentTarget.checked)}
+                onChange={({ currentTarget }) => (usesRecreate = currentTarget.checked)}
               />
               {strings.overlap.choice}
             </label>
@@ -59,15 +59,16 @@ export async function rollOut(app: App, { patch, objects = [], question, before 
   }
   await before?.();
   const patchWithStrategy = (latest: Workload) => ({
-    spec: { ...patch(latest).spec, ...(recreates && recreateStrategy) },
+    spec: { ...patch(latest).spec, ...(usesRecreate && recreateStrategy) },
   });
   await createAll(app.namespace, objects, () => updateWorkload(app, patchWithStrategy));
-  return rolloutOf(workload);
+  return rolloutTimingOf(workload);
 }
 
 export function restartPatch(app: App): Patch {
   // Safe cast: a restart is a merge patch of the spec.
-  return changeOf({ verb: "restart", at: new Date().toISOString() }, resourceOf(app.typeName), app).body as Patch;
+  return changeRequestOf({ verb: "restart", at: new Date().toISOString() }, resourceOf(app.typeName), app)
+    .body as Patch;
 }
 
 const maxWarnings = 5;
@@ -86,7 +87,7 @@ export async function confirmScale({ group, plural }: Resource, targets: readonl
     }
   }
   if (warnings.length === 0) return true;
-  const more = warnings.length > maxWarnings ? [strings.run.moreWarnings(warnings.length - maxWarnings)] : [];
-  const text = [...warnings.slice(0, maxWarnings), ...more].join("\n\n");
+  const omittedNote = warnings.length > maxWarnings ? [strings.run.moreWarnings(warnings.length - maxWarnings)] : [];
+  const text = [...warnings.slice(0, maxWarnings), ...omittedNote].join("\n\n");
   return confirmAction({ title: strings.run.scaleTitle, text, verb: strings.run.scaleAnyway });
 }

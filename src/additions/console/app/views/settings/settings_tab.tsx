@@ -3,7 +3,7 @@ import { command } from "../../../../diagnosis/command_text.ts";
 import { applyChange } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
-import { changeOf, resourceOf, verbsOf } from "../../model/actions.ts";
+import { changeRequestOf, resourceOf, verbsOf } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
 import {
@@ -56,7 +56,7 @@ interface Autoscalers {
 
 function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolean }) {
   const { run: texts } = strings;
-  const [typed, setTyped] = useState<string>();
+  const [replicasInput, setReplicasInput] = useState<string>();
   const [outcome, setOutcome] = useState<string>();
   const { run, isBusy, failure } = useAction();
   const resource = resourceOf(app.typeName);
@@ -68,17 +68,17 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
   const autoscaler = autoscalers.value?.items?.find(
     ({ spec: { scaleTargetRef: target } }) => target.kind === app.kind && target.name === app.name,
   );
-  const act = (action: () => Promise<string | undefined>) => {
+  const runAction = (action: () => Promise<string | undefined>) => {
     setOutcome(undefined);
     void run(async () => setOutcome(await action()));
   };
-  const replicas = Number(typed ?? app.replicas);
+  const replicas = Number(replicasInput ?? app.replicas);
   const scale = (event: SubmitEvent) => {
     event.preventDefault();
-    act(async () => {
+    runAction(async () => {
       const isConfirmed = await (replicas === 0 ? confirmStop() : confirmScale(resource, [app], replicas));
-      if (isConfirmed) await applyChange(changeOf({ verb: "scale", replicas }, resource, app));
-      setTyped(undefined);
+      if (isConfirmed) await applyChange(changeRequestOf({ verb: "scale", replicas }, resource, app));
+      setReplicasInput(undefined);
       return isConfirmed ? texts.scaled(replicas) : undefined;
     });
   };
@@ -93,7 +93,7 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
       text: app.typeName === "cronjob" ? texts.suspendText : texts.stopText,
       verb: texts.stop,
     });
-  const toggle = async () => {
+  const toggleStopped = async () => {
     if (stopped || (await confirmStop())) await updateWorkload(app, (latest) => stopPatch(latest, !stopped));
     return undefined;
   };
@@ -112,8 +112,8 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
               required
               min={0}
               max={1000}
-              value={typed ?? app.replicas}
-              onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+              value={replicasInput ?? app.replicas}
+              onInput={({ currentTarget }) => setReplicasInput(currentTarget.value)}
             />
           </label>
           <button type="submit">{texts.scale}</button>
@@ -123,12 +123,12 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
       {isEditable(app.typeName) && (
         <div class="buttons" aria-busy={isBusy}>
           {verbs.includes("restart") && !stopped && (
-            <button type="button" onClick={() => act(restart)}>
+            <button type="button" onClick={() => runAction(restart)}>
               <Icon name="restart" />
               {strings.restart.verb}
             </button>
           )}
-          <button type="button" class={stopped ? "primary" : undefined} onClick={() => act(toggle)}>
+          <button type="button" class={stopped ? "primary" : undefined} onClick={() => runAction(toggleStopped)}>
             <Icon name={stopped ? "play" : "stop"} />
             {stopped ? texts.start : texts.stop}
           </button>
@@ -154,17 +154,17 @@ function ContainerForms({ app }: { readonly app: App }) {
     edits.some((one) => one.container === container.name)
       ? fieldProblem(field, (one) => textOf(container, one))
       : undefined;
-  const set = (container: Container, field: ContainerField, text: string) => {
-    const earlier = editOf(container, field);
+  const setField = (container: Container, field: ContainerField, text: string) => {
+    const previousEdit = editOf(container, field);
     const edit = {
       container: container.name,
       field,
-      before: earlier?.before ?? fieldValue(container, field),
+      before: previousEdit?.before ?? fieldValue(container, field),
       value: text.trim(),
     };
     setOutcome(undefined);
     setEdits([
-      ...edits.filter((one) => one !== earlier),
+      ...edits.filter((one) => one !== previousEdit),
       ...(edit.value === fieldValue(container, field) ? [] : [edit]),
     ]);
   };
@@ -174,13 +174,13 @@ function ContainerForms({ app }: { readonly app: App }) {
     setEdits((current) => current.filter((edit) => !edits.includes(edit)));
     setOutcome(strings.saved[rollout]);
   };
-  const input = (container: Container, field: ContainerField) => (
+  const renderField = (container: Container, field: ContainerField) => (
     <Field key={field} label={texts[field]} error={problemOf(container, field)}>
       <input
         {...noTextAssistance}
         placeholder={field === "image" ? undefined : texts.none}
         value={textOf(container, field)}
-        onInput={({ currentTarget }) => set(container, field, currentTarget.value)}
+        onInput={({ currentTarget }) => setField(container, field, currentTarget.value)}
       />
     </Field>
   );
@@ -188,8 +188,8 @@ function ContainerForms({ app }: { readonly app: App }) {
     <div>
       {containers.map((container) => (
         <Card key={container.name} title={containers.length > 1 ? texts.titleOf(container.name) : texts.title}>
-          {input(container, "image")}
-          <div class="fields">{containerFields.slice(1).map((field) => input(container, field))}</div>
+          {renderField(container, "image")}
+          <div class="fields">{containerFields.slice(1).map((field) => renderField(container, field))}</div>
           <small>{texts.hint}</small>
         </Card>
       ))}

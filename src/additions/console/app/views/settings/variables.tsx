@@ -25,15 +25,20 @@ interface VariablesProps {
 export function Variables({ app, container, title, variables, edits, setEdits }: VariablesProps) {
   const [isPasting, setPasting] = useState(false);
   const canEdit = isEditable(app.typeName);
-  const current = (name: string) => variables.find((one) => one.name === name);
-  const withValue = (before: readonly VariableEdit[], name: string, value: string | undefined, isSecret = false) => {
-    const variable = current(name);
-    const otherEdits = before.filter((one) => one.name !== name);
+  const findVariable = (name: string) => variables.find((one) => one.name === name);
+  const withValue = (
+    currentEdits: readonly VariableEdit[],
+    name: string,
+    value: string | undefined,
+    isSecret = false,
+  ) => {
+    const variable = findVariable(name);
+    const otherEdits = currentEdits.filter((one) => one.name !== name);
     if (value !== undefined && value === variable?.value) return otherEdits;
     // Update the existing edit instead of replacing it, because it holds the original entry, which is needed to detect
     // a concurrent change.
-    const earlier = before.find((one) => one.name === name);
-    if (earlier !== undefined) return before.map((one) => (one === earlier ? { ...one, value } : one));
+    const existingEdit = currentEdits.find((one) => one.name === name);
+    if (existingEdit !== undefined) return currentEdits.map((one) => (one === existingEdit ? { ...one, value } : one));
     const kind = variable?.kind ?? (isSecret ? "Secret" : "plain");
     return [...otherEdits, { container, name, kind, entry: variable?.entry, isNew: variable === undefined, value }];
   };
@@ -42,7 +47,7 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
   const paste = (values: Readonly<Record<string, string>>) => {
     for (const name of Object.keys(values)) {
       if (!isVariableName(name)) throw new Error(`${name}: ${texts.badName}`);
-      if (current(name)?.kind === "computed") throw new Error(texts.notEditable(name));
+      if (findVariable(name)?.kind === "computed") throw new Error(texts.notEditable(name));
     }
     setEdits(
       Object.entries(values).reduce(
@@ -62,7 +67,7 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
       </>
     );
   };
-  const rows: readonly Variable[] = [...variables, ...edits.filter(({ name }) => current(name) === undefined)];
+  const rows: readonly Variable[] = [...variables, ...edits.filter(({ name }) => findVariable(name) === undefined)];
   const pasteButton = canEdit && (
     <button type="button" aria-expanded={isPasting} onClick={() => setPasting(!isPasting)}>
       {texts.paste}
@@ -76,7 +81,7 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
         {rows.map((variable) => {
           const { name, kind, entry } = variable;
           const edit = edits.find((one) => one.name === name);
-          const overrides = edit && entry === undefined ? variable.source : variable.overrides;
+          const overriddenSource = edit && entry === undefined ? variable.source : variable.overrides;
           return (
             <ValueRow
               key={name}
@@ -84,7 +89,9 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
               note={
                 <>
                   {noteOf(variable)}
-                  {overrides && <div>{texts.overrides(`${overrides.kind} ${overrides.name}`)}</div>}
+                  {overriddenSource && (
+                    <div>{texts.overrides(`${overriddenSource.kind} ${overriddenSource.name}`)}</div>
+                  )}
                 </>
               }
               value={(edit ?? variable).value}

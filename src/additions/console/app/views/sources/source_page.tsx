@@ -101,7 +101,7 @@ export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProp
           <Commits source={source} nowMs={nowMs} />
         </Card>
       )}
-      <Settings source={source} isOpen={step === "edit"} saved={refresh} />
+      <Settings source={source} isOpen={step === "edit"} onSaved={refresh} />
     </>
   );
 }
@@ -203,12 +203,12 @@ async function confirmTakeOver({ user }: Source): Promise<{ readonly takeOver: b
 interface SettingsProps {
   readonly source: Source;
   readonly isOpen: boolean;
-  readonly saved: () => void;
+  readonly onSaved: () => void;
 }
 
-function Settings({ source, isOpen, saved }: SettingsProps) {
-  const stored = formOf(source);
-  const form = useSourceForm(stored);
+function Settings({ source, isOpen, onSaved }: SettingsProps) {
+  const savedValues = formOf(source);
+  const form = useSourceForm(savedValues);
   const { values } = form;
   const { run, isBusy, failure } = useAction();
   const details = useRef<HTMLDetailsElement>(null);
@@ -220,10 +220,10 @@ function Settings({ source, isOpen, saved }: SettingsProps) {
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {
-      const change = changeOf(values, stored);
+      const change = changeOf(values, savedValues);
       const takeOverFields = await confirmTakeOver(source);
       if (takeOverFields && (await saveSource("PATCH", [source.name], { ...change, ...takeOverFields }))) form.reset();
-      saved();
+      onSaved();
     });
   };
   return (
@@ -234,7 +234,7 @@ function Settings({ source, isOpen, saved }: SettingsProps) {
           <Field label={strings.form.url}>
             <input {...form.input("url")} required />
           </Field>
-          {values.url.trim() !== stored.url && source.credentials.length > 0 && (
+          {values.url.trim() !== savedValues.url && source.credentials.length > 0 && (
             <Choice checked={values.keepCredentials} set={(keepCredentials) => form.set({ keepCredentials })}>
               {strings.keepCredentials}
             </Choice>

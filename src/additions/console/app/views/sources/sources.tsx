@@ -17,7 +17,7 @@ function SourceList({ namespace, nowMs }: ViewProps) {
   const { value, failure } = usePolled<{ readonly items: readonly Source[] }>(sourcePath(), 3000);
   const sources = value?.items.filter((source) => namespace === undefined || source.namespace === namespace);
   const { columns } = strings;
-  const add = (
+  const addButton = (
     <a class="button primary" href={linkTo("deploy", "git")}>
       <Icon name="plus" /> {strings.add}
     </a>
@@ -25,7 +25,7 @@ function SourceList({ namespace, nowMs }: ViewProps) {
   return (
     <>
       <PageHeader title={strings.title} subtitle={strings.subtitle}>
-        {sources !== undefined && sources.length > 0 && add}
+        {sources !== undefined && sources.length > 0 && addButton}
       </PageHeader>
       <Failure failure={failure} />
       {sources === undefined ? (
@@ -33,7 +33,7 @@ function SourceList({ namespace, nowMs }: ViewProps) {
       ) : sources.length === 0 ? (
         <Empty icon="git" title={strings.none}>
           <p>{strings.noneText}</p>
-          {add}
+          {addButton}
         </Empty>
       ) : (
         <table class="sources">

@@ -8,7 +8,7 @@ type Annotations = Site["annotations"];
 export const services = ["a", "b", "c", "d"];
 
 const oneOf = fc.constantFrom;
-const joined = (parts: fc.Arbitrary<string>, minLength: number, maxLength: number) =>
+const joinedRepeats = (parts: fc.Arbitrary<string>, minLength: number, maxLength: number) =>
   fc.array(parts, { minLength, maxLength }).map((all) => all.join(""));
 const concat = (...parts: fc.Arbitrary<string>[]) => fc.tuple(...parts).map((all) => all.join(""));
 /** Generates the annotations in one of every `rarity` cases, and no annotations otherwise. */
@@ -40,10 +40,14 @@ const anyRegexPath = fc.oneof(regexPath, concat(oneOf(...bases), oneOf("(/|$)(.*
 const capture = oneOf("$1", "$2");
 const pathPart = fc.oneof(capture, oneOf("-x", "/", "/base/", ".php", "$uri", "$host", "$arg_a", "$request_uri"));
 const queryPart = fc.oneof(capture, oneOf("&k=", "-v", "$args", "$arg_a", "$http_x_team", "$cookie_lang", "%20"));
-const query = fc.oneof(oneOf(""), oneOf("", "?"), concat(oneOf("?q="), joined(queryPart, 0, 3), oneOf("", "", "?")));
+const query = fc.oneof(
+  oneOf(""),
+  oneOf("", "?"),
+  concat(oneOf("?q="), joinedRepeats(queryPart, 0, 3), oneOf("", "", "?")),
+);
 const rewriteTarget = fc.oneof(
   oneOf("/", "/$1", "/$2", "/app"),
-  concat(oneOf("/"), joined(pathPart, 0, 3), query),
+  concat(oneOf("/"), joinedRepeats(pathPart, 0, 3), query),
   concat(oneOf("/", "/", "https://other.test/", "$scheme://$host:8443/"), oneOf("", "$1", "$2"), query),
 );
 const redirectUrl = concat(
@@ -80,16 +84,16 @@ const optionalAnnotations = fc
   )
   .map((all): Annotations => Object.assign({}, ...all));
 
-const rewriting = group({ "rewrite-target": rewriteTarget, "x-forwarded-prefix": oneOf("/app", "/$host") });
+const rewriteAnnotations = group({ "rewrite-target": rewriteTarget, "x-forwarded-prefix": oneOf("/app", "/$host") });
 const textRule = fc.record({
   path: textPath,
   type: oneOf<Site["type"]>("Prefix", "Prefix", "Exact", "ImplementationSpecific"),
-  annotations: sometimes(6, rewriting),
+  annotations: sometimes(6, rewriteAnnotations),
 });
 const regexRule = fc.record({
   path: anyRegexPath,
   type: oneOf<Site["type"]>("ImplementationSpecific"),
-  annotations: fc.oneof(rewriting, rewriting, group({ "use-regex": oneOf("true") })),
+  annotations: fc.oneof(rewriteAnnotations, rewriteAnnotations, group({ "use-regex": oneOf("true") })),
 });
 const site = fc.tuple(fc.oneof(textRule, textRule, regexRule), optionalAnnotations);
 
@@ -120,7 +124,7 @@ const oddPiece = oneOf(
 );
 const target = concat(
   oneOf("/", "/app", "/app", ...bases, "/App", "/%61pp", "//app", "/v1x0"),
-  joined(fc.oneof(plainPiece, oddPiece), 0, 4),
+  joinedRepeats(fc.oneof(plainPiece, oddPiece), 0, 4),
   oneOf("", "", "", "?", "?a=1", "?page=2&A=%2F+x", "?a=/../?b", "?&"),
 );
 

@@ -20,8 +20,8 @@ export interface Site {
 }
 
 const quoted = (text: string) => `"${text.replace(/["\\]/g, "\\$&")}"`;
-const rewrites = ({ path, annotations }: Site) => (annotations["rewrite-target"] ?? path) !== path;
-export const usesRegex = (site: Site) => rewrites(site) || site.annotations["use-regex"] === "true";
+const hasRewrite = ({ path, annotations }: Site) => (annotations["rewrite-target"] ?? path) !== path;
+export const usesRegex = (site: Site) => hasRewrite(site) || site.annotations["use-regex"] === "true";
 
 function corsDirectives({ annotations }: Site): string[] {
   if (annotations["enable-cors"] !== "true") return [];
@@ -69,8 +69,8 @@ function directives(site: Site, port: number, directory: string): string {
     "proxy_set_header X-Forwarded-Host $http_host; proxy_set_header X-Forwarded-Proto $scheme;",
     annotations["relative-redirects"] === "true" ? "absolute_redirect off;" : "",
     redirect("temporal", "302") || redirect("permanent", "301"),
-    rewrites(site) ? ifSet("rewrite-target", (to) => `rewrite ${quoted(`(?i)${path}`)} ${quoted(to)} break;`) : "",
-    rewrites(site)
+    hasRewrite(site) ? ifSet("rewrite-target", (to) => `rewrite ${quoted(`(?i)${path}`)} ${quoted(to)} break;`) : "",
+    hasRewrite(site)
       ? ifSet("x-forwarded-prefix", (prefix) => `proxy_set_header X-Forwarded-Prefix ${quoted(prefix)};`)
       : "",
     `proxy_pass http://127.0.0.1:${port}; proxy_redirect off;`,
@@ -108,10 +108,12 @@ function configuration(sites: readonly Site[], portOf: (service: string) => numb
   const appRoot = sites.map(({ annotations }) => annotations["app-root"]).find((path) => path !== undefined);
   const hasRoot = sites.some(({ path, type }) => path === "/" && type !== "Exact");
   const redirectsWww = sites.some(({ annotations }) => annotations["from-to-www-redirect"] === "true");
-  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((use) => `${use}_temp_path ${directory};`);
+  const tempPathDirectives = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
+    (use) => `${use}_temp_path ${directory};`,
+  );
   return `daemon off; master_process off; pid ${directory}/pid; error_log stderr notice; events {}
 http {
-  access_log off; port_in_redirect off; proxy_http_version 1.1; ${temporary.join(" ")}
+  access_log off; port_in_redirect off; proxy_http_version 1.1; ${tempPathDirectives.join(" ")}
   # A client on a Unix socket has no address for allow and deny to test.
   set_real_ip_from unix:; real_ip_header X-Test-Address;
   server { ${listen} return 404; }

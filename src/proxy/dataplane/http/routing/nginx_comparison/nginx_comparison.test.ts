@@ -114,8 +114,9 @@ test.skipIf(nginxBinary === undefined)(
                 ours: wherry,
                 theirs: nginx,
               };
-              const same = Bun.deepEquals(wherry, nginx) ? `same ${wherry.status}` : undefined;
-              const outcome = same ?? Object.entries(intendedDifferences).find(([, applies]) => applies(testCase))?.[0];
+              const sameOutcome = Bun.deepEquals(wherry, nginx) ? `same ${wherry.status}` : undefined;
+              const outcome =
+                sameOutcome ?? Object.entries(intendedDifferences).find(([, applies]) => applies(testCase))?.[0];
               if (outcome === undefined) expect({ request, ...wherry }).toEqual({ request, ...nginx });
               else count(outcome);
             }
