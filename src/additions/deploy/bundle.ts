@@ -72,8 +72,8 @@ export const prerequisiteKinds: readonly string[] = [
 export const readInThisProcess: Reader = async (input) => (await import("./read/read.ts")).readInput(input);
 
 /**
- * Builds a bundle from parsed files by resolving each object's kind and namespace. `requestedNamespace` is the namespace that the
- * user asked for. If it is undefined, manifests without a namespace go to `fallback`.
+ * Builds a bundle from parsed files by resolving each object's kind and namespace. `requestedNamespace` is the
+ * namespace that the user asked for. If it is undefined, manifests without a namespace go to `fallback`.
  */
 export async function resolveBundle(
   api: RestClient,

@@ -19,7 +19,10 @@ import { Annotations } from "./reader.ts";
 
 interface Requirement {
   readonly source: Observed<Ingress>;
-  /** The filter to add to the host's routes. It is the `closedRouteFilter` (503) filter if the requirement cannot be enforced. */
+  /**
+   * The filter to add to the host's routes. It is the `closedRouteFilter` (503) filter if the requirement cannot be
+   * enforced.
+   */
   readonly filter: HttpFilter;
 }
 

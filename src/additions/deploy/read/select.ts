@@ -21,8 +21,8 @@ const typeTexts = { compose: "is a Compose project", manifests: "consists of man
 const decodeLeniently = (files: FileTree, path: string) => new TextDecoder().decode(files.get(path)?.bytes);
 const looksLikeManifest = (text: string) => /\bapiVersion\b|^["']?kind["']?\s*:/m.test(text) || text.includes("\0");
 /**
- * Whether the text looks like a Compose file. Unlike `looksLikeComposeFile`, this also accepts JSON, and YAML in which every
- * line is indented.
+ * Whether the text looks like a Compose file. Unlike `looksLikeComposeFile`, this also accepts JSON, and YAML in which
+ * every line is indented.
  */
 const isCompose = (text: string) =>
   looksLikeComposeFile(text) || (/(^|[{,])[ \t]*["']?services["']?[ \t]*:/m.test(text) && !looksLikeManifest(text));

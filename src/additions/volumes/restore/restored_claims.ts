@@ -110,7 +110,10 @@ function planWithoutVolume(
   return planNewVolume(claim, backedUpVolume, why, present) ?? { action: "hold", volumeName, why };
 }
 
-/** Plans a new, empty volume for the claim. Returns undefined unless `backedUpVolume` was dynamically provisioned for it. */
+/**
+ * Plans a new, empty volume for the claim. Returns undefined unless `backedUpVolume` was dynamically provisioned for
+ * it.
+ */
 function planNewVolume(claim: Claim, old: Volume, why: string, present: readonly Volume[]): ClaimPlan | undefined {
   if (imageVolumeOf(claim) !== undefined) return { action: "provision", why };
   if (

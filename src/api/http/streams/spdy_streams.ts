@@ -16,7 +16,10 @@ export function isSpdy(request: Request): boolean {
   return /^spdy\/3\.1$/i.test(request.headers.get("upgrade") ?? "");
 }
 
-/** Accepts the upgrade. `supportedProtocols` lists the supported stream protocols, and the client must offer one of them. */
+/**
+ * Accepts the upgrade. `supportedProtocols` lists the supported stream protocols, and the client must offer one of
+ * them.
+ */
 export function switchToSpdy(
   request: Request,
   supportedProtocols: readonly string[],

@@ -96,8 +96,8 @@ export function applyScale(access: ScaleAccess, old: StoredObject, body: unknown
 }
 
 /**
- * Presents the parent object to admission plugins as a Scale (`toView`), and copies their change of the replicas back to
- * the parent (`applyMutations`).
+ * Presents the parent object to admission plugins as a Scale (`toView`), and copies their change of the replicas back
+ * to the parent (`applyMutations`).
  */
 export function scaleView(access: ScaleAccess): AdmissionView {
   return {
