@@ -53,7 +53,7 @@ export function readGlobalFlags(options: Readonly<Record<string, unknown>>): Glo
   if (user === undefined && (groups ?? uid ?? extra) !== undefined)
     throw new UsageError("--as-group, --as-uid and --as-user-extra require --as USER");
   return {
-    namespace: asString(options.namespace),
+    namespace: asString(options.namespace) || undefined,
     kubeconfig: asString(options.kubeconfig),
     context: asString(options.context),
     cluster: asString(options.cluster),

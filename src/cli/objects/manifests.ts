@@ -168,12 +168,14 @@ async function splitSources({ env }: Cli, sources: readonly string[]): Promise<s
       // Ignore errors, because a long comma-separated list may exceed the maximum length of a path.
       () => env.disk.exists(absolutePath(env.workingDirectory, source)).catch(() => false),
     );
+  // An empty name would read the working directory.
+  if (sources.includes(""))
+    throw new UsageError("-f requires a file, directory or URL. For the working directory, use -f .");
   const expandedSources: string[] = [];
   for (const source of sources)
     if (isUrl(source) || !source.includes(",") || (await exists(source))) expandedSources.push(source);
     else {
       const names = source.split(",");
-      // An empty name would read the working directory.
       if (names.includes("")) throw new UsageError(`the path "${source}" does not exist`);
       expandedSources.push(...names);
     }

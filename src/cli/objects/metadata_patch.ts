@@ -7,6 +7,8 @@ export function parseMetadataChanges(args: readonly string[]): Map<string, strin
   const changes = new Map<string, string | null>();
   for (const arg of args) {
     const equals = arg.indexOf("=");
+    if (equals < 0 && !arg.endsWith("-"))
+      throw new UsageError(`"${arg}" is not KEY=VALUE or KEY-. With -f, objects cannot also be given by name`);
     const key = equals < 0 ? arg.slice(0, -1) : arg.slice(0, equals);
     if (key === "") throw new UsageError(`"${arg}" has no key: write KEY=VALUE, or KEY- to remove it`);
     if (changes.has(key)) throw new UsageError(`"${key}" is given more than once`);

@@ -1,6 +1,7 @@
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
+import { matchesLabels, parseLabelSelector } from "../../kinds/meta/label_selector.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError, formatError, UsageError } from "../errors.ts";
 import type { DryRun } from "../flags.ts";
@@ -56,14 +57,19 @@ export async function patchEach(
   change: (object: AnyObject, kind: AnyKind) => Change | Promise<Change>,
 ): Promise<void> {
   let failed = false;
-  const selected: readonly SelectedObject[] = await selectObjects(cli, targets, verb, flags);
+  // With -f, kubectl matches -l against the labels in the cluster, not against those in the files.
+  const hasFiles = flags.filename !== undefined;
+  const liveSelector = parseLabelSelector(hasFiles ? (flags.selector ?? "") : "");
+  const selection = hasFiles ? { ...flags, selector: undefined } : flags;
+  const selected: readonly SelectedObject[] = await selectObjects(cli, targets, verb, selection);
   const { api } = await cli.session();
   const { dryRun = "none", output } = flags;
   for (const { kind, namespace, name } of selected) {
     const subresourcePath = flags.subresource === undefined ? [] : [flags.subresource];
-    const path = resourcePath(kind, namespace, name, ...subresourcePath);
     try {
+      const path = resourcePath(kind, namespace, name, ...subresourcePath);
       const object = anyObject(await api.json({ method: "GET", path }));
+      if (!matchesLabels(liveSelector, object.metadata?.labels ?? undefined)) continue;
       const { patch, contentType, operation, notes = [], warnings = [] } = await change(object, kind);
       const changed =
         patch === undefined

@@ -3,7 +3,7 @@ import type { AnyKind } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
 import type { ComposeOptions } from "../compose/given_files.ts";
 import { UsageError } from "../errors.ts";
-import { filterManifests } from "./manifest_filter.ts";
+import { checkFilterable, filterManifests } from "./manifest_filter.ts";
 import { readManifests } from "./manifests.ts";
 import { parseTargets } from "./resource_args.ts";
 
@@ -21,6 +21,8 @@ export interface SelectionFlags {
   readonly selector?: string | undefined;
   readonly fieldSelector?: string | undefined;
   readonly compose?: ComposeOptions | undefined;
+  /** If true, an empty selector with a type selects all objects. By default, it counts as no selector. */
+  readonly allowsEmptySelector?: true | undefined;
 }
 
 /** The objects that a mutating command acts on: by name, from files, or explicitly with --all or a label selector. */
@@ -33,17 +35,23 @@ export async function selectObjects(
   // Parse the arguments before connecting, so that a typo is reported even if there is no kubeconfig.
   const targets = flags.filename === undefined ? parseTargets(cli.kinds, args, verb) : [];
   const { api, namespace } = await cli.session();
+  // An unset shell variable, as in -l "$LABELS", must not select every object.
+  const [labelSelector, fieldSelector] = [flags.selector, flags.fieldSelector].map((text) => text?.trim() || undefined);
   if (flags.filename !== undefined) {
     if (args.length > 0) throw new UsageError(`wherry ${verb} takes objects from -f or by name, not both`);
-    if (flags.fieldSelector)
+    if (fieldSelector)
       throw new UsageError(`--field-selector cannot be used with -f: select the objects by type, or use -l`);
     const options = { recursive: flags.recursive === true, namespace, compose: flags.compose };
-    return filterManifests(await readManifests(cli, flags.filename, options), flags.selector ?? "");
+    const manifests = await readManifests(cli, flags.filename, options);
+    if (labelSelector === undefined) return manifests;
+    for (const manifest of manifests) checkFilterable(manifest);
+    return filterManifests(manifests, labelSelector);
   }
-  if (flags.all === true && flags.selector)
+  if (flags.all === true && labelSelector)
     throw new UsageError(`--all and -l ${flags.selector} cannot be used together`);
   const selected: SelectedObject[] = [];
-  const hasSelector = flags.all === true || flags.selector !== undefined || flags.fieldSelector !== undefined;
+  const hasSelector = flags.all === true || (labelSelector ?? fieldSelector) !== undefined;
+  const selectsAll = flags.allowsEmptySelector === true && (flags.selector ?? flags.fieldSelector) !== undefined;
   for (const { kind, names } of targets) {
     const scope = !kind.namespaced || flags.allNamespaces === true ? undefined : namespace;
     if (names.length > 0) {
@@ -53,14 +61,11 @@ export async function selectObjects(
       for (const name of names) selected.push({ kind, namespace: scope, name });
       continue;
     }
-    if (!hasSelector)
+    if (!hasSelector && !selectsAll)
       throw new UsageError(
         `resource(s) were provided, but no name was specified: name them, or use --all or -l LABELS`,
       );
-    const { items } = await readAnyList(api, kind, scope, {
-      labelSelector: flags.selector,
-      fieldSelector: flags.fieldSelector,
-    });
+    const { items } = await readAnyList(api, kind, scope, { labelSelector, fieldSelector });
     for (const { metadata } of items)
       selected.push({
         kind,

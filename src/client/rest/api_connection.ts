@@ -51,6 +51,10 @@ export function resourcePath(
   namespace: string | undefined,
   ...segments: readonly string[]
 ): string {
+  // Such a path would address the collection or the namespace, and a DELETE would remove all of it.
+  if (segments[0] === "") throw new Error("resource name may not be empty");
+  for (const part of [kind.namespaced ? namespace : undefined, ...segments])
+    if (part === "." || part === "..") throw new Error(`invalid resource name "${part}": may not be '${part}'`);
   const root = kind.apiVersion.includes("/") ? `/apis/${kind.apiVersion}` : `/api/${kind.apiVersion}`;
   const scope = kind.namespaced && namespace !== undefined ? `/namespaces/${encodeURIComponent(namespace)}` : "";
   return [root + scope, kind.plural, ...segments.map(encodeURIComponent)].join("/");

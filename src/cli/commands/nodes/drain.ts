@@ -2,14 +2,16 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { parseLabelSelector } from "../../../kinds/meta/label_selector.ts";
 import { isNamespaceTerminating, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { durationText } from "../../../kinds/meta/timestamp.ts";
 import type { Cli } from "../../cli.ts";
 import { waitForDeletion } from "../../client/wait_for_object.ts";
-import { ExitError, formatError } from "../../errors.ts";
+import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { dryRunOption, durationMs, parseInteger, selectorOption } from "../../flags.ts";
 import { nodeTargets, setCordoned } from "../../nodes/cordon.ts";
 import { type DrainPlan, drainPlan } from "../../nodes/drain_plan.ts";
@@ -46,6 +48,11 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry drain boat --ignore-daemonsets --delete-emptydir-data")
     .action(async (names, flags) => {
       const targets = nodeTargets(names, flags, "drain");
+      try {
+        parseLabelSelector(flags.podSelector ?? "");
+      } catch (error) {
+        throw new UsageError(`--pod-selector must be a valid label selector: ${describeError(error)}`);
+      }
       await setCordoned(cli, targets, "drain", flags, true);
       const { api } = await cli.session();
       const { clock } = cli.env;

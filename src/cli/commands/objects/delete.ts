@@ -97,6 +97,8 @@ export function define(cli: Cli) {
           },
         });
       }
+      if (project === undefined && flags.volumes === true)
+        await cli.warn("Warning: --volumes has no effect without a Compose file");
       if (targets.length === 0 && !hadProject) return cli.print("No resources found");
       let failed = false;
       const deleted: { readonly target: SelectedObject; readonly uid: string }[] = [];
@@ -106,10 +108,7 @@ export function define(cli: Cli) {
           await printDeleted(cli, target, printOptions);
           deleted.push({ target, uid });
         } catch (error) {
-          if (
-            isNotFound(error) &&
-            (flags.ignoreNotFound === true || flags.all === true || flags.selector !== undefined)
-          )
+          if (isNotFound(error) && (flags.ignoreNotFound === true || flags.all === true || flags.selector?.trim()))
             continue;
           failed = true;
           await cli.warn(formatError(error, flags.filename === undefined ? "" : "error when deleting"));

@@ -26,7 +26,7 @@ export function define(cli: Cli) {
         args.length > 1 ||
         flags.selector !== undefined;
       const targets = hasExplicitTargets
-        ? await selectObjects(cli, args, "describe", flags)
+        ? await selectObjects(cli, args, "describe", { ...flags, allowsEmptySelector: true })
         : await selectObjects(cli, args, "describe", { ...flags, all: true });
       const nowMs = cli.env.clock.now();
       const failures: string[] = [];

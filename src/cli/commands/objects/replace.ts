@@ -58,6 +58,10 @@ export function define(cli: Cli) {
       if (force !== true && (flags.gracePeriod >= 0 || flags.timeout > 0))
         throw new UsageError("--grace-period and --timeout require --force");
       if (force === true && dryRun !== "none") throw new UsageError("--dry-run can not be used when --force is set");
+      if (force === true && flags.subresource !== undefined)
+        throw new UsageError("--subresource cannot be used with --force, which deletes the whole object");
+      if (force !== true && flags.cascade !== undefined)
+        await cli.warn("Warning: --cascade has no effect without --force");
       const writeParams = { fieldManager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" };
       await forEachManifest(cli, { filename, recursive }, errorWhen("replacing"), async (manifest) => {
         const object =

@@ -16,17 +16,24 @@ export function define(cli: Cli) {
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry rollout pause deployment/web")
     .action((args, flags) =>
-      patchEach(cli, args, "rollout pause", flags, "kubectl-rollout", (object, kind) => {
-        if (kind !== deploymentKind)
-          throw new Error(`${qualifiedResource(kind)} "${object.metadata?.name}" pausing is not supported`);
-        // Safe cast: the server has validated the Deployment's spec.
-        const spec = object.spec as { readonly paused?: boolean } | undefined;
-        if (spec?.paused === true) throw new Error(`deployments.apps "${object.metadata?.name}" is already paused`);
-        return {
-          contentType: "application/strategic-merge-patch+json",
-          patch: { spec: { paused: true } },
-          operation: "paused",
-        };
-      }),
+      patchEach(
+        cli,
+        args,
+        "rollout pause",
+        { ...flags, allowsEmptySelector: true },
+        "kubectl-rollout",
+        (object, kind) => {
+          if (kind !== deploymentKind)
+            throw new Error(`${qualifiedResource(kind)} "${object.metadata?.name}" pausing is not supported`);
+          // Safe cast: the server has validated the Deployment's spec.
+          const spec = object.spec as { readonly paused?: boolean } | undefined;
+          if (spec?.paused === true) throw new Error(`deployments.apps "${object.metadata?.name}" is already paused`);
+          return {
+            contentType: "application/strategic-merge-patch+json",
+            patch: { spec: { paused: true } },
+            operation: "paused",
+          };
+        },
+      ),
     );
 }

@@ -20,21 +20,28 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry rollout restart deployment/web")
     .action((args, flags) => {
       const restartedAt = rfc3339(cli.env.clock.now());
-      return patchEach(cli, args, "rollout restart", flags, "kubectl-rollout", (object, kind) => {
-        if (kind.group !== "apps" || !restartableKinds.has(kind.kind))
-          throw new Error(`${qualifiedResource(kind)} "${object.metadata?.name}" restarting is not supported`);
-        // Safe cast: the server has validated the spec. Only a Deployment has `paused`.
-        const spec = object.spec as { readonly paused?: boolean } | undefined;
-        if (spec?.paused === true)
-          throw new Error(
-            `deployments.apps "${object.metadata?.name}" can't restart paused deployment (run rollout resume first)`,
-          );
-        const annotations = { "kubectl.kubernetes.io/restartedAt": restartedAt };
-        return {
-          contentType: "application/strategic-merge-patch+json",
-          patch: { spec: { template: { metadata: { annotations } } } },
-          operation: "restarted",
-        };
-      });
+      return patchEach(
+        cli,
+        args,
+        "rollout restart",
+        { ...flags, allowsEmptySelector: true },
+        "kubectl-rollout",
+        (object, kind) => {
+          if (kind.group !== "apps" || !restartableKinds.has(kind.kind))
+            throw new Error(`${qualifiedResource(kind)} "${object.metadata?.name}" restarting is not supported`);
+          // Safe cast: the server has validated the spec. Only a Deployment has `paused`.
+          const spec = object.spec as { readonly paused?: boolean } | undefined;
+          if (spec?.paused === true)
+            throw new Error(
+              `deployments.apps "${object.metadata?.name}" can't restart paused deployment (run rollout resume first)`,
+            );
+          const annotations = { "kubectl.kubernetes.io/restartedAt": restartedAt };
+          return {
+            contentType: "application/strategic-merge-patch+json",
+            patch: { spec: { template: { metadata: { annotations } } } },
+            operation: "restarted",
+          };
+        },
+      );
     });
 }

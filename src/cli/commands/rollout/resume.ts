@@ -16,17 +16,24 @@ export function define(cli: Cli) {
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry rollout resume deployment/web")
     .action((args, flags) =>
-      patchEach(cli, args, "rollout resume", flags, "kubectl-rollout", (object, kind) => {
-        if (kind !== deploymentKind)
-          throw new Error(`${qualifiedResource(kind)} "${object.metadata?.name}" resuming is not supported`);
-        // Safe cast: the server has validated the Deployment's spec.
-        const spec = object.spec as { readonly paused?: boolean } | undefined;
-        if (spec?.paused !== true) throw new Error(`deployments.apps "${object.metadata?.name}" is not paused`);
-        return {
-          contentType: "application/strategic-merge-patch+json",
-          patch: { spec: { paused: false } },
-          operation: "resumed",
-        };
-      }),
+      patchEach(
+        cli,
+        args,
+        "rollout resume",
+        { ...flags, allowsEmptySelector: true },
+        "kubectl-rollout",
+        (object, kind) => {
+          if (kind !== deploymentKind)
+            throw new Error(`${qualifiedResource(kind)} "${object.metadata?.name}" resuming is not supported`);
+          // Safe cast: the server has validated the Deployment's spec.
+          const spec = object.spec as { readonly paused?: boolean } | undefined;
+          if (spec?.paused !== true) throw new Error(`deployments.apps "${object.metadata?.name}" is not paused`);
+          return {
+            contentType: "application/strategic-merge-patch+json",
+            patch: { spec: { paused: false } },
+            operation: "resumed",
+          };
+        },
+      ),
     );
 }

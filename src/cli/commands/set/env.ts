@@ -42,6 +42,8 @@ export function define(cli: Cli) {
       const resolver = resolve === true ? new VariableResolver(cli) : undefined;
       if (list !== true && from === undefined && set.length + remove.size === 0)
         throw new UsageError("at least one environment variable must be provided: NAME=VALUE, NAME- or --from");
+      if (from === undefined && (flags.keys !== undefined || flags.prefix !== ""))
+        await cli.warn("Warning: --keys and --prefix have no effect without --from");
       const newVariables = [...(from === undefined ? [] : await variablesFrom(cli, { ...flags, from })), ...set];
       await patchEach(cli, targets, "set env", flags, "kubectl-set", async (object, kind) => {
         const { name = "" } = object.metadata ?? {};

@@ -35,12 +35,15 @@ export function define(cli: Cli) {
         const path = resourcePath(kind, namespace, name);
         try {
           const object = anyObject(await api.json({ method: "GET", path }));
-          if (currentReplicas !== undefined) {
+          // The version makes the write fail if another client scales the object after the check.
+          let precondition = {};
+          if (currentReplicas !== undefined && currentReplicas !== -1) {
             const scale = anyObject(await api.json({ method: "GET", path: `${path}/scale` }));
             // Safe cast: the subresource returns a Scale.
             const current = (scale.spec as { replicas?: number } | undefined)?.replicas ?? 0;
             if (current !== currentReplicas)
               throw new Error(`Expected replicas to be ${currentReplicas}, was ${current}: "${name}" is not scaled`);
+            precondition = { metadata: { resourceVersion: scale.metadata?.resourceVersion } };
           }
           await warnAboutDataLoss(cli, object, replicas);
           if (dryRun !== "client")
@@ -49,7 +52,7 @@ export function define(cli: Cli) {
               path: `${path}/scale`,
               query: query({ fieldManager: "kubectl-scale", dryRun: dryRun === "server" ? "All" : undefined }),
               contentType: "application/merge-patch+json",
-              body: { spec: { replicas } },
+              body: { ...precondition, spec: { replicas } },
             });
           await printChange(cli, object, "scaled", { output, dryRun });
         } catch (error) {
