@@ -327,7 +327,7 @@ test("a partitioned agent keeps restarting crashed containers", async () => {
 test("an agent stays Ready as long as it reaches one server", async () => {
   await simulate(5, async (sim) => {
     const [n1, n2, n3] = await fleet(sim);
-    if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("there are three");
+    if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("expected three nodes");
     const { complete, run, join, http, readiness } = agentTestHelpers(sim, n1);
     const { network } = n1.sharedNetwork;
     await join(1);
@@ -462,7 +462,7 @@ test("an agent can host a replicated volume, but cannot access another node's", 
 test("only the fourth server logs that it adds no fault tolerance", async () => {
   const { lines } = await simulate(9, async (sim) => {
     const [first, second] = await fleet(sim);
-    if (first === undefined || second === undefined) throw new Error("there are three");
+    if (first === undefined || second === undefined) throw new Error("expected three nodes");
     const flags = ["--server", "https://192.0.2.1:6443", "--token", second.config.token ?? ""];
     const fourth = new SimulatedNode(sim, {
       name: "n4",

@@ -18,7 +18,7 @@ test("a Deployment spreads over three servers and survives the loss of the leade
     const nodes = await fleet(sim);
     const { clock } = sim;
     const [first, second] = nodes;
-    if (first === undefined || second === undefined) throw new Error("there are three");
+    if (first === undefined || second === undefined) throw new Error("expected three nodes");
     const names = (await clock.complete(second.server.client.list(nodeKind), 5000)).items.map(
       ({ metadata }) => metadata.name,
     );
@@ -73,7 +73,7 @@ test("every server serves the pod metrics of all nodes", async () => {
     const nodes = await fleet(sim);
     const { clock } = sim;
     const [first] = nodes;
-    if (first === undefined) throw new Error("there are three");
+    if (first === undefined) throw new Error("expected three nodes");
     for (const node of nodes) {
       const spec = { nodeName: node.name, containers: [{ name: "web", image: "nginx:1" }] };
       const pod = { metadata: { namespace: "default", name: `web-${node.name}` }, spec };
@@ -117,7 +117,7 @@ test("a server with a different cluster CIDR is rejected before it becomes a mem
 test("a join request without a valid token gets 401 before its body is checked", async () => {
   await simulate(8, async (sim) => {
     const [first] = await fleet(sim);
-    if (!first) throw new Error("there are three");
+    if (!first) throw new Error("expected three nodes");
     const caPem = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/ca.crt"));
     const join = async (secret: string, body: string) => {
       const token = formatJoinToken({ ...joinToken, secret, caSha256: caHash(caPem) });
@@ -155,7 +155,7 @@ test("a Secret is encrypted on disk and stays readable after key rotation", asyn
     const nodes = await fleet(sim);
     const { clock } = sim;
     const [first, second, third] = nodes;
-    if (!first || !second || !third) throw new Error("there are three");
+    if (!first || !second || !third) throw new Error("expected three nodes");
     const name = { namespace: "default", name: "word" };
     const plaintext = "open sesame, said the boatman";
     const data = { word: btoa(plaintext) };
@@ -193,7 +193,7 @@ test("an established CRD is served by every server", async () => {
     const nodes = await fleet(sim);
     const { clock } = sim;
     const [first, second, third] = nodes;
-    if (!first || !second || !third) throw new Error("there are three");
+    if (!first || !second || !third) throw new Error("expected three nodes");
     await clock.complete(third.stop(), 20_000);
     const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
     const spec = {

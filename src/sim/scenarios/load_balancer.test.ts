@@ -20,7 +20,7 @@ test("a load balancer address moves to one other node within two seconds of a no
       const nodes = await fleet(sim, { flags: ["--load-balancer-pool", address] });
       const { clock } = sim;
       const [first] = nodes;
-      if (first === undefined) throw new Error("there are three");
+      if (first === undefined) throw new Error("expected three nodes");
       const metadata = { namespace: "default", name: "web" };
       const service = { metadata, spec: { type: "LoadBalancer", ports: [{ port: 80 }] } };
       await clock.complete(first.server.client.create(serviceKind, service), 5000);
@@ -53,7 +53,7 @@ test("a partitioned node releases the address, and another node takes it over", 
     const nodes = await fleet(sim, { flags: ["--load-balancer-pool", address] });
     const { clock } = sim;
     const [first] = nodes;
-    if (first === undefined) throw new Error("there are three");
+    if (first === undefined) throw new Error("expected three nodes");
     const service = {
       metadata: { namespace: "default", name: "web" },
       spec: { type: "LoadBalancer", ports: [{ port: 80 }] },

@@ -46,7 +46,7 @@ test("another namespace cannot take over a hostname or a port, even during a fai
     const { clock } = sim;
     const servers = await fleet(sim);
     const [first] = servers;
-    if (first === undefined) throw new Error("there are three");
+    if (first === undefined) throw new Error("expected three nodes");
     const agent = await agentOf(sim, first, 1);
     await clock.complete(agent.start(), 60_000, "the agent");
     const { members } = await membersAt(first, sim);
@@ -54,7 +54,7 @@ test("another namespace cannot take over a hostname or a port, even during a fai
       members.some((candidate) => candidate.name === name && candidate.isLeader),
     );
     const follower = servers.find((candidate) => candidate !== leader);
-    if (leader === undefined || follower === undefined) throw new Error("there is a leader");
+    if (leader === undefined || follower === undefined) throw new Error("expected a leader");
     const { client } = follower.server;
     const run = <T>(work: Promise<T>) => clock.complete(work, 20_000);
     for (const [name, host, port] of [

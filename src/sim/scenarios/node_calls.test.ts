@@ -8,7 +8,7 @@ test("calls between nodes use no bearer tokens, and fail only if they need a dea
   await simulate(1, async (sim) => {
     const { clock } = sim;
     const [first, second, third] = await fleet(sim);
-    if (!first || !second || !third) throw new Error("there are three");
+    if (!first || !second || !third) throw new Error("expected three nodes");
     const run = <T>(work: Promise<T>) => clock.complete(work, 60_000);
     const agent = await agentOf(sim, first, 1);
     await run(agent.start());

@@ -30,7 +30,7 @@ async function startCluster(sim: Simulation, size: 1 | 3) {
   const singleServer = size === 1 ? await firstServer(sim, new SharedNetwork(sim)) : undefined;
   const servers = singleServer ? [singleServer.first] : await fleet(sim);
   const [n1] = servers;
-  if (n1 === undefined) throw new Error("there is a server");
+  if (n1 === undefined) throw new Error("expected a server");
   const { sharedNetwork } = n1;
   const joinToken = singleServer?.flags[3] ?? servers[1]?.config.token ?? "";
   const complete = <T>(work: Promise<T>) => clock.complete(work, 90_000);

@@ -35,7 +35,7 @@ describe("membership changes", () => {
       cluster = await createCluster(3, seed);
       const leader = cluster.leader();
       const [removedMember] = cluster.followers();
-      if (removedMember === undefined) throw new Error("there are followers");
+      if (removedMember === undefined) throw new Error("expected followers");
       const startMs = cluster.clock.monotonicMs();
       await cluster.wait(removedMember.store.memberRemove(removedMember.store.status().memberId));
       expect(cluster.clock.monotonicMs() - startMs).toBeLessThan(2000);
@@ -47,7 +47,7 @@ describe("membership changes", () => {
   test("a single-member cluster restarts after rejecting the removal of its only member", async () => {
     cluster = await createCluster(1);
     const [onlyMember] = cluster.machines;
-    if (onlyMember === undefined) throw new Error("there is one");
+    if (onlyMember === undefined) throw new Error("expected one node");
     const rejected = onlyMember.store.memberRemove(onlyMember.store.status().memberId).catch((error) => error.code);
     expect(await cluster.wait(rejected)).toBe("InvalidArgument");
     await cluster.wait(put(onlyMember.store, "a", "1"));
@@ -61,7 +61,7 @@ describe("membership changes", () => {
     cluster = await createCluster(2);
     const leader = cluster.leader();
     const [other] = cluster.followers();
-    if (other === undefined) throw new Error("there are two");
+    if (other === undefined) throw new Error("expected two nodes");
     await cluster.wait(leader.store.memberRemove(other.store.status().memberId));
     other.kill();
     await cluster.wait(put(leader.store, "a", "1"));
@@ -75,7 +75,7 @@ describe("membership changes", () => {
     cluster = await createCluster(3);
     const removedMember = cluster.leader();
     const [next] = cluster.followers();
-    if (next === undefined) throw new Error("there are followers");
+    if (next === undefined) throw new Error("expected followers");
     await cluster.wait(removedMember.store.moveLeader(next.store.status().memberId));
     removedMember.kill();
     await cluster.wait(next.store.memberRemove(idOf(next.store, removedMember.name)));
@@ -87,7 +87,7 @@ describe("membership changes", () => {
       cluster = await createCluster(3);
       const leader = cluster.leader();
       const [removedMember, other] = cluster.followers();
-      if (removedMember === undefined || other === undefined) throw new Error("there are two followers");
+      if (removedMember === undefined || other === undefined) throw new Error("expected two followers");
       const id = idOf(leader.store, removedMember.name);
       expect(removedMember.store.wasRemoved()).toBe(false);
       if (howRemoved === "while it was offline") removedMember.kill();
@@ -140,7 +140,7 @@ describe("membership changes", () => {
     cluster = await createCluster(3);
     const old = cluster.leader();
     const [follower] = cluster.followers();
-    if (follower === undefined) throw new Error("there are followers");
+    if (follower === undefined) throw new Error("expected followers");
     const { publicKeySha256: publicKey } = old.identity;
     const member = { name: old.name, publicKey, peerAddresses: [old.peerAddress], clientUrls: [] };
     await cluster.wait(follower.store.memberAdd({ ...member, role: "learner" }));
@@ -156,7 +156,7 @@ describe("membership changes", () => {
       cluster = await createCluster(3, seed);
       const leader = cluster.leader();
       const [follower] = cluster.followers();
-      if (follower === undefined) throw new Error("there are followers");
+      if (follower === undefined) throw new Error("expected followers");
       const { memberId } = follower.store.status();
       const removal = follower.store.memberRemove(memberId).then(
         () => "done",
@@ -186,7 +186,7 @@ describe("membership changes", () => {
     cluster = await createCluster(3);
     const leader = cluster.leader();
     const [removedMember] = cluster.followers();
-    if (removedMember === undefined) throw new Error("there are followers");
+    if (removedMember === undefined) throw new Error("expected followers");
     removedMember.kill();
     await cluster.wait(leader.store.memberRemove(idOf(leader.store, removedMember.name)));
     expect(leader.store.members().length).toBe(2);
@@ -227,7 +227,7 @@ describe("membership changes", () => {
     cluster = await createCluster(3);
     const leader = cluster.leader();
     const [offline] = cluster.followers();
-    if (offline === undefined) throw new Error("there are followers");
+    if (offline === undefined) throw new Error("expected followers");
     offline.kill();
     const newMachine = await cluster.machine();
     await cluster.join(newMachine);
@@ -242,7 +242,7 @@ describe("membership changes", () => {
     cluster = await createCluster(3);
     const leader = cluster.leader();
     const [silent, removedMember] = cluster.followers();
-    if (silent === undefined || removedMember === undefined) throw new Error("there are two followers");
+    if (silent === undefined || removedMember === undefined) throw new Error("expected two followers");
     silent.pause();
     await cluster.clock.advance(2000);
     expect(leader.store.connections().every(({ connected }) => connected)).toBe(true);

@@ -145,7 +145,7 @@ describe("A power cut at any disk operation", () => {
       const cluster = await clusterOf(3, cut, 64 * 1024);
       await fill(cluster, cluster.leader(), keyCount, 6000);
       const [machine] = cluster.followers();
-      if (machine === undefined) throw new Error("there are followers");
+      if (machine === undefined) throw new Error("expected followers");
       await cluster.wait(machine.stop());
       await fill(cluster, cluster.leader(), 4 * keyCount, 6000);
       machine.disk.operations = 0;
@@ -169,7 +169,7 @@ describe("A power cut at any disk operation", () => {
       const cluster = await clusterOf(3, cut);
       await fill(cluster, cluster.leader(), keyCount);
       const [machine] = cluster.followers();
-      if (machine === undefined) throw new Error("there are followers");
+      if (machine === undefined) throw new Error("expected followers");
       await cluster.wait(machine.stop());
       await damageLog(machine);
       machine.disk.operations = 0;
@@ -193,7 +193,7 @@ describe("Bit rot in members.json", () => {
   test("is usually detected and never makes the reader throw", async () => {
     const cluster = await clusterOf(3, 1);
     const [machine] = cluster.machines;
-    if (machine === undefined) throw new Error("there are machines");
+    if (machine === undefined) throw new Error("expected machines");
     const path = `${directory}/members.json`;
     const { length } = await machine.disk.readFile(path);
     let unreadable = 0;
@@ -213,7 +213,7 @@ describe("Bit rot in members.json", () => {
       const cluster = await clusterOf(3, offset + 1);
       await fill(cluster, cluster.leader(), keyCount);
       const [machine] = cluster.followers();
-      if (machine === undefined) throw new Error("there are followers");
+      if (machine === undefined) throw new Error("expected followers");
       const { clusterId } = machine.store.status();
       await cluster.wait(machine.stop());
       if (offset >= (await machine.disk.readFile(path)).length) {

@@ -54,7 +54,7 @@ describe("a multi-member store", () => {
         await cluster.clock.advance(2000);
         const leader = cluster.leader();
         const other = cluster.followers()[0];
-        if (other === undefined) throw new Error("there are followers");
+        if (other === undefined) throw new Error("expected followers");
         const startMs = cluster.clock.monotonicMs();
         leader[fault]();
         await cluster.wait(put(other.store, "a", "2"));
@@ -67,7 +67,7 @@ describe("a multi-member store", () => {
     cluster = await createCluster(3);
     const { clock } = cluster;
     const [survivor, ...others] = cluster.machines;
-    if (survivor === undefined) throw new Error("there are three");
+    if (survivor === undefined) throw new Error("expected three nodes");
     for (const other of others) other.kill();
     await clock.advance(3000);
     const pendingWrite = put(survivor.store, "a", "1");
@@ -107,7 +107,7 @@ describe("a multi-member store", () => {
     await cluster.wait(put(leader.store, "a", "1"));
     await cluster.clock.advance(60_000);
     const [follower] = cluster.followers();
-    if (follower === undefined) throw new Error("there are followers");
+    if (follower === undefined) throw new Error("expected followers");
     const pendingRead = new Promise<string | undefined>((resolve, reject) => {
       onDisconnect = (name) => {
         if (name !== follower.name) return;
@@ -124,7 +124,7 @@ describe("a multi-member store", () => {
       cluster = await createCluster(3, seed, { snapshotBytes: 2000 });
       const leader = cluster.leader();
       const [follower, offline] = cluster.followers();
-      if (follower === undefined || offline === undefined) throw new Error("there are followers");
+      if (follower === undefined || offline === undefined) throw new Error("expected followers");
       // Write until the member list is in a snapshot, so that the restart causes no write that would sync the entries
       // by chance.
       for (let at = 0; at < 100; at++) await cluster.wait(put(leader.store, `k${at}`, "1"));
@@ -152,7 +152,7 @@ describe("a multi-member store", () => {
       cluster = await createCluster(3, seed);
       const leader = cluster.leader();
       const follower = cluster.followers()[0];
-      if (follower === undefined) throw new Error("there are followers");
+      if (follower === undefined) throw new Error("expected followers");
       const writes = Array.from({ length: 20 }, (_, at) => put(follower.store, `k${at}`, String(at)));
       await cluster.clock.advance(seed / 4);
       leader.kill();
@@ -168,7 +168,7 @@ describe("a multi-member store", () => {
   test("forwarded writes succeed even if their total size exceeds the leader's free log space", async () => {
     cluster = await createCluster(3, 1, { segmentBytes: 8192 });
     const [follower] = cluster.followers();
-    if (follower === undefined) throw new Error("there are followers");
+    if (follower === undefined) throw new Error("expected followers");
     const { store } = follower;
     await cluster.wait(Promise.all(Array.from({ length: 40 }, (_, at) => put(store, `k${at}`, "v".repeat(400)))));
     expect((await cluster.wait(store.range({ key: bytes("k"), end: bytes("l"), countOnly: true }))).count).toBe(40);
@@ -210,7 +210,7 @@ describe("a multi-member store", () => {
     });
     const leader = cluster.leader();
     const [follower] = cluster.followers();
-    if (follower === undefined) throw new Error("there are followers");
+    if (follower === undefined) throw new Error("expected followers");
     const { term } = leader.store.status();
     leader.disk.capacityBytes = leader.disk.usedBytes();
     for (let at = 0; at < 40; at++) put(follower.store, "a", "v".repeat(1000)).catch(() => undefined);
@@ -253,7 +253,7 @@ describe("a multi-member store", () => {
       machine.wrapLink = dropProposals;
     });
     const [follower] = cluster.followers();
-    if (follower === undefined) throw new Error("there are followers");
+    if (follower === undefined) throw new Error("expected followers");
     const { term } = follower.store.status();
     isDroppingProposals = true;
     const write = put(follower.store, "a", "1");
@@ -295,7 +295,7 @@ describe("a multi-member store", () => {
     });
     const oldLeader = cluster.leader();
     const [follower, newLeader] = cluster.followers();
-    if (follower === undefined || newLeader === undefined) throw new Error("there are followers");
+    if (follower === undefined || newLeader === undefined) throw new Error("expected followers");
     blockedKey = follower.identity.publicKeySha256;
     const write = put(follower.store, "a", "1");
     await cluster.until(() => oldLeader.store.status().revision === 2);
@@ -312,7 +312,7 @@ describe("a multi-member store", () => {
   test("the first member accepts a new learner even if it crashes before its next snapshot", async () => {
     cluster = await createCluster(1);
     const [first] = cluster.machines;
-    if (first === undefined) throw new Error("there is one");
+    if (first === undefined) throw new Error("expected one node");
     const newcomer = await cluster.machine();
     const { clusterId } = first.store.status();
     const added = await cluster.wait(
@@ -387,7 +387,7 @@ describe("a multi-member store", () => {
     cluster = await createCluster(3, 1, { snapshotBytes: 50_000, compaction: "off" });
     const leader = cluster.leader();
     const [offline] = cluster.followers();
-    if (offline === undefined) throw new Error("there are followers");
+    if (offline === undefined) throw new Error("expected followers");
     const revisions: number[] = [];
     offline.store.watch(
       { key: Uint8Array.of(0), end: Uint8Array.of(0), startRevision: 2 },
@@ -419,7 +419,7 @@ describe("a multi-member store", () => {
     await cluster.bootstrap(3);
     const leader = cluster.leader();
     const [offline] = cluster.followers();
-    if (offline === undefined) throw new Error("there are followers");
+    if (offline === undefined) throw new Error("expected followers");
     for (let at = 0; at < 30; at++) await cluster.wait(put(leader.store, `k${at}`, "x".repeat(20_000)));
     await cluster.clock.advance(1000);
 
@@ -468,7 +468,7 @@ describe("a multi-member store", () => {
     cluster = await createCluster(3);
     const leader = cluster.leader();
     const [broken] = cluster.followers();
-    if (broken === undefined) throw new Error("there are followers");
+    if (broken === undefined) throw new Error("expected followers");
     for (let at = 0; at < 50; at++) await cluster.wait(put(leader.store, `k${at}`, "x".repeat(100)));
     const oldMemberId = broken.store.status().memberId;
     await cluster.wait(broken.stop());
@@ -496,7 +496,7 @@ describe("a multi-member store", () => {
       cluster = await createCluster(3, seed, seed % 2 === 0 ? { snapshotBytes: 2000 } : {});
       const leader = cluster.leader();
       const [rolledBack, other] = cluster.followers();
-      if (rolledBack === undefined || other === undefined) throw new Error("there are followers");
+      if (rolledBack === undefined || other === undefined) throw new Error("expected followers");
       for (let at = 0; at < 20; at++) await cluster.wait(put(leader.store, `k${at}`, "x".repeat(100)));
       const image = rolledBack.disk.copy(new SeededRandom(seed));
       for (let at = 0; at < 40; at++) await cluster.wait(put(leader.store, `k${at}`, "y".repeat(100)));
@@ -535,7 +535,7 @@ describe("a multi-member store", () => {
       const fullLeader = cluster.leader();
       fullLeader.disk.capacityBytes = fullLeader.disk.usedBytes();
       const [other] = cluster.followers();
-      if (other === undefined) throw new Error("there are followers");
+      if (other === undefined) throw new Error("expected followers");
       const errors: string[] = [];
       const recordError = (error: StoreError) => void errors.push(error.message);
       await cluster.wait(
@@ -558,7 +558,7 @@ describe("a multi-member store", () => {
     const { clock, machines } = cluster;
     const leader = cluster.leader();
     const [firstFollower, secondFollower] = cluster.followers();
-    if (firstFollower === undefined || secondFollower === undefined) throw new Error("there are followers");
+    if (firstFollower === undefined || secondFollower === undefined) throw new Error("expected followers");
     const write = (at: number) => put(leader.store, "a", `${at}`.padEnd(1000)).then(String, String);
     const fullDisksByMember = () => machines.map(({ store }) => [...store.fullDisks().keys()].sort());
     firstFollower.disk.capacityBytes = firstFollower.disk.usedBytes();
@@ -591,7 +591,7 @@ describe("a multi-member store", () => {
     const { clock } = cluster;
     const leader = cluster.leader();
     const [fullFollower] = cluster.followers();
-    if (fullFollower === undefined) throw new Error("there are followers");
+    if (fullFollower === undefined) throw new Error("expected followers");
     fullFollower.disk.capacityBytes = fullFollower.disk.usedBytes();
     for (let at = 0; at < 40; at++) await cluster.wait(put(leader.store, "a", `${at}`.padEnd(1000)));
     const startMs = clock.monotonicMs();
@@ -623,7 +623,7 @@ describe("a multi-member store", () => {
     cluster = await createCluster(3);
     const leader = cluster.leader();
     const [wiped] = cluster.followers();
-    if (wiped === undefined) throw new Error("there are followers");
+    if (wiped === undefined) throw new Error("expected followers");
     const oldMemberId = wiped.store.status().memberId;
     await cluster.wait(wiped.stop());
     for (const directory of ["/store", "/store/wal"])
@@ -636,7 +636,7 @@ describe("a multi-member store", () => {
   test("a leadership transfer can be requested through any member", async () => {
     cluster = await createCluster(3);
     const [target, requester] = cluster.followers();
-    if (target === undefined || requester === undefined) throw new Error("there are followers");
+    if (target === undefined || requester === undefined) throw new Error("expected followers");
     await cluster.wait(requester.store.moveLeader(idOf(requester.store, target.name)));
     await cluster.until(() => target.store.status().isLeader);
   });
@@ -646,7 +646,7 @@ describe("a multi-member store", () => {
       cluster = await createCluster(3);
       const leader = cluster.leader();
       const [target, requester] = cluster.followers();
-      if (target === undefined || requester === undefined) throw new Error("there are followers");
+      if (target === undefined || requester === undefined) throw new Error("expected followers");
       const id = idOf(requester.store, target.name);
       target[fault]();
       // The first request comes before the leader has noticed the failure, and the second one after.
@@ -669,7 +669,7 @@ describe("a multi-member store", () => {
     cluster = await createCluster(3, 1, { quotaBytes: 20_000, compaction: "off" });
     const leader = cluster.leader();
     const [follower] = cluster.followers();
-    if (follower === undefined) throw new Error("there are followers");
+    if (follower === undefined) throw new Error("expected followers");
     const alarms = () =>
       cluster?.machines.map(({ store }) =>
         store
@@ -699,7 +699,7 @@ describe("a multi-member store", () => {
     const leader = cluster.leader();
     const others = cluster.followers();
     const [other] = others;
-    if (other === undefined) throw new Error("there are followers");
+    if (other === undefined) throw new Error("expected followers");
     const { id } = await cluster.wait(leader.store.leaseGrant(5));
     await cluster.clock.advance(4500);
     cluster.network.partition(
@@ -720,7 +720,7 @@ describe("a multi-member store", () => {
       cluster = await createCluster(3, seed);
       const leader = cluster.leader();
       const [other] = cluster.followers();
-      if (other === undefined) throw new Error("there are followers");
+      if (other === undefined) throw new Error("expected followers");
       const { id } = await cluster.wait(other.store.leaseGrant(5));
       leader.pause();
       await cluster.until(
@@ -739,7 +739,7 @@ describe("a multi-member store", () => {
   test("leases can be renewed through followers, and expire without renewal", async () => {
     cluster = await createCluster(3);
     const [follower] = cluster.followers();
-    if (follower === undefined) throw new Error("there are followers");
+    if (follower === undefined) throw new Error("expected followers");
     const { id } = await cluster.wait(follower.store.leaseGrant(5));
     await cluster.wait(
       follower.store.txn({

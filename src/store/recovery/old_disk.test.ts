@@ -24,7 +24,8 @@ describe("rolling back a disk loses no acknowledged write", () => {
     cluster = await createCluster(3, seed);
     const { clock, machines } = cluster;
     const [rolledBack, survivor, lagging] = [...cluster.followers(), cluster.leader()];
-    if (rolledBack === undefined || survivor === undefined || lagging === undefined) throw new Error("there are three");
+    if (rolledBack === undefined || survivor === undefined || lagging === undefined)
+      throw new Error("expected three nodes");
     const takeDiskImage = () => rolledBack.disk.copy(new SeededRandom(seed));
     await cluster.wait(put(rolledBack.store, "a", "0"));
     const imageBeforeElection = takeDiskImage();
@@ -65,7 +66,7 @@ describe("rolling back a disk loses no acknowledged write", () => {
     cluster = await createCluster(2);
     const leader = cluster.leader();
     const [rolledBack] = cluster.followers();
-    if (rolledBack === undefined) throw new Error("there are two");
+    if (rolledBack === undefined) throw new Error("expected two nodes");
     const image = rolledBack.disk.copy(new SeededRandom(1));
     await cluster.join(await cluster.machine());
     await cluster.wait(put(leader.store, "last", "1"));
@@ -83,7 +84,7 @@ describe("rolling back a disk loses no acknowledged write", () => {
     for (const isLeader of [true, false]) {
       cluster = await createCluster(2);
       const [rolledBack, other] = isLeader ? cluster.machines : cluster.machines.toReversed();
-      if (rolledBack === undefined || other === undefined) throw new Error("there are two");
+      if (rolledBack === undefined || other === undefined) throw new Error("expected two nodes");
       const image = rolledBack.disk.copy(new SeededRandom(1));
       await cluster.wait(cluster.leader().store.moveLeader(other.store.status().memberId));
       if (isLeader) await cluster.wait(other.store.moveLeader(rolledBack.store.status().memberId));

@@ -138,7 +138,7 @@ describe("A damaged single-member store", () => {
   test("loses nothing if the snapshot covers the damaged entries", async () => {
     const disk = await createPopulatedDisk();
     const [oldest] = await segments(disk);
-    if (oldest === undefined) throw new Error("there is a log");
+    if (oldest === undefined) throw new Error("expected a log");
     disk.flipBit(oldest, firstRecordOffset + 36, 1);
     expect((await runRecovery(disk)).lost).toBeUndefined();
     const store = await open(disk);
@@ -185,10 +185,10 @@ describe("A damaged single-member store", () => {
   test("is left unchanged if its snapshot lists other voters", async () => {
     const disk = await createPopulatedDisk();
     const snapshot = await readSnapshot(disk, directory);
-    if (snapshot === undefined) throw new Error("there is a snapshot");
+    if (snapshot === undefined) throw new Error("expected a snapshot");
     const { state } = snapshot;
     const [self] = state.members;
-    if (self === undefined) throw new Error("there is a member");
+    if (self === undefined) throw new Error("expected a member");
     const members = [self, { ...self, id: 99n }];
     await writeSnapshot(
       disk,

@@ -88,7 +88,7 @@ describe("the corruption check", () => {
     for (let at = 0; at < 50; at++) await cluster.wait(put(cluster.leader().store, `k${at}`, "1"));
     const leader = cluster.leader();
     const [second, third] = cluster.followers();
-    if (second === undefined || third === undefined) throw new Error("there are followers");
+    if (second === undefined || third === undefined) throw new Error("expected followers");
     return [cluster, leader, second, third];
   }
 
@@ -96,7 +96,7 @@ describe("the corruption check", () => {
     for (const at of [1, 2]) {
       const [testCluster, leader, ...followers] = await startThreeMembers();
       const victim = [leader, ...followers][at - 1];
-      if (victim === undefined) throw new Error("there are three");
+      if (victim === undefined) throw new Error("expected three nodes");
       await flipBit(victim, "k7");
       const { memberId } = victim.store.status();
       await testCluster.until(allMembersReport(`CORRUPT ${memberId}`), 30_000);

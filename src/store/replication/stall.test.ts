@@ -57,7 +57,7 @@ describe("leadership does not change", () => {
     };
   const firstFollower = (testCluster: StoreCluster) => {
     const [first] = testCluster.followers();
-    if (first === undefined) throw new Error("there are followers");
+    if (first === undefined) throw new Error("expected followers");
     return first;
   };
 

@@ -29,12 +29,12 @@ describe("a new entry kind", () => {
   });
 
   async function startThreeMembers(): Promise<[StoreCluster, StoreMachine, StoreMachine, StoreMachine]> {
-    if (newRelease === undefined) throw new Error("there are two versions");
+    if (newRelease === undefined) throw new Error("expected two versions");
     const options: Partial<EmbeddedStoreOptions> = { versions: newRelease, compaction: "off" };
     cluster = await createCluster(3, 1, options);
     const leader = cluster.leader();
     const [second, third] = cluster.followers();
-    if (second === undefined || third === undefined) throw new Error("there are followers");
+    if (second === undefined || third === undefined) throw new Error("expected followers");
     for (let at = 0; at < 10; at++) await cluster.wait(put(leader.store, `k${at}`));
     return [cluster, leader, second, third];
   }
@@ -44,7 +44,7 @@ describe("a new entry kind", () => {
     machine: StoreMachine,
     versions: EntryVersions | undefined,
   ): Promise<void> {
-    if (versions === undefined) throw new Error("there are two versions");
+    if (versions === undefined) throw new Error("expected two versions");
     machine.overrides = { versions };
     await testCluster.wait(machine.start());
     await testCluster.wait(machine.store.ready);
@@ -116,7 +116,7 @@ test("a restarted member joins the quorum even if older peers ignore its recover
     await cluster.wait(machine.start());
     // Stop another member, so that the quorum depends on the restarted one.
     const [offline, last] = cluster.machines.filter((other) => other !== machine);
-    if (offline === undefined || last === undefined) throw new Error("there are three");
+    if (offline === undefined || last === undefined) throw new Error("expected three nodes");
     offline.kill();
     await cluster.wait(put(last.store, "a"), 10_000);
     await cluster.wait(offline.start());
@@ -126,7 +126,7 @@ test("a restarted member joins the quorum even if older peers ignore its recover
 });
 
 test("a member's version is requested again if its report may have been lost", () => {
-  if (newRelease === undefined) throw new Error("there are two versions");
+  if (newRelease === undefined) throw new Error("expected two versions");
   const sent: PeerFrame[] = [];
   const versions = new PeerVersions(newRelease, (_, frame) => sent.push(frame) > 0);
   const members = [1n, 2n].map((id) => ({ ...unknownMember(id), name: `n${id}` }));

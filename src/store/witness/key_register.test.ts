@@ -66,7 +66,7 @@ test("a two-member cluster with a witness key in another store survives the loss
   await cluster.addRegisterWitness();
   await cluster.clock.advance(5000);
   const [first, second] = cluster.machines;
-  if (first === undefined || second === undefined) throw new Error("there are two members");
+  if (first === undefined || second === undefined) throw new Error("expected two members");
   const put = (machine: typeof first, value: string) => {
     const success = [
       { type: "put" as const, key: new TextEncoder().encode("a"), value: new TextEncoder().encode(value) },

@@ -35,7 +35,7 @@ describe("two data members and a witness", () => {
     await clock.advance(3000);
     const leader = cluster.leader();
     const [follower] = cluster.followers();
-    if (follower === undefined) throw new Error("there are two members");
+    if (follower === undefined) throw new Error("expected two members");
     return { cluster, leader, follower, witness };
   }
 
@@ -226,7 +226,7 @@ describe("two data members and a witness", () => {
     cluster = await createCluster(1);
     const add = (publicKey: string, role: "witness" | "learner") => {
       const [machine] = cluster?.machines ?? [];
-      if (machine === undefined || cluster === undefined) throw new Error("there is one");
+      if (machine === undefined || cluster === undefined) throw new Error("expected one node");
       const member = { name: publicKey, publicKey, peerAddresses: ["192.0.2.66:2380"], clientUrls: [], role };
       return errorCode(cluster, machine.store.memberAdd(member));
     };
@@ -283,7 +283,7 @@ describe("two data members and a register-backed witness", () => {
       await cluster.addRegisterWitness();
       await cluster.clock.advance(5000);
       const [leader, other] = [cluster.leader(), cluster.followers()[0]];
-      if (other === undefined) throw new Error("there are two members");
+      if (other === undefined) throw new Error("expected two members");
       for (let count = 0; count < 20; count++) await cluster.wait(put(leader.store, "a", String(count)));
       await cluster.clock.advance(20_000);
       expect(cluster.registers.swaps).toBe(0);

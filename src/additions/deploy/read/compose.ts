@@ -45,7 +45,7 @@ async function convert(input: DeployInput, texts: ReadonlyMap<string, string>, f
   );
   if (buildOnlyService !== undefined)
     throw new DeployError(
-      `services.${buildOnlyService[0]}.build: the cluster does not build images. Push the image to a registry and set image, or run wherry compose up --build on a host with Docker`,
+      `services.${buildOnlyService[0]}.build: the cluster does not build Compose services. Build the image with wherry build or push it to a registry, and set image, or run wherry compose up --build on a host with Docker`,
     );
   const { objects, notes, builds, services, declared, generalNotes } = await composedObjects(project, {
     files,

@@ -54,7 +54,7 @@ test(
       const { clock } = sim;
       const nodes = await fleet(sim);
       const [first, , last] = nodes;
-      if (first === undefined || last === undefined) throw new Error("there are three");
+      if (first === undefined || last === undefined) throw new Error("expected three nodes");
       const { client } = first.server;
       const checker = new FleetChecker(nodes, first, new Model(), clock);
       const labels = { app: "db" };
