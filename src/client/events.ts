@@ -33,8 +33,9 @@ interface RecordedEvent {
   count: number;
 }
 
-/** The token bucket that limits events per source and object. Matches client-go's spam filter. */
+/** The size of each object's token bucket, which limits its events. Matches client-go's spam filter. */
 const maxBurstEvents = 25;
+/** The time to refill one token. */
 const refillMs = 300_000;
 const maxCacheEntries = 4096;
 /**

@@ -130,11 +130,9 @@ class Controller implements ProxyController {
   readonly #otherClusterIps = new Map<string, string>();
   readonly #waiters = new Set<Waiter>();
   #markReady: () => void = () => {};
-  /**
-   * The number of changes observed so far. `#acknowledgedChanges` is its value at the last state that the proxy
-   * acknowledged.
-   */
+  /** The number of changes observed so far. */
   #observedChanges = 1;
+  /** The value of `#observedChanges` for the last state that the proxy acknowledged. */
   #acknowledgedChanges = 0;
   #generation = 0;
   #appliedState: ProxyState | undefined;

@@ -7,7 +7,7 @@
 export const simulationTimeoutMs = 900_000;
 
 /**
- * The range of seeds to run, from `SEEDS=A..B`. A test that runs only a few seeds starts at 1 instead, and never goes
- * beyond `lastSeed`.
+ * The range of seeds to run, from `SEEDS=A..B`. A test that runs only a few seeds ignores `firstSeed` and starts at 1,
+ * but never goes beyond `lastSeed`.
  */
 export const [firstSeed = 1, lastSeed = 200] = (process.env.SEEDS ?? "1..200").split("..").map(Number);

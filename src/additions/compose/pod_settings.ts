@@ -96,7 +96,7 @@ function ownHostsOf(context: Context, service: string, spec: ServiceSpec): strin
   return [...new Set(names.filter(isDnsAlias))];
 }
 
-/** Reports Linux namespace settings that cannot be applied. `owner` is the service whose pod `service` runs in. */
+/** Reports Linux namespace settings that cannot be applied. `owner` is the spec of the pod's main service. */
 function checkNamespaces({ note, reject }: Context, service: string, spec: ServiceSpec, owner: ServiceSpec): void {
   const where = `services.${service}`;
   const { network_mode: mode = "", userns_mode: userNamespaceMode = "" } = spec;

@@ -54,7 +54,7 @@ export interface PlanToCheck {
   readonly plan: Plan;
   readonly namespace: string;
   readonly project: string | undefined;
-  /** The objects to apply. Undefined if the plan removes a deployment. */
+  /** The objects to apply. Undefined if the plan only removes an application. */
   readonly bundle?: Bundle;
 }
 
@@ -311,8 +311,8 @@ class DryRun {
   }
 
   /**
-   * Whether the dry run failed only because an earlier object of the bundle does not exist yet. The server authorizes
-   * and validates an object before it looks for the namespace.
+   * Whether the dry run failed only because an earlier object of the bundle does not exist yet. A missing namespace
+   * hides no authorization or validation error, because the server runs those checks first.
    */
   #isCausedByPendingPrerequisite({ kind }: Manifest, error: unknown): boolean {
     if (!(error instanceof StatusError) || missingRight(error) !== undefined) return false;

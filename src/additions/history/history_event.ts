@@ -12,8 +12,9 @@ export const HistoryEvent = z.object({
    * by older Wherry releases.
    */
   namespaceUid: z.string().optional(),
-  /** The involved object's kind and name, such as "Pod" and "web-0". */
+  /** The involved object's kind, such as "Pod". */
   kind: z.string(),
+  /** The involved object's name, such as "web-0". */
   name: z.string(),
   /** The involved object's `fieldPath`, such as "spec.containers{web}". */
   part: z.string().optional(),
@@ -24,8 +25,9 @@ export const HistoryEvent = z.object({
   by: z.string(),
   firstMs: z.number(),
   lastMs: z.number(),
-  /** The UID and the count of the newest Event object that reported this. */
+  /** The UID of the newest Event object that was merged into this entry. */
   uid: z.string(),
+  /** The count of that Event object. */
   count: z.number(),
   /** The summed count of the earlier Event objects that were merged into this entry. */
   before: z.number(),

@@ -6,8 +6,8 @@ import type { Workload } from "./workloads.ts";
 
 /**
  * The kinds of items. "claim" is a bound PVC, and "volume" is a PersistentVolume without a bound PVC, such as a
- * retained one. "image-volume" holds a VOLUME path of a Compose service's image. "dump" is the output of a command such
- * as pg_dumpall.
+ * retained one. "image-volume" stores a path that a Compose service's Dockerfile declares as a VOLUME. "dump" is the
+ * output of a command such as pg_dumpall.
  */
 export const itemKinds = ["claim", "volume", "image-volume", "bind-mount", "host-path", "dump", "image"] as const;
 export type ItemKind = (typeof itemKinds)[number];

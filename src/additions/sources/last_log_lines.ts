@@ -15,7 +15,10 @@ import type { SourceObject } from "./source.ts";
 
 const [maxLines, maxLineLength, timeoutMs] = [10, 300, 5000];
 
-/** Returns no lines if the log cannot be read, or if the pod's Secrets cannot be read to mask their values. */
+/**
+ * Returns the last log lines of the workload's least healthy container, with Secret values masked. Returns no lines if
+ * the log or the pod's Secrets cannot be read.
+ */
 export async function lastLogLines(context: DeployContext, { kind, namespace = "", name }: SourceObject) {
   const { api, clock } = context;
   const timeout = abortAfter(clock, timeoutMs);

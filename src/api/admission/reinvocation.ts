@@ -41,7 +41,7 @@ class Round<Caller> {
     return !this.#request.reinvocation.again || this.#dueForReinvocation.has(caller);
   }
 
-  /** Records that a webhook or policy ran, and whether it changed the object. `policy` is its reinvocationPolicy. */
+  /** Records that a webhook or policy ran, and whether it changed the object. */
   recordCall(caller: Caller, changed: boolean, policy: string | undefined): void {
     if (changed) {
       for (const earlier of this.#reinvocable) if (earlier !== caller) this.#dueForReinvocation.add(earlier);

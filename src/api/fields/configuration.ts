@@ -164,7 +164,10 @@ function keyText(step: string): string {
     .join(",");
 }
 
-/** Removes the members of `set` and their descendants from `value`. Containers that become empty are also removed. */
+/**
+ * Removes the members of `set` and their descendants from `value`. Objects and lists that become empty are also
+ * removed.
+ */
 export function withoutFields(schema: Message, value: Readonly<Fields>, set: FieldSet): Fields {
   const rest = removeFields(shapeOfMessage(schema), value, set);
   return isRecord(rest) ? rest : {};

@@ -22,11 +22,9 @@ export interface ProjectApplyOptions {
   readonly isDry: boolean;
   readonly builds: boolean;
   readonly allow: readonly string[] | undefined;
-  /**
-   * The objects from the non-Compose files on the command line. `applyOthers` applies them before the Compose project,
-   * because the project may depend on them.
-   */
+  /** The objects from the non-Compose files on the command line. */
   readonly others: readonly Manifest[];
+  /** Applies `others`. They are applied before the Compose project, because the project may depend on them. */
   applyOthers(): Promise<void>;
   /** Applies one object according to the command's flags. */
   write(manifest: Manifest): Promise<Applied>;

@@ -106,8 +106,8 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
   if (definition !== undefined) return locate(cli, definition);
   const name = flags.projectName ?? cli.env.environment.COMPOSE_PROJECT_NAME;
   if (name === undefined) throw noFileError();
-  // The -p flag accepts only normalised names, so it cannot spell a name such as My.App. Such a project matches by its
-  // label value alone.
+  // The -p flag accepts only normalised names, so it cannot spell a name such as My.App. Accept a project with such a
+  // name whenever its label matches.
   const matchesName = (exactName: string) => exactName === name || exactName !== normalisedProjectName(exactName);
   const [found] = await findProjectLocations(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
   const exactName = found?.name ?? name;
@@ -140,8 +140,8 @@ async function findProjectLocations(
 
 /**
  * Determines the name and namespace of the project that the Compose files define. An existing project keeps its name
- * and namespace, because its data is stored under them. `fallback` is set by kubectl-style commands to their current
- * namespace, which a new project then uses.
+ * and namespace, because its data is stored under them. kubectl-style commands pass their current namespace as
+ * `fallback`, and a new project is placed there.
  */
 export async function locate(cli: Cli, localDefinition: Definition, fallback?: string): Promise<DefinedTarget> {
   const chosenNamespace = cli.flags.namespace ?? (fallback === "default" ? undefined : fallback);

@@ -11,8 +11,9 @@ export class ClusterState {
   readonly #views = new Map<string, NodeView>();
   /** The version of each pod that was counted, and its node, keyed by pod UID. */
   readonly #placements = new Map<string, { readonly pod: ObservedPod; readonly nodeName: string }>();
-  /** Caches of the sorted node names and their views. Undefined means that the cache must be rebuilt. */
+  /** The sorted node names. Undefined if the cache must be rebuilt. */
   #names: readonly string[] | undefined;
+  /** The cached result of `views`. Undefined if it must be rebuilt. */
   #sortedViews: readonly NodeView[] | undefined;
 
   /** The nodes that are not being deleted, sorted by name. */

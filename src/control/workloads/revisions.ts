@@ -89,7 +89,7 @@ export async function applyRevisionStep(
     }
     const { namespace } = owner.set.metadata;
     const existing = await client.get(controllerRevisionKind, { namespace, name: desired.metadata.name });
-    // This controller created the revision earlier, and the cache is stale.
+    // If the existing revision matches, this controller created it earlier and the cache is stale.
     if (controllerOf(existing)?.uid === owner.set.metadata.uid && sameTemplate(templateOf(existing), owner.template))
       return { revision: existing, collisionCount };
     collisionCount++;

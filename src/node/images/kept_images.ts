@@ -8,8 +8,8 @@ import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
 const timeoutMs = 2000;
 
 /**
- * Returns a function that reads the images of recent releases. While the API is unreachable, that function returns the
- * last list that it has read, or undefined if it has read none.
+ * Returns a function that lists the images to keep: those of recently deployed application versions ("releases"). While
+ * the API is unreachable, that function returns the last list that it has read, or undefined if it has read none.
  */
 export function keptImagesReader(client: Client, clock: Clock): () => Promise<readonly string[] | undefined> {
   let lastList: readonly string[] | undefined;

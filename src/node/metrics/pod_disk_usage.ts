@@ -27,8 +27,9 @@ export interface PodDiskUsageOptions {
 }
 
 export interface PodDiskUsage {
-  /** Bytes by container name. */
+  /** Bytes of the writable layers, by container name. */
   readonly layers: ReadonlyMap<string, number>;
+  /** Bytes of the logs, by container name. */
   readonly logs: ReadonlyMap<string, number>;
   /** Bytes of the disk-backed emptyDir volumes, by name. */
   readonly volumes: ReadonlyMap<string, number>;

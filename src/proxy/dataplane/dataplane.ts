@@ -486,7 +486,7 @@ function frontendKey({ protocol, frontend, otherPorts }: Listener): string {
   return `${addressAndPort}/${protocol}`;
 }
 
-/** Whether `old` has an endpoint that `wantedRelay` lacks. */
+/** Whether `old` has an endpoint that `now` lacks. */
 function hasRemovedEndpoint(old: Listener, now: Listener | undefined): boolean {
   const present = new Set([...(now?.endpoints ?? []), ...(now?.inside ?? [])].map(endpointKey));
   return [...old.endpoints, ...(old.inside ?? [])].some((endpoint) => !present.has(endpointKey(endpoint)));

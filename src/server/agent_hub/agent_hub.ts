@@ -109,7 +109,7 @@ export async function openAgentHub(
     },
     connect(api, clusterUid, volumes) {
       admin = api.admin;
-      // Start these watches only once an agent serves Ingresses.
+      // RouteReferences starts watches, so create it only once an agent serves Ingresses.
       const watchRoutes = () => {
         if (references === undefined && registry.list().some(({ ingress }) => ingress))
           references = new RouteReferences({ ...env, client: api.admin, clusterDomain }, lifecycle.stopSignal);
@@ -165,7 +165,8 @@ export async function openAgentHub(
               servers: tunnels.serversOf(name),
               ...(clone && { clone: { address: clone.address, refusedAt: clone.refusedAt } }),
             })),
-          // An earlier release may have let a member take an agent's name. In that case, remove only the agent.
+          // An earlier release may have let a server or a witness take an agent's name. In that case, remove only the
+          // agent.
           async remove(name) {
             if (!(await withStatusErrors(removeAgent(name)))) await members.remove(name);
           },

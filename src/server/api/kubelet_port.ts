@@ -30,8 +30,8 @@ export async function serveKubelet(
   const handler = createKubeletHandler({
     nodeName: config.nodeName,
     authenticate(request, peer) {
-      // Reject agent nodes. They do not need this port, and it cannot tell whether an agent was removed from the
-      // cluster. Only the API port checks that.
+      // Reject agent nodes. Only the API port checks whether an agent was removed from the cluster, and agents do not
+      // need the kubelet port.
       if (isAgent(peer)) throw unauthorizedError();
       return authenticate(request, peer);
     },

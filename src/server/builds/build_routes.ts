@@ -1,4 +1,4 @@
-/** The HTTP side of builds/cluster/coordinator.ts. */
+/** The HTTP routes for image builds. builds/cluster/coordinator.ts runs the builds. */
 import { type CoordinatorOptions, coordinateBuild } from "../../additions/builds/cluster/coordinator.ts";
 import { writeContext } from "../../additions/builds/operations.ts";
 import { type BuildEvent, BuildSpec, ContextPiece, maxRequestBytes } from "../../additions/builds/protocol.ts";
@@ -57,7 +57,7 @@ export async function serveBuild(options: BuildRouteOptions, request: Request, i
   return streamResponse(events, [], "application/x-ndjson");
 }
 
-/** Passes a piece of the context to the node that runs the build. */
+/** Passes a piece of the build context to the node that runs the build. */
 export async function serveContext(options: BuildRouteOptions, request: Request, identity: Identity) {
   const namespace = authorizedNamespace(options, request, identity);
   const piece = await readJson(request, ContextPiece, bodyOptions);

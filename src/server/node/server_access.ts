@@ -34,8 +34,8 @@ export function serverAccess(
     imagePeers: serverImagePeers(rpc, servers),
     localServer: { apiPort, ports: serverPortsOf(config, apiPort) },
     podCidr: () => podCidrs.allocate(config.nodeName),
-    // If this server's disk is full, confirm the quorum through another server's API, so that this server keeps its
-    // load balancer addresses.
+    // A server must confirm the quorum to keep its load balancer addresses. If this server's disk is full, `api.admin`
+    // sends the read to another server.
     confirmQuorum: () =>
       servers.failoverUrl() === undefined
         ? store.range({ key: new Uint8Array([0]), countOnly: true })

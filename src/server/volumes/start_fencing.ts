@@ -41,8 +41,8 @@ export async function startFencing(
   lifecycle.run("fenced volumes", volumes.run(lifecycle.stopSignal));
   lifecycle.run("volume leases", fence.run(lifecycle.stopSignal));
   lifecycle.closeFirst("automatic failover", () => fence.disarm());
-  // Use the kubelet's client, because on an agent its offline cache can find a pod's local volumes while no server is
-  // reachable.
+  // Use the kubelet's client, because on an agent it has an offline cache. A pod's local volumes can then be found even
+  // while no server is reachable.
   const options = { fence, fencedPods, client: access.kubeletClient, pods, paused: env.freezer };
   return { fence, runtime: fencedRuntime(runtime, options) };
 }

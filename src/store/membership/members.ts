@@ -57,7 +57,7 @@ export class Members {
     };
   }
 
-  /** Returns a copy with `changeCount` applied. Invalid changes are skipped. */
+  /** Returns a copy with `changes` applied. Invalid changes are skipped. */
   withChanges(changes: readonly MemberChange[]): Members {
     const members = new Members();
     members.restore(this.list());

@@ -26,7 +26,10 @@ export class BuildQueue {
     this.#options = options;
   }
 
-  /** Cancels the builds that have the key, and reports whether the node can take a build of this namespace. */
+  /**
+   * Cancels the builds with this `key`, which the new build supersedes. Reports whether the node can take a build of
+   * this namespace.
+   */
   async prepare(namespace: string, key: string | undefined): Promise<BuildStatus> {
     const { host, measure, nodeName } = this.#options;
     this.#supersede(namespace, key);

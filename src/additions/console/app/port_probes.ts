@@ -24,7 +24,7 @@ function isPortClosed({ namespace, name }: Named["metadata"], port: number): Pro
       resolve(errorText.includes("connection refused"));
     };
     const timer = setTimeout(finish, timeoutMs);
-    // Half-closes the data channel.
+    // Half-close the data channel. In this protocol, 255 means "close", and 0 is the channel's number.
     socket.onopen = () => socket.send(Uint8Array.of(255, 0));
     socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => {
       const bytes = new Uint8Array(data);

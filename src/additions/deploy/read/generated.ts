@@ -77,8 +77,8 @@ const alphabets = { lowercase, alphanumeric, symbols: `${alphanumeric}-_.+`, hex
 function randomValue({ type, encoding, length }: ValueGenerator, random: Random): string {
   if (encoding === "base64") return Buffer.from(random.bytes(length)).toString("base64");
   const alphabet = alphabets[encoding];
-  // Start with a letter, because a leading digit is not valid in an identifier, and a leading hyphen looks like an
-  // option.
+  // With symbols, start with one character of each class, a letter first, because a leading hyphen looks like an
+  // option. Start a user name with a letter, because an identifier cannot start with a digit.
   const start = encoding === "symbols" ? "a-A1" : type === "user" ? "u" : "";
   let value = start;
   while (value.length < length)

@@ -11,8 +11,8 @@ import type { DeploymentId, DeploymentRecord } from "./record.ts";
 import { projectOf, targetKey } from "./workloads.ts";
 
 /**
- * The annotation that lists the named sets of manifests that applied the object, separated by commas. Compose projects
- * use their project label instead.
+ * The annotation that names the manifest deployments that applied the object, separated by commas. Compose projects use
+ * their project label instead.
  */
 export const appliedByAnnotation = "wherry.io/applied-by";
 

@@ -142,7 +142,7 @@ function workloadsOf(members: readonly ChosenMember[], namespace: string): Workl
   const saved = [...new Set(members.flatMap((member) => member.saved?.workloads ?? []))]
     .filter(({ name }) => !names.has(name))
     // Keep the reference to the saved pod only when restoring into its original namespace. In another namespace, the
-    // restored workload runs beside the original pod, so that pod's capacity is not available to it.
+    // restored workload runs beside the original pod, and cannot reuse that pod's resources.
     .map(({ pod, ...workload }) => ({
       ...workload,
       ...(pod && workload.namespace === namespace && { pod }),

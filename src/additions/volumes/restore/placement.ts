@@ -65,11 +65,11 @@ export interface NewIdentity {
   readonly claimName: string;
   readonly claimUid: string | undefined;
   /**
-   * Applies only to image volumes, which back a VOLUME path in a Compose service's image. If true, the volume becomes
-   * an ordinary volume that the service does not mount.
+   * Applies only to a volume that backs a Dockerfile VOLUME path of a Compose service. If true, it becomes an ordinary
+   * volume that the service does not mount.
    */
   readonly isDetached: boolean;
-  /** For an image volume, the ID of the service replica that it belongs to (default: unchanged). */
+  /** For a volume that backs a VOLUME path, the ID of the service replica that it belongs to (default: unchanged). */
   readonly slot?: string | undefined;
 }
 

@@ -32,8 +32,9 @@ export function isSystemTaint(keyOrText: string): boolean {
 /**
  * Returns the taints that stay in the declared-taints annotation after a write to the Node. A removed taint is dropped
  * from the annotation. That way, if an administrator adds the same taint later, the node cannot remove it.
- * `before` is the previous Node. It is used to drop stale entries, which older Wherry releases left in the annotation.
- * Pass undefined if the node itself is the writer.
+ *
+ * Older Wherry releases left stale entries in the annotation. They are dropped by comparing with `before`, the previous
+ * Node. If the node itself is the writer, pass undefined for `before`.
  */
 export function remainingDeclarations(updated: DeepReadonly<Node>, before: DeepReadonly<Node> | undefined): string[] {
   const hasTaint = ({ spec }: DeepReadonly<Node>, text: string) =>

@@ -20,9 +20,9 @@ import { isSpdy, serveSpdyStreams, switchToSpdy } from "./spdy_streams.ts";
 import { acceptChannels, bodyFrames, bodyProtocols, withBase64Forms } from "./websocket_text.ts";
 
 /**
- * Upgrades exec, attach, port-forward and WebSocket log requests. If a WebSocket handshake is rejected, kubectl falls
- * back to SPDY and prints only the error of that second attempt. The subprotocol is therefore checked after everything
- * else.
+ * Upgrades exec, attach, port-forward and WebSocket log requests. The subprotocol is checked after the request itself,
+ * so that a subprotocol error does not hide other errors. This matters because kubectl falls back to SPDY after a
+ * rejected WebSocket handshake, and prints only the error of that second attempt.
  */
 export async function upgradePod(
   options: HttpOptions,

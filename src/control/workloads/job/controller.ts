@@ -105,6 +105,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
     return { ...pod, metadata };
   };
 
+  /** Removes the pod's tracking finalizer. */
   const release = async (pod: ObservedPod) => {
     releasedUids.add(pod.metadata.uid);
     try {

@@ -114,6 +114,7 @@ export function reconcileReplicas<T extends KubeObject>(
     };
   };
 
+  /** Counts, for each node, the active pods of all ReplicaSets that have the same owner. */
   const relatedOnNode = (replicaSet: Observed<ReplicaSet>): ReadonlyMap<string, number> => {
     const owner = controllerOf(replicaSet);
     const relatedSets =

@@ -155,7 +155,8 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
       await createClaims(set, ordinal, name);
       expectations.created(key, await client.create(podKind, newPod));
     } catch (error) {
-      // The cache is stale, so this is not reported as a failure. The pod's watch event triggers another reconcile.
+      // AlreadyExists means that the cache is stale, so no failure event is recorded. The pod's watch event triggers
+      // another reconcile.
       if (isAlreadyExists(error)) throw error;
       report(set, "create", name, error);
       throw error;

@@ -10,6 +10,7 @@ export type EntryPoint = (typeof entryPoints)[number];
 export interface Setup {
   /** The kind of storage that the service db mounts at /data. */
   readonly storage: StorageKind | "none";
+  /** Whether the image of the service db declares a Dockerfile VOLUME. */
   readonly hasImageVolume: boolean;
   /** Which service has a published port. */
   readonly port: "db" | "web" | "none";

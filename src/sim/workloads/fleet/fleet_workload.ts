@@ -1,7 +1,7 @@
 /**
  * Runs three complete servers with many workloads of all kinds. Simulated users change the workloads while faults are
- * injected, and the seed determines both. checker.ts has the invariants. After the faults stop, the cluster must
- * converge to the state in the API.
+ * injected. The seed determines the changes and the faults. checker.ts has the invariants. After the faults stop, the
+ * cluster must converge to the state in the API.
  */
 import { sleep } from "../../../env/clock.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
@@ -27,7 +27,7 @@ export interface FleetWorkloadOptions {
   readonly small?: number;
   /** Virtual minutes of changes and faults. The time to converge is additional. */
   readonly minutes: number;
-  /** If true, users force-delete pods, to test that the checks catch the result. */
+  /** If true, users force-delete pods. This tests that the checker detects the resulting violations. */
   readonly forces?: boolean;
 }
 

@@ -9,8 +9,8 @@ import { drawMetadata, oneOf } from "./metadata.ts";
 import { owner, tenant } from "./names.ts";
 
 /**
- * The names of the tenant's objects. There are few, so that objects refer to each other and get updated. The owner also
- * uses the first.
+ * The names of the tenant's objects. The list is short, so that generated objects often refer to or replace each other.
+ * The first name is also the name of the owner's objects.
  */
 export const objectNames = [owner.name, "other"] as const;
 

@@ -58,7 +58,10 @@ export class Faults {
     this.down = undefined;
   }
 
-  /** Ends all faults except the taint. A taint is a setting, and the application must be able to run despite it. */
+  /**
+   * Ends all faults except the taint. A taint is a deliberate setting, so the application must be able to run despite
+   * it.
+   */
   async end(): Promise<void> {
     this.#cluster.simulated?.setUnreadable(undefined);
     this.setFullPool(undefined);

@@ -106,8 +106,8 @@ class DockerBuilder implements Builder {
       if ((await images.status(pauseImage)) === undefined) await images.loadPause();
       const info = DaemonInfo.parse(await this.#hostDaemon.request("GET", "/info"));
       await this.#createAndStart(containerBody(settings, info, { BlkioWeight: 10 })).catch((error: unknown) => {
-        // Retry without an I/O weight if the kernel does not support it, because Docker does not always detect that
-        // itself.
+        // If the kernel does not support I/O weights, retry without one. Docker does not always detect the missing
+        // support itself.
         if (!/\b(io|blkio)(\.bfq)?\.weight/.test(String(error))) throw error;
         return this.#createAndStart(containerBody(settings, info, {}));
       });

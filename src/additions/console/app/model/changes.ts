@@ -50,6 +50,7 @@ export function appChanges(
   const isRecorded = ({ at }: ObjectChange) =>
     changesFromEvents.some((one) => at === undefined || Math.abs(Date.parse(one.at ?? "") - Date.parse(at)) <= 1000);
   const unrecordedChanges = managedChanges(app).filter((change) => change.fields.length === 0 || !isRecorded(change));
+  // "9" sorts after every timestamp, so a change without a time counts as the newest.
   return [...changesFromEvents, ...related.flatMap(managedChanges), ...unrecordedChanges].sort((a, b) =>
     (b.at ?? "9").localeCompare(a.at ?? "9"),
   );

@@ -84,7 +84,7 @@ export class GuardProcess implements Guard {
     try {
       this.#watchdog ??= (await this.#options.watchdog?.()) ?? "none";
     } catch (error) {
-      // A guard that is already in use still needs the new deadlines.
+      // Even without a watchdog, a guard that is already running needs the new deadlines.
       if (existsSync(this.#path("orders"))) await this.#send("run", orders);
       throw error;
     }

@@ -40,10 +40,11 @@ export interface ForwardAuthOptions {
 }
 
 /**
- * The maximum number of subrequests in flight per route, in total and per client. These limits bound the number of
- * connections to an unresponsive authentication service.
+ * The maximum number of subrequests in flight per route. This bounds the number of connections to an unresponsive
+ * authentication service.
  */
 const maxInFlight = 1024;
+/** The same limit for one client of a route. */
 const maxInFlightPerClient = 512;
 const logIntervalMs = 60_000;
 const dotDotSegmentPattern = /(\/|\\|%2f|%5c)(\.|%2e){2}($|[/\\;]|%2f|%5c)/i;

@@ -14,11 +14,9 @@ export type SubrequestResult = SubrequestResponse | { readonly failure: string }
 
 const connectTimeoutMs = 5000;
 const maxAttempts = 3;
-/**
- * Limits on the size and duration of a response body. Within them, the body is read and discarded so that the
- * connection can be reused.
- */
+/** The largest response body that is read and discarded, so that the connection can be reused. */
 const maxDiscardedBytes = 64 << 10;
+/** How long to read and discard a response body before giving up on the connection. */
 const discardTimeoutMs = 1000;
 const idempotentMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"]);
 
