@@ -32,7 +32,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   diagnosis: ["inventory", "kinds", "env"],
   history: ["kinds", "env"],
   alerts: ["diagnosis", "inventory", "kinds", "env"],
-  builds: ["client", "node", "rpc", "kinds", "env"],
+  builds: ["client", "node", "policy", "rpc", "kinds", "env"],
   compose: ["kinds"],
   deploy: ["client", "compose", "kinds", "env"],
   sources: ["client", "deploy", "diagnosis", "kinds", "env"],

@@ -22,6 +22,15 @@ export const prepareBuild = {
   result: BuildStatus,
 } as const;
 
+/** The traffic that the namespace's NetworkPolicies allow. */
+export const EgressPolicy = z.object({
+  /** The nft rules, each of which ends in "return". */
+  rules: z.array(z.string().regex(/^[\w .,{}-]+$/)),
+  /** The protocols with which the build may query the host's resolvers. */
+  dnsProtocols: z.array(z.enum(["tcp", "udp"])),
+});
+export type EgressPolicy = z.infer<typeof EgressPolicy>;
+
 export const BuildJob = z.object({
   id: z.string(),
   user: z.string(),
@@ -30,6 +39,8 @@ export const BuildJob = z.object({
   spec: BuildSpec,
   /** The IPv4 addresses and CIDRs that the build must not reach. */
   deniedAddresses: z.array(z.union([z.ipv4(), z.cidrv4()])),
+  /** Absent if no NetworkPolicy applies. */
+  egress: EgressPolicy.optional(),
 });
 export type BuildJob = z.infer<typeof BuildJob>;
 

@@ -25,6 +25,7 @@ export function buildRoutes(
     stopSignal,
     nodeName: config.nodeName,
     networks: [config.clusterCidr, config.serviceCidr],
+    clusterDns: config.clusterDns,
     serverNames: () => [config.nodeName, ...servers.otherNames()],
     apiAddresses: () => [
       ...[config.nodeIp, ...servers.others().map((url) => new URL(url).hostname)],

@@ -7,12 +7,14 @@ import { type Node, nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { editable } from "../../../kinds/kind.ts";
+import { type NetworkPolicySpec, networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import { VirtualClock } from "../../../sim/clock.ts";
 import { FakeApi } from "../../../sim/fake_api.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { FakeNodes } from "../../rpc/nodes.test_support.ts";
 import { builtImageName } from "../image_name.ts";
-import { type BuildStatus, copyImage, prepareBuild, removeImages, runBuild } from "../operations.ts";
+import { firewallRules } from "../node/builder_commands.ts";
+import { type BuildJob, type BuildStatus, copyImage, prepareBuild, removeImages, runBuild } from "../operations.ts";
 import { BuildSpec, type Outcome } from "../protocol.ts";
 import { coordinateBuild } from "./coordinator.ts";
 import { buildNodeLabel } from "./placement.ts";
@@ -22,6 +24,7 @@ let client: Client;
 let nodes: FakeNodes;
 /** The images on each node. */
 let images: Map<string, Set<string>>;
+let lastJob: BuildJob | undefined;
 
 beforeEach(() => {
   clock = new VirtualClock();
@@ -49,9 +52,10 @@ async function addNode(name: string, { labels = {}, spec = {}, run, ...status }:
   images.set(name, stored);
   const handlers = nodes.node(name);
   handlers.handle(prepareBuild, async () => ({ builds: 0, freeMemoryBytes: 1, ...status }));
-  handlers.handle(runBuild, async ({ spec }) => {
+  handlers.handle(runBuild, async (job) => {
+    lastJob = job;
     if (run !== undefined) return run();
-    const image = imageOf(Number(spec.dockerfile));
+    const image = imageOf(Number(job.spec.dockerfile));
     stored.add(image);
     return { built: { image, architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] } };
   });
@@ -70,6 +74,7 @@ function build(version = 1): Promise<Outcome> {
     caller: nodes.caller,
     nodeName: "server1",
     networks: [],
+    clusterDns: "10.96.0.10",
     serverNames,
     apiAddresses: () => [],
   };
@@ -122,6 +127,29 @@ test("rejects an image name that belongs to another namespace", async () => {
   const built = { image: imageOf(1).replace("shop", "bank"), architecture: "", sizeBytes: 1, ports: [], volumes: [] };
   await addNode("server1", { run: async () => ({ built }) });
   expect(await build()).toMatchObject({ failure: { reason: "BuilderFailed" } });
+});
+
+test("limits a build to the egress that the NetworkPolicies allow a pod without labels", async () => {
+  await addNode("server1");
+  const egressWith = async (name: string, spec: NetworkPolicySpec, namespace = "shop") => {
+    const metadata = { namespace, name };
+    await client.create(networkPolicyKind, { metadata, spec: { podSelector: {}, policyTypes: ["Egress"], ...spec } });
+    await build();
+    return lastJob?.egress;
+  };
+  expect(await egressWith("foreign", {}, "bank")).toBeUndefined();
+  expect(await egressWith("ingress", { policyTypes: ["Ingress"] })).toBeUndefined();
+  expect(await egressWith("labelled", { podSelector: { matchLabels: { app: "web" } }, egress: [{}] })).toBeUndefined();
+  expect(await egressWith("deny", {})).toEqual({ rules: [], dnsProtocols: [] });
+  const toPods = [{ to: [{ podSelector: {} }] }, { ports: [{ port: "http" }] }];
+  expect(await egressWith("pods", { egress: toPods })).toEqual({ rules: [], dnsProtocols: [] });
+  const registry = { to: [{ ipBlock: { cidr: "192.0.2.1/32" } }], ports: [{ port: 443 }] };
+  const dns = { to: [{ namespaceSelector: {} }], ports: [{ protocol: "UDP", port: 53 }] };
+  const egress = await egressWith("allow", { egress: [registry, dns] });
+  expect(egress?.dnsProtocols).toEqual(["udp"]);
+  expect(firewallRules([], egress)).toMatch(
+    /ipv6 reject\s+ip daddr { 192.0.2.1 } tcp dport { 443 } return\s+reject\s+}/,
+  );
 });
 
 test("keeps the six newest images, and every image that an object mentions", async () => {

@@ -3,16 +3,19 @@
  */
 import type { Client } from "../../../client/client.ts";
 import { describeError } from "../../../env/log.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { type Node, nodeKind } from "../../../kinds/core/node.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import { callAll } from "../../rpc/call_all.ts";
 import type { NodeCaller } from "../../rpc/operation.ts";
 import { isBuildOf } from "../image_name.ts";
 import { type BuildJob, copyImage, prepareBuild, removeImages, runBuild } from "../operations.ts";
 import { type BuildEvent, BuildFailed, type BuiltImage, buildFailed, type Outcome } from "../protocol.ts";
 import { deniedAddresses } from "./denied_addresses.ts";
+import { egressPolicyOf } from "./egress.ts";
 import { architectureOf, type Candidate, chooseNode, isReady } from "./placement.ts";
 import { recordAndPrune } from "./retention.ts";
 
@@ -23,13 +26,14 @@ export interface CoordinatorOptions {
   readonly nodeName: string;
   /** The pod and Service CIDRs. */
   readonly networks: readonly string[];
+  readonly clusterDns: string;
   /** The names of all servers, including this one. */
   serverNames(): readonly string[];
   apiAddresses(): readonly string[];
 }
 
 export interface BuildRun {
-  readonly job: Omit<BuildJob, "deniedAddresses">;
+  readonly job: Omit<BuildJob, "deniedAddresses" | "egress">;
   readonly signal: AbortSignal;
   send(event: BuildEvent): void;
 }
@@ -79,18 +83,22 @@ async function prepareNodes(
 }
 
 async function buildOnNode(
-  { client, caller, networks, apiAddresses }: CoordinatorOptions,
+  { client, caller, networks, clusterDns, apiAddresses }: CoordinatorOptions,
   { job, signal, send }: BuildRun,
   node: string,
   nodes: readonly Observed<Node>[],
 ): Promise<BuiltImage> {
   const { items: services } = await client.listAll(serviceKind);
   const denied = deniedAddresses({ networks, apiAddresses: apiAddresses(), nodes, services });
+  const { items: policies } = await client.listAll(networkPolicyKind, { namespace: job.namespace });
+  const { items: namespaces } = await client.listAll(namespaceKind);
+  const namespaceLabels = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels ?? {}]));
+  const egress = egressPolicyOf(policies, clusterDns, namespaceLabels);
   const outcome = await caller
     .call(
       node,
       runBuild,
-      { ...job, deniedAddresses: denied },
+      { ...job, deniedAddresses: denied, egress },
       {
         signal,
         onProgress(progress) {

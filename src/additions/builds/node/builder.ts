@@ -1,4 +1,5 @@
 /** The interface to a node's builder container. See "The builder" in ../DESIGN.md. */
+import type { EgressPolicy } from "../operations.ts";
 import type { BuildSpec, BuiltImage } from "../protocol.ts";
 
 export interface BuilderHost {
@@ -14,6 +15,7 @@ export interface BuilderSettings {
   readonly memoryBytes: number;
   /** The IPv4 addresses and CIDRs that the builder must not reach, besides the host and its other containers. */
   readonly deniedAddresses: readonly string[];
+  readonly egress: EgressPolicy | undefined;
 }
 
 /** `digest` identifies the image's layers and settings. */

@@ -1,5 +1,6 @@
 /** The commands and files inside a builder. Pure. */
 import { tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
+import type { EgressPolicy } from "../operations.ts";
 import { type BuildSpec, contextDirectory } from "../protocol.ts";
 
 export const daemonSocket = "/run/wherry-builder.sock";
@@ -16,20 +17,25 @@ export const resultTag = "wherry.invalid/result:build";
  */
 const stepNetwork = { cidr: "169.254.200.0/24", gateway: "169.254.200.1/24" };
 
+const unrestricted: EgressPolicy = { rules: ["return"], dnsProtocols: ["tcp", "udp"] };
+
 /**
  * The nftables rules of the builder's network namespace. The `output` chain covers the daemon, and the `forward` chain
  * covers the steps. The startup script fills the set `resolvers`.
  */
-export function firewallRules(deniedAddresses: readonly string[]): string {
+export function firewallRules(deniedAddresses: readonly string[], egress = unrestricted): string {
   const denied = ["169.254.0.0/16", ...deniedAddresses].join(", ");
+  const dns = egress.dnsProtocols.map((protocol) => `ip daddr @resolvers ${protocol} dport 53 accept`);
   return `table inet builder {
   set resolvers { type ipv4_addr; }
   set denied { type ipv4_addr; flags interval; auto-merge; elements = { ${denied} } }
   chain egress {
     ct direction reply accept
-    ip daddr @resolvers meta l4proto { tcp, udp } th dport 53 accept
+    ${dns.join("\n    ")}
     ip daddr @denied reject
     meta nfproto ipv6 reject
+    ${egress.rules.join("\n    ")}
+    reject
   }
   chain output { type filter hook output priority 0; oifname "lo" accept; jump egress; }
   chain forward { type filter hook forward priority 0; iifname != "docker0" ct direction original drop; jump egress; }

@@ -52,6 +52,7 @@ export async function executeBuild(options: ExecuteOptions, build: RunningBuild)
     cacheDirectory: await caches.open(job.namespaceUid),
     memoryBytes: memory.bytes,
     deniedAddresses: job.deniedAddresses,
+    egress: job.egress,
   });
   const buildLog = new BuildLog(Object.values(job.spec.secrets));
   const sendLog = () => {
@@ -67,6 +68,8 @@ export async function executeBuild(options: ExecuteOptions, build: RunningBuild)
   try {
     stop.signal.throwIfAborted();
     buildLog.write(Buffer.from(`Building on ${nodeName} with ${wholeMebibytes(memory.bytes)}Mi of memory\n`));
+    if (job.egress !== undefined)
+      buildLog.write(Buffer.from("The namespace's NetworkPolicies limit this build's connections and image pulls\n"));
     build.report({ type: "upload" });
     await builder.unpack(checkedArchive(build.upload.read(), uploadedDirectories(job)));
     isCacheUsable = false;

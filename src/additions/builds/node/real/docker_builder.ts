@@ -272,7 +272,7 @@ function registryFlags({ RegistryConfig: config }: z.infer<typeof DaemonInfo>): 
 }
 
 function containerBody(
-  { cacheDirectory, memoryBytes, deniedAddresses }: BuilderSettings,
+  { cacheDirectory, memoryBytes, deniedAddresses, egress }: BuilderSettings,
   info: z.infer<typeof DaemonInfo>,
   ioWeight: { readonly BlkioWeight?: number },
 ): unknown {
@@ -280,7 +280,14 @@ function containerBody(
   const programs = [...requiredPrograms.map((name) => [name, findProgram(name)]), ["docker-buildx", findBuildx()]];
   return {
     Image: pauseImage,
-    Entrypoint: ["/bin/sh", "-c", startupScript, "builder", firewallRules(deniedAddresses), ...registryFlags(info)],
+    Entrypoint: [
+      "/bin/sh",
+      "-c",
+      startupScript,
+      "builder",
+      firewallRules(deniedAddresses, egress),
+      ...registryFlags(info),
+    ],
     Env: [
       "PATH=/programs:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
       `DOCKER_HOST=unix://${daemonSocket}`,

@@ -1,0 +1,37 @@
+/** Applies a namespace's NetworkPolicies to its builds, as to a pod without labels. Pure. */
+import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
+import type { NetworkPolicy } from "../../../kinds/networking/network_policy.ts";
+import type { DeepReadonly } from "../../../kinds/schema.ts";
+import { blockedDnsProtocols } from "../../../policy/dns_access.ts";
+import { type PolicyInputs, restricts, rulesOf } from "../../../policy/policy_plan.ts";
+import { type PolicyRule, type RuleSets, ruleText } from "../../../policy/rule_text.ts";
+import type { EgressPolicy } from "../operations.ts";
+
+/** Never called, because `withoutPods` removes everything that needs a set. */
+const noSets: RuleSets = { pods: () => "", namedPort: () => "" };
+
+/** Returns undefined if no policy restricts the egress of a pod without labels. */
+export function egressPolicyOf(
+  policies: readonly DeepReadonly<NetworkPolicy>[],
+  clusterDns: string,
+  namespaces: PolicyInputs["namespaces"],
+): EgressPolicy | undefined {
+  const selecting = policies.filter(
+    ({ spec }) => restricts(spec, "egress") && matchesSelector(spec?.podSelector ?? {}, {}),
+  );
+  if (selecting.length === 0) return undefined;
+  const rules = selecting.flatMap(({ spec }) => rulesOf(spec, "egress")).flatMap(withoutPods);
+  const blocked = blockedDnsProtocols(selecting, clusterDns, namespaces);
+  return {
+    rules: [...new Set(rules.flatMap((rule) => ruleText("egress", rule, "", noSets)))],
+    dnsProtocols: (["tcp", "udp"] as const).filter((protocol) => !blocked.includes(protocol)),
+  };
+}
+
+/** Removes selectors and named ports, which match only pods. Drops the rule if an emptied list would allow everything. */
+function withoutPods(rule: PolicyRule): PolicyRule[] {
+  const peers = rule.peers.filter(({ ipBlock }) => ipBlock !== undefined);
+  const ports = rule.ports.filter(({ port }) => typeof port !== "string");
+  const isEmptied = (rule.peers.length > 0 && peers.length === 0) || (rule.ports.length > 0 && ports.length === 0);
+  return isEmptied ? [] : [{ peers, ports }];
+}
