@@ -1,6 +1,7 @@
 /** Runs a node's queue with fake builders in virtual time. test/e2e/builds.test.ts runs real builders. */
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { gzipSync } from "node:zlib";
+import { sleep } from "../../../env/clock.ts";
 import type { Log } from "../../../env/log.ts";
 import { tarEnd, tarHeader } from "../../../lib/tar.ts";
 import { VirtualClock } from "../../../sim/clock.ts";
@@ -21,6 +22,8 @@ let builders: Set<Builder>;
 /** The function that completes each running build, by the build's name. */
 let running: Map<string, () => void>;
 let isCacheDamaged: boolean;
+/** How long it takes to remove a builder. */
+let removalMs: number;
 
 function fakeBuilder(): Builder {
   const removed = Promise.withResolvers<undefined>();
@@ -38,6 +41,7 @@ function fakeBuilder(): Builder {
     prune: async () => {},
     wasOomKilled: async () => false,
     async remove() {
+      if (removalMs > 0) await sleep(clock, removalMs);
       builders.delete(builder);
       removed.resolve(undefined);
     },
@@ -48,6 +52,7 @@ function fakeBuilder(): Builder {
 
 beforeEach(() => {
   clock = new VirtualClock();
+  removalMs = 0;
   free = { memoryBytes: gibibyte, diskBytes: 10 * gibibyte };
   [caches, builders, running, isCacheDamaged] = [new Set(), new Set(), new Map(), false];
   queue = new BuildQueue({
@@ -183,6 +188,20 @@ test("the eviction manager can stop the running build, and then delete the cache
     false,
   ]);
 });
+
+test.each(["memory", "disk"] as const)(
+  "the eviction manager waits for a stopping build to free %s",
+  async (resource) => {
+    removalMs = 5000;
+    const build = start("web");
+    await untilRunning("web");
+    free[`${resource}Bytes`] = 0;
+    await clock.advance(1000);
+    const result = queue.reclaim(resource).then((hasFreed) => ({ hasFreed, builders: builders.size }));
+    expect(await clock.complete(result, 10_000)).toEqual({ hasFreed: true, builders: 0 });
+    await build.reason();
+  },
+);
 
 test("one namespace cannot fill the queue", async () => {
   const builds = Array.from({ length: 12 }, (_, index) => start(`web${index}`));

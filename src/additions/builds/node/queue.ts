@@ -83,12 +83,13 @@ export class BuildQueue {
   async reclaim(resource: "memory" | "disk"): Promise<boolean> {
     const { nodeName, caches } = this.#options;
     const build = this.#running;
-    if (build !== undefined && !build.stop.signal.aborted) {
-      build.stop.abort(resource === "memory" ? lowMemoryError(nodeName) : lowDiskError(nodeName));
+    // A build that is already stopping still holds its memory and files, so wait for it too.
+    if (build !== undefined || (resource === "disk" && this.#builds.size > 0)) {
+      build?.stop.abort(resource === "memory" ? lowMemoryError(nodeName) : lowDiskError(nodeName));
       await this.#currentBuildDone;
       return true;
     }
-    if (resource === "memory" || this.#builds.size > 0) return false;
+    if (resource === "memory") return false;
     const deletion = this.#idle.then(() => caches.deleteAll());
     this.#idle = deletion.catch(() => undefined);
     return deletion;
