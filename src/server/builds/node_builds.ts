@@ -3,7 +3,7 @@ import type { BuilderHost } from "../../additions/builds/node/builder.ts";
 import { BuiltImages } from "../../additions/builds/node/built_images.ts";
 import { BuildCaches } from "../../additions/builds/node/cache.ts";
 import { BuildQueue } from "../../additions/builds/node/queue.ts";
-import type { NodeResources } from "../../additions/builds/node/resources.ts";
+import { diskShortageOf, type NodeResources } from "../../additions/builds/node/resources.ts";
 import {
   copyImage,
   downloadBuiltImage,
@@ -54,7 +54,10 @@ export async function openNodeBuilds(
   env: ServerEnv,
 ): Promise<NodeBuilds> {
   const { clock } = env;
-  const builtImages = new BuiltImages(runtime, caller);
+  const measure = resourceMeter(runtime, config, env);
+  const builtImages = new BuiltImages(runtime, caller, async (pendingBytes) =>
+    diskShortageOf(config.nodeName, await measure(), pendingBytes),
+  );
   const queue = new BuildQueue({
     nodeName: config.nodeName,
     settings: config.builds,
@@ -64,7 +67,7 @@ export async function openNodeBuilds(
     images,
     clock,
     log: env.log.with({ area: "builds" }),
-    measure: resourceMeter(runtime, config, env),
+    measure,
   });
   return {
     operations: {

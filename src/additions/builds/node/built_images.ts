@@ -5,8 +5,31 @@ import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { NodeCaller } from "../../rpc/operation.ts";
 import { builtImagesIn } from "../image_name.ts";
 import { downloadBuiltImage } from "../operations.ts";
+import type { BuildFailed } from "../protocol.ts";
 
 type Runtime = Pick<ContainerRuntime, "imageStatus" | "saveImage" | "loadImage" | "removeImage">;
+
+/** Returns a failure if the node has no room for `pendingBytes` more of images. */
+type DiskCheck = (pendingBytes: number) => Promise<BuildFailed | undefined>;
+
+const diskCheckIntervalBytes = 16 * 1024 ** 2;
+
+/**
+ * Throws if the archive does not fit. Docker stores the complete archive before it unpacks the layers, so the bytes
+ * that have arrived need their space a second time.
+ */
+async function* withinDisk(archive: AsyncIterable<Uint8Array>, check: DiskCheck): AsyncGenerator<Uint8Array> {
+  let [totalBytes, nextCheckBytes] = [0, 0];
+  for await (const chunk of archive) {
+    totalBytes += chunk.length;
+    if (totalBytes >= nextCheckBytes) {
+      nextCheckBytes = totalBytes + diskCheckIntervalBytes;
+      const shortage = await check(totalBytes);
+      if (shortage !== undefined) throw shortage;
+    }
+    yield chunk;
+  }
+}
 
 function requireBuiltImageName(name: string): string {
   if (builtImagesIn(name)[0] !== name) throw badRequest(`"${name}" is not the name of a built image`);
@@ -16,10 +39,12 @@ function requireBuiltImageName(name: string): string {
 export class BuiltImages {
   readonly #runtime: Runtime;
   readonly #caller: NodeCaller;
+  readonly #checkDisk: DiskCheck;
 
-  constructor(runtime: Runtime, caller: NodeCaller) {
+  constructor(runtime: Runtime, caller: NodeCaller, checkDisk: DiskCheck) {
     this.#runtime = runtime;
     this.#caller = caller;
+    this.#checkDisk = checkDisk;
   }
 
   archive(image: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
@@ -33,7 +58,7 @@ export class BuiltImages {
   async copy(image: string, from: string, signal: AbortSignal): Promise<void> {
     if ((await this.#runtime.imageStatus(requireBuiltImageName(image))) !== undefined) return;
     const archive = await this.#caller.stream(from, downloadBuiltImage, { image }, signal);
-    await this.#runtime.loadImage(verifiedArchive(archive, { rename: image }), signal);
+    await this.#runtime.loadImage(verifiedArchive(withinDisk(archive, this.#checkDisk), { rename: image }), signal);
   }
 
   /** Returns the images that Docker did not remove, because a container uses them. */

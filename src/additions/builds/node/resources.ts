@@ -62,16 +62,22 @@ export const lowMemoryError = (nodeName: string): BuildFailed =>
 export const lowDiskError = (nodeName: string, detail = ""): BuildFailed =>
   buildFailed("DiskFull", `the disk of the node ${nodeName} is nearly full${detail}. Free some space there`);
 
-/** Returns the failure with which a build must stop, if the node is close to an eviction threshold. */
-export function shortageOf(nodeName: string, node: NodeResources): BuildFailed | undefined {
+/** Returns a failure if a disk is close to an eviction threshold, or will be when Docker has written `pendingBytes`. */
+export function diskShortageOf(nodeName: string, node: NodeResources, pendingBytes = 0): BuildFailed | undefined {
+  const imageDisk = node.imagefs === undefined ? "nodefs" : "imagefs";
   for (const name of ["nodefs", "imagefs"] as const) {
     const disk = node[name];
     if (disk === undefined) continue;
     const neededBytes = thresholdOf(node, `${name}.available`, disk.sizeBytes) + diskMarginBytes;
-    if (disk.availableBytes < neededBytes)
+    if (disk.availableBytes - (name === imageDisk ? pendingBytes : 0) < neededBytes)
       return lowDiskError(nodeName, `: builds must leave ${formatBytes(neededBytes)} free for pods`);
     if (disk.inodes > 0 && disk.freeInodes < thresholdOf(node, `${name}.inodesFree`, disk.inodes) + inodeMargin)
       return lowDiskError(nodeName, `: only ${disk.freeInodes} inodes are free`);
   }
-  return freeMemoryBytes(node) < 0 ? lowMemoryError(nodeName) : undefined;
+  return undefined;
+}
+
+/** Returns the failure with which a build must stop, if the node is close to an eviction threshold. */
+export function shortageOf(nodeName: string, node: NodeResources): BuildFailed | undefined {
+  return diskShortageOf(nodeName, node) ?? (freeMemoryBytes(node) < 0 ? lowMemoryError(nodeName) : undefined);
 }

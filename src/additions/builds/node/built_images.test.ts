@@ -1,0 +1,35 @@
+import { expect, test } from "bun:test";
+import { tarEnd, tarHeader } from "../../../lib/tar.ts";
+import { VirtualClock } from "../../../sim/clock.ts";
+import { FakeNodes } from "../../rpc/nodes.test_support.ts";
+import { builtImageName } from "../image_name.ts";
+import { downloadBuiltImage } from "../operations.ts";
+import { BuiltImages } from "./built_images.ts";
+import { diskShortageOf } from "./resources.ts";
+
+const mebibyte = 1024 ** 2;
+
+test("a server stops copying an image that would fill its disk", async () => {
+  const clock = new VirtualClock();
+  const nodes = new FakeNodes(clock);
+  async function* archive(): AsyncGenerator<Uint8Array> {
+    yield tarHeader({ path: "layer.tar", type: "file", mode: 0o644, size: 60 * mebibyte });
+    for (let index = 0; index < 60; index++) yield new Uint8Array(mebibyte);
+    yield tarEnd;
+  }
+  nodes.node("agent").serve(downloadBuiltImage, async () => archive());
+  // The archive alone fits above the margin of 512 MiB, but not together with its unpacked layers.
+  const disk = { sizeBytes: 20e9, freeBytes: 0, availableBytes: 590 * mebibyte, inodes: 0, freeInodes: 0 };
+  const node = { thresholds: [], memoryBytes: 0, availableMemoryBytes: 0, nodefs: undefined, imagefs: disk };
+  const runtime = {
+    imageStatus: async () => undefined,
+    saveImage: async () => archive(),
+    removeImage: async () => true,
+    async loadImage(chunks: AsyncIterable<Uint8Array>) {
+      for await (const { length } of chunks) disk.availableBytes -= length;
+    },
+  };
+  const images = new BuiltImages(runtime, nodes.caller, async (bytes) => diskShortageOf("server1", node, bytes));
+  const copy = images.copy(builtImageName("shop", "web", "0".repeat(32)), "agent", new AbortController().signal);
+  await expect(clock.complete(copy, 60_000)).rejects.toThrow("the disk of the node server1 is nearly full");
+});
