@@ -28,7 +28,7 @@ export function egressPolicyOf(
   };
 }
 
-/** Removes selectors and named ports, which match only pods. Drops the rule if an emptied list would allow everything. */
+/** Removes selectors and named ports, which match only pods. Drops the rule if that empties one of its lists. */
 function withoutPods(rule: PolicyRule): PolicyRule[] {
   const peers = rule.peers.filter(({ ipBlock }) => ipBlock !== undefined);
   const ports = rule.ports.filter(({ port }) => typeof port !== "string");
