@@ -2,8 +2,9 @@ import { minIntMagnitude, type Token, tokenize } from "./lexer.ts";
 import { expand } from "./macros.ts";
 import { children, type Expr, type MapEntry, type Struct, SyntaxProblem } from "./syntax.ts";
 
-/** The limits on length (in code points) and nesting depth, as in cel-go. */
+/** The maximum length in code points, as in cel-go. */
 const maxLength = 100_000;
+/** The maximum nesting depth, as in cel-go. */
 const maxDepth = 250;
 
 /** Reserved words. They cannot be variable names, but may be field names. */

@@ -53,8 +53,9 @@ export interface IngressRoutes {
    */
   readonly rejected: ReadonlySet<string>;
   readonly owners: HostOwners;
-  /** The hosts for plain HTTP and for HTTPS. */
+  /** The hosts for plain HTTP. */
   readonly plain: readonly HttpHost[];
+  /** The hosts for HTTPS. */
   readonly secure: readonly HttpHost[];
   readonly certificates: readonly OfferedCertificate[];
   /** The console's hostnames. */

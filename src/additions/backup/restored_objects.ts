@@ -93,8 +93,8 @@ function targetKey({ apiVersion, kind, name }: AnyRecord): string {
 }
 
 /**
- * Scales a workload that an autoscaler had scaled to zero to one replica. The restored autoscaler has no status. It
- * would take zero replicas to mean that a user paused the workload, and would never scale it up.
+ * Sets one replica on a workload that an autoscaler had scaled to zero. The restored autoscaler has no status. It would
+ * take zero replicas to mean that a user paused the workload, and would never scale it up.
  */
 const withOneReplica = (object: AnyRecord): AnyRecord => ({
   ...object,

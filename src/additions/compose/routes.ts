@@ -156,7 +156,8 @@ export function routesOf(context: Context, service: string, spec: ServiceSpec): 
       obstacle: route.obstacle ?? proxyConflict ?? (port || canUseImagePort ? undefined : "no port is given"),
     };
   });
-  // If any route is unsupported, create none, because another route to the same host would bypass its restriction.
+  // If any route is unsupported, create none. That route may restrict access, and another route to the same host would
+  // bypass the restriction.
   const blocked = routes.filter(({ obstacle }) => obstacle !== undefined);
   if (blocked.length === 0) return routes;
   const name = names.get(ownerOf(specs, service));

@@ -22,8 +22,9 @@ export type EarlierVersion = z.infer<typeof EarlierVersion>;
  */
 const InstallationRecord = z.looseObject({
   role: z.enum(["server", "agent", "witness"]).optional(),
-  /** The executable and the version of the last start. */
+  /** The executable that was used for the last start. */
   executable: z.string().optional(),
+  /** The version that was used for the last start. */
   version: z.string().optional(),
   /** The settings that the last start was given, by flag name, without tokens and one-time settings. */
   settings: z.record(z.string(), z.string()).default({}),

@@ -86,7 +86,10 @@ export type RollbackOutcome =
   /** `obstacle` completes "it was not rolled back, because ...". `migration` is set if the data may have changed. */
   | { readonly obstacle: string; readonly migration?: string };
 
-/** Throws if the rollback should be tried again. */
+/**
+ * Rolls back to the trial's fallback release, or returns what prevents that. Throws if the rollback should be tried
+ * again.
+ */
 export async function rollBack(
   attempt: Attempt,
   { name, definition }: StoredSource,

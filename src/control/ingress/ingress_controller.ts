@@ -38,7 +38,10 @@ const singletonKey = "all";
 const coalesceMs = 100;
 /** A periodic resync is needed because certificates expire without a watch event. */
 const resyncMs = 3_600_000;
-/** The delay after an EndpointSlice changes. Endpoints change often, and affect only the size limit's events. */
+/**
+ * The delay before a reconcile after an EndpointSlice changes. Endpoints change often, and matter here only for the
+ * warning events about routes that exceed the proxy state's size limit.
+ */
 const endpointsDelayMs = 30_000;
 
 interface IngressContext extends ControlContext {
@@ -79,7 +82,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
   let serviceErrors = new Map<string, string>();
   const events = eventRecorder(context, "ingress-controller");
   const statuses = new IngressStatusWriter(context, events);
-  /** The UIDs of the Gateway API objects that already have an event about the size limit. */
+  /** The UIDs of the Gateway API objects that already have a warning event about the proxy state's size limit. */
   let warned = new Set<string>();
   let hasEnsuredClasses = false;
   let hasRoutes = false;

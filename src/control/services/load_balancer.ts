@@ -62,7 +62,7 @@ function desiredStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefi
   const { status, metadata } = service;
   const conflict = conflictMessage(plan);
   // The PortsHeld condition records the ports that nodes may forward to the Service. A load balancer with addresses
-  // gets the condition even if it holds no ports, so that nodes forward none of its ports.
+  // gets the condition even if it holds no ports. The empty list tells nodes to forward none of its ports.
   const needsPortsHeldCondition = held.size > 0 || addresses.length > 0 || isApiService(service);
   const desired = [
     ...(problem ? [{ type: addressAssignedCondition, status: "False", ...problem }] : []),

@@ -123,7 +123,8 @@ class Budget {
     const broadRoutes = hosts.filter(isBroad).flatMap(({ routes }) => routes);
     const broadKeys = new Set(broadRoutes.map(({ key }) => key));
     const chargedKeys = new Set<string>();
-    // On a Gateway's own port, a route for all hosts adds an empty table for each host of other namespaces.
+    // On a Gateway's own port, a route for all hosts adds an empty table for each host of other namespaces. Those
+    // tables are charged to the route's namespace.
     const broadNamespace =
       port === 80 || port === 443 ? undefined : broadRoutes.map(namespaceOfRoute).find((name) => name !== undefined);
     const chargeTable = (table: HttpHost | TlsRoute, namespace: string | undefined, bytes: number) =>

@@ -104,8 +104,8 @@ function canaryBackends(main: ParsedIngress, rule: Rule, listener: ListenerConte
 }
 
 /**
- * Builds a rule's backend. `owner` is the Ingress that refers to the Service, and `mainBackend` is the Ingress that
- * sets the protocol. They differ only for a canary.
+ * Builds a rule's backend. `owner` is the Ingress that refers to the Service, and `main` is the Ingress that sets the
+ * protocol. They differ only for a canary.
  */
 function backendOf(
   owner: ParsedIngress,

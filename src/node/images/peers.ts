@@ -8,16 +8,13 @@ export interface ImagePeers {
 
 export interface ImageOffer {
   readonly id: string;
-  /**
-   * The image's content digest, which is the same in every image store. Earlier releases send neither `content` nor
-   * `digest`.
-   */
+  /** The image's content digest, which is the same in every image store. Earlier releases do not send it. */
   readonly content?: string | undefined;
   /** True if the image was pulled under this name without credentials. */
   readonly isPublic: boolean;
   /** The image's architecture. Releases that ran only on amd64 do not send it. */
   readonly architecture?: string | undefined;
-  /** REPOSITORY@DIGEST of a public image. */
+  /** REPOSITORY@DIGEST of a public image. Earlier releases do not send it. */
   readonly digest?: string | undefined;
 }
 

@@ -27,8 +27,9 @@ export interface NodeRoutesOptions {
 const retryMs = 5000;
 /** The interval at which routes are reapplied, because the network between nodes can change without any event. */
 const resyncMs = 600_000;
-/** Node annotations for the preferred mode (absent for "auto") and the WireGuard public key. */
+/** The Node annotation for the preferred mode. It is absent for "auto". */
 const modeAnnotation = "wherry.io/pod-network";
+/** The Node annotation for the WireGuard public key. */
 const keyAnnotation = "wherry.io/wireguard-key";
 /** A Node annotation that is "true" if the node uses WireGuard and may be behind NAT, as an agent node may be. */
 export const roamingAnnotation = "wherry.io/wireguard-roaming";

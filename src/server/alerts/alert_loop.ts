@@ -131,7 +131,7 @@ class AlertLoop {
   /** Sends the test message that `wherry alerts test` requested, if any. */
   async #startTest(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
     const testId = secret.metadata.annotations?.[testAlertAnnotation];
-    // `testDelivery` is the result of the last test message, and `testDelivery.asked` is the ID of the request for it.
+    // `trial` is the result of the last test message, and `trial.asked` is the ID of the request for it.
     if (testId === undefined || testId === this.#report.trial?.asked || testId === this.#startedTestId) return;
     this.#startedTestId = testId;
     const testDelivery = this.#notifier.sendTest(settings).then((results) => {

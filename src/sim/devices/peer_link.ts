@@ -143,7 +143,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     }
   }
 
-  /** Called when the network's reachability changes. */
+  /** Re-checks each connection. Call it when the network's reachability changes. */
   review(): void {
     for (const { end } of [...this.#connections.values()]) end.onReachabilityChanged();
   }

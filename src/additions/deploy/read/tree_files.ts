@@ -31,7 +31,9 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
   readonly texts = new Map<string, string>();
   /** The files and directories that were mounted. */
   readonly #mounted = new Set<string>();
+  /** The relative paths that `readText` did not find. */
   readonly missingTexts = new Set<string>();
+  /** The relative paths that were mounted but have no files in the tree. */
   readonly missingMounts = new Set<string>();
   readonly #tree: FileTree;
 

@@ -20,8 +20,9 @@ const ManifestItem = z.object({
   namespace: z.string().optional(),
   group: z.string(),
   node: z.string().optional(),
-  /** The PersistentVolume's name, and the claim that it was bound to. */
+  /** The PersistentVolume's name. */
   volume: z.string().optional(),
+  /** The claim that the volume was bound to. */
   claim: z.object({ name: z.string(), uid: z.string() }).optional(),
   /** True for a generic ephemeral volume, whose data is meant to be deleted with its pod. */
   isEphemeral: z.boolean().optional(),

@@ -29,7 +29,10 @@ export interface VolumeBackupOptions extends SurveyOptions {
 }
 
 export interface PreparedBackup {
-  /** If true, `save` writes a key file and a manifest beside the archive. The archive records this flag. */
+  /**
+   * If true, `save` writes a key file and a manifest (the list of saved and missing items) beside the archive. The
+   * archive records this flag.
+   */
   readonly hasVolumeData: boolean;
   /**
    * Saves the volume data. Call it with the archive's name after the archive is stored. Node and item failures are

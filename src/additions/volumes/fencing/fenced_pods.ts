@@ -15,7 +15,7 @@ export interface FencedPod {
   readonly epochs: Epochs;
   /** The pod's running sandboxes. Empty for a pod that is known only from the guard's state. */
   readonly sandboxIds: Set<string>;
-  /** False if the pod was found to have no cgroup that the guard can freeze. */
+  /** Whether the pod has a cgroup that the guard can freeze. Assumed to be true until `checkFreezer` has run. */
   canFreeze: boolean;
 }
 

@@ -188,8 +188,8 @@ function stepsOf(context: Context): Step[] {
 }
 
 /**
- * Returns the node to use for `nodeLabels`. If the user has deleted a node that was expected to rejoin, this server
- * takes its place.
+ * Returns `wanted`, or this server's node if `wanted` was expected to rejoin but the user has deleted it. Throws
+ * NotReadyError if that node is not ready.
  */
 async function resolveReadyNode({ client, takeover, unreadyNodes }: Context, wanted: string): Promise<string> {
   const wasDeleted =

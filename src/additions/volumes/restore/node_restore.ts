@@ -172,9 +172,9 @@ export class NodeRestore {
     if (path === undefined) {
       // An empty directory is overwritten, not trashed, so that it cannot later be undeleted in place of the data.
       const isEmpty = (await files.list(directory)).length === 0;
-      // Files that backups exclude have been carried over into the staged data, and must survive a crash between the
-      // two renames below. Staging directories are deleted after a crash, so move the data out of its staging directory
-      // first.
+      // The staged data may now hold the volume's excluded files, which are in no backup. They must survive a crash
+      // between trashing the old directory and renaming the new one. Staging directories are deleted after a crash, so
+      // move the data out of its staging directory first.
       const source = stage.excludes.length === 0 ? stage.root : incomingDirectory(stage.target.volume, directory);
       if (source !== stage.root) await files.rename(stage.root, source);
       // After an interrupted swap, the workload's original data is already in the trash, so do not record this

@@ -32,8 +32,9 @@ export async function longestExistingPrefix(files: RestoreFiles, root: string, p
 }
 
 export interface PathReplacement {
-  /** The root directories of the restored data (`from`) and of the volume (`to`). */
+  /** The root directory of the restored data. */
   readonly from: string;
+  /** The root directory of the volume. */
   readonly to: string;
   readonly path: string;
   /** A new directory that receives the replaced entry, under its relative path. If unset, the entry is deleted. */

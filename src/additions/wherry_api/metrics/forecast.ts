@@ -29,8 +29,9 @@ export interface NodeForecast {
   /** How long this node has been collecting samples, up to one day. */
   readonly watchedMinutes: number;
   readonly disks: readonly DiskForecast[];
-  /** The bytes written to disk in that time, by the Wherry process and by all processes on the host. */
+  /** The bytes that the Wherry process wrote to disk during `watchedMinutes`. */
   readonly ownWrittenBytes: number;
+  /** The bytes that all processes on the host wrote to disk during `watchedMinutes`. */
   readonly machineWrittenBytes: number;
   /** This node's current revision of the cluster store. */
   readonly revision: number;
@@ -63,8 +64,9 @@ export const legacyTimeSeriesPath = "/wherry/v1/course";
 
 export interface TimeSeriesQuery {
   readonly namespace: string;
-  /** The time range, and the number of steps to divide it into. */
+  /** The length of the time range. */
   readonly minutes: number;
+  /** The number of steps to divide the time range into. */
   readonly steps: number;
 }
 

@@ -152,8 +152,9 @@ export interface RestorePreview {
     readonly action: "create" | "replace" | "keep" | "none";
     /** True for a bind mount or host path. `name` then describes the path. */
     readonly isPath?: boolean | undefined;
-    /** The backup that the claim's data is restored from. `time` is when that backup was taken. */
+    /** The backup that the claim's data is restored from. */
     readonly backup?: string | undefined;
+    /** When that backup was taken. */
     readonly time?: string | undefined;
     /** The pods that the restore restarts. */
     readonly pods: readonly string[];

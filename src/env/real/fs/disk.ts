@@ -4,8 +4,8 @@ import { type Disk, DiskError, type DiskFile } from "../../disk.ts";
 
 /**
  * The maximum size of a synchronous write. Such a write only reaches the page cache and takes a few microseconds,
- * compared with a hundred through the thread pool. Operations that wait for the device (fdatasync, large writes) always
- * run off the event loop.
+ * whereas a write through the thread pool takes about a hundred. Operations that wait for the device (fdatasync, large
+ * writes) always run off the event loop.
  */
 const smallWriteBytes = 64 * 1024;
 /**

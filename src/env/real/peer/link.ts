@@ -328,8 +328,9 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         const build = hello?.build === "" ? undefined : hello?.build;
         this.#effects.log.info("peer connected", { peer: this.#nameOf(key), address, build });
         this.#loggedRejections.delete(key);
-        // A clone that chooses the connection sees each attempt succeed before the peer's rejection arrives. So do not
-        // reset the dial back-off if this process was just rejected as a clone.
+        // Of two peers, the one with the lower key chooses the connection. If that is a clone, it sees each attempt
+        // succeed before the peer's rejection arrives. So do not reset the dial back-off if this process was just
+        // rejected as a clone.
         if (!this.#wasRejectedAsClone(key)) this.#dialers.get(key)?.succeeded();
         this.#handler.connected?.(key);
       },

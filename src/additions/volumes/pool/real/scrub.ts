@@ -157,8 +157,8 @@ async function countErrors(root: string, counters: Counters, signal: AbortSignal
 }
 
 /**
- * Reads the files of a new snapshot and returns the first that fails. They are not in the page cache, so every read
- * reaches the disk and verifies the checksum.
+ * Reads the files of a new snapshot and returns the first that fails. The files of a new snapshot are not in the page
+ * cache, so every read reaches the disk and verifies the checksum.
  */
 async function firstUnreadableFile(path: string, signal: AbortSignal): Promise<string | undefined> {
   const script = 'cat -- "$@" >/dev/null 2>&1 || for f; do cat -- "$f" >/dev/null 2>&1 || { echo "$f"; break; }; done';
