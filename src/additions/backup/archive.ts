@@ -24,8 +24,9 @@ export const Manifest = z.object({
   created: z.string(),
   /** The UID of the kube-system namespace, which clients use as the cluster's identity. */
   clusterUid: z.string(),
-  /** The backup can restore any revision from `oldestRevision` to `revision`. */
+  /** The newest store revision that the backup can restore. */
   revision: z.int(),
+  /** The oldest store revision that the backup can restore. */
   oldestRevision: z.int(),
   /** The Wherry version that wrote the backup, such as "0.1.0". */
   wherry: z.string(),

@@ -46,12 +46,11 @@ export interface Bundle {
    * The Compose project's name as the user wrote it, before it was normalized to a label value (default: `project`).
    */
   readonly projectName?: string | undefined;
-  /**
-   * The Compose services. `services`, `declared` and `generalNotes` are copied from the converted project (see
-   * `Composed`), and are empty for plain manifests.
-   */
+  /** The Compose services. Empty for plain manifests. */
   readonly services: readonly ServiceInfo[];
+  /** The object names of all Compose services, including those in inactive profiles. Empty for plain manifests. */
   readonly declared: readonly string[];
+  /** Differences from Docker Compose that nearly every project has. They are shown only at the first deploy. */
   readonly generalNotes?: readonly string[] | undefined;
   readonly notes: readonly string[];
 }

@@ -43,6 +43,7 @@ class ChangeCollector {
     this.#changed ??= {};
     this.#changed[step] = set;
   }
+  /** Records that a child was removed. */
   removed(step: string, set: FieldSet): void {
     this.#removed ??= {};
     this.#removed[step] = set;

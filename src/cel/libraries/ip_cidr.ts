@@ -24,6 +24,7 @@ export class IpValue extends ObjectValue {
 export class CidrValue extends ObjectValue {
   readonly typeName = "net.CIDR";
   readonly address: IpValue;
+  /** The prefix length in bits. */
   readonly length: number;
   constructor(address: IpValue, length: number) {
     super();

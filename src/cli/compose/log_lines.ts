@@ -102,9 +102,8 @@ export class LogPrinter {
     const { id, state, exitCode } = container;
     if (id === "" || this.#streams.has(id) || this.#finished.has(id)) return;
     const hasExited = state === "exited" || state === "restarting";
-    // With --tail 0, the stream resumes from the current time. This prevents a reopened stream from printing older
-    // lines.
     const isResumed = this.#lastTimestamps.has(id);
+    // With --tail 0, record the current time as the resume point, so that a reopened stream prints no older lines.
     if (tail === 0)
       this.#lastTimestamps.set(id, new Date(this.#cli.env.clock.now()).toISOString().replace("Z", "000000Z"));
     const stream = this.#printLogs(container, { tail: isResumed ? undefined : tail, follow: !hasExited }, signal)

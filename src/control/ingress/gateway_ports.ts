@@ -1,4 +1,8 @@
-/** Determines whether clients can reach a Gateway's ports, and at which addresses. This module has no side effects. */
+/**
+ * Determines whether clients can reach a Gateway's ports, and at which addresses. This module has no side effects. A
+ * port's `nodePort` is where the ingress proxy listens on the nodes, not a Service's NodePort. It is undefined for TCP
+ * and UDP ports, which a Service forwards.
+ */
 
 import {
   frontendName,

@@ -48,6 +48,7 @@ export class ClaimsToBind {
           if (claim?.metadata.uid !== uid) return fail(`persistentvolumeclaim "${name}" not found`);
           if (hasAnnotation(claim, volumeAnnotations.bindCompleted)) continue;
           isDone = false;
+          // Compare versions, because a cached claim from before the scheduler's write also lacks the annotation.
           const hadSelectedNode =
             hasAnnotation(writtenClaim, volumeAnnotations.selectedNode) && isNewer(claim, writtenClaim);
           if (hadSelectedNode && !hasAnnotation(claim, volumeAnnotations.selectedNode))

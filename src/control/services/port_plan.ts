@@ -29,7 +29,7 @@ import { addressesOf, describeHolder, nodePortsOf, olderFirst, PortOwners, ports
 import type { ObservedService } from "./service_pods.ts";
 
 export interface PortPlanView extends LoadBalancerView {
-  /** False if another controller gives all load balancers their addresses. */
+  /** True if Wherry assigns load balancer addresses. False if another controller assigns all of them. */
   readonly assignsAddresses: boolean;
   /** "HOST:PORT" of every Raft peer: the servers, and the witnesses that only vote. */
   readonly peerAddresses?: readonly string[];

@@ -159,9 +159,9 @@ function forwardedPort(listener: LiveListener, { streams }: Placements): Forward
 }
 
 /**
- * Groups listeners by the ingress proxy's port, which Gateways share with each other and with Ingresses. Ports 80 and
- * 443 are always HTTP and HTTPS, and any other port has the protocol of its oldest Gateway. Listeners with a different
- * protocol are rejected.
+ * Groups listeners by `nodePort`, the port on which the ingress proxy listens. Gateways share it with each other and
+ * with Ingresses. Ports 80 and 443 are always HTTP and HTTPS, and any other port has the protocol of its oldest
+ * Gateway. Listeners with a different protocol are rejected.
  */
 function groupByPort(listeners: readonly LiveListener[]) {
   const open = new Map<number, LiveListener[]>();

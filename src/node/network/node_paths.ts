@@ -1,6 +1,6 @@
 /**
- * Chooses the path to another node's pods: a direct route if both nodes share a network, and otherwise a tunnel. Pure;
- * pod_routes.ts applies it.
+ * Chooses the path to another node's pods: a direct route if both nodes share a network, and otherwise a tunnel. This
+ * module does no I/O. pod_routes.ts configures the kernel.
  */
 import { tunnelPorts } from "../../additions/wherry_api/node/host_report.ts";
 import { gatewayOf, macOf } from "./ip_pool.ts";
@@ -106,9 +106,9 @@ export function peersWithHandshake(output: string): Set<string> {
 }
 
 /**
- * Builds the configuration for `wg syncconf`. `known` has the public keys of peers that have completed a handshake. If
- * such a peer may be behind NAT, its endpoint is omitted, so that the kernel keeps the endpoint it learned from the
- * peer's packets.
+ * Builds the configuration for `wg syncconf`. `mayRoam` means that a node may be behind NAT. If this node may roam, it
+ * sends keepalives. If a peer may roam and has completed a handshake (its public key is in `known`), its endpoint is
+ * omitted, so that the kernel keeps the endpoint it learned from the peer's packets.
  */
 export function wireguardConfig(
   privateKey: string,

@@ -47,7 +47,10 @@ interface RunningPod {
 
 interface ManifestFile {
   readonly text: string;
-  /** False until two polls have read the same text, because the file may still be being written. */
+  /**
+   * True once `text` has been parsed. Parsing waits for two polls to read the same text, in case the file is
+   * half-written.
+   */
   readonly isParsed: boolean;
   /** The pods of the file's last valid version, so that a typo does not terminate a pod. */
   readonly pods: readonly Observed<Pod>[];

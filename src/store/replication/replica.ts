@@ -157,6 +157,7 @@ export class Replica {
   #pumpScheduled = false;
   #applyTimer: Timer | undefined;
   #appendInFlight: Promise<void> | undefined;
+  /** Reserves WAL space for new entries. Unrelated to Kubernetes admission. */
   readonly #admission: Admission;
   readonly #snapshotter: Snapshotter;
   #wasLeader = false;

@@ -1,4 +1,4 @@
-/** The list of a deployment's releases. It contains no secret values. Pure. */
+/** The list of a deployment's releases. It contains no secret values. This module does no I/O. */
 import * as z from "zod/mini";
 
 const text = (maxLength: number) => z.string().check(z.maxLength(maxLength));
@@ -68,8 +68,8 @@ export function keptImages(releases: readonly Release[]): string[] {
 }
 
 /**
- * The release that a rollback restores by default: the newest deployed one before the running content. A second
- * rollback therefore goes further back, instead of returning to the release that the first one replaced.
+ * The release that a rollback restores by default: the newest deployed release whose content is older than what is
+ * running. A second rollback therefore goes further back, instead of undoing the first.
  */
 export function previousRelease(releases: readonly Release[]): Release | undefined {
   const [newest, ...older] = releases;

@@ -9,9 +9,11 @@ import { isWithinGrace, lastSeenMs } from "../pod_view.ts";
 import type { Problem, Reachability } from "../reachability.ts";
 import { backendsOf, backendTargetsPort } from "../routing.ts";
 
-/** The field selectors and the media type that clients use to list Ingress events and the metadata of TLS Secrets. */
+/** The field selector for listing Ingress events. */
 export const ingressEventSelector = "involvedObject.kind=Ingress";
+/** The field selector for listing TLS Secrets. */
 export const tlsSecretSelector = "type=kubernetes.io/tls";
+/** The media type that requests only the metadata of the listed objects. */
 export const metadataList = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io";
 
 /** Whether Wherry or cert-manager is to issue the Ingress's certificate. */

@@ -12,7 +12,8 @@ import { planGroup, planPod, replaceStandbyAfterMs } from "./plan.ts";
 
 const copiedAt = "2026-01-01T00:00:00Z";
 // By default, node "a" is the holder (it serves the volume) and node "b" is the standby (it stores the copy). "Armed"
-// means that automatic failover is enabled. A "group" is the volumes that the same pods use.
+// means that automatic failover is enabled. A "group" is the volumes that the same pods use. `isHeld` is unrelated to
+// the holder: it means that an operation, such as a restore, has put the volume on hold.
 const baseRecord: ReplicaRecord = { ...firstReplicaRecord("a", 0), standby: "b", state: "Protected", armed: true };
 const standbyStatus: CopyStatus = {
   epoch: 1,

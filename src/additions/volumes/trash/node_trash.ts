@@ -218,8 +218,8 @@ export class NodeTrash implements Trash {
   }
 
   /**
-   * Adds the trash that would receive this volume's data to the index, if that trash exists. An uninstall removes the
-   * index, but keeps the data.
+   * Adds the trash directory that would receive this volume's data to the index, if the directory exists. It can be
+   * missing from the index, because an uninstall removes the index but keeps the trash directories.
    */
   async locate(volume: TrashEntry["volume"]): Promise<void> {
     for (const base of await this.#baseDirectoriesFor(volume))

@@ -37,8 +37,9 @@ const HostPath = z.object({
   id: z.string(),
   namespace: z.string(),
   path: z.string().optional(),
-  /** The exclude patterns and paths that the restore left in place. An undelete leaves them in place too. */
+  /** The exclude patterns. The restore left matching files in place, and so does an undelete. */
   excludes: z.array(z.string()).readonly().optional(),
+  /** The paths that the restore left in place. An undelete leaves them in place too. */
   keep: z.array(z.string()).readonly().optional(),
 });
 

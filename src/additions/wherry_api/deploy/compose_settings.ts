@@ -83,7 +83,8 @@ const defaultUlimits: Readonly<Record<string, number>> = {
 
 /**
  * Whether the settings grant something that would otherwise require a capability or a device. The node applies such
- * settings only to a pod with a hostPath volume, so that they cannot bypass Pod Security's baseline level.
+ * settings only to a pod with a hostPath volume. Pod Security's baseline level forbids hostPath volumes, so the
+ * settings cannot be used to bypass that level.
  */
 export function needsHostAccess({ ulimits = [], deviceRequests = [], deviceCgroupRules = [] }: ContainerSettings) {
   const isRaised = ({ name, hard }: Ulimit) => (hard < 0 ? Infinity : hard) > (defaultUlimits[name] ?? Infinity);

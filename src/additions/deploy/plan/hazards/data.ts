@@ -1,8 +1,7 @@
 /**
  * Detects mount paths that would get different or empty data after a deploy, and reports them as hazards that the user
  * must confirm. A mount's `identity` is the data that the Compose file refers to (a named volume, an anonymous volume
- * or a bind source). Its `backing` is where the cluster stores that data. An "image volume" is the PVC that a node
- * creates for a VOLUME path of an image. The "record" is the stored description of the previous deploy.
+ * or a bind source). Its `backing` is where the cluster stores that data. The "record" describes the previous deploy.
  */
 import { objectName } from "../../../compose/names.ts";
 import { type RecordedMount, type RecordedService, titleOfRecord } from "../../record/record.ts";
@@ -35,7 +34,7 @@ const dataHazard = ({ bundle }: Comparison, { next }: ServiceChange, path: strin
 const claimIn = ({ observed }: Comparison, { next }: ServiceChange, name: string) =>
   findIn(observed.objects, claimKind, next.namespace, name);
 
-/** Whether the mount uses an image volume's PVC. Nodes name these PVCs WORKLOAD.PATH.ID. */
+/** Whether the mount uses a PVC that a node created for an image's VOLUME path. Its name is WORKLOAD.PATH.ID. */
 const isImageVolumeClaim = ({ backing }: RecordedMount, workload: string) =>
   backing.type === "claim" && backing.name.startsWith(`${workload}.`);
 
@@ -67,7 +66,7 @@ function isLost(
     return old.subPath !== mount.subPath || dropsFiles;
   }
 
-  // An image volume is not lost: the node still mounts it if the image declares the path.
+  // The PVC of an image's VOLUME path is not lost: the node still mounts it if the image declares the path.
   if (mount === undefined && !isRenamed && isImageVolumeClaim(old, next.workload)) return false;
   if (!old.isWritable) {
     const isVolume = old.backing.type !== "hostPath" && old.identity?.type !== "path";
@@ -91,9 +90,9 @@ function lostMountHazard(comparison: Comparison, change: ServiceChange, old: Rec
     isMissing(comparison, isMoved ? { ...change, next: before } : change, old.backing.name)
   )
     return undefined;
-  // Rename detection is a heuristic, so do not report a loss if a service still mounts the data. A service that already
-  // mounted the data before, such as a backup job, does not count in two cases: it only reads the data, or the renamed
-  // service kept its image.
+  // Rename detection is a heuristic, so do not report a loss if some service still mounts the data. Exception for
+  // writable data: a service that already mounted it, such as a backup job, is ignored if it only reads the data or if
+  // the renamed service kept its image.
   const usesOldBacking = ({ backing }: RecordedMount) => isSameBacking(backing, old.backing);
   const isStillMounted = services.some((one) => {
     const sameDataMount = isLeftInOldNamespace(old, before, one.next)

@@ -82,8 +82,9 @@ export function dataHandover(comparison: Comparison, leftovers: Leftovers, prune
 
 interface Conflict {
   readonly manifest: Manifest;
-  /** The conflicting workload that is running now. `successor` is its next version, if the files have one. */
+  /** The conflicting workload that is running now. */
   readonly other: LiveObject;
+  /** The next version of `other`, if the files have one. */
   readonly successor: Manifest | undefined;
   /** The mount that both workloads would write to. Undefined if the conflict is that both run the same service. */
   readonly mount: RecordedMount | undefined;

@@ -2,9 +2,9 @@ import type { UpstreamRequestHead } from "../interfaces.ts";
 import { areValidFields, hostOf, isValidTarget, withoutFraming } from "../messages/fields.ts";
 
 /**
- * Validates a request head after filters have changed it, because they insert values from annotations and from the
- * client. Returns undefined if the head is invalid. A filter may set Host, but framing headers that it sets are
- * dropped.
+ * Validates a request head that filters have changed. Filters insert values from annotations and from the client, so
+ * the result may be invalid, in which case this returns undefined. A filter may set Host, but any framing headers that
+ * it sets are dropped.
  */
 export function checkedHead(head: UpstreamRequestHead): UpstreamRequestHead | undefined {
   const headers = withoutFraming(head.headers);

@@ -239,6 +239,7 @@ interface ServerTls {
   /** Starts the handshake on a socket that was accepted without TLS. */
   readonly upgrade: ((wire: BunWire, initialData: Uint8Array, offersHttp: boolean) => void) | undefined;
   readonly tlsHost: (serverName: string) => TlsHost;
+  /** Called once, when the handshake has succeeded. */
   secured?: () => void;
   offersHttp?: boolean;
   serverName?: string;

@@ -90,7 +90,7 @@ export class EventLoop implements Clock {
     system.close(fd);
   }
 
-  /** Runs one iteration, waiting at most `timeoutMs` for work. Returns false if no descriptor had an event. */
+  /** Runs one iteration, waiting at most `timeoutMs` for work. Returns whether any descriptor had an event. */
   runOnce(timeoutMs: number): boolean {
     const waitMs = this.#deferredWork.length > 0 ? 0 : Math.min(timeoutMs, this.#msUntilNextTimer());
     // The count is negative if a signal interrupted the wait.
