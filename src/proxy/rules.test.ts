@@ -466,7 +466,7 @@ test("a host port is rejected if a host process listens on it, unless that proce
   expect(outcomeFor("127.0.0.1", "127.0.0.1")).toEqual(conflict);
 });
 
-test("offersAsReady requires an endpoint that is ready and not terminating", () => {
+test("listsAsReady requires an endpoint that is ready and not terminating", () => {
   expect(listsAsReady([slice("web", [endpoint("10.42.0.5")])], "10.42.0.5")).toBe(true);
   expect(listsAsReady([slice("web", [endpoint("10.42.0.5")])], "10.42.0.6")).toBe(false);
   expect(listsAsReady([slice("web", [endpoint("10.42.0.5", { ready: false })])], "10.42.0.5")).toBe(false);

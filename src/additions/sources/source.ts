@@ -39,7 +39,8 @@ const settings = {
     ),
   prune: z.boolean(),
   /**
-   * Whether a failed commit is rolled back. Undefined, which means false, if an older Wherry version added the source.
+   * Whether a failed commit is rolled back. A source that an older Wherry version added lacks this field, and is not
+   * rolled back.
    */
   autoRollback: z.boolean().optional(),
 };
@@ -180,8 +181,8 @@ const AwaitedJob = z.object({ object: SourceObject, uid: z.string(), missingSinc
 export type AwaitedJob = z.infer<typeof AwaitedJob>;
 
 /**
- * The period in which a new commit's workloads are monitored for failure (see trial.ts). If they never start running,
- * it continues into the next commit.
+ * The period in which a new commit's workloads are monitored for failure (see trial.ts). If the workloads never start
+ * running, the trial continues into the next commit.
  */
 const Trial = z.object({
   startedAt: z.string(),

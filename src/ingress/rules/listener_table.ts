@@ -38,8 +38,8 @@ export function listenerHosts(
   const { owners } = listener;
   const table = new ListenerTable(listener, regexHosts(ingresses, owners), new Set(httpsOnlyIngresses));
   /**
-   * Orders the rules: those served on this listener come first. Within each part, the namespace that owns a host
-   * precedes the namespaces it shares the host with, regardless of age.
+   * Orders the rules: those served on this listener come first, and the others follow. Within each of these two parts,
+   * the namespace that owns a host precedes the namespaces that it shares the host with, regardless of age.
    */
   const rankClaims = (rulesOf: (parsed: ParsedIngress) => readonly Rule[]) => {
     const claims = orderedIngresses.flatMap((parsed) => rulesOf(parsed).map((rule) => ({ parsed, rule })));

@@ -33,8 +33,9 @@ export interface ArchiveContents {
 export interface ArchivedImage {
   readonly names: readonly string[];
   readonly platform: Platform;
-  /** The path of the image configuration in the archive. `layers` holds the layers' paths, base layer first. */
+  /** The path of the image configuration in the archive. */
   readonly config: string;
+  /** The paths of the layers in the archive, base layer first. */
   readonly layers: readonly string[];
   /** The digests of the uncompressed layers, as `docker image inspect` lists them. */
   readonly diffIds: readonly string[];

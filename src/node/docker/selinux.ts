@@ -1,4 +1,4 @@
-/** Handles SELinux options when Docker runs without SELinux. Pure. */
+/** Handles SELinux options when Docker runs without SELinux. Does no I/O. */
 
 /** The SELinux types that disable confinement. */
 const unconfinedTypes = new Set(["type:spc_t", "type:unconfined_t"]);

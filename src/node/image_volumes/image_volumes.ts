@@ -109,7 +109,7 @@ export class ImageVolumes {
     );
   }
 
-  /** Wraps `runtime` so that the containers of Compose services get their image volumes. */
+  /** Wraps `runtime` so that the containers of Compose services get volumes for their images' VOLUME paths. */
   wrap(runtime: ContainerRuntime): ContainerRuntime {
     const overrides: Partial<ContainerRuntime> = {
       createContainer: async (sandboxId, config) => {

@@ -30,7 +30,7 @@ export interface RecordedVolume extends ImageVolume {
   readonly lastPod: string | undefined;
   /** When a pod last used the volume, or 0 if unknown. */
   readonly lastUsedMs: number;
-  /** False once the volume's claim has been deleted. Such a volume is never mounted again. */
+  /** True while the volume has a claim. Once its claim has been deleted, the volume is never mounted again. */
   readonly isLive: boolean;
 }
 

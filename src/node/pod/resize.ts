@@ -56,8 +56,9 @@ export interface Grant {
 
 export interface NodeCapacity {
   readonly allocatable: PodAllocation;
-  /** `own` is this pod's current allocation, and `others` is the sum of the other pods' allocations. */
+  /** This pod's current allocation. */
   readonly own: PodAllocation;
+  /** The sum of the other pods' allocations. */
   readonly others: PodAllocation;
 }
 

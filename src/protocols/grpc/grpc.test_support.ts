@@ -59,9 +59,13 @@ export function testPki(): Promise<TestPki> {
 
 /** The events recorded by the test methods, and the open calls that the test must complete. */
 export interface CallRecord {
+  /** The events that the test methods recorded, such as "half-closed". */
   readonly lines: string[];
+  /** The lines that the server and its channels logged. */
   readonly log: string[];
+  /** The open calls of the Hold method. */
   readonly held: { resolve(response: Uint8Array): void; reject(error: Error): void }[];
+  /** The streams of the Keep method. */
   readonly streams: ServerStream[];
 }
 

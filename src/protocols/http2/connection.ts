@@ -61,8 +61,9 @@ export interface Http2Options {
   monotonicMs(): number;
   /** Server only: the maximum number of concurrent streams. */
   readonly maxStreams?: number;
-  /** The flow-control windows for receiving: per stream, and for the connection. */
+  /** The flow-control window for receiving on each stream. */
   readonly streamWindowBytes?: number;
+  /** The flow-control window for receiving on the whole connection. */
   readonly connectionWindowBytes?: number;
   /**
    * If true, received data counts against the flow-control windows until the stream's owner calls `markRead`.
@@ -102,9 +103,9 @@ export interface Http2ConnectionOwner {
 /** Receives a stream's events, in order. */
 export interface StreamOwner {
   headers(headers: HeaderList, isEnd: boolean): void;
-  /** Delivers received data: the range `from` to `to` of `transport`. It may be only part of a message. */
+  /** Delivers received data: the range `from` to `to` of `bytes`. It may be only part of a message. */
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void;
-  /** The stream was aborted. If `wasSeen` is false, the peer certainly did not process it. No further events follow. */
+  /** The stream was aborted. `wasSeen` is true if the peer may have processed it. No further events follow. */
   closed(code: number, reason: string, wasSeen: boolean): void;
   /** Backpressure has ended, so the owner may send again. */
   writable(): void;
@@ -173,8 +174,9 @@ export class Http2Stream {
   localEnded = false;
   remoteEnded = false;
   isOver = false;
-  /** The queued output, and the offset of the first unsent byte in its first buffer. */
+  /** The queued output. */
   queue: Uint8Array[] | undefined;
+  /** The offset of the first unsent byte in the first buffer of `queue`. */
   queueOffset = 0;
   queuedBytes = 0;
   /** What to send after the queued output: a trailers block, or "end" for a plain END_STREAM. */
@@ -252,8 +254,9 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #isPaused = false;
   #hasReceived = false;
 
-  /** The header block being received: its stream, and whether it has END_STREAM. */
+  /** The stream ID of the header block that is being received, or 0 if there is none. */
   #blockStream = 0;
+  /** Whether that header block has END_STREAM. */
   #blockIsEnd = false;
   #block: Uint8Array[] = [];
   #blockBytes = 0;

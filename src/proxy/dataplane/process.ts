@@ -42,6 +42,7 @@ export interface ProxyProcessOptions {
   readonly signal?: AbortSignal;
   /** A substitute for the host's network configuration, for tests that run without root. */
   readonly network?: HostNetwork;
+  /** The address that the proxy's sockets bind to (see `PrivateSocket`). */
   readonly privateAddress?: string;
   /** How often to check for rules and routes that another process has removed. The default is 5 s. */
   readonly restoreIntervalMs?: number;

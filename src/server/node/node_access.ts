@@ -19,7 +19,10 @@ export interface NodeAccess {
    * ports.
    */
   readonly policyClient: Client;
-  /** The client for everything else: DNS records, Ingresses, load balancer addresses and image volumes. */
+  /**
+   * The client for everything else: DNS records, Ingresses, load balancer addresses, and the volumes for a Dockerfile's
+   * VOLUME paths.
+   */
   readonly client: Client;
   readonly imagePeers: ImagePeers;
   /** The API port and all other TCP ports of the server process on this host. Undefined on an agent. */

@@ -46,6 +46,7 @@ class Exchange {
   readonly sending: SnapshotTransfer;
   receiving: SnapshotTransfer;
   readonly target: SimulatedDisk;
+  /** The result of each transfer, as reported to the sender: true if the snapshot was delivered. */
   readonly sent: boolean[] = [];
   corruptReports = 0;
   received = 0;

@@ -262,7 +262,7 @@ describe("a StatefulSet with the PVC retention policy Delete", () => {
     expect(Object.keys(keptBy(plan))).toHaveLength(4);
   });
 
-  test("is detached from its PVCs before deletion if the user keeps the volumes", () => {
+  test("has its ownerReferences removed from its PVCs before deletion if the user keeps the volumes", () => {
     const plan = planDown(objects, { project: undefined, workloads: [ref(statefulSet)] });
     expect(plan.steps[0]).toMatchObject({ type: "release", target: { name: "data-db-0" } });
     expect(deletedBy(plan)).toEqual(["StatefulSet db", "Service db"]);
@@ -282,7 +282,7 @@ describe("pruning during an update", () => {
     ]);
   });
 
-  test("removes an updated workload's policy only after the update", () => {
+  test("removes an updated workload's NetworkPolicy only after the update", () => {
     const plan = removalSteps(observed(project), [policy("db"), policy("web")], [manifestOf(db)]);
     expect(deletedBy(plan)).toEqual(["NetworkPolicy db-networks"]);
     expect(prerequisitesOf(plan, "NetworkPolicy db-networks")).toEqual(["Deployment db"]);

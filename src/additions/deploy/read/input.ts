@@ -65,12 +65,11 @@ export interface ReadResult {
   readonly project?: string | undefined;
   /** Undefined if no files could be selected. */
   readonly type?: InputType | undefined;
-  /**
-   * The Compose services. `services`, `declared` and `generalNotes` come from the Compose conversion (see `Composed`),
-   * and are undefined for manifests.
-   */
+  /** The Compose services. Undefined for manifests. */
   readonly services?: readonly ServiceInfo[] | undefined;
+  /** The object names of all Compose services, including those in inactive profiles. Undefined for manifests. */
   readonly declared?: readonly string[] | undefined;
+  /** The differences from Docker Compose that apply to nearly every project. Undefined for manifests. */
   readonly generalNotes?: readonly string[] | undefined;
   /**
    * Services of inactive profiles that would run in another service's pod. They stay in that pod if they are already

@@ -25,7 +25,7 @@ const maxBytes = 900_000;
 /** Changes within `batchMs` are combined into one write. A failed write is retried after `retryMs`. */
 const [batchMs, retryMs] = [1000, 10_000];
 
-/** Takes images from the namespaces in turn, so that one namespace cannot fill the list. Pure. */
+/** Builds the list of images. It takes them from the namespaces in turn, so that one namespace cannot fill the list. */
 export function imageList(records: readonly Pick<Observed<ConfigMap>, "metadata" | "data">[]): string {
   const ranked = [...Map.groupBy(records, ({ metadata }) => metadata.namespace).values()].flatMap((group) =>
     group

@@ -301,8 +301,8 @@ export class NodeMoves {
       }
     };
     try {
-      // If the target directory exists, an interrupted command has already renamed the copy into place. The volume has
-      // been held since, so the copy only needs to be verified.
+      // If the target directory exists, an interrupted command has already renamed the copy into place. No pod has been
+      // able to use the volume since then, so the copy only needs to be verified.
       const dockerVolume = imageVolumeOf(volume)?.dockerVolume;
       const { state } = await this.#inspect(move.toPath);
       if (state !== "missing" && (state !== "empty" || dockerVolume === undefined)) await verify(move.toPath);

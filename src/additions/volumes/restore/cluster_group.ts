@@ -245,7 +245,8 @@ async function checkNewerData(context: GroupContext, members: readonly Member[],
   const restoredVolumes = members.flatMap(({ volume }) => volume ?? []);
   for (const { pending, hasData, volume } of members) {
     if (volume === undefined || context.hasBegun(keyOf(pending))) continue;
-    // For replicated and image volumes, the user cannot choose the data by renaming a directory.
+    // The user cannot choose the data by renaming a directory if the volume is replicated, or belongs to a Dockerfile's
+    // VOLUME path.
     const isManaged = isReplicated(volume) || imageVolumeOf(volume) !== undefined;
     const found = await findNewerData(context, volume, restoredVolumes);
     if (found.length === 0) continue;

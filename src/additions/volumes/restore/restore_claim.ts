@@ -41,11 +41,9 @@ export interface ClaimRestore {
   readonly into: { readonly namespace: string; readonly name: string };
   readonly nodeName: string;
   readonly path?: string | undefined;
-  /**
-   * Applies to a volume that backs a VOLUME path in a Compose service's image. If true, it is restored as an ordinary
-   * volume. Otherwise, `slot` selects the service replica that it belongs to.
-   */
+  /** If true, a volume that backs a VOLUME path in a Compose service's image is restored as an ordinary volume. */
   readonly isDetached: boolean;
+  /** For a volume that still backs a VOLUME path after the restore, the service replica that it belongs to. */
   readonly slot?: string | undefined;
 }
 

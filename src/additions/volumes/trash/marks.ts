@@ -26,7 +26,10 @@ const Origin = z.object({
   /** The period during which the data was in use. */
   createdAtMs: z.number(),
   deletedAtMs: z.number(),
-  /** Set if this volume was restored from the deletion `id` as part of undeleting another claim, `name`. */
+  /**
+   * Set if this volume came back because the user undeleted another claim. `name` is the name that the user requested,
+   * and `id` identifies this volume's own deletion.
+   */
   along: z.object({ name: z.string(), id: z.string() }).optional(),
 });
 export type Origin = z.infer<typeof Origin>;

@@ -82,7 +82,7 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
     const paths = sources.flatMap((source) => (source.deletion.kind === "path" ? source.deletion.name : []));
     return { states, ...planGroup(states, paths, present, deletions) };
   };
-  // Add the other deleted claims that the same pods used (`undeletedWith`), until the group is complete.
+  // Add the other deleted claims that the same pods used (the plan's `along` list), until the group is complete.
   for (
     let [next] = planGroupFor(initialState.present).along;
     next !== undefined;

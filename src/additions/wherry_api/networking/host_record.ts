@@ -18,6 +18,7 @@ export const hostTakenReason = "HostTaken";
 export const tooManyRoutesReason = "TooManyRoutes";
 export const tooLargeReason = "ConfigurationTooLarge";
 export const rejectionReasons: readonly string[] = [hostTakenReason, tooManyRoutesReason, tooLargeReason];
+/** The Event reason for an Ingress that is accepted after a rejection. */
 export const rejectionEndedReason = "RulesAccepted";
 export const rejectionRepeatMs = 600_000;
 

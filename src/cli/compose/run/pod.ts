@@ -42,7 +42,7 @@ export interface Overrides {
   /** Extra mounts, which replace the service's mounts at the same paths. */
   readonly mounts: readonly ExtraMount[];
   readonly node: string | undefined;
-  /** Undefined if the container is detached. */
+  /** The terminal options for attaching to the container. Undefined with `compose run --detach`. */
   readonly attach: { readonly stdin: boolean; readonly tty: boolean } | undefined;
 }
 

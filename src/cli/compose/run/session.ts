@@ -95,8 +95,8 @@ export const awaitStarted = (cli: Cli, oneOff: OneOff, signal: AbortSignal) =>
 
 /**
  * Attaches to the container, or returns undefined if the container is not ready for that yet. The node reports an
- * unready container in the stream's first message, so this function briefly waits for one. The check must happen here,
- * because stdin can be read only once and would be lost on a failed connection.
+ * unready container in the stream's first message, so this function briefly waits for that message. It must check
+ * before stdin is forwarded, because input that is sent on a failed connection is lost.
  */
 async function tryAttach(cli: Cli, { namespace, name, container }: OneOff, options: StreamOptions) {
   const { api } = await cli.session();

@@ -47,7 +47,7 @@ export interface ContainerValidationContext {
   readonly graceSeconds: number | bigint | undefined;
   readonly restartPolicy: string | undefined;
   readonly hostUsers: boolean;
-  /** False for a pod template. */
+  /** True when validating a pod, and false when validating a pod template. */
   readonly isPod: boolean;
 }
 

@@ -283,8 +283,8 @@ class DockerRuntime implements ContainerRuntime {
     if (inspected?.State.Status === "running") this.#containerList.recordRunning(sandboxId, inspected);
     const limits = inspected?.Config.Labels[labels.podLimits];
     const parent = inspected?.HostConfig.CgroupParent ?? "";
-    // Call limitPod even if the pod has no limits. In that case it only checks that the host's cgroups are visible. The
-    // node's reservations depend on that too.
+    // Call limitPod even if the pod has no limits. It then only checks that the host's cgroups are visible, which the
+    // node's resource reservations also require.
     if (parent !== "") await limitPod(pid, parent, JSON.parse(limits ?? "{}"));
     return { pid };
   }

@@ -7,7 +7,10 @@ import { run } from "../../../env/real/host/run_tool.ts";
 
 export const firewalldTable = "firewalld";
 
-/** Rich rules cannot have a comment, so Wherry's rules are identified by their priority. */
+/**
+ * The prefix of the rules that `admitUdp` adds. Rich rules cannot have a comment, so Wherry's rules are identified by
+ * their priority.
+ */
 const wherryRulePrefix = 'rule priority="-10043"';
 
 /**

@@ -37,13 +37,14 @@ export class HttpBench {
   readonly budget = { limit: 1000, open: 0, refused: 0 };
   /** The proxy's settings. Changes take effect with the next call to `apply`. */
   settings: Partial<HttpSettings> = {};
-  /** If false, the proxy listens on every IPv4 and IPv6 address. */
+  /** If true, the proxy listens only on 127.0.0.1. Otherwise it listens on every IPv4 and IPv6 address. */
   isLoopbackOnly = true;
   /** The fake DNS records. */
   readonly names = new Map<string, readonly string[]>();
   readonly warnings: string[] = [];
-  /** The ports for plain HTTP and for TLS. */
+  /** The port for plain HTTP. */
   port = 0;
+  /** The port for TLS. */
   securePort = 0;
   readonly #cleanUps: (() => unknown)[] = [];
 

@@ -67,7 +67,7 @@ export interface Client {
 }
 
 export interface Upgraded {
-  /** The client's socket. */
+  /** The socket of the upgraded connection. */
   readonly wire: Wire;
   /** Bytes of the new protocol that have already been read from the connection. */
   readonly rest: Uint8Array;

@@ -51,6 +51,7 @@ export interface StoreWorkloadResult {
   readonly acknowledged: number;
   readonly revision: number;
   readonly terms: number;
+  /** The total number of revisions that the watchers received. */
   readonly watched: number;
   readonly convergedMs: number;
   readonly faults: Readonly<Record<string, number>>;
@@ -83,7 +84,7 @@ class StoreWorkload {
   #maxCompactRevision = 0;
   readonly #leaders = new Map<number, string>();
   readonly #violations: string[] = [];
-  /** Members whose removal was requested. It may take effect at any time. */
+  /** Members whose removal was requested. A removal may take effect at any time. */
   readonly #pendingRemovals = new Set<StoreMachine>();
   #nextValue = 1;
   #isOver = false;
@@ -426,7 +427,7 @@ class StoreWorkload {
       const sentMs = clock.monotonicMs();
       const timeout = sleep(clock, clientTimeoutMs).then(() => undefined);
       try {
-        // Allow for clocks that run up to 10 % fast.
+        // Count on only 85 % of the TTL, because a member's clock may run up to 10 % fast.
         const untilMs = sentMs + leaseTtlSeconds * 850;
         if (lease === undefined) {
           const granted = await Promise.race([machine.store.leaseGrant(leaseTtlSeconds), timeout]);

@@ -168,7 +168,8 @@ class Sequence {
         isSaved ||= Buffer.from(await disk.readFile(`${backupDirectory}/${repository}/snapshots/${id}`)).includes(data);
     if (!isSaved) this.#violations.report("backup-not-saved", `the owner's volume was not saved (exit code ${code})`);
     const archive = names.find((name) => !namesBefore.includes(name) && /\.tar\b/.test(name));
-    // A failing hook of the tenant fails the backup command, but the owner's data must still be restorable.
+    // If one of the tenant's hooks fails, so does the backup command, but the owner's data must still be restorable. So
+    // ignore the backup only if the command was killed (exit code 137).
     if (code !== 137 && archive !== undefined) this.#backup = { path: `${backupDirectory}/${archive}`, data };
   }
 

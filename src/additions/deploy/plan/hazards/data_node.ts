@@ -38,8 +38,8 @@ export function nodeHazards({ observed: { objects }, bundle, selected, liveOf }:
     const nodes = claims
       .filter((claim) => claim.namespace === manifest.namespace && uses(manifest.object, claim.object))
       .map((claim) => ({ claim, node: nodeOf(claim, objects) }));
-    // Each replica has its own PVC for the image's VOLUME paths, so it is enough if one of those PVCs is on the
-    // required node.
+    // The PVCs for a Dockerfile's VOLUME paths (see `imageVolumeOf`) exist once per replica, so it is enough if one of
+    // them is on the target node.
     const hasLocalImageVolume = nodes.some(({ claim, node }) => node === targetNode && imageVolumeOf(claim.object));
     const remoteClaim = nodes.find(
       ({ claim, node }) => node && node !== targetNode && !(hasLocalImageVolume && imageVolumeOf(claim.object)),

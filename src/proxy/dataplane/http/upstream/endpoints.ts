@@ -30,11 +30,9 @@ export interface EndpointOptions {
   readonly isRestricted: (address: string, port: number) => boolean;
 }
 
-/**
- * The limits on each endpoint's idle connections. Many backends close an idle connection before `idleTimeoutMs`, some
- * after only 5 s.
- */
+/** The maximum number of idle connections per endpoint. */
 const maxIdleConnections = 256;
+/** How long an idle connection is kept. Many backends close it sooner, some after only 5 s. */
 const idleTimeoutMs = 60_000;
 /**
  * The maximum idle time of a pooled connection for a request that cannot be resent. A backend may close an idle

@@ -19,7 +19,10 @@ interface NewObject {
   readonly metadata?: { readonly name?: string; readonly namespace?: string };
 }
 
-/** The page #/create/GROUP/PLURAL, which creates an object from a YAML template. */
+/**
+ * The page #/create/API_VERSION/PLURAL, which creates an object from a YAML template. A kind's `group` field holds its
+ * apiVersion, such as "apps/v1".
+ */
 export function CreateObject({ rest, namespace = "default" }: ViewProps) {
   const [group, plural] = [rest[0] || "apps/v1", rest[1] || "deployments"];
   const { kinds: servedKinds, isLoaded, failure } = useKinds();
