@@ -73,17 +73,13 @@ export const hostProbes: Check = ({ spec }) => {
       probes.startupProbe,
       lifecycle?.postStart,
       lifecycle?.preStop,
-    ].flatMap((action) =>
-      [action?.httpGet?.host, action?.tcpSocket?.host].flatMap((host) =>
-        host && host !== "127.0.0.1" && host !== "::1" ? [host] : [],
-      ),
-    );
+    ].flatMap((action) => [action?.httpGet?.host, action?.tcpSocket?.host].flatMap((host) => (host ? [host] : [])));
   const violators = containersOf(spec).filter((container) => hostsOf(container).length > 0);
   if (violators.length === 0) return undefined;
   const hosts = unique(violators.flatMap(hostsOf));
-  const noun = plural(hosts.length, "hostProbeOrHostLifecycle", "hostProbesOrHostLifecycles");
+  const noun = plural(hosts.length, "probe or lifecycle host", "probe or lifecycle hosts");
   return {
-    reason: "hostProbesOrHostLifecycle",
+    reason: "probe or lifecycle host",
     detail: `${describeContainers(violators)} ${plural(violators.length, "uses", "use")} ${noun} ${quoteNames(hosts)}`,
   };
 };

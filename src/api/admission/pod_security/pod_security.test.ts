@@ -49,7 +49,18 @@ describe("the baseline forbids", () => {
     ],
     [
       { containers: [container({ livenessProbe: { httpGet: { port: 1, host: "10.0.0.1" } } })] },
-      'hostProbesOrHostLifecycle (container "a" uses hostProbeOrHostLifecycle "10.0.0.1")',
+      'probe or lifecycle host (container "a" uses probe or lifecycle host "10.0.0.1")',
+    ],
+    [
+      {
+        containers: [
+          container({
+            readinessProbe: { tcpSocket: { port: 1, host: "::1" } },
+            lifecycle: { preStop: { httpGet: { port: 1, host: "127.0.0.1" } } },
+          }),
+        ],
+      },
+      'probe or lifecycle host (container "a" uses probe or lifecycle hosts "127.0.0.1", "::1")',
     ],
     [
       { securityContext: { appArmorProfile: { type: "Unconfined" } } },
@@ -86,6 +97,14 @@ describe("the restricted level", () => {
       'seccompProfile (pod or container "a" must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost")',
     ]);
     expect(violations({ level }, { containers: [container({ securityContext: hardenedContext })] })).toEqual([]);
+  });
+
+  test("allows an image volume", () => {
+    const spec = {
+      containers: [container({ securityContext: hardenedContext })],
+      volumes: [{ name: "v", image: { reference: "data:1" } }],
+    };
+    expect(violations({ level }, spec)).toEqual([]);
   });
 
   test("reports a hostPath volume only once", () => {
