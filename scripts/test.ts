@@ -58,7 +58,9 @@ const maxRetries = 2;
 /** Loading the modules takes about a second for each process, so one process runs several files. */
 const filesPerBatch = 20;
 /** Without these settings, a simulation spends a tenth of its time in the kernel, freeing and reallocating pages. */
-const retainPages = ["env", "MIMALLOC_PURGE_DELAY=-1", "MIMALLOC_ALLOW_THP=1", "MIMALLOC_ALLOW_LARGE_OS_PAGES=1"];
+const retainPages = ["MIMALLOC_PURGE_DELAY=-1", "MIMALLOC_ALLOW_THP=1", "MIMALLOC_ALLOW_LARGE_OS_PAGES=1"];
+/** A simulation has no hot spots, so JavaScriptCore's top JIT tier (FTL) costs more CPU time than it saves. */
+const simulationEnv = ["env", "BUN_JSC_useFTLJIT=0", ...retainPages];
 
 const outcomes: Outcome[] = [];
 const retried: string[] = [];
@@ -106,7 +108,7 @@ async function runFiles(batch: readonly TestFile[], options: RunOptions = {}): P
   const timeout = ["--timeout", isSimulation ? "900000" : "120000"];
   const filter = quick ? ["--pass-with-no-tests", "-t", unprivilegedTests] : [];
   const seeds = quick ? ["env", "SEEDS=1..4"] : [];
-  const prefix = [...daemon, ...seeds, ...(isSimulation ? retainPages : [])];
+  const prefix = [...daemon, ...seeds, ...(isSimulation ? simulationEnv : [])];
   const command = [...prefix, bun, "test", ...timeout, ...filter, ...paths.map((path) => `./${path}`)];
   const result = await run(command, { cwd: root, idle });
   return report(name, result, suiteOutcome(name, result));
@@ -133,12 +135,12 @@ const fleetLoads = { light: ["--small", "90", "--minutes", "0.5"], heavy: ["--sm
 
 function fleetTask(load: keyof typeof fleetLoads, seeds: string, options: { idle?: boolean } = {}) {
   const flags = ["--fleet", "--workloads", "100", ...fleetLoads[load], "--seeds", seeds];
-  const command = [...retainPages, bun, "scripts/simulate.ts", ...flags];
+  const command = [...simulationEnv, bun, "scripts/simulate.ts", ...flags];
   return () => step(`simulated fleet, ${load} seeds ${seeds}`, command, options);
 }
 
 function sequencesTask(kind: "volume" | "deploy" | "tenant", seeds: string, options: { idle?: boolean } = {}) {
-  const command = [...retainPages, bun, "scripts/simulate.ts", `--${kind}s`, "--seeds", seeds];
+  const command = [...simulationEnv, bun, "scripts/simulate.ts", `--${kind}s`, "--seeds", seeds];
   return () => step(`simulated ${kind} sequences, seeds ${seeds}`, command, options);
 }
 

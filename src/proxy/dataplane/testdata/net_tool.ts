@@ -13,9 +13,6 @@ import { Resolver } from "node:dns/promises";
 import net from "node:net";
 import { createInterface } from "node:readline";
 import { realClock } from "../../../env/real/clock.ts";
-import { createLog } from "../../../env/real/log.ts";
-import { checkState } from "../control/protocol.ts";
-import { connectProxy } from "../control/spawn.ts";
 
 const [verb = "", ...args] = process.argv.slice(2);
 
@@ -82,6 +79,10 @@ function keepUdp(address: string, port: number): void {
 }
 
 async function control(directory: string, version: string, state: string, command: string[]): Promise<void> {
+  // Imported here, because the tests start hundreds of clients that do not need these modules.
+  const { createLog } = await import("../../../env/real/log.ts");
+  const { checkState } = await import("../control/protocol.ts");
+  const { connectProxy } = await import("../control/spawn.ts");
   const [executable = "", ...rest] = command;
   const write = (line: string) => console.error(line);
   const log = createLog({ level: "info", format: "text", clock: realClock, write });

@@ -122,7 +122,8 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
 }
 
 async function converge(node: SimulatedNode, isLate: () => boolean, { clock }: Simulation): Promise<void> {
-  while (true) {
+  // Each check lists five kinds, so the interval grows while a container backs off for minutes.
+  for (let intervalMs = 250; ; intervalMs = Math.min(intervalMs + 50, 5000)) {
     let differences: string[];
     try {
       differences = await nodeDifferences(node);
@@ -133,7 +134,7 @@ async function converge(node: SimulatedNode, isLate: () => boolean, { clock }: S
     if (differences.length === 0) return;
     if (isLate())
       throw new Violation("liveness", `After ${convergeLimitMs} ms without faults:\n  ${differences.join("\n  ")}`);
-    await sleep(clock, 250);
+    await sleep(clock, intervalMs);
   }
 }
 

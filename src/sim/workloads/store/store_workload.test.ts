@@ -56,11 +56,15 @@ describe("a store of several members under faults", () => {
 
 /**
  * Runs seeds until one fails with an error that matches the pattern, and then returns "caught". Other errors do not
- * count, because a run may fail for an unrelated reason.
+ * count, because a run may fail for an unrelated reason. `likelySeed` is tried first, only to shorten the search.
  */
-async function runUntilCaught(pattern: RegExp, options: StoreWorkloadOptions, seeds = 40): Promise<string> {
+async function runUntilCaught(
+  pattern: RegExp,
+  options: StoreWorkloadOptions,
+  { seeds = 40, likelySeed = 1 } = {},
+): Promise<string> {
   const otherErrors = new Set<string>();
-  for (let seed = 1; seed <= seeds; seed++)
+  for (const seed of new Set([likelySeed, ...Array.from({ length: seeds }, (_, index) => index + 1)]))
     try {
       await run(seed, options);
     } catch (error) {
@@ -152,7 +156,7 @@ describe("an injected bug is caught", () => {
     };
     expect(
       await withPatch(Raft.prototype, { advance: advanceWithoutQuorum }, () =>
-        runUntilCaught(historyViolationError, options),
+        runUntilCaught(historyViolationError, options, { likelySeed: 4 }),
       ),
     ).toBe("caught");
   });
@@ -173,7 +177,7 @@ describe("an injected bug is caught", () => {
           ]
         : [],
     );
-    expect(await runUntilCaught(divergenceError, { ...options, prepare }, 80)).toBe("caught");
+    expect(await runUntilCaught(divergenceError, { ...options, prepare }, { seeds: 80, likelySeed: 6 })).toBe("caught");
   });
 
   test("entries are applied out of order", async () => {
@@ -197,7 +201,9 @@ describe("an injected bug is caught", () => {
     };
     const expectedError = /has the alarm CORRUPT|disagree on the state/;
     expect(
-      await withPatch(StateMachine.prototype, { apply: applyOutOfOrder }, () => runUntilCaught(expectedError, options)),
+      await withPatch(StateMachine.prototype, { apply: applyOutOfOrder }, () =>
+        runUntilCaught(expectedError, options, { likelySeed: 19 }),
+      ),
     ).toBe("caught");
   });
 
@@ -236,13 +242,16 @@ describe("an injected bug is caught", () => {
         machine.clock.schedule(5000, () => machine.isUp && bitFlips.push(flipBit(machine)));
     };
     const expectedError = /has the alarm CORRUPT about member [1-9]/;
-    expect(await runUntilCaught(expectedError, { ...options, faults: false, prepare })).toBe("caught");
+    expect(await runUntilCaught(expectedError, { ...options, faults: false, prepare }, { likelySeed: 8 })).toBe(
+      "caught",
+    );
     expect(bitFlips.length).toBeGreaterThan(0);
   });
 
   test("the leader reads with a lease that expired while it was suspended", async () => {
     const slipped = () => false;
-    const stale = () => runUntilCaught(historyViolationError, { ...options, reads: "lease" }, 80);
+    const stale = () =>
+      runUntilCaught(historyViolationError, { ...options, reads: "lease" }, { seeds: 80, likelySeed: 13 });
     expect(await withPatch(TickMonitor.prototype, { slipped }, stale)).toBe("caught");
   });
 
@@ -251,7 +260,8 @@ describe("an injected bug is caught", () => {
     const stepIgnoringLease: typeof step = function (this: Raft, message) {
       step.call(this, message.type === "heartbeat" ? { ...message, lease: false } : message);
     };
-    const stale = () => runUntilCaught(historyViolationError, { ...options, reads: "lease" }, 200);
+    const stale = () =>
+      runUntilCaught(historyViolationError, { ...options, reads: "lease" }, { seeds: 200, likelySeed: 18 });
     expect(await withPatch(Raft.prototype, { step: stepIgnoringLease }, stale)).toBe("caught");
   });
 
@@ -265,7 +275,9 @@ describe("an injected bug is caught", () => {
       return file;
     };
     expect(
-      await withPatch(WitnessFile, { open: openAndErase }, () => runUntilCaught(divergenceError, witnessOptions, 80)),
+      await withPatch(WitnessFile, { open: openAndErase }, () =>
+        runUntilCaught(divergenceError, witnessOptions, { seeds: 80 }),
+      ),
     ).toBe("caught");
   });
 
@@ -278,7 +290,9 @@ describe("an injected bug is caught", () => {
         return path === witnessFilePath("/witness") ? { ...file, sync: async () => undefined } : file;
       };
     };
-    expect(await runUntilCaught(divergenceError, { ...witnessOptions, prepare }, 80)).toBe("caught");
+    expect(await runUntilCaught(divergenceError, { ...witnessOptions, prepare }, { seeds: 80, likelySeed: 7 })).toBe(
+      "caught",
+    );
   });
 
   test("the witness votes for the first candidate in a term, without checking its log", async () => {
@@ -297,7 +311,9 @@ describe("an injected bug is caught", () => {
     };
     // A candidate that has just started may win unnoticed. The history check then finds the lost write.
     const expectedError = new RegExp(`${divergenceError.source}|was acknowledged at revision`);
-    expect(await runUntilCaught(expectedError, { ...witnessOptions, prepare }, 80)).toBe("caught");
+    expect(await runUntilCaught(expectedError, { ...witnessOptions, prepare }, { seeds: 80, likelySeed: 34 })).toBe(
+      "caught",
+    );
   });
 
   test("followers serve reads without contacting the leader", async () => {
