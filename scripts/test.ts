@@ -59,8 +59,13 @@ const maxRetries = 2;
 const filesPerBatch = 20;
 /** Without these settings, a simulation spends a tenth of its time in the kernel, freeing and reallocating pages. */
 const retainPages = ["MIMALLOC_PURGE_DELAY=-1", "MIMALLOC_ALLOW_THP=1", "MIMALLOC_ALLOW_LARGE_OS_PAGES=1"];
-/** A simulation has no hot spots, so JavaScriptCore's top JIT tier (FTL) costs more CPU time than it saves. */
-const simulationEnv = ["env", "BUN_JSC_useFTLJIT=0", ...retainPages];
+/**
+ * In unit tests and simulations, JavaScriptCore's top JIT tier (FTL) costs more CPU time than it saves. The soak test
+ * and the end-to-end tests run with it, as a release does.
+ */
+const withoutFtl = ["env", "BUN_JSC_useFTLJIT=0"];
+const simulationEnv = [...withoutFtl, ...retainPages];
+const envByKind: Record<TestKind, readonly string[]> = { unit: withoutFtl, sim: simulationEnv, soak: [], e2e: [] };
 
 const outcomes: Outcome[] = [];
 const retried: string[] = [];
@@ -103,12 +108,12 @@ async function runFiles(batch: readonly TestFile[], options: RunOptions = {}): P
   const subject = paths.length === 1 ? `${paths[0]}` : `${paths.length} files from ${paths[0]}`;
   const name = docker === undefined ? subject : `${subject} on the ${docker} Docker`;
   const daemon = docker === undefined ? [] : [bun, "test/with_docker.ts", docker];
-  const isSimulation = batch[0]?.kind === "sim";
+  const kind = batch[0]?.kind ?? "unit";
   // Long enough for a busy host; a test that hangs still fails.
-  const timeout = ["--timeout", isSimulation ? "900000" : "120000"];
+  const timeout = ["--timeout", kind === "sim" ? "900000" : "120000"];
   const filter = quick ? ["--pass-with-no-tests", "-t", unprivilegedTests] : [];
   const seeds = quick ? ["env", "SEEDS=1..4"] : [];
-  const prefix = [...daemon, ...seeds, ...(isSimulation ? simulationEnv : [])];
+  const prefix = [...daemon, ...seeds, ...envByKind[kind]];
   const command = [...prefix, bun, "test", ...timeout, ...filter, ...paths.map((path) => `./${path}`)];
   const result = await run(command, { cwd: root, idle });
   return report(name, result, suiteOutcome(name, result));
