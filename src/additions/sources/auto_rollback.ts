@@ -2,7 +2,9 @@
  * Starts a commit's trial, the period in which its workloads are monitored (see trial.ts), and rolls back a commit that
  * fails the trial. All requests use the permissions of the Git source's user.
  */
+import { anyObject } from "../../client/rest/object.ts";
 import { rfc3339 } from "../../env/clock.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
@@ -10,9 +12,11 @@ import type { ApplyResult } from "../deploy/apply.ts";
 import { DeployError } from "../deploy/context.ts";
 import { LockLostError } from "../deploy/execute/lock.ts";
 import { missingRight } from "../deploy/failure_text.ts";
+import { keyOf, type Manifest, refOf } from "../deploy/manifest.ts";
 import type { Change, PreviewOptions } from "../deploy/preview.ts";
 import type { DeploymentId } from "../deploy/record/record.ts";
 import { undefinedIfHidden } from "../deploy/record/store.ts";
+import { readContent } from "../deploy/releases/content.ts";
 import { readReleases, updateReleases } from "../deploy/releases/ledger.ts";
 import { listWorkloads } from "../deploy/releases/pods.ts";
 import type { Release } from "../deploy/releases/release.ts";
@@ -21,7 +25,7 @@ import type { Attempt } from "./load_commit.ts";
 import type { SourceStatus, Trial } from "./source.ts";
 import { stopsOf } from "./stops.ts";
 import type { StoredSource } from "./stored_source.ts";
-import { possibleMigration, watchedWorkloads } from "./trial.ts";
+import { newImageOnVolume, possibleMigration, watchedWorkloads } from "./trial.ts";
 
 const visibleReleases = async ({ api }: Attempt, id: DeploymentId) =>
   (await readReleases(api, id).catch(undefinedIfHidden)) ?? [];
@@ -48,19 +52,28 @@ export async function nextTrial(
   }
   const workloads = watchedWorkloads([], changes);
   // Do not fall back past a failed release, because it is unknown whether that release has migrated data.
-  const fallback = releases[0]?.outcome === "deployed" ? releases[0].number : undefined;
-  return workloads.length === 0 ? undefined : { startedAt: rfc3339(attempt.clock.now()), fallback, workloads };
+  const fallback = releases[0]?.outcome === "deployed" ? releases[0] : undefined;
+  if (workloads.length === 0) return undefined;
+  // A tag can have moved since that release. Check now, because the commit replaces these pods.
+  const migration = fallback && newImageOnVolume(workloads, fallback, (await listEvidence(attempt, id)).objects);
+  return { startedAt: rfc3339(attempt.clock.now()), fallback: fallback?.number, migration, workloads };
 }
 
-async function findMigration({ api }: Attempt, id: DeploymentId, trial: Trial, releases: readonly Release[]) {
+async function listEvidence({ api }: Attempt, { namespace }: DeploymentId) {
+  const live = await listWorkloads(api, namespace);
+  await live.list([persistentVolumeClaimKind, configMapKind].map((kind) => ({ kind, namespace })));
+  return live;
+}
+
+async function findMigration(attempt: Attempt, id: DeploymentId, trial: Trial, releases: readonly Release[]) {
   const fallback = releases.find(({ number }) => number === trial.fallback);
   if (trial.migration !== undefined || fallback === undefined) return trial.migration;
-  const live = await listWorkloads(api, id.namespace);
-  await live.list([{ kind: persistentVolumeClaimKind, namespace: id.namespace }]);
+  const live = await listEvidence(attempt, id);
   const unreadableListing = live.unreadable.find(({ kind }) => ["Pod", "PersistentVolumeClaim"].includes(kind.kind));
   if (unreadableListing !== undefined)
     return `the source's user may not list ${unreadableListing.kind.plural} to rule out a migration`;
-  return possibleMigration(trial, fallback, live.objects);
+  const content = await readContent(attempt.api, id, fallback.number).catch(undefinedIfHidden);
+  return possibleMigration(trial, fallback, content?.objects.map(anyObject) ?? [], live.objects);
 }
 
 /** Sets the outcome of the releases that the source has made during the trial. */
@@ -105,7 +118,9 @@ export async function rollBack(
   if (migration !== undefined)
     return { obstacle: `${migration}, so the data may no longer fit release ${number}`, migration };
   try {
-    const rollback = await prepareRollback(attempt, { id, owner: { type: "source", name }, number });
+    // The other workloads keep their pods, which may have started with a newer image of the same tag.
+    const pins = (manifest: Manifest) => trial.workloads.some((one) => keyOf(one) === keyOf(refOf(manifest)));
+    const rollback = await prepareRollback(attempt, { id, owner: { type: "source", name }, number, pins });
     if ((await stopsOf(attempt.api, rollback.bundle)).length > 0) return { obstacle: "a service was stopped" };
     const origin = { via: "git", user: definition.user.name, source: name } as const;
     return { result: await applyRollback(attempt, rollback, origin, options), release: number };

@@ -1,6 +1,6 @@
 /** Reads the end of a failing workload's log, for the source's status and its alert. */
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
-import { type AnyObject, readAnyList } from "../../client/rest/object.ts";
+import { readAnyList } from "../../client/rest/object.ts";
 import { readLines } from "../../client/rest/watch.ts";
 import { abortAfter } from "../../env/clock.ts";
 import { podKind } from "../../kinds/core/pod.ts";
@@ -16,10 +16,14 @@ import type { SourceObject } from "./source.ts";
 const [maxLines, maxLineLength, timeoutMs] = [10, 300, 5000];
 
 /**
- * Returns the last log lines of the workload's least healthy container, with Secret values masked. Returns no lines if
- * the log or the pod's Secrets cannot be read.
+ * Returns the last log lines of the workload's least healthy container, with Secret values and `variables` masked.
+ * Returns no lines if the log or the pod's Secrets cannot be read.
  */
-export async function lastLogLines(context: DeployContext, { kind, namespace = "", name }: SourceObject) {
+export async function lastLogLines(
+  context: DeployContext,
+  { kind, namespace = "", name }: SourceObject,
+  variables: Readonly<Record<string, string>>,
+) {
   const { api, clock } = context;
   const timeout = abortAfter(clock, timeoutMs);
   try {
@@ -40,8 +44,10 @@ export async function lastLogLines(context: DeployContext, { kind, namespace = "
     } as const;
     const lines = await Array.fromAsync(readLines(await api.stream(request, timeout.signal)));
     const secrets = (await readAnyList(api, secretKind, namespace, {})).items.filter((secret) => uses(pod, secret));
+    // A variable can also be in the pod's command, or be only a part of a Secret's value.
+    const values = [...Object.values(variables), ...secrets.flatMap((secret) => [...valuesIn(secret).values()])];
     return lines.map((line) =>
-      maskSecrets(line, secrets)
+      maskSecrets(line, values)
         .replace(/\p{Cc}/gu, " ")
         .slice(0, maxLineLength),
     );
@@ -61,9 +67,9 @@ function failureRank(status: unknown): number {
 }
 
 /** Replaces Secret values with "***". Short values are not masked, because they could match unrelated text. */
-function maskSecrets(line: string, secrets: readonly AnyObject[]): string {
-  return secrets
-    .flatMap((secret) => [...valuesIn(secret).values()].flatMap((value) => value.split("\n")))
+function maskSecrets(line: string, values: readonly string[]): string {
+  return values
+    .flatMap((value) => value.split("\n"))
     .filter((value) => value.length >= 6)
     .sort((a, b) => b.length - a.length)
     .reduce((text, value) => text.replaceAll(value, "***"), line);

@@ -154,6 +154,12 @@ export class SourceSync {
     signal.throwIfAborted();
     error = this.#failure ?? error ?? this.#degradedFailure(source);
     error = error && this.#withTrialFailure(error);
+    const remaining = error?.reason === "RolledBack" ? this.#degradedFailure(source) : undefined;
+    if (error !== undefined && remaining !== undefined)
+      error = {
+        ...error,
+        message: `${error.message}\nStill failing after the rollback: ${remaining.message}`.slice(0, 4000),
+      };
     if (error !== undefined && error.message !== this.#status.error?.message)
       this.#context.log.warn("a Git source failed", { source: source.name, reason: error.reason });
     this.#update({ revision, error, applying: undefined });
@@ -334,7 +340,10 @@ export class SourceSync {
     const verdict = verdictOf(trial, rollouts, workloads, this.#context.clock.now() - Date.parse(applied.at));
     if (typeof verdict === "object" && trial.failure === undefined) {
       const message = `${objectText(verdict.object, definition.namespace)}: ${verdict.message}`;
-      trial = { ...trial, failure: { message, logLines: await lastLogLines(attempt, verdict.object) } };
+      trial = {
+        ...trial,
+        failure: { message, logLines: await lastLogLines(attempt, verdict.object, definition.variables) },
+      };
       await markTrialReleases(attempt, { name, status: this.#status }, "failed");
       // Store the failure first, so that the next leader finishes an interrupted rollback.
       this.#update({ trial });

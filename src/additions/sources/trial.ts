@@ -3,13 +3,15 @@
  * rollback" in DESIGN.md. Does no I/O.
  */
 import type { AnyObject } from "../../client/rest/object.ts";
+import { equalJson } from "../../lib/json/fields.ts";
 import { fieldOf } from "../../lib/record.ts";
-import { keyOf } from "../deploy/manifest.ts";
+import { keyOf, refOf } from "../deploy/manifest.ts";
+import { lastApplied } from "../deploy/patch/last_applied.ts";
 import type { LiveObject } from "../deploy/plan/plan.ts";
-import { dataOf } from "../deploy/plan/usage.ts";
+import { dataOf, podTemplateOf, uses } from "../deploy/plan/usage.ts";
 import type { Change } from "../deploy/preview.ts";
 import { imageVolumeClaims } from "../deploy/record/services.ts";
-import { containersOf, findIn, listAt, projectOf } from "../deploy/record/workloads.ts";
+import { containersOf, findIn, isKind, listAt, projectOf } from "../deploy/record/workloads.ts";
 import { containerStatuses, imageIdOf, podsOf } from "../deploy/releases/pods.ts";
 import type { Release } from "../deploy/releases/release.ts";
 import { titleOfObject } from "../deploy/releases/scope.ts";
@@ -50,9 +52,15 @@ export function verdictOf(
 
 /**
  * Returns why the data may have been migrated during the trial, which would make a rollback to `fallback` unsafe.
- * Undefined if nothing can have migrated it. `objects` are the live workloads, pods and claims.
+ * Undefined if nothing can have migrated it. `stored` are that release's objects, and `objects` are
+ * the live workloads, pods, claims and ConfigMaps.
  */
-export function possibleMigration(trial: Trial, fallback: Release, objects: readonly LiveObject[]): string | undefined {
+export function possibleMigration(
+  trial: Trial,
+  fallback: Release,
+  stored: readonly AnyObject[],
+  objects: readonly LiveObject[],
+): string | undefined {
   for (const { kind, namespace, name } of trial.workloads) {
     const workload = findIn(objects, kind, namespace, name);
     const isInTrial = (time: unknown) => typeof time === "string" && time >= trial.startedAt;
@@ -70,19 +78,79 @@ export function possibleMigration(trial: Trial, fallback: Release, objects: read
     if (workload === undefined) continue;
     if (kind === "CronJob" && isInTrial(fieldOf(workload.object, "status", "lastScheduleTime")))
       return `the CronJob ${name} has run`;
-    const claims = imageVolumeClaims(objects, namespace, projectOf(workload));
-    const hasImageVolume = claims.some((claim) => claim.workload === name);
-    for (const { pod, container } of startedContainers) {
-      const title = titleOfObject({ kind, name });
-      const before = fallback.images.find((one) => one.workload === title && one.container === container);
-      const image = containersOf(pod).find((one) => one.name === container)?.image;
-      const isSameImage = before?.id === undefined ? before?.image === image : before.id === imageIdOf(pod, container);
-      if (isSameImage) continue;
-      if (isInitContainer(pod, container)) return `the init container ${container} of ${name} has run with a new image`;
-      if (hasImageVolume || dataOf(pod).length > 0) return `${name} has started with a new image on a volume`;
+    // A Compose service without `restart`, or with `on-failure`, is a Deployment whose pod stays completed.
+    const isOneShot = (pod: AnyObject) =>
+      kind === "Pod"
+        ? fieldOf(pod, "spec", "restartPolicy") !== "Always"
+        : fieldOf(pod, "status", "phase") === "Succeeded" && pod.metadata?.deletionTimestamp === undefined;
+    if (startedContainers.some(({ pod }) => isOneShot(pod))) return `the one-shot step ${name} has run`;
+    for (const { pod, container } of startedContainers.filter((one) => isInitContainer(one.pod, one.container))) {
+      const step = `the init container ${container} of ${name} has run`;
+      if (hasNewImage(fallback, workload, pod, container)) return `${step} with a new image`;
+      if (hasNewInput(stored, objects, workload, container)) return `${step} with a new command, variable or file`;
     }
   }
+  return newImageOnVolume(trial.workloads, fallback, objects);
+}
+
+/** Names a workload whose pod can write to a volume, and has started with another image than in `fallback`. */
+export function newImageOnVolume(
+  workloads: readonly SourceObject[],
+  fallback: Release,
+  objects: readonly LiveObject[],
+): string | undefined {
+  for (const { kind, namespace, name } of workloads) {
+    const workload = findIn(objects, kind, namespace, name);
+    // Jobs are not restored, so their earlier images do not run again.
+    if (workload === undefined || kind === "Job") continue;
+    const claims = imageVolumeClaims(objects, namespace, projectOf(workload));
+    const hasImageVolume = claims.some((claim) => claim.workload === name);
+    const writers = podsOf(objects, workload).filter((pod) => hasImageVolume || dataOf(pod).length > 0);
+    if (
+      writers.some((pod) =>
+        startedContainerNames(pod).some((container) => hasNewImage(fallback, workload, pod, container)),
+      )
+    )
+      return `${name} has started with a new image on a volume`;
+  }
   return undefined;
+}
+
+function hasNewImage(fallback: Release, workload: LiveObject, pod: AnyObject, container: string): boolean {
+  const title = titleOfObject(refOf(workload));
+  const before = fallback.images.find((one) => one.workload === title && one.container === container);
+  const image = containersOf(pod).find((one) => one.name === container)?.image;
+  return before?.id === undefined ? before?.image !== image : before.id !== imageIdOf(pod, container);
+}
+
+/** Whether a container's command, variables, volumes or ConfigMaps differ from those in the objects `stored`. */
+function hasNewInput(
+  stored: readonly AnyObject[],
+  objects: readonly LiveObject[],
+  workload: LiveObject,
+  container: string,
+): boolean {
+  const storedAs = ({ kind, name }: LiveObject) =>
+    stored.find((one) => one.kind === kind.kind && one.metadata?.name === name);
+  const [before, after] = [storedAs(workload), lastApplied(workload.object)].map(
+    (one) => one && inputOf(one, container),
+  );
+  if (after === undefined || !equalJson(before, after)) return true;
+  const filesOf = (configMap: AnyObject) => ["data", "binaryData"].map((key) => fieldOf(configMap, key) ?? {});
+  return objects.some((one) => {
+    const earlier = isKind(one, "ConfigMap") && uses(after, one.object) ? storedAs(one) : undefined;
+    return earlier !== undefined && !equalJson(filesOf(earlier), filesOf(one.object));
+  });
+}
+
+/** A pod that has only the inputs of one init container. */
+function inputOf(workload: AnyObject, name: string): AnyObject {
+  const spec = podTemplateOf(workload)?.spec;
+  const container = listAt(spec, "initContainers").find((one) => fieldOf(one, "name") === name);
+  const mounted = listAt(container, "volumeMounts").map((one) => fieldOf(one, "name"));
+  const volumes = listAt(spec, "volumes").filter((one) => mounted.includes(fieldOf(one, "name")));
+  const inputs = ["command", "args", "env", "envFrom"].map((key) => [key, listAt(container, key)]);
+  return { apiVersion: "v1", kind: "Pod", spec: { containers: [Object.fromEntries(inputs)], volumes } };
 }
 
 function startedContainerNames(pod: AnyObject): string[] {

@@ -3,7 +3,7 @@
 import { expect } from "bun:test";
 import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
 import { imageName } from "../workloads/deploys/project.ts";
-import { composeFile, type Shop, scenario, service } from "./shop.test_support.ts";
+import { composeFile, image, type Shop, scenario, service } from "./shop.test_support.ts";
 
 const crash = { command: "sim print cannot-connect print $PASSWORD exit 1" };
 const withLevel = (name: string, level: string, more: object = {}) =>
@@ -76,4 +76,78 @@ scenario("a source without automatic rollback leaves a failed commit in place un
   await shop.must("source set shop --auto-rollback --timeout 0");
   await shop.cluster.sleep(58_000);
   expect(await shop.levels()).toEqual({ web: "1" });
+});
+
+for (const restart of [undefined, "on-failure"])
+  scenario(`a completed service is a one-shot step, with restart: ${restart}`, async (shop) => {
+    const files = (level: string, more = {}) =>
+      composeFile(withLevel("migrate", level, { restart, command: "sim exit 0" }), withLevel("web", level, more));
+    await addSource(shop, files("1"));
+    expect(await pushFailing(shop, files("2", crash))).toContain("the one-shot step migrate has run");
+  });
+
+function manifests(kind: string, isBroken: boolean, { step = "1", script = "1" } = {}) {
+  const [metadata, labels] = [{ name: "web", namespace: "shop" }, { app: "web" }];
+  const env = [{ name: "STEP", value: step }];
+  const envFrom = [{ configMapRef: { name: "web" } }];
+  const spec = {
+    terminationGracePeriodSeconds: 1,
+    initContainers: [{ name: "migrate", image, command: ["sim", "exit", "0"], env, envFrom }],
+    containers: [{ name: "web", image, ...(isBroken && { command: ["sim", "exit", "1"] }) }],
+  };
+  const template = { metadata: { labels }, spec };
+  return {
+    "config.yaml": JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata, data: { script } }),
+    "web.yaml": JSON.stringify({
+      apiVersion: "apps/v1",
+      kind,
+      metadata,
+      spec: { selector: { matchLabels: labels }, template },
+    }),
+  };
+}
+
+for (const change of [{ step: "2" }, { script: "2" }])
+  scenario(`an init container with a new ${Object.keys(change)} prevents a rollback`, async (shop) => {
+    await shop.must(`source add ${await shop.cluster.push("shop", manifests("Deployment", false))} -n shop`);
+    expect(await pushFailing(shop, manifests("Deployment", true, change))).toContain("migrate of web has run");
+  });
+
+scenario("a rollback replaces a StatefulSet's broken pod", async (shop, cluster) => {
+  await shop.must(`source add ${await shop.cluster.push("shop", manifests("StatefulSet", false))} -n shop`);
+  expect(await pushFailing(shop, manifests("StatefulSet", true))).toContain("rolled back to release 1");
+  await cluster.sleep(20_000);
+  expect(await shop.must("get pods -n shop")).toMatch(/web-0 +1\/1 +Running +0 /);
+});
+
+for (const isChanged of [false, true])
+  scenario(
+    `an older image does not return to a volume, if its service is ${isChanged ? "changed" : "unchanged"}`,
+    async (shop, cluster) => {
+      const dbImage = imageName("plain:2");
+      const db = (more = {}) => withLevel("db", "1", { image: dbImage, volumes: ["./data:/data"], ...more });
+      await addSource(shop, composeFile(db(), withLevel("web", "1")));
+      cluster.node.engine.moveTag(dbImage);
+      await shop.must("delete pod -n shop -l app.kubernetes.io/name=db");
+      await cluster.sleep(10_000);
+      const unschedulable = { deploy: { resources: { reservations: { cpus: "1000" } } } };
+      const output = await pushFailing(
+        shop,
+        composeFile(db(isChanged ? unschedulable : {}), withLevel("web", "2", crash)),
+      );
+      await cluster.sleep(60_000);
+      expect(output + (await shop.must("source show shop"))).toContain(
+        isChanged ? "new image on a volume" : "rolled back to release 1",
+      );
+      expect(await shop.must("get deployment db -n shop -o wide")).toContain(dbImage);
+    },
+  );
+
+scenario("the last log lines do not show a variable that is in the command", async (shop) => {
+  await addSource(shop, composeFile(service("web")), " -e PW=swordfish");
+  const output = await pushFailing(
+    shop,
+    composeFile(service("web", { command: "sim print cannot-connect print $PW exit 1" })),
+  );
+  expect(output).toMatch(/cannot-connect\s+\*\*\*/);
 });

@@ -168,3 +168,9 @@ scenario("a viewer can list releases, and only an editor can roll back", async (
   expect(await shop.levels()).toEqual({ web: "1" });
   expect(await shop.must("releases shop")).toMatch(/^3 .* editor +cli .* rollback to 1/m);
 });
+
+scenario("a rollback to a release that keeps crashing does not report success", async (shop) => {
+  await up(shop, composeFile(service("web", { command: "sim sleep 2000 exit 1" })));
+  await up(shop, composeFile(service("web")));
+  expect((await shop.run("rollback shop --timeout 30s")).stderr).toContain("web is not ready");
+});

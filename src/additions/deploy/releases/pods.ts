@@ -34,6 +34,11 @@ export const containerStatuses = (pod: AnyObject): unknown[] => [
   ...listAt(pod, "status", "containerStatuses"),
 ];
 
+export const isPodReady = (pod: AnyObject): boolean =>
+  listAt(pod, "status", "conditions").some(
+    (one) => fieldOf(one, "type") === "Ready" && fieldOf(one, "status") === "True",
+  );
+
 /** The pods of all versions of the workload. */
 export function podsOf(objects: readonly LiveObject[], workload: LiveObject): AnyObject[] {
   if (isKind(workload, "Pod")) return [workload.object];

@@ -1,10 +1,16 @@
-import type { AnyObject } from "../../../client/rest/object.ts";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, findObject } from "../../../client/rest/object.ts";
+import { sleep } from "../../../env/clock.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
 import { isCompleted } from "../execute/outcome.ts";
 import type { Manifest } from "../manifest.ts";
-import { isKind, projectOf } from "../record/workloads.ts";
+import { findIn, isKind, projectOf } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
+import { containerStatuses, currentPodsOf, isPodReady, listWorkloads } from "./pods.ts";
+
+/** How long the pods must stay ready, because a container without a probe is ready between two crashes. */
+const stableMs = 5000;
 
 /** Whether all pods have the current version and are ready. */
 function isReady(workload: AnyObject | undefined): boolean {
@@ -17,22 +23,41 @@ function isReady(workload: AnyObject | undefined): boolean {
   return count("observedGeneration") === workload.metadata?.generation && new Set(counts).size === 1;
 }
 
-/** Returns the workloads that are still not ready after `timeoutMs`. A service that has completed counts as ready. */
+/** Changes if a pod of the workload is replaced or restarted, or becomes ready or unready. */
+async function podStates({ api }: DeployContext, { kind, namespace = "", name }: Manifest): Promise<string> {
+  const { objects } = await listWorkloads(api, namespace);
+  const workload = findIn(objects, kind.kind, namespace, name);
+  const states = (workload === undefined ? [] : currentPodsOf(objects, workload)).map((pod) => [
+    pod.metadata?.uid,
+    isPodReady(pod),
+    containerStatuses(pod).map((status) => fieldOf(status, "restartCount")),
+  ]);
+  return JSON.stringify(states);
+}
+
+async function staysReady(context: DeployContext, workload: Manifest, timeoutMs: number): Promise<boolean> {
+  const { clock, signal } = context;
+  const untilMs = clock.monotonicMs() + timeoutMs;
+  const isDone = async (live: AnyObject | undefined) =>
+    isReady(live) || (projectOf(workload) !== undefined && (await isCompleted(context, workload)));
+  do {
+    if (!(await waitForObject(context, workload, Math.max(1000, untilMs - clock.monotonicMs()), isDone))) return false;
+    const before = await podStates(context, workload);
+    await sleep(clock, stableMs, signal);
+    signal?.throwIfAborted();
+    const live = await findObject(context.api, resourcePath(workload.kind, workload.namespace, workload.name));
+    if ((await isDone(live)) && before === (await podStates(context, workload))) return true;
+  } while (clock.monotonicMs() < untilMs);
+  return false;
+}
+
+/** Returns the workloads that do not stay ready within `timeoutMs`. A service that has completed counts as ready. */
 export async function unreadyWorkloads(
   context: DeployContext,
   manifests: readonly Manifest[],
   timeoutMs: number,
 ): Promise<Manifest[]> {
   const workloads = manifests.filter((one) => isKind(one, "Deployment", "StatefulSet", "DaemonSet"));
-  const results = await Promise.all(
-    workloads.map((one) =>
-      waitForObject(
-        context,
-        one,
-        timeoutMs,
-        async (live) => isReady(live) || (projectOf(one) !== undefined && (await isCompleted(context, one))),
-      ),
-    ),
-  );
+  const results = await Promise.all(workloads.map((one) => staysReady(context, one, timeoutMs)));
   return workloads.filter((_, index) => !results[index]);
 }

@@ -23,6 +23,7 @@ import { listWorkloads } from "./pods.ts";
 import { currentUser, type ReleaseOrigin } from "./recorder.ts";
 import { previousRelease, type Release } from "./release.ts";
 import { isInScope, titleOfObject } from "./scope.ts";
+import { deleteStuckPods } from "./stuck_pods.ts";
 
 export interface RollbackRequest {
   readonly id: DeploymentId;
@@ -34,6 +35,8 @@ export interface RollbackRequest {
   readonly runsJobs?: boolean | undefined;
   /** Whether to use the images that the tags point to now, instead of the images that the release ran. */
   readonly usesTags?: boolean | undefined;
+  /** Selects the workloads that get the images that the release ran (default: all). */
+  readonly pins?: ((manifest: Manifest) => boolean) | undefined;
 }
 
 export interface Rollback {
@@ -68,7 +71,10 @@ export async function prepareRollback(
   const manifests: Manifest[] = [];
   for (const manifest of storedBundle.manifests) {
     const isPinned = isTopWorkload(manifest) && !skippedJobs.includes(manifest) && !request.usesTags;
-    const pinned = isPinned ? await withReleaseImages(manifest, release, live.objects, inspect) : undefined;
+    const pinned =
+      isPinned && request.pins?.(manifest) !== false
+        ? await withReleaseImages(manifest, release, live.objects, inspect)
+        : undefined;
     manifests.push(pinned?.manifest ?? withCurrentClaimSize(manifest, live.objects));
     notes.push(...(pinned?.notes ?? []));
   }
@@ -99,12 +105,14 @@ export async function applyRollback(
   const { commit, number, restores = number } = release;
   const { request, omitted } = content;
   const onChecked = (preview: Preview) => restoreSavedFiles(context, id, request, preview);
-  return applyBundle({ manager: userManager(user, "rollback"), ...context }, bundle, {
+  const result = await applyBundle({ manager: userManager(user, "rollback"), ...context }, bundle, {
     ...options,
     ...planOptions,
     onChecked,
     release: { ...origin, user, commit, restores, request, omitted },
   });
+  await deleteStuckPods(context, bundle.manifests);
+  return result;
 }
 
 function chooseRelease(releases: readonly Release[], { id, number }: RollbackRequest): Release {

@@ -1,0 +1,55 @@
+/**
+ * A StatefulSet does not replace a pod that is not ready, even after its template is reverted. Kubernetes documents
+ * this as "Forced rollback": the pod must be deleted.
+ */
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { isConflict, isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import type { DeployContext } from "../context.ts";
+import type { Manifest } from "../manifest.ts";
+import { deleteObject } from "../objects.ts";
+import { findIn, isKind, listAt } from "../record/workloads.ts";
+import { waitForObject } from "../wait.ts";
+import { isPodReady, listWorkloads, podsOf } from "./pods.ts";
+
+const controllerTimeoutMs = 30_000;
+
+const isObserved = (set: AnyObject | undefined) =>
+  set === undefined || fieldOf(set, "status", "observedGeneration") === set.metadata?.generation;
+
+/** Whether the pod is not ready, and the StatefulSet would otherwise update it. */
+function isStuck(set: AnyObject, pod: AnyObject): boolean {
+  const [strategy] = listAt(set, "spec", "updateStrategy");
+  const { name = "", labels, deletionTimestamp } = pod.metadata ?? {};
+  const index = Number(name.split("-").at(-1)) - Number(fieldOf(set, "spec", "ordinals", "start") ?? 0);
+  return (
+    fieldOf(strategy, "type") !== "OnDelete" &&
+    index >= Number(fieldOf(strategy, "rollingUpdate", "partition") ?? 0) &&
+    labels?.["controller-revision-hash"] !== fieldOf(set, "status", "updateRevision") &&
+    deletionTimestamp === undefined &&
+    !isPodReady(pod)
+  );
+}
+
+/** The deletion is graceful, so a replacement starts only after the old pod has stopped. */
+export async function deleteStuckPods(context: DeployContext, manifests: readonly Manifest[]): Promise<void> {
+  for (const manifest of manifests.filter((one) => isKind(one, "StatefulSet"))) {
+    const { namespace = "" } = manifest;
+    await waitForObject(context, manifest, controllerTimeoutMs, isObserved);
+    const { objects } = await listWorkloads(context.api, namespace);
+    const set = findIn(objects, "StatefulSet", namespace, manifest.name);
+    if (set === undefined || !isObserved(set.object)) continue;
+    for (const pod of podsOf(objects, set).filter((one) => isStuck(set.object, one))) {
+      const { name = "", uid } = pod.metadata ?? {};
+      try {
+        await deleteObject(context.api, { kind: podKind, namespace, name }, { uid });
+        await context.report({ type: "progress", text: `replacing the pod ${name}, which is not ready` });
+      } catch (error) {
+        if (isForbidden(error))
+          await context.report({ type: "note", text: `the pod ${name} is not restored until it is deleted` });
+        else if (!isNotFound(error) && !isConflict(error)) throw error;
+      }
+    }
+  }
+}
