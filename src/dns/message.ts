@@ -38,7 +38,7 @@ export type ResourceRecord = { readonly name: string; readonly ttl: number } & (
   | { readonly type: "TXT"; readonly text: string }
   | { readonly type: "SRV"; readonly weight: number; readonly port: number; readonly target: string }
   | { readonly type: "SOA"; readonly server: string; readonly mailbox: string; readonly serial: number }
-  // Any other type, identified by its code. The record's data is the bytes in `recordStart`, then the domain names in
+  // Any other type, identified by its code. The record's data is the bytes in `before`, then the domain names in
   // `names`, then the bytes in `after`.
   | {
       readonly type: "other";

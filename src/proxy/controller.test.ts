@@ -108,8 +108,8 @@ class TestCluster {
   }
 
   /**
-   * Calls `withdrawn`, which resolves once the address gets no new connections. The result's `done` shows if it has
-   * resolved.
+   * Calls the proxy controller's `withdrawn`, which resolves once the address gets no new connections. The returned
+   * `done` flag becomes true at that point.
    */
   watch(address: string, podUid?: string): { done: boolean; abort(): void } {
     const abort = new AbortController();

@@ -81,7 +81,9 @@ export interface Listener {
   readonly endpoints: readonly EndpointAddress[];
   /** With exposure "local": the endpoints for connections from pods and from the node itself. */
   readonly inside?: readonly EndpointAddress[];
-  /** Drops packets instead of rejecting them if there are no endpoints. Set if other nodes have endpoints. */
+  /**
+   * If true, packets are dropped instead of rejected while there are no endpoints. Set if other nodes have endpoints.
+   */
   readonly isSilent?: true;
   /** The idle timeout of sessionAffinity ClientIP. If absent, there is no session affinity. */
   readonly affinitySeconds?: number;

@@ -92,8 +92,8 @@ export function domainOf(variable: string, values: Values): Domain | undefined {
   return {
     hosts: urls.map(([, , name = ""]) => name.toLowerCase()),
     path: path.replace(/\/+$/, ""),
-    // Without a scheme, these domains use plain HTTP, because they usually resolve to a private address and cannot get
-    // a certificate.
+    // For a value without a scheme, use plain HTTP on sslip.io, nip.io and localhost. Those usually resolve to a
+    // private address and cannot get a certificate.
     isPlain: scheme === undefined ? /(^|\.)(sslip\.io|nip\.io|localhost)$/.test(host) : scheme.toLowerCase() === "http",
   };
 }

@@ -14,7 +14,10 @@ import { objectText } from "./source_text.ts";
 import type { StoredSource } from "./stored_source.ts";
 
 export class NeedsApproval extends SourceError {
-  /** All of the commit's hazards, including the confirmed ones, because an approval replaces the previous one. */
+  /**
+   * All of the commit's hazards. The confirmed ones are included, because a new approval replaces the previous
+   * approval.
+   */
   readonly hazards: readonly Hazard[];
 
   constructor(message: string, hazards: readonly Hazard[]) {

@@ -105,9 +105,8 @@ class Archives implements ArchiveReader {
   }
 
   /**
-   * Throws if a backup in `locked` belongs to the same cluster as the backup `chosen`. `locked` lists the backups that
-   * the user's key cannot decrypt. Two backups belong to the same cluster if the restic password in one opens the
-   * other's manifest.
+   * Throws if one of the `locked` backups, which the user's key cannot decrypt, belongs to the same cluster as the
+   * `chosen` backup. It does if the chosen backup's restic password opens its manifest.
    */
   async rejectLockedFromSameCluster(locked: readonly string[], chosen: string): Promise<void> {
     if (locked.length === 0) return;

@@ -14,7 +14,7 @@ import { baseName, directoryOf } from "../path.ts";
 import { isBucket, openDestination, resolveLocation, s3AccessOf } from "./destination.ts";
 
 export interface Verification {
-  /** False if an item that the backup should contain is missing or inconsistent. */
+  /** True if every item that the backup should contain is present and consistent. */
   readonly isComplete: boolean;
   /** True if the volume data was not read, because this host has no restic. */
   readonly isUnread?: boolean;

@@ -81,9 +81,9 @@ interface Transfer {
 }
 
 /**
- * Sends an image to a node, without the layers that the node already has.
- * The containerd image store may have such a layer in a different compression. The loaded image then runs, but cannot
- * be saved and copied to another node. In that case, it is sent again with all layers.
+ * Sends an image to a node, without the layers that the node already has. The containerd image store may have such a
+ * layer in a different compression. The loaded image then runs, but cannot be saved and copied to another node. In that
+ * case, the image is sent again with all layers.
  */
 async function send(cli: Cli, destination: Destination, { image, contents, save }: Transfer): Promise<void> {
   const { host, architecture, usesContainerdStore } = destination;

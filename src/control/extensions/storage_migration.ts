@@ -108,7 +108,10 @@ export function runStorageMigrations(context: Context, signal: AbortSignal): Pro
   return runController({ ...context, name: "storage-version-migrator", queue, synced, workers: 1, reconcile }, signal);
 }
 
-/** Runs one migration pass over all objects of the resource. Returns false if another pass is needed. */
+/**
+ * Runs one migration pass over all objects of the resource. Returns true if the migration is complete, or false if
+ * another pass is needed.
+ */
 async function migrate(
   context: Context,
   migration: Migration,

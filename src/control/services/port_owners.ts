@@ -44,8 +44,8 @@ export function olderFirst({ metadata: a }: ObservedService, { metadata: b }: Ob
 }
 
 /**
- * Names an object in a message that is shown on the Service passed as `reader`. If the object is in another namespace,
- * only that namespace is revealed.
+ * Describes a port's holder for a message on the Service `reader`. If the holder is in another namespace, only that
+ * namespace is revealed.
  */
 export function describeHolder(
   kind: "Service" | "pod",

@@ -52,7 +52,7 @@ export function hostLinks(files: KernelFiles): ReadonlyMap<string, Link> {
   );
 }
 
-/** False for loopback and for the virtual interfaces of pods and containers. */
+/** True for the host's own network interfaces. Excludes loopback and the virtual interfaces of pods and containers. */
 export function isHostLink(name: string): boolean {
   return !/^(lo|whr|veth|wherry|docker|br-|cni|ifb|dummy)/.test(name);
 }

@@ -55,7 +55,7 @@ export function firewallChains(listing: string): FirewallChain[] {
  * them (see proxy/dataplane/nftables/chains.ts).
  */
 const proxiedMatch = `ct mark & 0x${(0x8000 | Number(externalConnectionMark)).toString(16)} == 0x8000`;
-/** Matches connections without the "outsider" mark, which identifies clients outside the cluster. */
+/** Matches connections that lack `externalConnectionMark`, the mark for clients outside the cluster. */
 const notOutsiderMatch = `ct mark & ${externalConnectionMark} == 0x0`;
 
 function wantedMatches({ family, hook }: FirewallChain, foreignRules: string, names: FirewallNames): string[] {

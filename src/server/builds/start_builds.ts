@@ -25,7 +25,9 @@ const operationNames = [
   "build-remove-images",
 ] as const;
 
-/** Returns the function through which the eviction manager stops builds and deletes their caches. */
+/**
+ * Registers the operations. Returns a callback that the eviction manager calls to stop builds and delete their caches.
+ */
 export function startBuilds(
   { handlers, images, ...dependencies }: BuildDependencies,
   config: Config,

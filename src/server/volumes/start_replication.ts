@@ -74,8 +74,8 @@ export function startReplicaController(
       if (servers.reachability(nodeName) !== undefined) return 10_000;
       return servers.urlOf(nodeName) === undefined ? 25_000 : 60_000;
     },
-    // Whether the cluster keeps its quorum when one server fails. With an external etcd it always does, because etcd
-    // has its own members.
+    // True if the cluster keeps its quorum when one server fails. That takes three voting servers, or an external etcd,
+    // whose quorum does not depend on the servers.
     hasThirdVote: () => cluster === undefined || cluster.members().filter(({ role }) => role !== "learner").length >= 3,
   };
   const control = (term: number, signal: AbortSignal) =>

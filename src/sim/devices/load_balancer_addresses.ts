@@ -8,8 +8,8 @@ export interface Neighbour {
 }
 
 /**
- * The load balancer addresses that are configured on one host. They outlive the node's process, except for shared
- * addresses, which another node can take over.
+ * The load balancer addresses that are configured on one host. They stay configured when the node's process dies. Only
+ * shared addresses are released then, so that another node can take them over.
  */
 export class SimAddresses implements AddressLink {
   #held: readonly HeldAddress[] = [];

@@ -4,8 +4,8 @@ import { type AlarmChange, alarmKinds } from "../mvcc/alarms.ts";
 import type { Compare, KeyRange, Operation, RangeRequest, TxnRequest } from "../store.ts";
 
 /**
- * A state machine command in a log entry. The entry also has a `session` and a `kindIndex` (see `Proposal`), which let
- * the proposing member match the result to its client's request. They do not affect the result. Encoding: u8 format
+ * A state machine command in a log entry. The entry also has a `session` and a `number` (see `Proposal`), which let the
+ * proposing member match the result to its client's request. They do not affect the result. Encoding: u8 format
  * version, u8 kind, u64 session, varint number, then fields that depend on the kind.
  */
 export type Command =

@@ -4,7 +4,10 @@ import type { Observed } from "../../../kinds/kind.ts";
 import type { BuildStatus } from "../operations.ts";
 import { buildFailed } from "../protocol.ts";
 
-/** If any node has this label, only such nodes build. Nodes cannot set labels with this prefix on themselves. */
+/**
+ * If any node has this label, builds run only on the labelled nodes. A node cannot set a label with this prefix on
+ * itself.
+ */
 export const buildNodeLabel = "node-role.kubernetes.io/build";
 
 export interface Candidate {
@@ -29,8 +32,8 @@ function problemOf({ node, status }: Candidate): string | undefined {
 }
 
 /**
- * Prefers nodes of this architecture, then the shortest queue, then the most free memory. Throws BuildFailed with each
- * node's problem if no node can build.
+ * Prefers nodes with the given `architecture`, then the shortest build queue, then the most free memory. Throws
+ * BuildFailed with each node's problem if no node can build.
  */
 export function chooseNode(candidates: readonly Candidate[], architecture: string | undefined): Observed<Node> {
   const buildNodes = candidates.filter(({ node }) => isBuildNode(node));

@@ -16,7 +16,7 @@ import { editable } from "../../../kinds/kind.ts";
 import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { builtImageName, builtImagesIn } from "../image_name.ts";
 
-/** The number of images that are kept for each name even if nothing refers to them: the newest, and five before it. */
+/** How many of the newest images are kept for each name, even if nothing refers to them. */
 const keptImageCount = 6;
 const maxWriteAttempts = 5;
 

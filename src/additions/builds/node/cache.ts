@@ -56,7 +56,7 @@ export class BuildCaches {
     await files.removeTree(`${directory}/${deletedName}`);
   }
 
-  /** Returns false if there was no cache. */
+  /** Deletes every cache. Returns true if there was at least one. */
   async deleteAll(): Promise<boolean> {
     const names = await this.#options.files.list(this.#options.directory);
     for (const name of names) await this.delete(name);

@@ -31,8 +31,8 @@ export interface Observed {
   /** The workloads and claims of other namespaces. They are read only if the files add data that could be shared. */
   readonly elsewhere?: readonly LiveObject[] | undefined;
   /**
-   * The kinds and namespaces that the caller may not list. An object is not deleted if an unlisted workload could be
-   * using it.
+   * The kinds and namespaces that the caller may not list. An object is not deleted if one of these unreadable
+   * workloads could be using it.
    */
   readonly unreadable: readonly Pick<Target, "kind" | "namespace">[];
 }

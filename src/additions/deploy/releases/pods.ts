@@ -63,13 +63,16 @@ export function currentPodsOf(objects: readonly LiveObject[], workload: LiveObje
   return pods.filter((pod) => replicaSet !== undefined && isOwnedBy(pod, replicaSet.object));
 }
 
-/** Docker's ID or the registry's digest. Undefined if the container has not been created. */
+/**
+ * Returns the container's image as Docker's image ID or the registry's digest. Undefined if the container has not been
+ * created.
+ */
 export function imageIdOf(pod: AnyObject, container: string): string | undefined {
   const status = containerStatuses(pod).find((one) => fieldOf(one, "name") === container);
   return String(fieldOf(status, "imageID") ?? "").replace("docker://", "") || undefined;
 }
 
-/** Adds the missing image IDs, from the current pods that run the same reference. */
+/** Fills in missing image IDs. Each ID is taken from a current pod that runs the same image name and tag. */
 export function withImageIds(images: readonly ReleaseImage[], objects: readonly LiveObject[]): ReleaseImage[] {
   return images.map((entry) => {
     const workload = entry.id === undefined ? findWorkload(objects, entry.workload) : undefined;

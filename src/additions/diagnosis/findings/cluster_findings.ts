@@ -205,8 +205,8 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
 }
 
 /**
- * How far a node's Lease time may be ahead of or behind the local clock. A Lease is renewed only periodically, so the
- * tolerance for being behind is much larger.
+ * How far a node's Lease time may be ahead of or behind the local clock. A Lease is renewed only periodically, so its
+ * time normally lags, and `maxBehindMs` is much larger.
  */
 const [maxAheadMs, maxBehindMs] = [5000, 60_000];
 

@@ -122,7 +122,7 @@ export async function linkOrCopy(from: string, to: string): Promise<void> {
 }
 
 /**
- * Replaces `executable` atomically and durably with a copy of `source`. A hard link would not work: it would have the
+ * Replaces `executable` atomically and durably with a copy of `source`. A hard link would not work: `source` has the
  * data directory's SELinux label, and systemd may not execute files with that label. `beforeRename` runs after the copy
  * is written.
  */

@@ -94,7 +94,7 @@ class TestCluster {
   isDamaged = false;
   nestedSubvolumes: string[] = [];
   duringPass = async (_consistency: string) => {};
-  /** The maximum number of restic commands that have run at once. */
+  /** The highest number of restic commands that have run at the same time. */
   maxConcurrentRestics = 0;
   #runningRestics = 0;
   #nextId = 0;

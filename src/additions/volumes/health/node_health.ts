@@ -17,7 +17,7 @@ import { isVolumeNearlyFull } from "../pool/quota.ts";
 
 const NodeHealth = z.object({
   resticProblem: z.string().optional(),
-  /** The pool's total and free space. Both `poolSpace` and `poolProblem` are absent on a node that never had a pool. */
+  /** The pool's total and free space. Absent if the node never had a pool, or if `poolProblem` is set. */
   poolSpace: z.object({ totalBytes: z.number(), freeBytes: z.number() }).optional(),
   poolProblem: z.object({ isFull: z.boolean(), message: z.string() }).optional(),
   /** The corrupt files that the last btrfs scrub found. */

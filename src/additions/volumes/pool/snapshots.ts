@@ -31,7 +31,9 @@ export interface CreatedSnapshot extends VisibleSnapshot {
   readonly along: readonly string[];
   /** The workload's volumes and host paths that the snapshot could not include. */
   readonly outsiders: readonly string[];
-  /** False if the snapshot already existed, because it was just taken along with another claim of the group. */
+  /**
+   * True if this request took the snapshot. False if a recent request for another claim of the group already took it.
+   */
   readonly isNew: boolean;
 }
 

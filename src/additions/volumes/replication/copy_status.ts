@@ -1,4 +1,4 @@
-/** Queries nodes for their data and copies of a replicated volume. */
+/** Asks nodes what they store of a replicated volume: its live data, or copies of it. */
 import { abortAfter, type Clock } from "../../../env/clock.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import type { NodeCaller } from "../../rpc/operation.ts";

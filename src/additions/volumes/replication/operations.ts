@@ -9,7 +9,7 @@ import { Lineage } from "./lineage.ts";
 const Name = z.string().regex(/^[a-z0-9][a-z0-9.-]{0,252}$/);
 
 export const CopyStatus = z.object({
-  /** Set if the node cannot have a pool (a btrfs file system for replicated volumes). The value is the reason. */
+  /** The reason why the node cannot have a pool (a btrfs file system for replicated volumes). Absent if it can. */
   unsupported: z.string().optional(),
   /** The volume's epoch as this node last recorded it. The epoch increases whenever the holder changes. */
   epoch: z.number().optional(),

@@ -74,8 +74,8 @@ function planForHolder(observation: HolderObservation): Plan {
 }
 
 /**
- * Updates the `group` field in the records. A switchover or failover deletes the pods that define the group, so no
- * volume is removed from the group while one is in progress.
+ * Updates the `group` field in the records. The group is defined by the pods that use its volumes, and a switchover or
+ * failover deletes those pods. So no volume is removed from the group while either is in progress.
  */
 function planGroupUpdate({ members, held }: HolderObservation, isStable: boolean): Plan | undefined {
   const allNames = groupField(members.map(({ name }) => name));

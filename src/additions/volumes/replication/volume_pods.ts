@@ -4,9 +4,8 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 
 /**
- * Returns a pod's PVCs as "NAMESPACE/NAME". Returns none for a finished pod, unless the pod is terminating. A
- * terminating pod still counts, because it would never go away if its node were lost, and a StatefulSet could not
- * replace it.
+ * Returns a pod's PVCs as "NAMESPACE/NAME". A finished pod has none, unless it is terminating. A terminating pod counts
+ * because it stays forever if its node is lost, and a StatefulSet cannot replace it until it is gone.
  */
 export function claimKeysOf({ metadata, spec, status }: Observed<Pod>): string[] {
   const hasFinished = status.phase === "Succeeded" || status.phase === "Failed";
@@ -28,8 +27,8 @@ export function claimKeyOf({ spec: { claimRef }, status }: Observed<PersistentVo
 }
 
 /**
- * Whether the provisioner is moving the volume's data to the trash. False for a deleted volume that is still bound,
- * because it stays in use.
+ * Whether the provisioner is moving the volume's data to the trash. That starts once the volume is deleted and no
+ * longer bound.
  */
 export function isBeingDeleted(volume: Observed<PersistentVolume>): boolean {
   return volume.metadata.deletionTimestamp !== undefined && claimKeyOf(volume) === undefined;

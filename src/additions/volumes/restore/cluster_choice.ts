@@ -88,8 +88,8 @@ export function describeOrigins({ volumes, paths }: Pick<ClusterPlan, "volumes" 
 
 /**
  * Returns the host paths that cannot be restored because of a collision: two nodes in the backup have the same path,
- * and both are restored onto one node. The data of the node that keeps its name is restored, or else that of the first
- * node.
+ * and both nodes are restored onto one node. The node that keeps its name wins the collision. If neither does, the
+ * first node wins.
  */
 export function collidingPaths(paths: readonly PendingPath[], successorOf: (node: string) => string): PendingPath[] {
   return [...Map.groupBy(paths, ({ oldNode, path }) => `${successorOf(oldNode)}:${path}`).values()].flatMap(

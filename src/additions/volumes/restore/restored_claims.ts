@@ -111,8 +111,8 @@ function planWithoutVolume(
 }
 
 /**
- * Plans a new, empty volume for the claim. Returns undefined unless `backedUpVolume` was dynamically provisioned for
- * it.
+ * Plans a new, empty volume for the claim. Returns undefined unless the `old` volume was dynamically provisioned for
+ * the claim.
  */
 function planNewVolume(claim: Claim, old: Volume, why: string, present: readonly Volume[]): ClaimPlan | undefined {
   if (imageVolumeOf(claim) !== undefined) return { action: "provision", why };

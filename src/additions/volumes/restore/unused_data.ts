@@ -22,8 +22,8 @@ export function formerConsumerOf(
   { saved, claimName }: Member,
   liveWorkloads: readonly Workload[],
 ): FormerConsumer | undefined {
-  // Skip image volumes (for an image's VOLUME path), because pod specs do not list them. Also skip a PVC that is
-  // restored under a new name.
+  // Skip the volumes that Wherry creates for a Dockerfile's VOLUME paths, because pod specs do not list them. Also skip
+  // a PVC that is restored under a new name.
   if (saved === undefined || saved.kind === "image-volume" || claimName !== saved.claim?.metadata.name)
     return undefined;
   const mountsOf = (workload: Workload) => writableMounts(workload).filter(({ path }) => path === saved.path);

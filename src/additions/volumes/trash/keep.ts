@@ -45,8 +45,8 @@ export function mayShareDeletion(a: TrashEntry, b: TrashEntry): boolean {
 }
 
 /**
- * Returns the holder's state for a secondary entry. `onHolder` is the holder's trash, or undefined if it is
- * unreachable.
+ * Returns the holder's state for a secondary entry. The second argument lists the holder's trash, and is undefined if
+ * the holder is unreachable.
  */
 export function holderStateOf(part: TrashEntry, onHolder: readonly TrashEntry[] | undefined): HolderState {
   if (onHolder === undefined) return "lost";

@@ -37,8 +37,8 @@ export const undefinedIfNotFound = <T>(work: Promise<T>) =>
   });
 
 /**
- * Polls `check`, which returns a reason to wait, until it returns undefined. Resolves to undefined then, or to the last
- * reason after a timeout.
+ * Polls `check` while it returns a reason to wait. Resolves to undefined once there is no reason left, or to the last
+ * reason on a timeout.
  */
 export async function waitWhile(context: UndeleteContext, check: () => Promise<string | undefined>) {
   const { clock } = context;

@@ -110,8 +110,8 @@ export async function applyConfiguration(
 }
 
 /**
- * Returns the managedFields of `applied`, minus the applier's ownership of any change that the subresource discarded.
- * `desired` is the object after those changes were discarded.
+ * Returns the managedFields of `applied`, without the applier's ownership of the changes that the subresource
+ * discarded. `desired` is the object after those changes were discarded.
  */
 function managedFieldsWithoutDiscarded(kind: AnyKind, applier: Manager, applied: ApiObject, desired: ApiObject) {
   const { changed, removed } = changesOf(kind.schema, applied, desired);

@@ -17,7 +17,10 @@ interface Location {
 
 interface Flags {
   readonly container?: string | undefined;
-  /** If false, copied files get the container user's ownership and umask. */
+  /**
+   * If true, copied files keep their ownership and permissions. If false, they get the container user's ownership and
+   * umask.
+   */
   readonly preserve: boolean;
   /** If true, copy a directory's contents into the destination, instead of the directory itself. */
   readonly copiesContents?: boolean | undefined;

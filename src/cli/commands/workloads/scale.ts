@@ -67,7 +67,7 @@ export function define(cli: Cli) {
 async function warnAboutDataLoss(cli: Cli, object: AnyObject, replicas: number): Promise<void> {
   const { api } = await cli.session();
   const { namespace, labels } = object.metadata ?? {};
-  // A user with permission to scale might not have permission to list claims. In that case, skip the warning.
+  // A user who may scale might not be allowed to list claims. In that case, continue as if there were no claims.
   const claims =
     replicas > 1 && labels?.[composeProjectLabel] !== undefined
       ? await readList(api, persistentVolumeClaimKind, namespace, { labelSelector: imageVolumeKey }).catch(() => [])

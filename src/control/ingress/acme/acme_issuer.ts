@@ -197,7 +197,8 @@ export class AcmeIssuer {
       const message =
         typeof addressesOrError === "string" ? addressesOrError : dnsProblem(host, addressesOrError, nodeAddresses);
       if (message !== undefined) {
-        // A host that resolves elsewhere may still reach the cluster through a proxy.
+        // Only a host without DNS records counts as unreachable. A host that resolves elsewhere may still reach the
+        // cluster through a proxy.
         problems.push({ host, isUnreachable: typeof addressesOrError !== "string" && addressesOrError.length === 0 });
         this.#events.reportState(spec, "Warning", "CertificateWaits", message);
       } else if (typeof addressesOrError !== "string") records.set(host, addressesOrError);

@@ -35,7 +35,7 @@ async function verdictOn(seed: number, prepare: (node: SimulatedNode) => void): 
 }
 
 test("a disk that ignores syncs is caught as a correctness violation", async () => {
-  // Not every seed has a power cut while there is unsynced data.
+  // Try several seeds, because not every seed cuts the power while there is unsynced data.
   let verdict: Violation["kind"] | undefined;
   for (let seed = 1; verdict !== "correctness" && seed <= 10; seed++)
     verdict = await verdictOn(seed, ({ disk }) => {

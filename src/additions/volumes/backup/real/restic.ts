@@ -188,8 +188,8 @@ class OpenRepository implements ResticRepository {
       this.#sparseInfoOf(snapshot),
     ]);
     const holeBytes = (streamed ?? files).reduce((sum, file) => sum + file.holeBytes, 0);
-    // If a sparse file has several hard links, its holes may be counted more than once, so the difference may be zero
-    // or negative. Return 1 in that case.
+    // The holes of a sparse file with several hard links may be counted more than once, which can make the difference
+    // zero or negative. A snapshot with holes is not empty, so report at least 1 byte.
     return Math.max(Math.min(holeBytes, 1), z.object({ total_size: z.number() }).parse(stats).total_size - holeBytes);
   }
 

@@ -18,8 +18,8 @@ export class Counters {
   }
 
   /**
-   * Finds the counters of the file system at `path`. It searches by device, because copies of one image have the same
-   * UUID.
+   * Finds the counters of the file system at `path`. Searches by device instead of by UUID, because copies of a disk
+   * image have the same UUID.
    */
   static async of(path: string): Promise<Counters> {
     const { stdout } = await execute("findmnt", "--noheadings", "--nofsroot", "--output", "SOURCE", "--target", path);

@@ -38,7 +38,7 @@ export type PathRestore = PathTarget &
 
 export interface StagedPath {
   readonly bytes: number;
-  /** Puts a hold on the path. Returns false if an interrupted restore had already left one. */
+  /** Puts a hold on the path. Returns true if the hold is new, or false if an interrupted restore had left one. */
   hold(): Promise<boolean>;
   /** Stops the pods that use the path. */
   stop(): Promise<void>;

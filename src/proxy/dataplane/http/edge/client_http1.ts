@@ -29,7 +29,7 @@ const halfCloseTimeoutMs = 10_000;
 const maxBacklogBytes = 128 << 10;
 const empty = new Uint8Array();
 
-/** An HTTP/1.1 client connection, which serves one request at a time. */
+/** An HTTP/1.1 connection from a client to the proxy. It serves one request at a time. */
 export class Http1Client implements StreamEvents, Client, ClientConnection, BodySink {
   readonly version = "1.1";
   readonly #link: ClientLink;

@@ -24,7 +24,7 @@ const goawayGraceMs = 1000;
 const limits = { maxStreams: 128, streamWindowBytes: 256 << 10, connectionWindowBytes: 1 << 20 };
 const empty = new Uint8Array();
 
-/** An HTTP/2 client connection. */
+/** An HTTP/2 connection from a client to the proxy. */
 export class Http2Client implements ClientConnection, Http2ConnectionOwner {
   readonly link: ClientLink;
   readonly owner: ClientOwner;
