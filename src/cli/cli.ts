@@ -82,6 +82,8 @@ export interface LocalNode {
 /** Flags that every command takes. */
 export interface GlobalFlags {
   readonly namespace?: string | undefined;
+  /** True for -n "". `namespace` is then undefined, as in kubectl. */
+  readonly hasEmptyNamespace?: boolean | undefined;
   readonly kubeconfig?: string | undefined;
   readonly context?: string | undefined;
   readonly cluster?: string | undefined;

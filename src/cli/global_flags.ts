@@ -54,6 +54,7 @@ export function readGlobalFlags(options: Readonly<Record<string, unknown>>): Glo
     throw new UsageError("--as-group, --as-uid and --as-user-extra require --as USER");
   return {
     namespace: asString(options.namespace) || undefined,
+    hasEmptyNamespace: options.namespace === "",
     kubeconfig: asString(options.kubeconfig),
     context: asString(options.context),
     cluster: asString(options.cluster),
@@ -65,6 +66,14 @@ export function readGlobalFlags(options: Readonly<Record<string, unknown>>): Glo
     insecureSkipTlsVerify: options.insecureSkipTlsVerify === true,
     as: user === undefined ? undefined : { user, groups: groups ?? [], uid, extra: extraOf(extra ?? []) },
   };
+}
+
+/**
+ * Throws for -n "", which usually comes from an unset shell variable. Commands that delete or replace data call this,
+ * because without -n they act on another namespace, or on all namespaces.
+ */
+export function rejectEmptyNamespace({ hasEmptyNamespace }: GlobalFlags): void {
+  if (hasEmptyNamespace) throw new UsageError("--namespace is empty: specify a namespace, or omit the flag");
 }
 
 function extraOf(pairs: readonly string[]): Readonly<Record<string, readonly string[]>> {

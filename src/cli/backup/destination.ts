@@ -40,6 +40,10 @@ export const isBucket = (text: string) => text.startsWith("s3://");
 
 /** Makes a local path absolute. S3 URLs are returned unchanged. */
 export function resolveLocation({ env }: Cli, text: string): string {
+  if (text === "")
+    throw new UsageError(
+      'the backup location is empty: specify a path or s3://BUCKET/PREFIX. For the working directory, use "."',
+    );
   return isBucket(text) ? text : absolutePath(env.workingDirectory, text);
 }
 

@@ -20,6 +20,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import type { AnyKind } from "../../kinds/kind.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
+import { rejectEmptyNamespace } from "../global_flags.ts";
 import { checkedProjectName, type Definition, findDefinition, noFileError, requireDefinition } from "./definition.ts";
 import type { ProjectFlags } from "./project_flags.ts";
 
@@ -101,6 +102,7 @@ export async function withGeneratedValues(cli: Cli, target: DefinedTarget): Prom
  * the cluster and ignores local files.
  */
 export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target> {
+  rejectEmptyNamespace(cli.flags);
   const isOnlyNamed = flags.projectName !== undefined && flags.file === undefined;
   const definition = isOnlyNamed ? undefined : await findDefinition(cli, flags);
   if (definition !== undefined) return locate(cli, definition);
@@ -144,6 +146,7 @@ async function findProjectLocations(
  * `fallback`, and a new project is placed there.
  */
 export async function locate(cli: Cli, localDefinition: Definition, fallback?: string): Promise<DefinedTarget> {
+  rejectEmptyNamespace(cli.flags);
   const chosenNamespace = cli.flags.namespace ?? (fallback === "default" ? undefined : fallback);
   // Finds the project if `wherry apply` deployed it under `name`, an alternative to its Compose name. Ignores a project
   // that `up` created under `name`: `up` follows Compose's naming rules, so that is a different project.

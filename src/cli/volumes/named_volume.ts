@@ -5,12 +5,14 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import type { Observed } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
+import { rejectEmptyNamespace } from "../global_flags.ts";
 
 /** Resolves an argument of the form CLAIM, pvc/CLAIM or pv/VOLUME. */
 export async function namedVolume(cli: Cli, client: Client, argument: string): Promise<Observed<PersistentVolume>> {
   const [, type, name] = /^(?:(pvc?)\/)?([^/]+)$/.exec(argument) ?? [];
   if (name === undefined) throw new UsageError(`"${argument}" is not a volume: specify CLAIM, pvc/CLAIM or pv/VOLUME`);
   if (type === "pv") return client.get(persistentVolumeKind, { name });
+  rejectEmptyNamespace(cli.flags);
   const { namespace } = await cli.session();
   const claim = await client.get(persistentVolumeClaimKind, { namespace, name });
   const { spec } = claim;

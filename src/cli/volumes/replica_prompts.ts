@@ -11,6 +11,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
+import { rejectEmptyNamespace } from "../global_flags.ts";
 
 /**
  * Resolves an argument to a PersistentVolume name. Accepts a claim in the current namespace, or the name of a
@@ -19,6 +20,7 @@ import { UsageError } from "../errors.ts";
 export async function volumeNameOf(cli: Cli, client: Client, argument: string): Promise<string> {
   const name = argument.replace(/^pvc?\//, "");
   if (argument.startsWith("pv/")) return name;
+  rejectEmptyNamespace(cli.flags);
   const { namespace } = await cli.session();
   const claim = await client.get(persistentVolumeClaimKind, { namespace, name }).catch((error) => {
     if (!isNotFound(error) || !name.startsWith("pvc-")) throw error;

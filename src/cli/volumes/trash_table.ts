@@ -15,6 +15,7 @@ import { formatFileSize } from "../../lib/byte_size.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
+import { rejectEmptyNamespace } from "../global_flags.ts";
 import { alignTabs, describeStops } from "../output/tab_writer.ts";
 
 /**
@@ -24,6 +25,7 @@ import { alignTabs, describeStops } from "../output/tab_writer.ts";
 export async function parseSubject(cli: Cli, first: string, second: string | undefined) {
   if (first === "path") {
     if (!second?.startsWith("/")) throw new UsageError('give an absolute path, as in "path /srv/shop/pgdata"');
+    rejectEmptyNamespace(cli.flags);
     return { kind: "path", namespace: (await cli.session()).namespace, name: second.replace(/\/+$/, "") } as const;
   }
   const [type = "", name, ...extraArgs] = [...first.split("/"), ...(second === undefined ? [] : [second])];
@@ -32,6 +34,7 @@ export async function parseSubject(cli: Cli, first: string, second: string | und
     throw new UsageError(`the trash has no objects of type "${type}": use namespace, pvc or path`);
   if (!name || extraArgs.length > 0) throw new UsageError(`give one name, as in "${type} NAME"`);
   if (isNamespace) return { kind: "namespace", namespace: name, name } as const;
+  rejectEmptyNamespace(cli.flags);
   return { kind: "pvc", namespace: (await cli.session()).namespace, name } as const;
 }
 

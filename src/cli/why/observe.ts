@@ -200,6 +200,8 @@ async function configTimesOf({ api, namespace }: Session, pods: readonly Observe
   }
   const read = async ([path, kind]: readonly [string, ConfigObject["kind"]]): Promise<ConfigObject[]> => {
     const name = path.slice(path.indexOf("/") + 1);
+    // The API does not validate these references, so a pod can name an object that cannot exist.
+    if (name === "." || name === "..") return [];
     const resource = resourcePath(kind === "Secret" ? secretKind : configMapKind, namespace, name);
     const response = await api.json({ method: "GET", path: resource, accept: metadataOnly }).catch(() => undefined);
     // Safe cast: the server returns a validated object.

@@ -34,6 +34,8 @@ export function define(cli: Cli) {
         { dataDir: requestedDataDir && absolutePath(workingDirectory, requestedDataDir), dockerHost },
       );
       if (requestedDataDir === "") throw new UsageError("--data-dir is empty: specify the node's data directory");
+      if (dockerHost === "")
+        throw new UsageError("--docker-host is empty: specify the node's Docker daemon, or omit the flag");
       const directory = localNode.dataDir;
       const node = {
         dataDir: directory,

@@ -22,6 +22,7 @@ import { type OpenedSource, openSource, parsePointInTime } from "../../backup/re
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { commaSeparated, parseInteger } from "../../flags.ts";
+import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { absolutePath, baseName } from "../../path.ts";
 
 const examples = `
@@ -85,9 +86,11 @@ export function define(cli: Cli) {
     .action(async (sourceArgument, flags) => {
       const { env } = cli;
       const { volume, dump, revision, inPlace = false } = flags;
+      rejectEmptyNamespace(cli.flags);
       const scope = scopeOf(cli, flags);
       checkFlags(scope, flags);
       if (scope === "cluster") {
+        if (flags.dataDir === "") throw new UsageError("--data-dir is empty: specify the directory to restore into");
         const dataDir = absolutePath(env.workingDirectory, flags.dataDir ?? (await findLocalNode(env)).dataDir);
         await checkEmpty(env.disk, dataDir);
         return restoreCluster(cli, await openSource(cli, sourceArgument, flags), { ...flags, dataDir });

@@ -3,6 +3,7 @@ import { lacksData, listDeletions, purgeDeletion } from "../../../additions/volu
 import { readLines } from "../../../client/rest/watch.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
+import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { parseSubject, trashTable, warnOfUnreachable } from "../../volumes/trash_table.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
@@ -21,6 +22,7 @@ export function define(cli: Cli) {
       if ((all === true) === (type !== undefined || id !== undefined))
         throw new UsageError('give either "namespace NAME", "pvc NAME" or --id, or else --all');
       const subject = type === undefined ? undefined : await parseSubject(cli, type, name);
+      if (subject === undefined) rejectEmptyNamespace(cli.flags);
       const namespace = subject?.namespace ?? cli.flags.namespace;
       const cluster = await volumeCluster(cli);
       const trash = await listDeletions(cluster, true);

@@ -2,6 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { cancelRollback, rollBack } from "../../../additions/volumes/pool/snapshot_rollback.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
+import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
@@ -18,6 +19,7 @@ export function define(cli: Cli) {
     .action(async (name, snapshot, { force, allowMixed, cancel }) => {
       if ((snapshot === undefined) === (cancel === undefined))
         throw new UsageError("specify either a snapshot or --cancel");
+      rejectEmptyNamespace(cli.flags);
       const claim = { namespace: (await cli.session()).namespace, name };
       const cluster = await volumeCluster(cli);
       if (snapshot === undefined) {

@@ -1,6 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { deleteSnapshot } from "../../../additions/volumes/pool/snapshots.ts";
 import type { Cli } from "../../cli.ts";
+import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
@@ -11,6 +12,7 @@ export function define(cli: Cli) {
     .option("--node <name>", "Node to delete it from, if several have a snapshot of that name")
     .addHelpText("after", "\nExample:\n  wherry volume snapshot delete data-db-0 before-upgrade -n shop")
     .action(async (name, snapshot, { node }) => {
+      rejectEmptyNamespace(cli.flags);
       const { namespace } = await cli.session();
       const otherClaimsWithSnapshot = await deleteSnapshot(
         await volumeCluster(cli),

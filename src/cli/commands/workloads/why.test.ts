@@ -103,6 +103,14 @@ test("why finds an application by name, and prints its exit code, last log lines
   ]);
 });
 
+test.each([".", ".."])("why explains a pod that refers to a Secret named %j", async (name) => {
+  const items = [{ ...pod, spec: { ...pod.spec, imagePullSecrets: [{ name }] } }];
+  const { code, out } = await wherry(["why", "shop"], {
+    respond: (request) => (request.path.includes("/pods?") ? { items } : respond(request)),
+  });
+  expect([code, out]).toEqual([0, expect.stringContaining("exit code 127")]);
+});
+
 test("why finds a pod by name prefix, and supports -o json", async () => {
   const { out } = await wherry(["why", "shop-7", "-o", "json"], { respond });
   expect(JSON.parse(out)).toMatchObject({ subject: "pod/shop-7-x", healthy: false, causes: [{ id: "Crash" }] });
