@@ -7,7 +7,10 @@ export interface Cidr extends IpNumber {
 
 const addressBits = { IPv4: 32, IPv6: 128 } as const;
 
-/** Parses "10.0.0.0/8", "2001:db8::/32" or a bare address. Host bits are cleared, and an IPv4-mapped range is IPv4. */
+/**
+ * Parses "10.0.0.0/8", "2001:db8::/32" or a bare address. Clears the host bits, and converts an IPv4-mapped IPv6 range
+ * to IPv4.
+ */
 export function parseCidr(text: string): Cidr | undefined {
   const [address = "", length, ...extra] = text.split("/");
   const ip = parseIp(address);

@@ -31,8 +31,8 @@ export interface PrunePlan {
 
 /** Whether the schedule may prune this backup: the schedule either wrote it or adopted it (`wherry backup adopt`). */
 export function isManaged(name: string, { schedule, owner, incarnation }: Retention): boolean {
-  // A backup contains the schedule, including its list of adopted backups. That list must not apply to a cluster
-  // restored from the backup, so it counts only for the same incarnation.
+  // Use the list of adopted backups only in the incarnation that recorded it. A backup contains this list too, and it
+  // must not apply to a cluster that is restored from that backup.
   const adopted = schedule.adopted?.incarnation === incarnation ? schedule.adopted : undefined;
   const backup = parseBackupName(name);
   if (backup === undefined) return false;

@@ -69,7 +69,7 @@ function changedVolumeSettings(
       : current.volumes || current.pausedVolumes;
   if (volumes ?? (current === undefined || Boolean(current.volumes)))
     return { volumes: overlay(settings ?? {}, volumeSettings) };
-  // Turning bind mounts off is consistent with saving no volumes, so it is accepted.
+  // Accept `bindMounts: false`, because it agrees with saving no volumes.
   const { bindMounts, ...limits } = volumeSettings ?? {};
   if (bindMounts === true || Object.values(limits).some((value) => value !== undefined))
     throw new BackupError("bind mounts and limits have no effect on a schedule that saves no volumes: add --volumes");

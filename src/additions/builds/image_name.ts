@@ -3,7 +3,10 @@
 /** `.invalid` never resolves (RFC 2606), so no registry can serve other content under such a name. */
 export const builtImagePrefix = "wherry.invalid/";
 
-/** The number of hex digits in a tag. A tag must be too long to guess, because any pod may run a local image. */
+/**
+ * The number of hex digits in a tag. A tag must be too long to guess, because any pod that knows an image's name can
+ * run that image from its node.
+ */
 const tagLength = 32;
 
 export const builtImageName = (namespace: string, name: string, digest: string): string =>

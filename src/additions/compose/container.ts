@@ -63,8 +63,8 @@ const normalizedSignal = (signal: string) =>
 const isNumber = (text: string | undefined): text is string => text !== undefined && /^\d+$/.test(text);
 
 /**
- * Returns the Compose settings that a container spec cannot express, which the node applies directly. Volumes and the
- * restart policy are handled elsewhere. `isOnlyService` is true if the pod has no other service.
+ * Returns the Compose settings that a container spec cannot express. The node applies these settings directly. Volumes
+ * and the restart policy are handled elsewhere. `isOnlyService` is true if the pod has no other service.
  */
 export function settingsOf(service: string, spec: ServiceSpec, isOnlyService: boolean): ContainerSettings {
   const { user = "", group_add: addedGroups = [], healthcheck } = spec;

@@ -1,6 +1,6 @@
 /**
- * Describes a Compose service's mounts. The conversion to Kubernetes objects reports them, and each deploy stores them
- * in the cluster for comparison with the next deploy.
+ * Describes a Compose service's mounts. These descriptions are produced when a project is converted to Kubernetes
+ * objects. Each deploy stores them in the cluster, so that the next deploy can compare them.
  */
 import * as z from "zod/mini";
 

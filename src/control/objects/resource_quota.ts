@@ -43,8 +43,8 @@ export function runResourceQuotaController(
       if (pod.metadata.deletionTimestamp !== old.metadata.deletionTimestamp)
         recountAfter(pod, quotaReleaseTimeMs(pod) - clock.now());
     },
-    // If the pod outlived its grace period, the API server does not subtract its usage, because a recount may already
-    // have done so. Recount to cover that case.
+    // The API server does not subtract the usage of a pod that is deleted after its grace period, because a recount may
+    // already have excluded the pod. Recount in case none has.
     delete: (pod) => recountAfter(pod, recountDelayMs),
   });
 

@@ -7,7 +7,10 @@ import { pathClaim, staysInSegment } from "./hostless_paths.ts";
 export interface AllowedIngress {
   /** The Ingress without the rules for rejected hosts. Undefined if no rule is left. */
   readonly allowed: Observed<Ingress> | undefined;
-  /** The rejected hosts. For rules without a host, this lists the rejected paths, encoded as in hostless_paths.ts. */
+  /**
+   * The hosts of the rejected rules. A rule without a host is listed by its rejected paths, encoded as in
+   * hostless_paths.ts.
+   */
   readonly rejectedRules: readonly string[];
   /** The rejected hosts that appear only under `tls`. */
   readonly rejectedCertificates: readonly string[];

@@ -9,8 +9,8 @@ import { classify } from "../annotations/catalog.ts";
 /** The maximum number of routes per namespace. Ingresses and Gateway API routes are counted separately. */
 export const maxRoutes = 10_000;
 /**
- * A route counts as one extra route for every 2 KiB of annotations, because each route holds a copy of its Ingress's
- * settings.
+ * Every 2 KiB of an Ingress's annotations adds one to the count of each of its routes, because each route holds a copy
+ * of those settings.
  */
 const bytesPerRoute = 2048;
 

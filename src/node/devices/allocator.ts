@@ -22,7 +22,7 @@ export interface AllocatorOptions {
   readonly checkpoint: Checkpoint;
   readonly directory: KubeletRoot;
   readonly bootId: string;
-  /** False if the pod has terminated or was deleted, so that it is about to release its devices. */
+  /** True unless the pod has terminated or was deleted. An inactive pod is about to release its devices. */
   isActive(podUid: string): boolean;
   /** True shortly after the kubelet starts, when plugins may not have registered again yet. */
   isStarting(): boolean;

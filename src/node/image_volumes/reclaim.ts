@@ -8,7 +8,10 @@ import type { ImageVolumesOptions } from "./image_volumes.ts";
 
 const inUseRetryMs = 5000;
 
-/** Moves this node's image volumes to the trash once their claims are deleted, if their reclaim policy is Delete. */
+/**
+ * Moves volumes that this node created for Dockerfile VOLUME instructions to the trash. A volume is moved once its
+ * claim is deleted, if its reclaim policy is Delete.
+ */
 export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, random, log, docker, nodeName } = options;
   const select = { labelSelector: imageVolumeKey };

@@ -167,8 +167,8 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
         message: `back-off ${delay} restarting failed container=${containerRef}`,
       });
     }
-    // The kubelet killed this container to replace it. Report it as waiting, because the API does not allow a
-    // terminated container to restart against its restart policy.
+    // If the restart policy forbids this restart, the kubelet killed the container to replace it. Report it as waiting,
+    // because the API does not allow a terminated container to restart against its policy.
     const isFinalByPolicy = !shouldRestart(pod, container, init, { ...latest, replaced: false });
     if (willRestart && isFinalByPolicy) return waitingStatus({ reason: "ContainerCreating" });
     return { ...base, ready: isCompletedInit, started: false, state: terminatedState, ...lastStateOf(previous) };

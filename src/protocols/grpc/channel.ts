@@ -245,11 +245,9 @@ function unavailable(description: string, reason: string | undefined): GrpcCallE
 class ClientConnection implements Http2ConnectionOwner {
   readonly http2: Http2Connection;
   readonly channel: Channel;
-  /**
-   * The last valid response headers and the last OK trailers. Repeated lists are recognized by object identity and are
-   * not validated again.
-   */
+  /** The last valid response headers. A repeated list is recognized by object identity and is not validated again. */
   lastValidHeaders: HeaderList | undefined;
+  /** The last trailers with status OK, cached for the same reason. */
   lastOkTrailers: HeaderList | undefined;
   readonly #endpoint: Endpoint;
   /**

@@ -150,8 +150,8 @@ export class OfflineCache implements Transport {
     } catch (error) {
       const items = isUnavailable(error) ? await this.#runExclusive(() => this.#cachedPods()) : undefined;
       if (!isUnavailable(error)) throw error;
-      // No pods are cached, so the request must wait for a server. pool_transport.ts waits for a connection if a list
-      // has a `limit`. A limit of 0 still returns all pods.
+      // No pods are cached, so the request must wait for a server. Set `limit`, which makes pool_transport.ts wait for
+      // a connection. A limit of 0 still returns all pods.
       if (items === undefined)
         return this.#recordPods(await this.#inner.send({ ...call, query: { ...query, limit: "0" } }, signal));
       this.#isListStale = true;

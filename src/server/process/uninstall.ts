@@ -44,8 +44,8 @@ import { releaseService, servicesOf } from "./uninstall_services.ts";
 const containerGraceSeconds = 2;
 
 /**
- * Returns the data directories to remove. This is the node's directory, plus the directory of the host's witness if
- * `program` is set, which means that the executable is removed too.
+ * Returns the data directories to remove: the node's, and that of the host's witness if `program` is set. `program`
+ * means that the executable is removed too.
  */
 export async function directoriesOf({ dataDir, program }: LocalNode, disk: DiskReader = realDisk): Promise<string[]> {
   if (!program) return [dataDir];
@@ -177,7 +177,7 @@ async function removeFromHost(
       `${dataDir} was not removed, because the running node in ${otherNode} belongs to the same cluster, and its pods may use files there. ` +
         "Stop that node, repeat this command, and start the node again. Its pods are restarted",
     );
-  // True if a node has run here, and so has changed the network. A witness whose join failed never does. The
+  // True if a node has run here and changed the network. False, for example, for a witness whose join failed. The
   // directories are checked too, because a restore may have removed the cluster-uid file.
   const hasRun = clusterUid !== undefined || ["kubelet", "proxy"].some((entry) => existsSync(join(dataDir, entry)));
   // Remove the fencing guard process first, because Docker cannot stop a container that the guard has frozen.

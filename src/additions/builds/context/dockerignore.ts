@@ -28,7 +28,9 @@ export class IgnoreRules {
     return this.#patterns.findLast(({ tokens }) => matchesPathOrParent(tokens, path))?.isException === false;
   }
 
-  /** Returns false if nothing below this excluded directory can be included again, so that it need not be read. */
+  /**
+   * Whether a "!" pattern may include something below this excluded directory. If not, the directory need not be read.
+   */
   mayIncludeBelow(directory: string): boolean {
     return this.#patterns.some(({ isException, text }) => {
       const [literalStart = ""] = text.split(/[*?[\\]/);

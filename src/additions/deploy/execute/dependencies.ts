@@ -24,7 +24,7 @@ const hintDelayMs = 20_000;
 
 /**
  * Waits for the `depends_on` conditions of a service, as `docker compose up` does. Dependencies that are not in `all`
- * are ignored. `failedServices` maps each service that failed or was not applied to the cause.
+ * are ignored. `failedServices` lists the services that failed or were not applied, each with its cause.
  */
 export async function waitForDependencies(
   context: DeployContext,

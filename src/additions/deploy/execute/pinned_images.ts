@@ -56,7 +56,8 @@ export function recordedImages(workload: AnyObject): LastImages | undefined {
 }
 
 /**
- * The images that `stop` recorded. Empty if the workload has changed since the stop, which itself adds one generation.
+ * The images that `stop` recorded. Empty if the workload has changed since the stop. The stop itself increments the
+ * generation by one.
  */
 function imagesBeforeStop({ object }: LiveObject): LastImages["containers"] {
   const recorded = recordedImages(object);

@@ -25,8 +25,8 @@ export function derivedProjectName(project: string, objects: readonly AnyObject[
 }
 
 /**
- * Whether two names certainly refer to different projects. Older Wherry releases accepted names that Docker Compose
- * would normalize; for such a name this returns false, because it is ambiguous.
+ * Whether two names certainly refer to different projects: they differ, and both are already normalized. A name that
+ * Docker Compose would normalize, which older Wherry releases accepted, is ambiguous.
  */
 export const isOtherProject = (a: string, b: string): boolean =>
   a !== b && [a, b].every((name) => normalisedProjectName(name) === name);

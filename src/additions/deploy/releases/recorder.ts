@@ -23,13 +23,16 @@ export interface ReleaseOrigin extends Pick<Release, "source" | "commit" | "rest
   /** The user who deploys (default: the user of the context's client). */
   readonly user?: string | undefined;
   readonly request?: ReleaseContent["request"];
-  /** Objects outside the release's scope that the bundle lacks, because it was restored from a release. */
+  /**
+   * Objects that the bundle lacks because it was restored from a release, which does not store objects outside its
+   * scope.
+   */
   readonly omitted?: ReleaseContent["omitted"] | undefined;
 }
 
 /**
- * The maximum number of characters in the log. Even at three bytes per character, it fits in the Secret with the
- * largest content.
+ * The maximum number of characters in the log. Even at three bytes per character, the log fits in the release's Secret
+ * next to content of the maximum size.
  */
 const maxLogLength = 15_000;
 

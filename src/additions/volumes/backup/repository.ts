@@ -3,7 +3,7 @@
  *
  *     wherry-TIME.tar.gz.age           the cluster's objects (backup format 1)
  *     wherry-TIME.restic-key           the repository's password, encrypted with the same key as that archive
- *     wherry-TIME.manifest             what the backup should contain, and does (manifest.ts)
+ *     wherry-TIME.manifest             the backup's expected and actual contents (manifest.ts)
  *     wherry-volumes-ID/               one restic repository, shared by all backups and nodes of a cluster
  */
 import { createHash } from "node:crypto";

@@ -50,8 +50,8 @@ export async function releaseCopy(options: ReleaseOptions, minBytes: number): Pr
     const candidate = await candidateOf(options, volume, record).catch(logFailure(volume));
     if (candidate !== undefined) candidates.push(candidate);
   }
-  // Start with the volumes that this node holds. Deleting their snapshots forces a full transfer, but the standby keeps
-  // its copy.
+  // Start with the volumes whose holder is this node. Deleting their snapshots forces a full transfer, but the standby
+  // keeps its copy.
   const isHeldHere = ({ record }: Candidate) => record.holder === nodeName;
   candidates.sort((a, b) => Number(isHeldHere(b)) - Number(isHeldHere(a)) || b.bytes - a.bytes);
   for (const candidate of candidates) {

@@ -38,7 +38,7 @@ const operation = rollbackOperation.name;
 const conflict = (message: string) => new StatusError(409, "Conflict", message);
 const namesOf = (members: readonly SnapshotMember[]) => members.map(({ volumeName }) => volumeName);
 
-/** Finds the volumes that an interrupted rollback still holds, even if the workloads have changed since. */
+/** Finds the volumes that still have the hold of an interrupted rollback, even if the workloads have changed since. */
 function findInterruptedRollback({ target, others, namespaceVolumes }: SnapshotGroup): {
   hold?: VolumeHold;
   held: SnapshotMember[];

@@ -42,7 +42,10 @@ interface VolumeState {
 
 export class RoundCopier {
   confirmed: ConfirmedRound | undefined;
-  /** False if the standby runs an older Wherry release that keeps only the newest copy of each volume. */
+  /**
+   * True if the standby keeps a complete round until it has the next one. An older Wherry release keeps only the newest
+   * copy of each volume.
+   */
   keepsRounds = false;
   readonly #context: NodeContext;
   readonly #standby: string;
@@ -69,8 +72,8 @@ export class RoundCopier {
     const atMs = clock.monotonicMs();
     let copies = await this.#unchangedCopies();
     const isAlreadyOnStandby = copies?.every(({ id }, index) => id === states[index]?.parent?.id) === true;
-    // Do not copy the group while a rollback or restore is in progress (`isHeld`). Those operations replace the volumes
-    // one by one, so the volumes may be inconsistent with each other.
+    // Do not copy the group while a rollback or restore is in progress. Those operations replace the volumes one by
+    // one, so the volumes may be inconsistent with each other.
     const checkNotHeld = () => {
       if (states.length > 1 && !isAlreadyOnStandby && isHeld())
         throw new Error("a restore or a rollback is in progress");

@@ -58,7 +58,9 @@ export class Sender {
   #reasonWrittenAtMs = Number.NEGATIVE_INFINITY;
   #isBehindCommitted = false;
 
-  /** `members` must be sorted by name. `isHeld` returns whether a restore or rollback currently blocks one of them. */
+  /**
+   * `members` must be sorted by name. The callback returns whether a restore or rollback currently blocks one of them.
+   */
   constructor(context: NodeContext, members: readonly Member[], standby: string, isHeld: () => boolean) {
     this.#context = context;
     this.#members = members;

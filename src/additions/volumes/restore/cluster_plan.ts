@@ -28,11 +28,11 @@ const PendingItem = z.object({
    */
   snapshot: Snapshot.optional(),
   missing: z.string().optional(),
-  /**
-   * The name of the backup that the snapshot belongs to. `time` is when it was taken, and `bytes` is the data's size.
-   */
+  /** The name of the backup that the snapshot belongs to. */
   backup: z.string().optional(),
+  /** When that backup was taken. */
   time: z.string().optional(),
+  /** The size of the item's data. */
   bytes: z.number().optional(),
   warnings: z.array(z.string()).readonly(),
 });
@@ -82,8 +82,9 @@ export const ClusterPlan = z.object({
   /** Which nodes of the backup this server replaces. It is decided at the first start, before anything is changed. */
   takeover: z
     .object({
-      /** This server's node name. `isSameHost` is true if this host was already that node before the restore. */
+      /** This server's node name. */
       nodeName: z.string(),
+      /** True if this host was already that node before the restore. */
       isSameHost: z.boolean(),
       /** Maps every node of the backup to the node that takes its place. */
       nodeMap: StringMap,

@@ -10,8 +10,9 @@ import { planSwap } from "./paths/swap.ts";
 import { unsafePathReason } from "./replace_path.ts";
 
 export interface ExcludedFiles {
-  /** The root directories of the live volume and of the staged data. */
+  /** The root directory of the live volume. */
   readonly live: string;
+  /** The root directory of the staged data. */
   readonly staged: string;
   readonly excludes: readonly string[];
   /** Set if only this path is restored. Excluded files outside it are then ignored. */

@@ -149,8 +149,9 @@ const CommitRequest = z.object({
 export type CommitRequest = z.infer<typeof CommitRequest>;
 
 const CommitResult = z.object({
-  /** Where the replaced data is: a directory in the trash, or a snapshot in the pool. */
+  /** The directory in the trash that has the replaced data, if it was moved there. */
   trashPath: z.string().optional(),
+  /** The snapshot in the pool that has the replaced data, if it was kept there. */
   keptSnapshot: z.string().optional(),
 });
 export type CommitResult = z.infer<typeof CommitResult>;

@@ -202,8 +202,8 @@ function holdRequest({ path, finish, runId }: VolumeRestore, data: Readonly<Reco
 }
 
 /**
- * Puts a hold on the volume. Returns false if an interrupted restore had already left one. `committedData` is set if
- * this restore reuses the data that the interrupted restore committed.
+ * Puts a hold on the volume. Returns true if the hold is new, and false if an interrupted restore had left one.
+ * `committedData` is set if this restore reuses the data that the interrupted restore committed.
  */
 async function putHold(
   { client, clock }: VolumeCluster,

@@ -30,8 +30,8 @@ export const invariants = {
 export type ViolationName = keyof typeof invariants;
 
 /**
- * Collects violations. The ones listed here do not stop the test, because its expected state still matches the cluster
- * after them.
+ * Collects violations. The ones listed in the constructor do not stop the test, because the test's expected state still
+ * matches the cluster after them.
  */
 export class Violations extends ViolationList<ViolationName> {
   constructor() {

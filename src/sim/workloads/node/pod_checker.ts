@@ -23,7 +23,10 @@ export class PodChecker {
     string,
     { readonly name: string; readonly deployment: string; readonly replicas: number }
   >();
-  /** The pod limits of each Deployment and ReplicaSet, from every spec since its last finished rollout. */
+  /**
+   * The pod limits of each Deployment and ReplicaSet, by UID. The list has the limit of every spec since the last
+   * finished rollout.
+   */
   readonly #limits = new Map<string, { readonly atMs: number; readonly max: number; readonly isSteady: boolean }[]>();
   #violation: Violation | undefined;
 

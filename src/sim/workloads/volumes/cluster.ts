@@ -30,8 +30,9 @@ export interface SequenceCluster {
   readonly nodes: readonly string[];
   /** The backup directory, at the same path on every node. */
   readonly destination: string;
-  /** The application's container, without its mounts, and the command that prints `/data/state` as its dump. */
+  /** The application's container, without its mounts. */
   readonly container: object;
+  /** The command that prints `/data/state` as the application's dump. */
   readonly dumpCommand: readonly string[];
   /** How often the application is observed while a command runs. Undefined if that is too slow. */
   readonly observeEveryMs: number | undefined;

@@ -1,6 +1,6 @@
 /**
- * Builds an API path. `group` is a group version such as "apps/v1" or "v1". Omit `namespace` for all namespaces, or for
- * a cluster-scoped resource.
+ * Builds an API path. The first argument is an apiVersion, such as "apps/v1" or "v1". Omit `namespace` for all
+ * namespaces, or for a cluster-scoped resource.
  */
 export function pathOf(group: string, plural: string, namespace: string | undefined, name?: string): string {
   const start = group === "v1" ? "/api/v1" : `/apis/${group.split("/").map(encodeURIComponent).join("/")}`;

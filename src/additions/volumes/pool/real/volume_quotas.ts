@@ -41,8 +41,8 @@ export class VolumeQuotas {
   /** Sets the size limit of a subvolume that is, or is about to become, the volume's writable data. */
   async limit(volume: string, path: string, sizeBytes: number): Promise<void> {
     const { usedBytes } = await showQuota(path);
-    // Set the quota above the current usage. Otherwise, a volume that was within its quota on its previous node could
-    // be unwritable here until `planFit` has measured it.
+    // Set the quota above the current usage. A volume that arrives from another node may already use more than
+    // `sizeBytes`, and would otherwise be unwritable until `planFit` has measured it.
     const quotaBytes = Math.ceil(Math.max(sizeBytes, usedBytes + sizeBytes / 10));
     await btrfs("qgroup", "limit", String(quotaBytes), path);
     const { number } = await showSubvolume(path);

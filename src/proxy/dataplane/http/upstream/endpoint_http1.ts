@@ -60,9 +60,10 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   #isResponseComplete = false;
   #trailers: Headers | undefined;
   #isClosed = false;
-  /** Caches the last response head, because the next one is often identical. */
+  /** The text and request method that `#lastHead` was parsed from. */
   #lastText = "";
   #lastMethod = "";
+  /** Caches the last response head, because the next one is often identical. */
   #lastHead: ResponseHead | undefined;
 
   constructor(wire: Wire, owner: Http1EndpointOwner) {

@@ -32,7 +32,7 @@ export class ThreadRelays implements TcpRelays {
   /** Starts the thread, and resolves when it accepts commands. */
   static async start(options: ThreadOptions): Promise<ThreadRelays> {
     const relays = new ThreadRelays(options);
-    // A new thread has nothing to abort. Its response only shows that it is ready.
+    // Use "abort" as a ping. A new thread has no connections to abort, and its response shows that it is ready.
     await relays.#request({ type: "abort" });
     relays.#onFailure = options.failed;
     return relays;
