@@ -28,8 +28,9 @@ export interface NodeSettings {
   /** The two parts of `reserved`, for `/configz`. */
   readonly reservedBy?: { readonly system: Reserved; readonly kube: Reserved };
   readonly maxPods: number;
-  /** From `--node-label` and `--node-taint`. */
+  /** From `--node-label`. */
   readonly labels: Readonly<Record<string, string>>;
+  /** From `--node-taint`. */
   readonly taints: readonly DeclaredTaint[];
 }
 

@@ -54,8 +54,9 @@ export class PolicyController {
   readonly #localPods = new Map<string, LocalPod>();
   readonly #waiters = new Set<{ readonly since: number; readonly resolve: () => void }>();
   #referencedObjects: ReferencedObjects | undefined;
-  /** Generation counters of the observed state, and of the state that was last applied to the kernel. */
+  /** A counter that is incremented on each change of the observed state. */
   #observedGeneration = 1;
+  /** The value of `#observedGeneration` that was last applied to the kernel. */
   #appliedGeneration = 0;
   #wake: () => void = () => {};
   #problem: string | undefined;

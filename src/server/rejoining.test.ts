@@ -43,7 +43,7 @@ async function startRecordingServer({ clock, log }: Simulation) {
   const events: string[] = [];
   const runs: ServerEnv[] = [];
   const failed = (error: Error) => void events.push(`failed: ${error.message}`);
-  // Safe cast: startRejoining uses only these three fields.
+  // Safe cast: startWithAutoRejoin uses only these three fields.
   const env = { clock, log, failed } as unknown as ServerEnv;
   const server = await startWithAutoRejoin(env, async (runEnv, lifecycle) => {
     const run = runs.push(runEnv);

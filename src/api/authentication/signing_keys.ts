@@ -14,10 +14,7 @@ import { type KeyValue, type Store, StoreError, type Watch } from "../../store/s
 import { encryptedValueVersion, type ValueCipher } from "../registry/storage/encryption.ts";
 
 const dayMs = 86_400_000;
-/**
- * How long a key is used for signing. Afterwards, the key is still used for verification for as long as it is in the
- * store.
- */
+/** How long a key is used for signing. After that, it still verifies tokens as long as it remains in the store. */
 const signingPeriodMs = 365 * dayMs;
 /**
  * How long a new key is published before it is used for signing, so that external verifiers have time to refresh their

@@ -11,7 +11,10 @@ import { requestSource } from "../sources/source_api.ts";
 
 export const appArgument = "Name of a Compose project, a Git source, or manifests deployed in the console";
 
-/** Without -n, all namespaces are searched. A name that matches more than once is rejected. */
+/**
+ * Finds the app's deployment record. Without -n, all namespaces are searched. A name that matches more than once is
+ * rejected.
+ */
 export async function findApp(cli: Cli, app: string): Promise<DeploymentRecord> {
   const { api, namespace } = await cli.session();
   const likelyNamespaces = /^[a-z0-9][a-z0-9_-]*$/.test(app) ? [namespace, projectNamespace(app)] : [namespace];

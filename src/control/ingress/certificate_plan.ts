@@ -80,8 +80,8 @@ export const directoryAnnotation = "wherry.io/acme-directory";
 
 const dayMs = 86_400_000;
 /**
- * How long before expiry Wherry replaces a certificate that a user provided. This is one day before `wherry doctor`
- * would warn about a long-lived certificate.
+ * How long before expiry Wherry replaces a certificate that a user provided. The replacement comes one day before
+ * `wherry doctor` would start to warn about the expiry of a long-lived certificate.
  */
 const takeOverBeforeMs = 22 * dayMs;
 

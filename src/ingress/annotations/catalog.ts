@@ -25,11 +25,9 @@ export interface Classification {
   readonly needs?: string;
   /** "host": the annotation affects all Ingresses of the host. "paths": it changes which paths the Ingress matches. */
   readonly scope?: "host" | "paths";
-  /**
-   * The name of the equivalent ingress-nginx annotation. Parsers see this annotation under that name, with its value
-   * translated by `values`.
-   */
+  /** The name of the equivalent ingress-nginx annotation. Parsers see this annotation under that name. */
   readonly sameAs?: string;
+  /** Maps this annotation's values to those of the `sameAs` annotation. */
   readonly values?: Readonly<Record<string, string>>;
   /** Whether the annotation is set on the Service instead of the Ingress. */
   readonly onService?: boolean;

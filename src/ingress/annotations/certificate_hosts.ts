@@ -20,8 +20,8 @@ import { Annotations } from "./reader.ts";
 interface Requirement {
   readonly source: Observed<Ingress>;
   /**
-   * The filter to add to the host's routes. It is the `closedRouteFilter` (503) filter if the requirement cannot be
-   * enforced.
+   * The filter to add to the host's routes. If the requirement cannot be enforced, this is `closedRouteFilter`, which
+   * returns 503.
    */
   readonly filter: HttpFilter;
 }

@@ -76,8 +76,8 @@ export class BackendTlsPolicies {
   }
 
   /**
-   * Records that a route of `gateway` uses the target. `isApplied` is false if the route forwards the client's bytes
-   * unchanged, so that no policy applies.
+   * Records that a route of `gateway` uses the target. `isApplied` says whether policies apply to that route. They do
+   * not if it forwards the client's bytes unchanged.
    */
   noteUse({ namespace, name }: PolicyTarget, gateway: Observed<Gateway>, isApplied: boolean): void {
     for (const { policy } of this.#byService.get(`${namespace}/${name}`) ?? []) {

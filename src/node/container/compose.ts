@@ -140,7 +140,10 @@ export function imagePortsMessage(pod: Observed<Pod>, containers: readonly Obser
   return latest?.labels[imagePortsLabel] || undefined;
 }
 
-/** Resolves a startup probe of the image's port. If the image exposes no port, the probe is dropped. */
+/**
+ * If the startup probe refers to the image's port, fills in the lowest port that the image exposes. If the image
+ * exposes no port, the probe is dropped.
+ */
 function withImagePort(spec: AnyContainer, labels: ObservedContainer["labels"]): AnyContainer {
   const { startupProbe, ...withoutProbe } = spec;
   const exposedPorts = labels[imagePortsLabel] ?? "";

@@ -156,8 +156,9 @@ export interface ContainerConfig {
   /** The number of earlier starts of this container in this pod. */
   readonly attempt: number;
   readonly image: string;
-  /** `command` and `args` default to the image's ENTRYPOINT and CMD. An empty `command` clears the ENTRYPOINT. */
+  /** Defaults to the image's ENTRYPOINT. An empty list clears the ENTRYPOINT. */
   readonly command?: readonly string[];
+  /** Defaults to the image's CMD. */
   readonly args?: readonly string[];
   readonly workingDir?: string;
   /** Defaults to the image's STOPSIGNAL. */
@@ -256,8 +257,9 @@ export interface ObservedContainer {
   readonly name: string;
   readonly attempt: number;
   readonly state: "created" | "running" | "exited";
-  /** The image reference from the pod's spec. `imageId` is the ID that the runtime resolved it to. */
+  /** The image reference from the pod's spec. */
   readonly image: string;
+  /** The ID that the runtime resolved `image` to. */
   readonly imageId: string;
   readonly exitCode?: number;
   readonly oomKilled?: boolean;

@@ -64,8 +64,8 @@ export class ImageOrigins {
   }
 
   /**
-   * Returns the image's policy (such as whether it can be pulled again) without calling Docker. Uses only the recorded
-   * pulls and `image.sources`.
+   * Returns what may be done with the image, such as whether it can be pulled again. Uses only the recorded pulls and
+   * `image.sources`, and does not call Docker.
    */
   async policy(image: PolicyImage, name?: string): Promise<ImagePolicy> {
     return imagePolicy((await this.#load()).pulls, image, name);

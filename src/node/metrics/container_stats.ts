@@ -14,7 +14,7 @@ export interface ContainerStats {
   readonly cpuSeconds: number;
   readonly userSeconds: number;
   readonly systemSeconds: number;
-  /** CFS statistics of a container with a CPU limit: elapsed periods, throttled periods and throttled time. */
+  /** The number of elapsed CFS periods. CFS counts periods and throttling only for a container with a CPU limit. */
   readonly periods: number;
   readonly throttledPeriods: number;
   readonly throttledSeconds: number;

@@ -22,8 +22,8 @@ const safeSysctls: ReadonlySet<string> = new Set([
 
 /**
  * The patterns of all namespaced sysctls. They are allowed for Compose services, because Docker allows them. This does
- * not weaken Pod Security: the baseline level still rejects them, and without that level a pod can be privileged
- * anyway.
+ * not weaken Pod Security. Its baseline level still rejects the unsafe ones, and where that level is not enforced, a
+ * pod can be privileged anyway.
  */
 export const dockerSysctls = ["net.*", "kernel.shm*", "kernel.msg*", "kernel.sem", "fs.mqueue.*"];
 

@@ -183,7 +183,7 @@ export class PodWorker {
 
   /**
    * Shortens a termination that is in progress. If the new grace period expires before the current one, stops the
-   * affected containers all at once, without hooks. Otherwise, does nothing.
+   * containers that are being terminated all at once, without hooks. Otherwise, does nothing.
    */
   #shortenGracePeriod(graceSeconds: number): void {
     const deadlineMs = this.#deadlineAfter(graceSeconds);

@@ -3,7 +3,7 @@ import type { Store } from "../../store/store.ts";
 
 export interface HealthState {
   readonly store: Pick<Store, "status">;
-  /** Returns the external etcd's problem, if it has one. The function itself is undefined with the embedded store. */
+  /** A function that describes the external etcd's problem, if it has one. Undefined if the embedded store is used. */
   readonly problem: (() => string | undefined) | undefined;
   /** True while the RBAC roles are being loaded. Requests wait until loading has finished. */
   isLoading(): boolean;

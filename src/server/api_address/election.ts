@@ -11,7 +11,7 @@ export interface ElectionOptions {
   readonly ownAddress: string;
   /** Returns the IP addresses of the other servers. */
   others(): readonly string[];
-  /** False if this server is already known to be unable to serve writes. */
+  /** True if this server may be able to serve writes, and false if it is known that it cannot. */
   isEligible(): boolean;
   /** Resolves when this server has completed a linearizable read, which proves that it can reach a quorum. */
   confirmOwnQuorum(): Promise<unknown>;
@@ -59,7 +59,8 @@ function shouldHold(state: ElectionState): boolean {
   if (!state.isEligible || unconfirmedMs > unconfirmedLimitMs) return false;
   if (!state.isHolding) return state.isOnNetwork && state.silentMs >= takeAfterMs + rank * tickMs;
   // If two servers hold the address, each tolerates a different number of conflicts, so only one of them gives it up. A
-  // server with a fresh quorum tolerates more than any server without one. Otherwise the lower rank tolerates more.
+  // server that has recently reached a quorum tolerates more than one that has not. Between servers that are alike in
+  // this, the lower rank tolerates more.
   const conflictsAllowedByRank = 2 * (serverCount - 1 - rank);
   return (
     conflicts <= (unconfirmedMs < staleQuorumMs ? conflictsAllowedByRank + 2 * serverCount - 1 : conflictsAllowedByRank)

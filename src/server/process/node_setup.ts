@@ -1,6 +1,6 @@
 /**
  * Keeps `wherry up` and `wherry witness` consistent with the host's systemd service. A start from a shell inherits the
- * service's settings, and the first such start saves its settings for the service. The pointer file records which data
+ * service's settings, and the first such start saves its settings for the service. A "pointer" file records which data
  * directory the service uses. See installation/DESIGN.md.
  */
 
@@ -78,8 +78,8 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
   const dataDir = commandSettings["data-dir"] ?? serviceDir;
   const isServiceNode = service !== undefined && isSamePath(dataDir, serviceDir);
   const hasNode = (directory: string) => containsNode(disk, directory).catch(() => true);
-  // A directory with a pending setup counts as unused. It is left by a failed first start, and the next start must
-  // still set up the service.
+  // A failed first start leaves a directory whose setup is pending. That directory counts as unused, so that the next
+  // start still sets up the service.
   const isUnused = async (directory: string) =>
     !(await hasNode(directory)) || (await readRecord(disk, directory).catch(() => undefined))?.isSetupPending === true;
   // The first start from a shell sets up the service, unless the service has another node or another executable.

@@ -1,6 +1,6 @@
 /**
- * The RPC transport to a witness. It uses the Raft peer connection, on which both ends are authenticated by their keys,
- * and supports only the upgrade operation.
+ * The RPC transport to a witness, a store member that votes but holds no data. It supports only the upgrade operation.
+ * It uses the Raft peer connection, on which both ends are authenticated by their keys.
  */
 import { z } from "zod";
 import { NodeOperations } from "../../additions/rpc/handlers.ts";

@@ -191,7 +191,7 @@ test("a holder that returns with an older disk causes a conflict in which no dat
     }
   }));
 
-test("a restarted holder enables failover only after a fresh copy, and an idle group fails over to a restarted standby", () =>
+test("a restarted holder enables failover only after a fresh copy, and idle volumes fail over to a restarted standby", () =>
   run(automaticFailover, async ({ holder, standby, wait, records, untilProtected, untilAll, state, runsOn }) => {
     await holder.stop();
     await wait(30_000);

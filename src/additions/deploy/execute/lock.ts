@@ -19,7 +19,7 @@ export interface LockName {
 
 export interface LockOptions {
   /**
-   * Whether to take the lock from an active holder after `takeoverMs` (default: true). If false, the holder is never
+   * If true (the default), the lock is taken from an active holder after `takeoverMs`. If false, the holder is never
    * interrupted.
    */
   readonly takesOver?: boolean;

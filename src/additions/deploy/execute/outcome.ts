@@ -184,8 +184,8 @@ export async function reportEntrances<T extends Workload>(
 }
 
 /**
- * Reports image volumes (the volumes for an image's VOLUME paths) whose data was missing when the workloads' current
- * pods started. Only the node can detect this, and it reports it in an Event.
+ * Reports the volumes for an image's VOLUME paths whose data was missing when the workloads' current pods started. Only
+ * the node can detect the loss, which it reports in an Event.
  */
 export async function reportLostVolumes(context: DeployContext, workloads: readonly Workload[]): Promise<void> {
   for (const [namespace, namespaceWorkloads] of Map.groupBy(workloads, (each) => each.namespace)) {

@@ -24,9 +24,9 @@ export const closesPortOrRoute = (next: AnyObject, live: AnyObject): boolean =>
   portsAndRoutes(live).some((one) => !portsAndRoutes(next).includes(one));
 
 /**
- * Returns a copy of `next` in which any port or route that is not already open in `live` is closed. The object is
- * restricted rather than deleted, because deleting it would lose any authentication or allow-list settings that a user
- * added to it.
+ * Returns a copy of `next` with the ports and routes closed that are not yet open in `live`. The object is restricted
+ * rather than deleted, because deleting it would lose any authentication or allow-list settings that a user added to
+ * it.
  */
 export function withoutOpenings(next: AnyObject, live: AnyObject): AnyObject {
   const opens = (fields: object) => opensPortOrRoute(withSpec(next, fields), live);

@@ -24,7 +24,8 @@ type Writer = Pick<DeployContext, "api" | "manager">;
 export async function recordApplied(writer: Writer, bundle: Bundle, options: PlanOptions): Promise<void> {
   const observed = await observe(writer.api, bundle, options);
   const plan = planDeploy(observed, bundle, options);
-  // Older releases left generated variables empty. If they were recorded as set, they would never be generated.
+  // Older releases left generated variables empty. The plan's record would mark them as set, so they would never be
+  // generated.
   const planMatchesCluster = plan.hazards.length === 0 && Object.keys(bundle.generated ?? {}).length === 0;
   await store(writer, observed, planMatchesCluster ? plan.record : observed.record);
 }

@@ -64,8 +64,8 @@ interface OpenedRepository {
 }
 
 /**
- * Checks and prunes the destination. Failures are returned, because throwing would fail the backup. A failed backup is
- * retried every ten minutes, and each retry would write a new archive.
+ * Checks and prunes the destination. Failures are returned rather than thrown. Throwing would fail the backup, which
+ * would then be retried every ten minutes and write a new archive each time.
  */
 export async function maintainDestination(
   cluster: VolumeCluster,

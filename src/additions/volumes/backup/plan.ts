@@ -68,8 +68,8 @@ function storageJob(item: Item, statuses: ItemStatuses): StorageJob {
     claim: spec.claimRef?.name ? `${spec.claimRef.namespace}/${spec.claimRef.name}` : undefined,
     path,
     service: image && { namespace: image.namespace, project: image.project, service: image.service },
-    // An empty directory may mean that its disk is not mounted. That cannot happen to a directory that Wherry
-    // provisioned, so it may be empty.
+    // If a directory that had data is now empty, its disk may not be mounted. That cannot happen to a directory that
+    // Wherry provisioned, so such a directory is allowed to be empty.
     mustHaveFiles: hadData && metadata.annotations?.[volumeAnnotations.provisionedBy] === undefined,
   };
 }

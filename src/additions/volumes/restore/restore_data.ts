@@ -132,8 +132,8 @@ export class DataRestore {
 }
 
 /**
- * Chooses the snapshot for restoring one item under a new name. Prefers the backup that would be chosen for all data
- * that the same pods use, so that separately restored copies are consistent with each other.
+ * Chooses the snapshot for restoring one item under a new name. Prefers the backup that would be chosen for the item's
+ * whole group (all data that the same pods use), so that separately restored copies are consistent with each other.
  */
 export function dataOf({ items, contents }: SavedNamespace, item: Item): ChosenSnapshot | undefined {
   const group = items.filter((each) => each.group === item.group && isMember(each));

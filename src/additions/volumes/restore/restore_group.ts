@@ -10,7 +10,7 @@ import { unsafePathReason } from "./replace_path.ts";
 /** A volume or host path whose restored data is ready in its staging location, but has not been committed yet. */
 export interface StagedMember {
   readonly bytes: number;
-  /** Puts a hold on the member. Returns false if an interrupted restore had already left one. */
+  /** Puts a hold on the member. Returns true if the hold is new, and false if an interrupted restore had left one. */
   hold(): Promise<boolean>;
   /** Stops the pods that use the member. */
   stop(): Promise<void>;

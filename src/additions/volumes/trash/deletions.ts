@@ -17,8 +17,8 @@ import { separateDeletions } from "./repeated_deletions.ts";
 export type NodeEntry = TrashListing["entries"][number] & {
   readonly nodeName: string;
   /**
-   * Replaces the claim's UID as the key of this entry's data. Set if the claim was deleted again after a cluster
-   * restore. See `dataKeyOf`.
+   * The key of this entry's data, if that key is not the claim's UID. It is set if a cluster restore brought the claim
+   * back and the claim was then deleted again. See `dataKeyOf`.
    */
   readonly ownKey?: string;
   /** Set if the entry neither expires nor is purged under disk pressure. */
@@ -42,7 +42,8 @@ export interface Deletion {
   /** A summary of the saved API objects. Undefined if the trash has only data. */
   readonly kept: KeptSummary | undefined;
   /**
-   * The trash entries with the data. A replicated volume has one on each node that had its data, a copy or snapshots.
+   * The trash entries with the data. A replicated volume has one entry for each node that had its data, a copy of it or
+   * snapshots.
    */
   readonly entries: readonly NodeEntry[];
 }

@@ -1,6 +1,6 @@
 /**
- * Connects the trash to image volumes: the Docker volumes that store the VOLUME paths of Compose services' images (see
- * node/image_volumes).
+ * Connects the trash to the Docker volumes that store the VOLUME paths of Compose services' images. The code calls
+ * these "image volumes" (see node/image_volumes). They are unrelated to Kubernetes' `image` volume source.
  */
 
 import type { Disk } from "../../../env/disk.ts";
@@ -33,7 +33,7 @@ export function imageVolumeTrash({ trash, docker, disk, directories }: Options) 
   return async (volume: Observed<PersistentVolume>): Promise<void> => {
     const name = imageVolumeOf(volume)?.dockerVolume;
     if (name === undefined || !(await docker.exists(name))) return;
-    // Get the path from Docker, so that an edited PersistentVolume cannot make this trash another directory.
+    // Get the path from Docker, so that editing a PersistentVolume cannot send an arbitrary directory to the trash.
     await trash.put({ path: await docker.ensure(name), volume, reason: "deleted" });
   };
 }

@@ -30,10 +30,11 @@ const Summary = z.object({
   /** The objects that could not be kept, and why. */
   omitted: z.array(z.string()),
   /**
-   * `group` and `nodeName` are copied from the trash entry. Only `wherry undelete` sets them: it saves a record before
-   * it starts, so that it can be repeated after an interruption.
+   * Copied from the trash entry, and set only by `wherry undelete`. That command saves a record before it starts, so
+   * that it can be repeated after an interruption.
    */
   group: z.string().optional(),
+  /** Like `group`, copied from the trash entry and set only by `wherry undelete`. */
   nodeName: z.string().optional(),
   /** The number of Secrets that the record is split into. */
   parts: z.number(),

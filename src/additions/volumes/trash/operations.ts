@@ -16,8 +16,8 @@ import { Replacement, TrashEntry } from "./trash.ts";
 const TrashListing = z.object({
   retentionMs: z.number(),
   /**
-   * True if replaced data never expires from the trash. Absent on an older Wherry release, which also lacks
-   * `swapWithTrash`.
+   * True if the node keeps replaced data in its trash without expiry. Absent on an older Wherry release, which also
+   * lacks `swapWithTrash`.
    */
   keepsData: z.boolean().optional(),
   entries: z.array(

@@ -92,7 +92,7 @@ test("a header is rejected if its length exceeds the block", async () => {
   expect(() => reader.read(blockWithWrongLength)).toThrow(InflateError);
 });
 
-/** Builders for client frames. */
+/** Builds a client's SYN_STREAM frame. */
 const synStream = (id: number, block: Uint8Array, flags = 0) =>
   Uint8Array.from([0x80, 3, 0, 1, flags, 0, 0, block.length + 10, ...uint32(id), 0, 0, 0, 0, 0, 0, ...block]);
 const dataFrame = (id: number, payload: string, flags = 0) =>

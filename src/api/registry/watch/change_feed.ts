@@ -24,7 +24,7 @@ export class ChangeFeed implements PacedListener {
   readonly #filter: WatchFilter;
   readonly #startRevision: number;
   readonly #conversion: EventConverter | undefined;
-  /** Undefined during the constructor, in which the WatchHub may already deliver its retained events. */
+  /** Undefined while the constructor runs. The WatchHub may already deliver its retained events at that time. */
   readonly #subscription: PacedSubscription | undefined;
 
   /** The feed releases `filter` when it is cancelled. */

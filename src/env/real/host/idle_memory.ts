@@ -17,10 +17,14 @@ const checkEveryMs = 5000;
  */
 const idleCpuMs = 250;
 /**
- * The number of consecutive idle checks before memory is released. After startup the wait is short, because startup
- * code rarely runs again. Later it is longer, so that a pause in an intermittent load does not discard compiled code.
+ * The number of consecutive idle checks before memory is first released. It is low because startup code rarely runs
+ * again.
  */
 const idleChecksAfterStart = 1;
+/**
+ * The number of idle checks before later releases. It is higher, so that a brief pause in the load does not discard
+ * compiled code.
+ */
 const idleChecksAfterWork = 12;
 /** The CPU time after which there is enough garbage to be worth releasing. */
 const minWorkMs = 500;

@@ -18,8 +18,9 @@ import {
 
 /** How often the network calls `tick` of each connection. */
 export const tickMs = 500;
-/** Ticks without incoming data before a ping is sent (1 s), and before the connection is closed (3 s). */
+/** The number of ticks without incoming data before a ping is sent: 1 s. */
 const pingAfterTicks = 2;
+/** The number of ticks without incoming data before the connection is closed: 3 s. */
 const deadAfterTicks = 6;
 /** A connection is closed if no hello arrives within 5 s, or if it is not then chosen to carry data within 5 s. */
 const unusedLimitTicks = 10;

@@ -89,8 +89,8 @@ export function podTemplateWarnings({ metadata, spec }: PodOrTemplate, path: str
       const { name, securityContext } = container;
       if (securityContext?.seccompProfile === undefined)
         warnings.push(...annotationWarnings(`${containerSeccompPrefix}${name}`, seccompText));
-      // Also warn if the appArmorProfile field matches the annotation, because the field may have been copied from the
-      // annotation.
+      // Warn unless the container has an appArmorProfile field that differs from the annotation. A matching field may
+      // just have been copied from the annotation.
       const annotatedProfile = profileOfAnnotation(annotations[appArmorAnnotationPrefix + name] ?? "");
       if (
         securityContext?.appArmorProfile === undefined ||

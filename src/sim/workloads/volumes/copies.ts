@@ -178,7 +178,8 @@ export class Copies {
     const stored = (await this.storedCopies()).filter(({ path }) => path.includes(copy.name));
     const onNode = stored.filter(({ node }) => node === copy.node);
     const versions = versionsOf(copy.volume, onNode);
-    // Also accept the new holder's data, because the history learns of a promotion only when a pod starts there.
+    // Also accept the new holder's data, because `app.history` learns of a promotion only when a pod starts on the new
+    // holder.
     const promoted = stored.filter(
       ({ node, path }) => node === copy.holder && node !== app.node && path.includes(`/volumes/${copy.name}/data/`),
     );

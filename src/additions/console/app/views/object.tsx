@@ -12,6 +12,7 @@ import { Editor, parseDraft } from "./lazy_editor.ts";
 import { KeysForm } from "./settings/keys_form.tsx";
 
 interface ObjectProps {
+  /** The group and version, such as "apps/v1" or "v1". */
   readonly group: string;
   readonly plural: string;
   readonly namespace: string;
