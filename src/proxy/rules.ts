@@ -212,6 +212,7 @@ function portListeners(
   return listeners;
 }
 
+/** Whether a Wherry server listens on the port `name`, such as "6443/TCP". */
 const isServerPort = (name: string, { serverPorts = [], recordedServerPorts }: RuleOptions) =>
   recordedServerPorts?.has(name) === true || serverPorts.some((port) => portName({ port }) === name);
 

@@ -49,8 +49,8 @@ export class Recovery {
   #heldMessages: Message[] = [];
 
   /**
-   * `electionTicks` is how long to wait for responses. `hasPromised` is false if this member is still in term 0. Such a
-   * member has never voted or acknowledged anything (§3.4), so it needs no recovery.
+   * `electionTicks` is how long to wait for responses. A member that is still in term 0 has never voted or acknowledged
+   * anything (§3.4), so it needs no recovery.
    */
   constructor(random: () => number, electionTicks: number, hasPromised: boolean) {
     this.context = hasPromised ? 1 + Math.floor(random() * 2 ** 48) : 0;

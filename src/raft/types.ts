@@ -134,7 +134,9 @@ export type Message = Envelope &
         readonly context: number;
         /** The sender's vote in its current term. */
         readonly vote: MemberId;
-        /** A witness reports its last acknowledged entry here and in `commit`. */
+        /**
+         * The index of the sender's last entry. A witness reports its last acknowledged entry, here and in `commit`.
+         */
         readonly lastIndex: number;
         readonly lastTerm: number;
         readonly commit: number;
@@ -162,7 +164,7 @@ export type Message = Envelope &
  * - Respond to each of the `readStates` when its index is applied.
  */
 export interface Ready {
-  /** Set whenever something must be written. It is small, so every write includes it. */
+  /** Set in every batch that has anything to write, even if it is unchanged, because it is small. */
   readonly hardState: HardState | undefined;
   readonly entries: readonly Entry[];
   readonly snapshot: SnapshotMeta | undefined;

@@ -11,7 +11,7 @@ export const maxContextEntries = 200_000;
  * API's 60-second deadline.
  */
 export const pieceBytes = 512 * 1024;
-/** The maximum size of a request to either route. */
+/** The maximum size of a request to a build route. */
 export const maxRequestBytes = 1_000_000;
 
 /**
@@ -49,7 +49,7 @@ export const BuildSpec = z.strictObject({
       error: `must have at most ${maxSecretLines} lines together`,
     })
     .default({}),
-  /** The additional contexts. The files of a context without an image are in the upload, under `contextDirectory`. */
+  /** The additional contexts. If a context has no `image`, its files are in the upload, under `contextDirectory`. */
   contexts: z
     .array(z.strictObject({ name: imageReference, image: imageReference.optional() }))
     .max(32)

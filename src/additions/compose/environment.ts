@@ -1,5 +1,5 @@
 /** A service's environment. Values from `.env`, `env_file` and the shell go into a Secret, not into the workload. */
-// Use the default import, because the simulator can replace scrypt only on the default export.
+// This module uses the default import of node:crypto, because the simulator can replace scrypt only on that export.
 import crypto from "node:crypto";
 import { ComposeError } from "./compose_error.ts";
 import { type Context, environmentLabel, hiddenArgumentPrefix } from "./context.ts";

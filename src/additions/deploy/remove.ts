@@ -42,8 +42,8 @@ export async function applyRemoval(
 }
 
 /**
- * Returns the deployments whose record or saved files are removed. Their releases must be deleted too, because they
- * contain the same values.
+ * Returns the deployments whose record or saved files are removed. Their releases (the deploy history) must be deleted
+ * too, because the releases contain copies of the same values.
  */
 function forgottenDeployments({ plan }: CheckedPlan, request: RemovalRequest): DeploymentId[] {
   const { namespace, project, forgets, workloads, keepsAttached } = request;

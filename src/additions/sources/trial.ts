@@ -24,7 +24,7 @@ import type { LiveWorkload } from "./workloads.ts";
 const minTrialMs = 60_000;
 const workloadKinds: readonly string[] = ["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "Pod"];
 
-/** The workloads of an open trial, together with those that a new commit changes. */
+/** Returns the workloads to monitor: those of the unfinished trial, if any, and those that the new commit changes. */
 export function watchedWorkloads(
   previousWorkloads: readonly SourceObject[],
   changes: readonly Change[],
@@ -163,6 +163,6 @@ function startedContainerNames(pod: AnyObject): string[] {
     .map((status) => String(fieldOf(status, "name")));
 }
 
-/** A sidecar does not count, because it is not a one-shot step. */
+/** Whether the container is an init container that runs to completion. Sidecars are excluded. */
 const isInitContainer = (pod: AnyObject, name: string): boolean =>
   listAt(pod, "spec", "initContainers").some((one) => fieldOf(one, "name") === name && !fieldOf(one, "restartPolicy"));

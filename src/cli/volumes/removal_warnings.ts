@@ -14,8 +14,8 @@ export interface RemainingCopy {
 }
 
 /**
- * The warning for volumes with automatic failover. A removed node cannot renew the volumes' leases, so the pods that
- * use them are frozen.
+ * The warning for volumes with automatic failover. These volumes accept writes only while their node renews a lease. A
+ * removed node cannot renew it, so the pods that use them are frozen.
  */
 export const freezeNote = "Its pods there freeze";
 

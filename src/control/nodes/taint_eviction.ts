@@ -44,7 +44,7 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
   const queue = new WorkQueue(clock);
   /** When each NoExecute taint was first seen, by node name and then by taint. */
   const taintFirstSeenMs = new Map<string, Map<string, number>>();
-  /** The pods that are due for eviction, by UID, with the time at which each was first seen on the tainted node. */
+  /** The pods that are waiting to be evicted, by UID. The value is when the pod was first seen on the tainted node. */
   const pendingEvictions = new Map<string, number>();
   const nameOf = ({ key, value = "" }: DeepReadonly<Taint>) => `${key}=${value}`;
 

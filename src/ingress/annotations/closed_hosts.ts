@@ -103,8 +103,8 @@ function hostWideRestrictions({ metadata: { annotations = {} } }: Observed<Ingre
   const isMaster = annotations["nginx.org/mergeable-ingress-type"]?.trim() === "master";
   return restrictions.flatMap(({ key }) => {
     const { scope, implemented } = classify(key) ?? {};
-    // An unsupported annotation may change how paths match. It is then unknown which paths another access-control
-    // annotation protects, so any route of the host might serve them.
+    // An unsupported annotation may change how paths match. If the Ingress has another access-control annotation, the
+    // paths that it protects are then unknown, and any route of the host might serve them.
     const hidesRestrictedPaths = scope === "paths" && restrictions.length > 1;
     return scope === "host" || hidesRestrictedPaths || (isMaster && !implemented) ? [key] : [];
   });

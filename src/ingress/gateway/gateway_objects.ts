@@ -42,7 +42,7 @@ export interface GatewayObjects extends ServiceObjects {
    * This affects only statuses.
    */
   readonly outdatedNodes?: readonly string[];
-  /** If true, Gateways are served only through their Services, and not on the listeners' ports of the nodes. */
+  /** If true, Gateways are served only through their Services. The nodes do not open the listeners' ports. */
   readonly hasAddressPool?: boolean;
   configMap?(namespace: string, name: string): Observed<ConfigMap> | undefined;
   readonly grants: readonly Observed<ReferenceGrant>[];

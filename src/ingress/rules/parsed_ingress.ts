@@ -82,7 +82,7 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
 
 export const withoutTrailingSlash = (path: string) => path.replace(/(?<=.)\/+$/, "");
 
-/** Returns a key that is equal for conflicting rules. For Prefix paths, "/foo/" equals "/foo". */
+/** Returns a key that conflicting rules have in common. For Prefix paths, "/foo/" equals "/foo". */
 export function locationKey({ host, path, type }: Pick<Rule, "host" | "path" | "type">): string {
   if (type === "Exact" || type === "Default") return `${host} ${type} ${path}`;
   return `${host} Prefix ${type === "Prefix" ? withoutTrailingSlash(path) : path}`;

@@ -91,7 +91,7 @@ export type ReplicaState = (typeof replicaStates)[number];
 
 const ReplicaRecord = z.object({
   version: z.literal(1),
-  /** Incremented on every change, so that a state that was left and entered again can be told from the earlier one. */
+  /** Incremented on every change, so that two records differ even if the volume has returned to an earlier state. */
   sequence: z.int(),
   /** Increases whenever the holder changes. Each epoch has at most one holder. */
   epoch: z.int().check(z.positive()),

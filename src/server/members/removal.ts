@@ -20,8 +20,8 @@ const singleMemberCheckEveryMs = 5000;
  */
 const requiredChecks = 10;
 /**
- * The number of checks once this member has applied its removal from the Raft log. The remaining delay lets this server
- * respond to the removal request before it exits.
+ * The number of checks that confirm a removal after this member has applied it from the Raft log. The short delay lets
+ * this server respond to the removal request before it exits.
  */
 const requiredChecksOnceApplied = 2;
 
@@ -33,8 +33,8 @@ export async function untilRemoved(
 ): Promise<boolean> {
   let checks = 0;
   while (checks < (member.hasAppliedRemoval() ? requiredChecksOnceApplied : requiredChecks)) {
-    // Once a removal is suspected, sleep for a full interval. The next aligned tick could come sooner after a late
-    // check.
+    // Once a removal is suspected, sleep for a full interval. Waiting for the next aligned tick would shorten the
+    // interval if the last check ran late.
     if (checks > 0) await sleep(clock, checkEveryMs, signal);
     else
       await nextAlignedTick(clock, member.connections().length > 0 ? checkEveryMs : singleMemberCheckEveryMs, signal);

@@ -14,7 +14,7 @@ export class SimDockerVolumes implements DockerVolumes {
   readonly #files: SimPodFiles;
   readonly #volumePathOf: (image: string) => string | undefined;
 
-  /** `volumeOf` returns the path of an image's VOLUME instruction. */
+  /** `volumePathOf` returns the path of an image's VOLUME instruction. */
   constructor(engine: SimDocker, files: SimPodFiles, volumeOf: (image: string) => string | undefined) {
     this.#engine = engine;
     this.#files = files;

@@ -58,25 +58,28 @@ scenario("compose run publishes no ports of a service that has only internal net
   expect(await shop.must("get pods -n shop -o json")).not.toContain("hostPort");
 });
 
-scenario("up and start report an image volume that was removed outside Wherry", async (shop, cluster) => {
-  await cluster.checkOut(checkout, composeFile(service("db", { image: imageName("store:1") }), service("web")));
-  await shop.must("compose up -d");
-  for (const [stop, start] of [
-    ["down", "up -d"],
-    ["stop", "start"],
-    ["stop", "up -d"],
-  ])
-    for (const isPruned of [true, false]) {
-      await shop.must(`compose ${stop}`);
-      const { metadata } = JSON.parse(await shop.must("get pv -o json")).items[0];
-      const { dockerVolume } = JSON.parse(metadata.annotations[imageVolumeKey]);
-      const docker = cluster.node.dockerVolumes;
-      await (isPruned ? docker?.remove(dockerVolume) : docker?.ensure(dockerVolume));
-      const output = await shop.must(`compose ${start}`);
-      expect([start, output.match(/\w+ has lost data/g)]).toEqual([start, isPruned ? ["db has lost data"] : null]);
-      expect(output).not.toContain("gets its earlier");
-    }
-});
+scenario(
+  "up and start report it if a volume that the image declares was removed outside Wherry",
+  async (shop, cluster) => {
+    await cluster.checkOut(checkout, composeFile(service("db", { image: imageName("store:1") }), service("web")));
+    await shop.must("compose up -d");
+    for (const [stop, start] of [
+      ["down", "up -d"],
+      ["stop", "start"],
+      ["stop", "up -d"],
+    ])
+      for (const isPruned of [true, false]) {
+        await shop.must(`compose ${stop}`);
+        const { metadata } = JSON.parse(await shop.must("get pv -o json")).items[0];
+        const { dockerVolume } = JSON.parse(metadata.annotations[imageVolumeKey]);
+        const docker = cluster.node.dockerVolumes;
+        await (isPruned ? docker?.remove(dockerVolume) : docker?.ensure(dockerVolume));
+        const output = await shop.must(`compose ${start}`);
+        expect([start, output.match(/\w+ has lost data/g)]).toEqual([start, isPruned ? ["db has lost data"] : null]);
+        expect(output).not.toContain("gets its earlier");
+      }
+  },
+);
 
 scenario("compose up -V keeps the Service object", async (shop, cluster) => {
   await cluster.checkOut(checkout, composeFile(service("db", { volumes: ["/data"] })));

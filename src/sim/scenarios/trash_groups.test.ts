@@ -238,7 +238,7 @@ test("deleted data can be undeleted after a restore has reused the name of its v
     }
   }));
 
-test("an undeleted image volume replaces the running service's volume, and an undelete undoes a project's restore as a whole", () =>
+test("an undeleted anonymous volume replaces the running service's volume, and an undelete undoes a project's restore as a whole", () =>
   simulate(1, async (sim) => {
     const { wherry, attempt, install, remove, write, sees, volumes, trash, complete } = await boot(sim, 1, {
       hasDocker: true,
@@ -324,7 +324,7 @@ test("if the holder is lost, the standby's copy is kept and can be undeleted", (
     await sees("one", "n2");
   }));
 
-test("a move includes a workload's local, image and replicated volumes, or changes nothing", () =>
+test("a move includes a workload's local, anonymous and replicated volumes, or changes nothing", () =>
   simulate(1, async (sim) => {
     const shop = await boot(sim, 3, { hasDocker: true });
     const { wherry, attempt, install, apply, sees, volumes, protectedOn, complete, clock } = shop;
@@ -553,7 +553,7 @@ describe.each(Object.entries(lostEntriesByEvent))("after %s, a cluster restore o
       }),
   );
 
-  test("makes an undelete fail if the deleted data was in a trash that was unmounted during the restore", () =>
+  test("makes an undelete fail if the data's trash directory was unmounted during the restore", () =>
     simulate(1, async (sim) => {
       const shop = await boot(sim, 1);
       const { nodes, complete, attempt, wherry, apply, write, remove, sees } = shop;

@@ -117,7 +117,7 @@ async function buildOnNode(
   throw buildFailed("BuilderFailed", `the node ${node} returned an invalid image name`);
 }
 
-/** Copies the image to the servers, because all nodes fetch missing images from there. */
+/** Copies the image to the servers, because nodes fetch missing images from the servers. */
 async function copyToServers(
   { caller, serverNames }: CoordinatorOptions,
   { signal, send }: BuildRun,
@@ -160,6 +160,7 @@ async function recordImageAndPruneOld(
   image: string,
   nodes: readonly Observed<Node>[],
 ): Promise<void> {
+  /** Removes the images from the nodes. Returns the ones that no node has any more. */
   const remove = async (images: readonly string[]) => {
     const calls = callAll(
       caller,

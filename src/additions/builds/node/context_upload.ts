@@ -1,4 +1,4 @@
-/** Joins the uploaded pieces of a context into a stream. */
+/** Joins the uploaded pieces of a build context into a stream. */
 import { gunzipSync } from "node:zlib";
 import type { Clock } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";

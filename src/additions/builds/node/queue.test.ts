@@ -113,7 +113,7 @@ test("runs builds one at a time, in order of arrival", async () => {
   for (const build of builds) expect(await build.reason()).toBe("Built");
 });
 
-test("a key cancels running and queued builds, but only in its own namespace", async () => {
+test("a new build cancels running and queued builds with the same key, but only in its own namespace", async () => {
   const first = start("first", { key: "web" });
   await untilRunning("first");
   const foreign = start("foreign", { key: "web", namespace: "bank" });
@@ -146,7 +146,7 @@ test("a stalled upload blocks the queue for only a minute", async () => {
   expect(clock.monotonicMs() - startedMs).toBe(60_000);
 });
 
-test("accepts a context only from the user and namespace of the build", async () => {
+test("accepts a build context only from the build's own user and namespace", async () => {
   const build = start("web", { uploads: false });
   await clock.advance(1000);
   for (const sender of [{ user: "bob" }, { namespace: "bank" }, { id: "other" }])
@@ -171,7 +171,7 @@ test("stops a build that fills the disk, and deletes its cache", async () => {
   expect([...caches]).toEqual([]);
 });
 
-test("deletes a cache with which the builder cannot start", async () => {
+test("deletes the cache if the builder cannot start with it", async () => {
   isCacheDamaged = true;
   expect(await start("web").reason()).toBe("BuilderFailed");
   expect([...caches]).toEqual([]);

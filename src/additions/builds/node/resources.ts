@@ -16,9 +16,9 @@ export interface NodeResources {
   readonly thresholds: readonly Threshold[];
   readonly memoryBytes: number;
   readonly availableMemoryBytes: number;
-  /** The file system of the data directory, which has the cache. */
+  /** The file system of the data directory, which holds the build cache. */
   readonly nodefs: FileSystemStats | undefined;
-  /** The file system of Docker's images, which has the context and the result. */
+  /** The file system of Docker's images, which holds the build context and the built image. */
   readonly imagefs: FileSystemStats | undefined;
 }
 
@@ -38,7 +38,10 @@ export interface MemoryLimit {
   readonly isLowered: boolean;
 }
 
-/** `configuredBytes` defaults to half of the node's memory. */
+/**
+ * Returns a build's memory limit: `configuredBytes` (default: half of the node's memory), or less if the node does not
+ * have that much free.
+ */
 export function memoryLimitOf(node: NodeResources, configuredBytes: number | undefined): MemoryLimit {
   const wanted = configuredBytes ?? node.memoryBytes / 2;
   // Subtract the margin a second time, so that a build reaches its own limit before the node has to stop it.

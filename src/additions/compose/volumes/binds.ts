@@ -41,7 +41,8 @@ export async function mountBind(
   if (localSource === undefined && inlineContent !== undefined) {
     const file = { path: "", mode: inlineContent.startsWith("#!") ? 0o700 : 0o600, bytes: Buffer.from(inlineContent) };
     collector.report(volume, identity, { type: "copy" });
-    // The text may contain the values of variables, so the file has a private mode, which stores it in a Secret.
+    // The inline content may contain the values of variables. Give the file a private mode, so that `filesToObject`
+    // stores it in a Secret.
     return collector.addCopy(
       filesToObject(context, copiedFilesObjectName(context, source), collector.nextVolumeName(), [file]),
       target,

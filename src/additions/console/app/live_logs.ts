@@ -77,8 +77,8 @@ export class LiveLogs {
         this.#onLine(label, text, Date.parse(time));
       }
     };
-    // The restart count when the current log was last read to its end, and when the previous container's log was last
-    // read. A log is not read again if these show that it has no new lines.
+    // The container's restart count at the last complete read of the current log, and at the last read of the previous
+    // container's log. A stopped container's log is read again only after the count has changed.
     let [restartsAtCurrentRead, restartsAtPreviousRead] = [-1, 0];
     let lastError = "";
     while (!signal.aborted) {

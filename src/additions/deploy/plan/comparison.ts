@@ -89,7 +89,8 @@ export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChang
   const removedServices = previousServices.filter(
     (one) => !all.some(({ next }) => isSame(one, next)) && !isDeclared(bundle, one.name),
   );
-  // A service may be renamed back to a name that the record still has.
+  // A service that exists only as a removed entry in the record counts as new, because another service may have been
+  // renamed back to its name.
   const existedBefore = ({ manifest, next }: (typeof all)[number]) =>
     previousServices.some(
       (one) => isSame(one, next) && (!one.isRemoved || objects.some((live) => targetKey(live) === targetKey(manifest))),

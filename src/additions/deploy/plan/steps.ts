@@ -14,8 +14,8 @@ import { backendNames, selects } from "./usage.ts";
 export type Deletion = Extract<Step, { readonly type: "delete" }>;
 
 /**
- * Returns all steps of the deploy in execution order. `removals` lists the deletions that were found safe. `blocking`
- * lists the objects that hold data or ports that the new workloads need.
+ * Returns all steps of the deploy in execution order. `removals` lists the deletions that are safe to perform.
+ * `blocking` lists the existing objects whose data or ports the new workloads need.
  */
 export function orderedSteps(
   comparison: Comparison,

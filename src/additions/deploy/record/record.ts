@@ -49,8 +49,8 @@ export const RecordedMount = z.extend(Mount, {
   /** True if the mount is a single file on the host. */
   isFile: z.optional(z.boolean()),
   /**
-   * True if the volume is populated from the image when empty. Only Docker volumes are populated, so this rules out a
-   * bind mount.
+   * True if the volume is populated from the image when empty. Docker never populates bind mounts, so such a mount is a
+   * volume.
    */
   isFilled: z.optional(z.boolean()),
 });

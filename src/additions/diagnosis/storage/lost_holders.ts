@@ -59,6 +59,8 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
     const reportOf = (node: string) => nodeStorage.find((report) => report.node === node)?.copies;
     // Check every node's report, because the volume's replication record names only the current standby. A former
     // standby may have the newest or the only complete copy.
+    // "ageMs" is the age of a copy from the same instant as the workload's other volumes. "ownAgeMs" is the age of this
+    // volume's newest copy.
     const ageOn = (node: string, age: "ageMs" | "ownAgeMs") => {
       const report = reportOf(node);
       if (report !== undefined) return report.find((copy) => copy.volume === volume.metadata.name)?.[age];

@@ -49,8 +49,8 @@ export interface NodeBackupEffects extends GroupEffects {
 export class NodeBackup {
   readonly #effects: NodeBackupEffects;
   /**
-   * Each of these two locks admits one restic process, which limits restic's memory use on the node. A long-running
-   * dump moves to the second lock, so that it does not block other jobs.
+   * Each of these two locks allows one restic process at a time, which limits restic's memory use on the node. A
+   * long-running dump moves to `#slowDumpLock`, so that it does not block other jobs.
    */
   readonly #resticLock = new Mutex();
   readonly #slowDumpLock = new Mutex();

@@ -24,8 +24,8 @@ export interface ExpectedPod extends Workload {
 }
 
 /**
- * The stages of a volume's move to the target node, in order of arrival. "leaving" means that no move to the target
- * node has started yet.
+ * The stages of a volume's move to the target node, in order of arrival. A "leaving" volume has not started to move
+ * there yet.
  */
 const stages = { arrived: 0, moving: 1, leaving: 2 };
 

@@ -17,7 +17,7 @@ export interface QuotaInput {
 }
 
 /**
- * Whether the quota must be larger than the volume's size. A volume that is at most half full needs no slack, because a
+ * Whether the quota must be larger than the volume's size. It need not be if the volume is at most half full, because a
  * second copy of all its files still fits.
  */
 export const needsSlack = (sizeBytes: number, referencedBytes: number): boolean => referencedBytes > sizeBytes / 2;

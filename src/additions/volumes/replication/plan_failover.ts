@@ -2,8 +2,8 @@
  * Plans failovers and user-requested promotions of replicated volumes. These functions do no I/O.
  *
  * Volumes that the same pods use fail over together, as a group. The holder is the node that serves them, and the
- * standby stores their copy. A promotion makes another node the holder. Fencing comes first: it is a wait that ensures
- * that the old holder has stopped writing.
+ * standby stores their copy. A promotion makes another node the holder. Before a promotion, the old holder is fenced:
+ * the planner waits until it must have stopped writing.
  */
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import { fencingMs, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";

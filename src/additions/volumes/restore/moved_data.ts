@@ -27,9 +27,10 @@ const isReady = ({ status }: Observed<Node>) =>
 type Context = VolumeCluster & { readonly signal: AbortSignal };
 
 /**
- * Searches the ready nodes for unowned data that may be a newer version of this volume, and returns each match as "PATH
- * on NODE". Directories are matched by name. Every unowned replicated volume counts as a match, because a node does not
- * record which PVC it belonged to. `restoredVolumes` are restored together with this volume, and have their new paths.
+ * Searches the ready nodes for data that no PersistentVolume owns and that may be a newer version of this volume.
+ * Returns each match as "PATH on NODE". Directories are matched by name. Every unowned replicated volume matches,
+ * because a node does not record its PVC. `restoredVolumes` are the volumes that are being restored with this one;
+ * their new paths count as owned.
  */
 export async function findNewerData(
   context: Context,
@@ -91,7 +92,10 @@ export async function findTrashedData(context: Context, { volume, snapshot }: Pe
     .filter(({ trashedAtMs, isEmpty }) => trashedAtMs > savedMs && !isEmpty);
 }
 
-/** Identifies a claim across deletions. An image volume's claim gets a new name each time that it is created. */
+/**
+ * Identifies a claim across deletions. The claim for a volume that an image declares (VOLUME) gets a new name each
+ * time, so it is identified by its project, service and path.
+ */
 function identityOf(volume: Volume): string {
   const { namespace, name } = volume.spec.claimRef ?? {};
   const image = name ? imageVolumeOf(volume) : undefined;

@@ -1,6 +1,6 @@
 /**
  * After a cluster restore, records the restored backup as the last successful one. The restored cluster store lacks
- * that result, because it was saved before the backup finished.
+ * that result, because the store was saved before the backup finished.
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -43,8 +43,9 @@ export async function recordRestoredBackup(client: Client, plan: ClusterPlan): P
 }
 
 /**
- * Returns the new backup status of a volume or path, or undefined to leave it unchanged. A warning leaves it unchanged:
- * the restored data is then either inconsistent, or from an older backup that is already recorded.
+ * Returns the new backup status of a volume or path, or undefined to leave it unchanged. The status stays unchanged if
+ * the restore has warnings, because the data is then either inconsistent or from an older backup that is already
+ * recorded.
  */
 function statusOf(
   { repository }: ClusterPlan,

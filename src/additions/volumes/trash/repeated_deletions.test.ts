@@ -7,8 +7,8 @@ import { poolStorage, TrashEntry } from "./trash.ts";
 const minuteMs = 60_000;
 
 /**
- * Builds a trash entry. An ID that starts with "a" is the holder's data, and one with "b" is a standby's copy. Times
- * are in minutes.
+ * Builds a trash entry of a replicated volume. An ID that starts with "a" is data from the holder (the node that served
+ * the volume). An ID that starts with "b" is a standby's copy. Times are in minutes.
  */
 const entry = (id: string, releasedMinute: number, trashedMinute = releasedMinute) =>
   TrashEntry.parse({
@@ -42,7 +42,7 @@ test.each([
   expect(separateDeletions(entries, records).map(dataKeyOf)).toEqual(keys);
 });
 
-test("the holder's entry counts as having a standby's data only if it is from the same deletion", () => {
+test("the holder's entry covers a standby's copy only if the two are from the same deletion", () => {
   expect(holderStateOf(entry("b1", 10), [entry("a2", 50)])).toBe("responds");
   expect(holderStateOf(entry("b1", 10), [entry("a1", 10)])).toBe("has the data");
 });

@@ -17,6 +17,7 @@ interface StatusMetadataRule {
 
 const changesAll: StatusMetadataRule = { reset: [], unowned: [] };
 const changesNone: StatusMetadataRule = { reset: writableMetadata, unowned: writableMetadata };
+/** The write changes no metadata, but managedFields still attributes the fields to the writer. */
 const changesNoneButOwns: StatusMetadataRule = { reset: writableMetadata, unowned: [] };
 
 /**

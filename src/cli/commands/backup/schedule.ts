@@ -150,7 +150,8 @@ async function checkedBucketAccess(cli: Cli, to: string, previous: BackupSchedul
   const specified = await s3AccessOf(cli);
   const { AWS_REGION, AWS_DEFAULT_REGION, AWS_S3_ADDRESSING_STYLE } = cli.env.environment;
   const storedAccess = previous?.s3?.endpoint === specified?.endpoint ? previous?.s3 : undefined;
-  // `specified` fills unset variables with defaults. For those variables, prefer the schedule's stored settings.
+  // The settings from the environment have defaults for unset variables. Prefer the schedule's stored settings to those
+  // defaults.
   const access = specified && {
     ...specified,
     region: AWS_REGION || AWS_DEFAULT_REGION ? specified.region : (storedAccess?.region ?? specified.region),

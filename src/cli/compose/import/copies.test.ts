@@ -38,7 +38,7 @@ test("copies a shared volume once, and does not copy a bind mount", async () => 
   });
 });
 
-test("copies each replica's image volume, even if the service runs in another service's pod", async () => {
+test("copies each replica's anonymous volume, even if the service runs in another service's pod", async () => {
   const text = "services: {my_db: {image: x}, side: {image: x, network_mode: 'service:my_db'}}";
   const { copies } = await plan(text, `my_db 2 ${firstVolumeId} /db`, `side 2 ${secondVolumeId} /db`);
   expect(copies.map(({ to }) => to)).toEqual([

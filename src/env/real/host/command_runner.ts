@@ -19,9 +19,9 @@ export const realCommandRunner: CommandRunner = {
       child.on("error", (cause) => reject(new Error(`Cannot run ${program}: is it installed here?`, { cause })));
       child.on("close", (code) => resolve({ code: code ?? 1, errors: stderrTail.trim() }));
     });
-    // Avoid an unhandled rejection. A broken input pipe is also ignored below, because the exit code and standard error
-    // explain why the command exited.
+    // Avoid an unhandled rejection.
     ended.catch(() => undefined);
+    // Ignore a broken input pipe, because the exit code and standard error explain why the command exited.
     if (input !== undefined && child.stdin !== null)
       pipeline(Readable.from(input, { objectMode: false }), child.stdin).catch(() => child.stdin?.destroy());
     // If the spawn failed, make reading the output throw the cause instead of returning nothing.

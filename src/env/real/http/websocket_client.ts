@@ -16,8 +16,8 @@ export const realWebSocketClient: WebSocketClient = {
   async connect(url, options) {
     const { protocols, headers = {}, tls = {} } = options;
     const headerEntries = Object.entries(headers).map(([name, value]) => [name, toNodeHeader(value)] as const);
-    // Bun's client joins repeated headers with commas, which would merge two impersonated groups into one. Use Wherry's
-    // own upgrade code in that case.
+    // Use Wherry's own upgrade code if a header is repeated on Bun. Bun's client joins the values with commas, which
+    // would merge two impersonated groups into one.
     const repeatsHeader = "Bun" in globalThis && headerEntries.some(([, value]) => Array.isArray(value));
     if (repeatsHeader || tls.serverName !== undefined)
       return (await import("./websocket_upgrade.ts")).connectWebSocketViaRelay(url, options);

@@ -166,7 +166,7 @@ export class PodRoutes {
     try {
       await runOrThrow("wg", ["syncconf", device, "/dev/stdin"], config);
     } catch (error) {
-      // Omit the cause, because it may quote the private key.
+      // Do not include the original error, because it may quote the private key.
       if (error instanceof Error && error.message.startsWith("Cannot run"))
         throw new Error("the wg command is missing: install the package wireguard-tools");
       throw new Error("wg rejected this node's configuration");

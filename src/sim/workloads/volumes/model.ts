@@ -1,6 +1,6 @@
 /**
- * The state of one randomized volume test, the checks that follow each step, and the waits that its operations share.
- * The holder is the node with a volume's primary copy, and the standby is the node with its replica.
+ * The state of one randomized volume test, the checks that follow each step, and shared functions for waiting. The
+ * holder is the node with a volume's primary copy, and the standby is the node with its replica.
  */
 import type { CommandResult } from "../../command_line.ts";
 import { App } from "./app.ts";

@@ -23,8 +23,8 @@ export interface IsolatedReaderOptions {
 
 const memoryCheckMs = 20;
 /**
- * The maximum size of the child's output. It exceeds the limit on objects, because it also contains the line numbers of
- * their fields.
+ * The maximum size of the child's output. It is larger than `limits.objectBytes`, because the output also contains the
+ * line numbers of the objects' fields.
  */
 const maxOutputBytes = 3 * limits.objectBytes;
 const advice = "Look for a cycle in extends or include, and for aliases or variables that repeat each other";

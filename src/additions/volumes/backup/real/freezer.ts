@@ -23,8 +23,8 @@ export interface FreezerOptions {
 const guardMarginSeconds = 10;
 const thawAttempts = 3;
 /**
- * How long to remember when a container was thawed, for `wasPausedSince`. This is longer than any container probe
- * takes.
+ * How long to remember the time at which a container was thawed, for `wasPausedSince`. No container probe runs this
+ * long.
  */
 const thawHistoryMs = 3_600_000;
 /**

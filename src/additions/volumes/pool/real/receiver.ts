@@ -22,6 +22,7 @@ export class Receiver {
   readonly #subvolumes: Subvolumes;
   readonly #space: PoolSpaceManager;
   readonly #scrubber: Scrubber;
+  /** Whether the installed btrfs tools can receive holes (the unallocated ranges of sparse files). */
   #canReceiveHoles = false;
 
   constructor(subvolumes: Subvolumes, space: PoolSpaceManager, scrubber: Scrubber) {

@@ -39,7 +39,9 @@ export interface NodePathsOptions {
   readonly trash: Pick<Trash, "put" | "list">;
   /** Wherry's and Docker's own directories. A restore writes nothing inside them. */
   readonly ownDirectories: () => Promise<readonly string[]>;
+  /** Finds the pods that use the path. `running` names one that may be running. */
   readonly findUse: (path: string) => Promise<{ podUids: string[]; running?: string | undefined }>;
+  /** Whether the path has a hold, which keeps pods that use it from starting during a restore. */
   readonly isHeld: (path: string) => Promise<boolean>;
   readonly clock: Clock;
   readonly random: Random;

@@ -92,7 +92,10 @@ export type PeerCertificate =
   /** "untrusted" means that the chain does not lead to the CA. `reason` is OpenSSL's message for the error. */
   | { readonly status: "untrusted" | "invalid"; readonly certificate: X509Certificate; readonly reason: string };
 
-/** The certificates for one host's handshakes. Wires cache TLS contexts by the identity of both objects. */
+/**
+ * The certificates for one host's handshakes. Wires cache TLS contexts by the object identity of `pair` and
+ * `clientTrust`.
+ */
 export interface TlsHost {
   readonly pair: KeyPair;
   readonly clientTrust: ClientTrust | undefined;
