@@ -192,10 +192,7 @@ export function escapeName(name: string): string | undefined {
   return keywords.has(name) ? `__${name}__` : name.replace(/__|[./-]/g, (found) => escapes[found] ?? found);
 }
 
-/**
- * Returns the size bounds for estimating the cost of an expression whose `self` and `oldSelf` have the type
- * `isResourceRoot`.
- */
+/** Returns the size bounds for estimating the cost of an expression whose `self` and `oldSelf` have the type `root`. */
 export function sizesOf(root: SchemaType): Sizes {
   return ([, ...path]): SizeEstimate | undefined => {
     let node: SchemaType | undefined = root;

@@ -15,8 +15,8 @@ export class SessionCookie {
   readonly #random: Random;
 
   constructor(options: CookieKeyOptions) {
-    // `purpose` differs from that of earlier releases, so that they derive another key and cannot decrypt this cookie.
-    // Otherwise they would accept it without its session key.
+    // Earlier releases would accept this cookie without its session key. To prevent that, `purpose` differs from
+    // theirs, so they derive another encryption key and cannot decrypt the cookie.
     const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, content: Session };
     this.#cookie = new EncryptedCookie({ ...spec, name: "__Host-wherry", sameSite: "Strict" }, options);
     this.#random = options.random;

@@ -20,7 +20,9 @@ import { isWorkload } from "./record/workloads.ts";
 import { type ReleaseOrigin, ReleaseRecorder } from "./releases/recorder.ts";
 
 export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions, "onRecorded"> {
-  /** Records the deploy as a release. Unnamed manifests have no releases. */
+  /**
+   * If set, the deploy is recorded as a release with this origin. A set of manifests without a name has no releases.
+   */
   readonly release?: ReleaseOrigin | undefined;
   /**
    * Called after the first checks have passed, before anything is written. The `mustRecreate` option is evaluated again
@@ -119,8 +121,8 @@ async function checkAndExecute(
     const changed = [...checked.decisions].flatMap(([step, { action }]) =>
       step.type === "apply" && action !== "unchanged" ? keyOf(refOf(step.manifest)) : [],
     );
-    // Use each object's last manifest, because a plan can apply it twice. A project's published ports are checked with
-    // its services instead.
+    // A plan can apply an object twice, so use each object's last manifest. Skip a project's published ports, because
+    // `reportServices` checks them.
     const lastManifestByKey = new Map(manifestsOf(checked).map((one) => [keyOf(refOf(one)), one]));
     const exposedObjects = [...lastManifestByKey.values()].filter((one) => !(isProject && isPublished(one)));
     await Promise.all([

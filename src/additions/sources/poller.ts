@@ -110,7 +110,8 @@ export class Poller {
     let nextPollMs = clock.monotonicMs();
     let progressChecks = 0;
     while (!signal.aborted) {
-      // Use a separate signal per iteration, so that aborting it frees the signals that requests derived from it.
+      // Give each iteration its own signal. Aborting it afterwards frees the signals that the iteration's requests
+      // derived from it.
       const poll = abortedWith(signal);
       const isDue = nextPollMs <= clock.monotonicMs();
       const error = await sync[isDue ? "poll" : "follow"](source, poll.signal).then(() => "", describeError);

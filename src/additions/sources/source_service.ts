@@ -257,8 +257,8 @@ export class SourceService {
       const sourceHazards =
         source === undefined ? unrecordedOwnerHazards(bundle, others) : switchHazards(source.status.deployment, bundle);
       requireNoProblems(previewResult, sourceHazards);
-      // If the change does not affect the deployed objects, ignore the commit's hazards: the change neither requires
-      // nor grants their confirmation.
+      // A settings change that does not affect the deployed objects ignores the commit's hazards. It needs no
+      // confirmation of them, and does not confirm them.
       const isUnrelated = source !== undefined && allow.length === 0 && deploysSameObjects(source.definition, draft);
       const allHazards = isUnrelated ? [] : [...sourceHazards, ...previewResult.hazards];
       const hazards = [...new Map(allHazards.map((hazard) => [hazard.id, hazard])).values()];

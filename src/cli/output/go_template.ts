@@ -55,8 +55,9 @@ export function goTemplate(template: string): (value: unknown) => string {
 
 function parse(template: string): Node[] {
   const root: Node[] = [];
-  /** `target` is the list that receives new nodes, and `openBlocks` is the stack of enclosing blocks. */
+  /** The list that receives new nodes. */
   let target = root;
+  /** The stack of enclosing blocks. */
   const openBlocks: {
     readonly node: Extract<Node, { otherwise: Node[] }>;
     readonly outer: Node[];

@@ -170,8 +170,8 @@ export function unusedPortServices(
 
 /**
  * Returns the Services that were created for `gateways` while the cluster had an address pool. These Services must be
- * deleted once the pool is gone, because they would otherwise get the nodes' addresses. That would expose a private
- * Gateway, and would give a shared port to a single Gateway.
+ * deleted once the pool is gone, because they would otherwise get the nodes' addresses. A private Gateway would then be
+ * exposed, and one Gateway would take a port that several Gateways share.
  */
 export function poolServices(
   services: readonly Observed<Service>[],

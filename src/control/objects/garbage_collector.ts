@@ -205,8 +205,8 @@ export function runGarbageCollector(
   };
 
   /**
-   * Removes the owner's references from its dependents. The dependents are listed from the API, because one that a
-   * stale cache missed would keep its reference and be deleted later.
+   * Removes the owner's references from its dependents. The dependents are listed from the API, because the cache may
+   * be stale. A missed dependent would keep its reference and be deleted later.
    */
   const orphanDependents = async (kind: AnyKind, owner: AnyObserved) => {
     const { uid, namespace } = owner.metadata;

@@ -114,8 +114,9 @@ export class HostOwners {
   }
 
   /**
-   * Returns the claim of a path on `port` that another namespace owns through a host-less rule. If there is one,
-   * `namespace` may not use a host-less regular expression that could match it.
+   * Finds a path on `port` that another namespace owns through a host-less rule, and returns the path's
+   * pseudo-hostname. If there is such a path, `namespace` may not use a host-less regular expression that could match
+   * it.
    */
   foreignPath(namespace: string, port = 80, listener?: string): string | undefined {
     return [...this.#byHost.keys()].find(
@@ -247,7 +248,8 @@ export class HostOwners {
   }
 
   #ownership(host: string): Ownership | undefined {
-    // A rule for "/" without a host would take all requests from the default backend.
+    // A host-less rule for "/" would take all requests away from the default backend, so the owner of the default
+    // backend also owns that path.
     const broaderClaim = () => (host === rootPathClaim ? defaultBackendClaim : this.#wildcardOver(host));
     return this.#byHost.get(host) ?? this.#byHost.get(broaderClaim() ?? "");
   }

@@ -25,8 +25,8 @@ export function gatewaySources({ routes, parents }: GatewayRoutes): [string, Obs
 }
 
 /**
- * `shed` maps the source key of each object that is not fully served to the namespace that exceeds its share of the
- * limit.
+ * Adds events and statuses for the shed objects. `shed` maps the source key of each such object to the namespace that
+ * exceeds its share of the limit.
  */
 export function withShedReports(
   ingresses: IngressRoutes,

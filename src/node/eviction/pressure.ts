@@ -24,8 +24,8 @@ export interface PressureState {
   /** The monotonic time since which each threshold has been met. */
   readonly since: ReadonlyMap<Threshold, number>;
   /**
-   * The thresholds whose grace period has expired. Each stays met until its minimum reclaim amount has been freed in
-   * addition to the threshold.
+   * The thresholds whose grace period has expired. Each stays met until the available amount reaches the threshold plus
+   * its minimum reclaim.
    */
   readonly due: ReadonlySet<Threshold>;
   /** When each condition was last true. */

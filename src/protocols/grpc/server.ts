@@ -144,7 +144,10 @@ interface RequestHead {
   readonly method: UnaryMethod | StreamMethod | undefined;
   readonly timeoutMs: number | undefined;
   readonly headers: HeaderList;
-  /** The error response to send if `method` is undefined. If this is also undefined, the stream is reset. */
+  /**
+   * The error response to send if `method` is undefined. If there is neither a method nor an error response, the stream
+   * is reset.
+   */
   readonly errorResponse: Uint8Array | undefined;
   /**
    * True if the request is not gRPC. The stream is reset with HTTP_1_1_REQUIRED, so that the client retries over

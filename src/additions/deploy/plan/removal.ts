@@ -88,7 +88,7 @@ function attachedObjects({ request, objects, project, workloads, isEntireProject
     const { object } = one;
     if (labelOf(object, valuesLabel) === labelValueOf(workload.name)) return true;
     // For a workload outside a Compose project, delete only its Services. The user may have created the Secrets and
-    // policies by hand, and may have no other copy.
+    // NetworkPolicies by hand, and may have no other copy.
     if (projectOf(workload) === undefined) return object.kind === "Service" && selects(object, workload.object);
     const isEnvironment = labelOf(object, environmentLabel) === workload.name;
     return projectOf(one) === projectOf(workload) && (isEnvironment || belongsTo(object, workload.object));
@@ -150,8 +150,9 @@ const isExternal = ({ backing }: Mount) => backing.type === "claim" && backing.i
 const mountsIn = (services: readonly RecordedService[] = []) => services.flatMap(({ mounts }) => mounts);
 
 /**
- * Returns the mounts in the Compose files that refer to the PVC's data. They are also matched through the record,
- * because a PVC keeps its name when its volume key or its service is renamed.
+ * Returns the mounts in the Compose files that refer to the PVC's data. A mount matches by the PVC's name, or by the
+ * data identity that the record has for the PVC. The name alone is not enough, because a PVC keeps its name when its
+ * volume key or its service is renamed.
  */
 function declarationsOf({ request, record }: Scope, claim: LiveObject): Mount[] {
   const identities = mountsIn(record?.services)

@@ -18,9 +18,11 @@ const isNeededBy = (object: AnyObject, user: AnyObject) => uses(user, object) ||
 
 /**
  * Returns the steps that delete the candidates, and the candidates that must be kept. A candidate is kept if a
- * remaining workload uses it or is selected by it. `applied` lists the manifests that the same plan applies first; a
- * Service or policy is not kept merely because it selects one of those workloads. If `releasesClaims` is set, PVCs are
- * detached from deleted owners. Otherwise an object that owns PVCs is kept.
+ * remaining workload uses it, or if it selects a remaining workload.
+ *
+ * `applied` lists the manifests that the same plan applies first. A Service or NetworkPolicy is not kept merely because
+ * it selects one of those workloads. If `releasesClaims` is set, PVCs lose their owner references to deleted objects.
+ * Otherwise an object that owns PVCs is kept.
  */
 export function removalSteps(
   observed: Observed,
@@ -67,8 +69,8 @@ const hasDeleteRetentionPolicy = (owner: AnyObject) =>
   fieldOf(owner, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") === "Delete";
 
 /**
- * Whether deleting `owner` deletes the claim. It also checks a StatefulSet's policy, because the owner references may
- * not be set yet.
+ * Whether deleting `owner` deletes the claim. A StatefulSet's PVC retention policy is checked too, because the owner
+ * references may not be set yet.
  */
 const deletesClaim = (owner: AnyObject, claim: AnyObject) =>
   isOwnedBy(claim, owner) || (hasDeleteRetentionPolicy(owner) && uses(owner, claim));

@@ -1,4 +1,7 @@
-/** Reports deleted volume data that Wherry's trash keeps indefinitely, if it is large or the disk is low on space. */
+/**
+ * Reports deleted volume data that Wherry's trash keeps indefinitely. The data is reported only if it is large or the
+ * disk is low on space.
+ */
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Finding } from "../finding.ts";
 

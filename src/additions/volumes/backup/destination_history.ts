@@ -50,8 +50,9 @@ const DestinationRecord = z.object({
    * server, because the CLI may not have access to the destination directory.
    */
   acceptsMissing: z.boolean().optional(),
-  /** The retention and volume settings of the last schedule that wrote to this destination. */
+  /** The retention policy of the last schedule that wrote to this destination. */
   retention: BackupSchedule.shape.retention,
+  /** The volume settings of that schedule. */
   volumes: VolumeSettings.optional(),
   /** The state of the integrity check when the schedule was last changed. */
   check: CheckProgress.optional(),

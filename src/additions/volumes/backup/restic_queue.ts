@@ -48,7 +48,8 @@ export class Mutex {
 
 /**
  * How long a job keeps its restic lock while it waits for a pod's backup command. Most commands finish within this
- * time. Their job then keeps the lock, so the pod does not wait for restic while it holds a database lock.
+ * time, so restic can start right after them. This matters because a command may leave a database locked until restic
+ * is done.
  */
 const commandGraceMs = 15_000;
 

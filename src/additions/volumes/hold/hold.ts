@@ -24,7 +24,10 @@ export type HoldRequest = Pick<VolumeHold, "operation" | "reason" | "finish" | "
 export interface StopOptions {
   /** The node that has the data, which must confirm that the volume is unused. Undefined if that node is gone. */
   readonly nodeName: string | undefined;
-  /** Also stops running pods of Jobs, and pods with restartPolicy Never. Their work starts again from the beginning. */
+  /**
+   * If true, running pods of Jobs and pods with restartPolicy Never are stopped too. Their work starts again from the
+   * beginning.
+   */
   readonly force?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
   /** Called with a line for the user, such as "stopping pod shop/db-0". */

@@ -44,7 +44,8 @@ export interface ReplicaGroup extends Pick<Group, "items" | "workloads"> {
 
 /**
  * Returns the volumes that must change nodes together with the given volume. They are found from the workloads that use
- * them. A failover deletes the pods, so the `group` field of each volume's replica record (an annotation) is used too.
+ * them, and from the `group` field of each volume's replica record (an annotation). The workloads alone are not enough,
+ * because a failover deletes the pods.
  */
 export function replicaGroupOf(inventory: readonly Item[], volumeName: string): ReplicaGroup {
   const groups = groupsOf(inventory).map((group) => {

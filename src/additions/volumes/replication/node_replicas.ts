@@ -65,7 +65,9 @@ export class NodeReplicas {
    * transfer from or to a dead node does not delay a failover.
    */
   readonly #transfers = new Map<string, AbortController>();
-  /** The volumes for which a DataStranded event has been reported: their old data cannot be preserved as a snapshot. */
+  /**
+   * The volumes whose old data cannot be preserved as a snapshot, and for which a DataStranded event has been reported.
+   */
   readonly #reportedAsStranded = new Set<string>();
   /**
    * The epoch in which each volume's record was last checked against the data on the other nodes. The epoch increases
@@ -137,8 +139,8 @@ export class NodeReplicas {
   }
 
   /**
-   * Whether the node may renew its fencing lease on this volume. Returns false if the record claims that the standby is
-   * up to date although replication is overdue. If the lease then expires, the volume's pods are frozen.
+   * Whether the node may renew its fencing lease on this volume. It may, unless replication is overdue while the record
+   * still says that the standby is up to date. If the lease expires, the volume's pods are frozen.
    */
   mayRenew(name: string): boolean {
     const volume = this.#volumes.get(undefined, name);
@@ -147,8 +149,8 @@ export class NodeReplicas {
   }
 
   /**
-   * Whether automatic failover may be enabled for the volume. Returns false until this process has delivered a fresh
-   * copy, because pods may have written for hours while Wherry was stopped.
+   * Whether automatic failover may be enabled for the volume. True only after this process has delivered a fresh copy.
+   * An older copy may be far behind, because pods keep writing while Wherry is stopped.
    */
   mayArm(name: string): boolean {
     return this.#senders.get(name)?.isFresh === true;

@@ -168,8 +168,9 @@ export class Observer {
 
   #memberState(member: Member, { items, workloads, members }: ReplicaGroup): MemberState {
     const { name, volume, record } = member;
-    // If no workload uses the volumes, keep the group as it is, because the volumes were written together. Also keep it
-    // while all pods are terminating: they stop in any order, so the last pod must not redefine the group.
+    // Keep the group as it is in two cases:
+    // - No workload uses the volumes. They were written together, so they still belong together.
+    // - All pods are terminating. They stop in any order, so the last pod must not redefine the group.
     const wantedMembers = workloads.every(({ pod }) => pod?.metadata.deletionTimestamp !== undefined)
       ? members
       : (groupOfVolume(items, name)?.items ?? []).flatMap((item) => memberOf(item.volume) ?? []);

@@ -8,7 +8,10 @@ import { roundOf } from "./snapshot_names.ts";
 export interface Round {
   /** The snapshot names, one for each volume, in the order of the statuses. */
   readonly snapshots: readonly string[];
-  /** The round contains every write that is older than this. It is an overestimate if the node has restarted. */
+  /**
+   * The round's age: it contains every write that is older than this. The age is overestimated if the node has
+   * restarted.
+   */
   readonly ageMs: number;
 }
 

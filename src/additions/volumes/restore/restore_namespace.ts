@@ -37,8 +37,9 @@ export interface NamespacePlan {
   /** The namespace that is restored into. */
   readonly namespace: string;
   readonly origin: BackupOrigin;
-  /** The objects as they are in the backup (`originals`), and in the form in which they are created (`restorable`). */
+  /** The objects as they are in the backup. */
   readonly originals: readonly BackedUpObject[];
+  /** The objects in the form in which they are created. */
   readonly restorable: readonly RestorableObject[];
   readonly storage: BackedUpStorage;
   readonly dataPlan: DataPlan | undefined;
@@ -204,7 +205,7 @@ export async function restoreNamespace(
   return (await volumeRestore.finish()) && creator.isComplete && !hasImageFailed;
 }
 
-/** Resolves to false if an image could not be loaded. */
+/** Loads the saved images into the nodes. Resolves to true if no load failed. */
 async function restoreImages(
   context: RestoreContext,
   { repository }: DataRestore,

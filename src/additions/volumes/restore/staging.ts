@@ -26,8 +26,8 @@ export async function checkFreeSpace(files: RestoreFiles, nodeName: string, pare
 }
 
 /**
- * Runs `work` and reports its progress. Before version 0.16, restic reports no progress, so it is estimated from the
- * drop in free space.
+ * Runs `work` and reports its progress. Before version 0.16, restic reports no progress. In that case, progress is
+ * estimated from the drop in free space.
  */
 export async function withProgress(
   { clock, files }: { readonly clock: Clock; readonly files: RestoreFiles },

@@ -28,8 +28,9 @@ export const namespaceStateOf = (input: InventoryInput): NamespaceState => ({
 const sameDeletionWindowMs = 60_000;
 
 /**
- * Reads an image volume's record from the PersistentVolume, because any user can write the claim's annotation. An image
- * volume backs a VOLUME path of a Compose service's image. Its `slot` identifies the service replica.
+ * Reads an image volume's record from the PersistentVolume, because any user can write the claim's annotation. Here, an
+ * "image volume" is the anonymous volume behind a VOLUME path of a Compose service's image, not Kubernetes' `image`
+ * volume source. Its `slot` identifies the service replica.
  */
 const imageRecordOf = (volume: Volume | undefined) => volume && imageVolumeOf(volume);
 const isSamePath = (a: ImageVolume | undefined, b: ImageVolume) => isSameService(a, b) && a?.path === b.path;
@@ -84,8 +85,8 @@ function successorsOf({ oldVolume, deletion }: DeletedClaim, { items, workloads 
     (originOf(volume)?.createdAtMs ?? createdAtMsOf(volume)) < deletion.deletedAtMs - 1000 &&
     (originOf(volume)?.deletedAtMs ?? Number.POSITIVE_INFINITY) > createdAtMsOf(oldVolume);
   const rank = (item: Item) => (imageRecordOf(item.volume)?.slot === image.slot ? 0 : isPeer(item) ? 2 : 1);
-  // Consider another replica's volume only if running pods use all existing volumes. In that case, restoring to an
-  // additional volume would leave it unused until a restart.
+  // Consider another replica's volume only if running pods use all existing volumes. In that case, a volume that the
+  // undelete adds would stay unused until a restart.
   return samePathVolumes
     .filter((item) => (podCount > 0 && samePathVolumes.length >= podCount) || !isPeer(item))
     .sort((a, b) => rank(a) - rank(b));
@@ -166,7 +167,8 @@ export function planGroup(
         (a, b) => a - b,
       ) as [number, number];
       const next = deletion.deletedAtMs === firstDeletionMs ? successor : otherSuccessor;
-      // The two match if both volumes existed when the first was deleted, and no pod could start between the deletions.
+      // The deletions count as one instant if both volumes existed at the first deletion, and no pod could start
+      // between the deletions.
       const didCoexist = Math.max(createdAtMsOf(oldVolume), createdAtMsOf(other.volume)) <= firstDeletionMs;
       return didCoexist && (next === undefined || createdAtMsOf(next) >= lastDeletionMs - sameDeletionWindowMs);
     };

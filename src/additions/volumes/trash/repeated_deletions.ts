@@ -16,7 +16,7 @@ export function separateDeletions<Entry extends TrashEntry>(
   entries: readonly Entry[],
   summaries: readonly KeptSummary[],
 ): (Entry & { readonly ownKey?: string })[] {
-  // Skip the summaries that an undelete wrote, which have a node name, because their times come from that node's clock.
+  // Skip the summaries that have a node name. An undelete wrote them, and their times come from that node's clock.
   const summaryTimesMs = new Map(
     summaries
       .filter(({ nodeName }) => nodeName === undefined)

@@ -37,9 +37,10 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
         `nothing was undeleted: ${deletion.name} has other data now. To restart its pods on the old data and move its data to the trash, add --replace`,
       );
 
-  // "Mixed" data is used by the same pods, but is from another point in time. Two cases only cause a warning:
+  // `plan.mixed` lists data that the same pods use, but that is from another point in time. It blocks the undelete,
+  // except in two cases that only cause a warning:
   // - A host path that backups exclude, such as a media library. It can never be restored with the other data.
-  // - An excluded claim, when undoing a restore. That restore did not change the claim.
+  // - A claim that backups exclude, when undoing a restore. That restore did not change the claim.
   const isUndo = plan.sources[0].deletion.reason === "restored";
   const warningOnlyItems = plan.mixed.filter(
     ({ volume, coverage }) => (!volume || isUndo) && coverage.action === "excluded",

@@ -49,7 +49,7 @@ export interface UpdateRequest {
    */
   readonly manager?: FieldManager | "precomputed";
   readonly view?: AdmissionView;
-  /** True if the enclosing request, such as a binding, has already passed admission, which is then skipped. */
+  /** True to skip admission, because the enclosing request, such as a binding, has already passed it. */
   readonly admitted?: boolean;
   readonly warnings: string[];
 }

@@ -392,8 +392,8 @@ async function checkVolumes(
     sizedCopies.push({ ...copy, directory: volume.Mountpoint, bytes: Number.parseInt(output, 10) || 0 });
   }
   if (problems.length > 0) return sizedCopies;
-  // Sum the required space per file system. Claims are stored in the data directory, and copies of image volumes stay
-  // on Docker's file system.
+  // Sum the required space per file system. Claims are stored in the data directory, and copies of anonymous volumes
+  // stay on Docker's file system.
   const spaceByMount = new Map<string, { bytes: number; free: number }>();
   for (const { to, directory, bytes: size } of sizedCopies) {
     const text = await run(

@@ -72,7 +72,8 @@ export async function performImport(originalCli: Cli, store: RecordStore, plan: 
       await fillVolume(cli, volume);
       await reportStep(cli, "Volume", volume.copy.volume, "Copied");
     }
-    // Disable restarts only now, so that Docker still restarts the containers after a power failure during the copy.
+    // Disable restarts only after the copy. If the power fails before this point, Docker can still restart the
+    // containers.
     for (const { id, name } of containers) await run(cli, `update ${name}`, "docker", "update", "--restart=no", id);
     const startedAt = (id: string) => stoppedContainers.find((candidate) => candidate.id === id)?.startedAt ?? "";
     const recordAfterCopy = {

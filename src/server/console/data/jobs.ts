@@ -121,7 +121,10 @@ export class Jobs {
     this.#localJobs.delete(job.id);
   }
 
-  /** Saves the job, unless a later job has replaced its record. Resolves to false if the save should be retried. */
+  /**
+   * Saves the job, unless a later job has replaced its record. Resolves to true if the job was saved or replaced, and
+   * to false if the caller should retry.
+   */
   async #update(job: DataJob): Promise<boolean> {
     try {
       const { job: stored, revision } = await this.#load(job.kind);

@@ -15,6 +15,7 @@ interface KindSelectProps {
   /** Choosing a kind opens #/ROUTE/GROUP/PLURAL. */
   readonly route: string;
   readonly kinds: readonly ServedKind[];
+  /** The selected kind's apiVersion, such as "v1" or "apps/v1". */
   readonly group: string;
   readonly plural: string;
 }

@@ -19,7 +19,7 @@ const timeoutMs = 15_000;
  */
 export function useLogTail({ namespace, status }: App, nowMs: number): LogTail | undefined {
   const [tail, setTail] = useState<LogTail>();
-  // If the pods are healthy but unreachable, the log often shows on which port they listen.
+  // If no pod is failing, use a healthy one. When an app is unreachable, its log often shows which port it listens on.
   const pod = status.failingPods[0] ?? status.pods.at(-1);
   const startedContainers = (pod ? statusesOf(pod) : []).filter((one) => one.state?.running ?? lastTermination(one));
   const container =

@@ -73,7 +73,10 @@ export function restartPatch(app: App): Patch {
 
 const maxWarnings = 5;
 
-/** Asks for confirmation if adding replicas would endanger data. Returns false if the user cancels. */
+/**
+ * Asks for confirmation if adding replicas would endanger data. Returns true if scaling may proceed, and false if the
+ * user cancels.
+ */
 export async function confirmScale({ group, plural }: Resource, targets: readonly Target[], replicas: number) {
   if (replicas <= 1) return true;
   const warnings: string[] = [];
