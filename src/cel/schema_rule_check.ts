@@ -18,8 +18,9 @@ import {
   valuesOf,
 } from "./schema_type.ts";
 
-/** The cost limits for one rule on an object of the maximum size, and for all rules of a version together. */
+/** The cost limit for one rule, on an object of the maximum size. */
 const maxRuleCost = 10_000_000;
+/** The cost limit for all rules of a CRD version together. */
 const maxSchemaCost = 100_000_000;
 const reasons = ["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"];
 

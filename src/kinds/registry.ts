@@ -10,8 +10,8 @@ export class KindRegistry {
   readonly #listeners = new Set<() => void>();
   #custom: readonly AnyKind[] = [];
   /**
-   * The API versions that extension API servers currently serve. The built-in fallback kinds of these versions, such as
-   * those of metrics.k8s.io, are hidden.
+   * The API versions that extension API servers currently serve. A fallback kind is a built-in kind, such as those of
+   * metrics.k8s.io, that is hidden while an extension serves its version.
    */
   #extensionApiVersions: ReadonlySet<string> = new Set();
   #kinds: readonly AnyKind[] = [];

@@ -15,7 +15,7 @@ export interface RaftConfig {
   readonly maxReadyBytes: number;
   /** The maximum number of entries that one `Ready` asks to apply. At least one entry is always included. */
   readonly maxAppliedEntries: number;
-  /** The same limit in bytes. */
+  /** The maximum bytes of entry data that one `Ready` asks to apply. At least one entry is always included. */
   readonly maxAppliedBytes: number;
   /** The election timeout before randomization. Must be the same on all members. */
   readonly electionTicks: number;

@@ -68,7 +68,10 @@ export interface EmbeddedStoreOptions {
    * `compact` is called.
    */
   readonly compaction?: CompactionPolicy | "off";
-  /** The minimum interval between corruption checks, which run only after writes. Default 10 minutes. */
+  /**
+   * The minimum interval between corruption checks, which compare the members' states. They run only after writes.
+   * Default 10 minutes.
+   */
   readonly compareStatesMs?: number;
   /**
    * How long a request waits for a leader and a quorum before it fails with Unavailable. Default 10 s. Requests fail

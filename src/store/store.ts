@@ -102,8 +102,9 @@ export type Operation =
       readonly lease?: bigint;
       /** If true, the result includes the key's previous value. */
       readonly previous?: boolean;
-      /** `ignoreValue` keeps the current value, and `ignoreLease` the current lease. The key must exist. */
+      /** If true, the key keeps its current value. The key must exist. */
       readonly ignoreValue?: boolean;
+      /** If true, the key keeps its current lease. The key must exist. */
       readonly ignoreLease?: boolean;
     }
   | ({ readonly type: "deleteRange"; readonly previous?: boolean } & KeyRange)
@@ -174,8 +175,9 @@ export interface StoreStatus {
   readonly leaderId: bigint;
   readonly appliedIndex: number;
   readonly commitIndex: number;
-  /** The size of the keys and values. `bytesOnDisk` is the size of the log and snapshots. */
+  /** The size of the keys and values. */
   readonly bytesInUse: number;
+  /** The size of the log and snapshots. */
   readonly bytesOnDisk: number;
   /** Set while writes are rejected: "NOSPACE" (disk full or quota exceeded) or "CORRUPT". */
   readonly alarm?: "NOSPACE" | "CORRUPT";

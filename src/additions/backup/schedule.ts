@@ -21,11 +21,9 @@ export const VolumeSettings = z.object({
    * does not back them up.
    */
   bindMounts: z.boolean().optional(),
-  /**
-   * Upper limits for the duration of a pod's backup command (such as pg_dump) and the size of its output. Pods cannot
-   * raise them.
-   */
+  /** The maximum duration of a pod's backup command, such as pg_dump. Pods cannot raise it. */
   commandLimitMs: z.int().positive().optional(),
+  /** The maximum size of a backup command's output. Pods cannot raise it. */
   dumpLimitBytes: z.int().positive().optional(),
 });
 export type VolumeSettings = z.infer<typeof VolumeSettings>;
@@ -96,13 +94,15 @@ export const BackupState = z.object({
   to: z.string(),
   /** When the next backup is due. It may be in the past. */
   due: z.string(),
-  /** The time and the file name of the last successful backup. */
+  /** The time of the last successful backup. */
   last: z.string().optional(),
+  /** The file name of the last successful backup. */
   file: z.string().optional(),
   /** Set if the cluster was restored from the backup in `file`. The next backup is then due immediately. */
   restored: z.literal("true").optional(),
-  /** The error and the time of the last attempt, if it failed. */
+  /** The error of the last attempt, if it failed. */
   problem: z.string().optional(),
+  /** The time of the last attempt, if it failed. */
   tried: z.string().optional(),
   /** Why old backups could not be deleted after the last backup. */
   pruneProblem: z.string().optional(),
@@ -118,11 +118,9 @@ export const BackupState = z.object({
   kept: z.string().optional(),
   /** Describes the first volume, database dump or image that the last backup did not save, or saved inconsistently. */
   volumeProblem: z.string().optional(),
-  /**
-   * The time of the last successful integrity check of the volume data, and the part that it checked. Each check reads
-   * only one part of the data.
-   */
+  /** The time of the last successful integrity check of the volume data. */
   checked: z.string().optional(),
+  /** The part of the data that the last successful check read. Each check reads only one part. */
   checkedPart: z.string().optional(),
   /** The error of the latest check of the volume data, if it failed. */
   checkProblem: z.string().optional(),

@@ -36,7 +36,7 @@ export interface ClusterObjects {
 type Metadata = DeepReadonly<ObjectMeta>;
 
 export interface ClusterApp {
-  /** The resource name in commands, such as "deployment". */
+  /** The resource type as it is written in commands, such as "deployment". */
   readonly typeName: string;
   readonly kind: string;
   readonly namespace: string;

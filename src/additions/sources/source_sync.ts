@@ -194,7 +194,8 @@ export class SourceSync {
     if (this.#newestCommit?.revision === revision && this.#newestCommit.loaded.commit.id === ref.commitId)
       return this.#newestCommit.loaded;
     const isApplied = this.#isApplied(source, ref.commitId);
-    // Older releases chose between Compose and manifests for each commit, so detect the type from the applied commit.
+    // Older releases chose between Compose and manifests for each commit and did not store the choice. For a commit
+    // that they applied, leave the type undefined so that it is detected again.
     const isUnknown = isApplied && (definition.type ?? this.#status.deployment) === undefined;
     const type = isUnknown ? undefined : typeOf({ definition, status: this.#status });
     const loaded = await loadCommit(this.#context, attempt, name, { ...definition, type }, ref);
@@ -249,7 +250,7 @@ export class SourceSync {
     requireConfirmed([...switchingHazards, ...previewResult.hazards], allow, nextStep);
     const onChecked = async ({ changes }: Preview) => {
       const trial = await nextTrial(attempt, { name, status: this.#status }, deploymentIdOf(bundle), changes);
-      // Check again, because a stop command may have taken the deploy lock since the first check.
+      // Check again, because a user may have stopped a service between the first check and taking the deploy lock.
       if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
       else this.#update({ unfinished: { commitId: commit.id, revision, stops: await stopsOf(attempt.api, bundle) } });
       if (switchingHazards.length > 0) await this.#context.releaseRecords(name);
@@ -331,7 +332,10 @@ export class SourceSync {
     return workloads;
   }
 
-  /** Ends the applied commit's trial (see trial.ts) if its workloads run, and rolls the commit back if they fail. */
+  /**
+   * Checks the applied commit's trial, the period in which it may still be rolled back (see trial.ts). Ends the trial
+   * if the workloads run, and rolls the commit back if they fail.
+   */
   async #checkTrial(source: StoredSource, attempt: Attempt, workloads: readonly LiveWorkload[]): Promise<void> {
     const { name, definition } = source;
     const { applied, unfinished, rollouts = [] } = this.#status;

@@ -40,8 +40,8 @@ export function requestToken({ tokens, objects, audiences: defaultAudiences }: T
     const addError = (detail: string) => errors.push(invalidValue("spec.expirationSeconds", expirationSeconds, detail));
     if (expirationSeconds < minSeconds) addError("may not specify a duration less than 10 minutes");
     if (expirationSeconds > maxSeconds) addError("may not specify a duration larger than 2^32 seconds");
-    // Kubernetes allows binding a token to a webhook configuration only behind a feature gate, which is off here.
-    // `resolveBoundObjects` rejects such references below.
+    // Attestations require a token that is bound to a webhook configuration. Kubernetes allows that binding only behind
+    // a feature gate, which is off here, so `resolveBoundObjects` rejects it below.
     const { attestations } = tokenRequest.spec;
     const detail = "attestations may only be specified with a webhook bound object reference";
     if (attestations && !boundObjectRef?.kind?.endsWith("WebhookConfiguration"))

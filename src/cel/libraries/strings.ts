@@ -44,7 +44,8 @@ function substring(text: string, from: bigint, to: bigint | undefined, run: Mete
 }
 
 /**
- * Replaces up to `limit` occurrences, or all of them if `limit` is negative. `run.work` bounds the size of the result.
+ * Replaces up to `limit` occurrences, or all of them if `limit` is negative. The result's size is charged to the meter
+ * before the result is built.
  */
 function replace(text: string, old: string, replacement: string, limit: bigint, run: Meter): string {
   if (limit === 0n) return text;

@@ -18,8 +18,9 @@ export const manifestSelectorOption = new Option(
 });
 
 /**
- * Throws if an object is a list whose kind is not a List. kubectl would apply its items, whereas --prune would delete
- * them. A custom resource may have a field named `items`, so it counts as a list only if that field contains objects.
+ * Throws if an object has `items`, but its kind does not end in "List". kubectl would apply those items. Wherry would
+ * not, so --prune would delete them. A custom resource may have its own field named `items`, so it is rejected only if
+ * that field contains Kubernetes objects.
  */
 export function checkNotList({ source, kind, name, object: { items } }: Manifest): void {
   const isObject = (item: unknown) => isRecord(item) && item.kind !== undefined && item.metadata !== undefined;

@@ -98,8 +98,8 @@ export function runAutoscalerController(
 
     const { conditions, replicas = current, reason } = plan;
     const shouldRescale = replicas !== current;
-    // A user has scaled the target up from zero, so clear the ScaledToZero condition. Otherwise autoscaling would not
-    // pause when a user next scales the target to zero.
+    // A user has scaled the target up from zero, so clear the ScaledToZero condition. The condition marks a scale to
+    // zero by the autoscaler. If it stayed set, a user's next scale to zero would not pause autoscaling.
     if (current > 0 && replicas > 0 && isScaledToZero(conditions)) setScaledToZero(conditions, current, nowMs);
     if (shouldRescale && replicas === 0) {
       // Write the ScaledToZero condition before scaling, because a target that is at zero without this condition is

@@ -10,9 +10,9 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
 /**
- * Creates a plugin that schedules a pod of a Docker Compose service to the node where a previous pod of the service
- * left its image volumes, if there is such a node. Image volumes hold the data of the paths that an image declares with
- * VOLUME.
+ * Creates a plugin that returns a Docker Compose service's pod to the node that has the data of its previous pod, if
+ * there is such a node. Here, "image volumes" are the volumes for the paths that a Dockerfile declares with VOLUME, not
+ * Kubernetes' `image` volumes.
  */
 export function imageVolumes(host: PluginHost): SchedulerPlugin {
   const volumes = host.informers.of(persistentVolumeKind);
@@ -34,8 +34,8 @@ export function imageVolumes(host: PluginHost): SchedulerPlugin {
         const belongsToService = record !== undefined && isSameService(record, service) && isClaimed(volume);
         return belongsToService ? [{ ...record, claim: volume.spec.claimRef?.name }] : [];
       });
-      // Find the volumes that no running replica uses. A slot is the set of image volumes for one replica, so these are
-      // on the nodes that have more slots than running replicas.
+      // Find the volumes that no running replica uses. A slot is the set of image volumes for one replica. A node has
+      // unused volumes if it has more slots than running replicas.
       const unusedVolumes = serviceVolumes.filter(({ node }) => {
         const slots = new Set(serviceVolumes.filter((other) => other.node === node).map(({ slot }) => slot));
         const runningReplicas = nodes

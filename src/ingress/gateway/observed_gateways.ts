@@ -41,8 +41,8 @@ export class ObservedGateways {
     this.#httpRoutes = watch(httpRouteKind);
     this.#grpcRoutes = watch(grpcRouteKind);
     this.#grants = watch(referenceGrantKind);
-    // These kinds may be missing, because earlier releases do not serve them and older CRDs have no v1. They are
-    // optional, so that the other routes do not wait for them.
+    // These kinds may be missing: earlier Wherry releases do not serve them, and older Gateway API CRDs have no v1 for
+    // them. Their informers are optional, so that the other routes do not wait for them to sync.
     this.#tlsRoutes = watch(tlsRouteKind).makeOptional();
     this.#tcpRoutes = watch(tcpRouteKind).makeOptional();
     this.#udpRoutes = watch(udpRouteKind).makeOptional();

@@ -37,7 +37,7 @@ const decimalExponents: ReadonlyMap<string, number> = new Map([
 ]);
 const decimalSuffixes: ReadonlyMap<number, string> = new Map([...decimalExponents].map(([s, e]) => [e, s]));
 const binarySuffixes = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
-/** Limits on the exponent and on the length of the text. No real quantity exceeds them. */
+/** The largest accepted exponent. No real quantity comes near it, or near `maxTextLength`. */
 const maxExponent = 1000;
 const maxTextLength = 2 * maxExponent;
 

@@ -161,8 +161,8 @@ export class ContainerStarts {
       profileRoot,
       seccompDefault: settings.seccompDefault,
       imageUser: compose?.user ?? outcome.image.user,
-      // Omit the digest for Compose services, because `wherry compose up` from earlier releases replaces any container
-      // whose `imageID` is not Docker's image ID.
+      // Omit the digest for Compose services. The digest would be reported as the container's `imageID`, and `wherry
+      // compose up` from earlier releases replaces any container whose `imageID` is not Docker's image ID.
       imageDigest: compose ? undefined : await puller.digestOf(container.image ?? "", outcome.image),
       overrides: compose,
       accounts,

@@ -6,7 +6,7 @@ import type { ObservedImage } from "../container/runtime.ts";
 import { repositoryOf } from "./pull_secrets.ts";
 import { normalizedName } from "./reference.ts";
 
-/** An image that Wherry pulled, on this node or on the node that served it. */
+/** An image that Wherry pulled from a registry, either on this node or on the node that this node fetched it from. */
 export interface Pull {
   readonly id: string;
   readonly content?: string | undefined;

@@ -1,7 +1,7 @@
 /**
- * Computes a Node's labels and taints from `--node-label` and `--node-taint`. Those that come from the flags are called
- * declared, and are recorded in annotations. Dropping a flag therefore removes its label or taint, while those set by
- * an administrator are kept. Does no I/O.
+ * Computes a Node's labels and taints from `--node-label` and `--node-taint`. A label or taint that comes from a flag
+ * is called "declared", and is recorded in an annotation. This allows removing it when its flag is dropped, while
+ * keeping the labels and taints that an administrator set. Does no I/O.
  */
 
 import {

@@ -24,7 +24,10 @@ const inTransitMs = 1000;
 /** How long a probe lasts: enough for a ping after `inTransitMs`, and well below the agent's dial timeout. */
 const probeMs = 4500;
 const probeStepMs = 100;
-/** How long a host is given to connect and to appear in the store, after this server starts or the host is admitted. */
+/**
+ * How long a host has to connect and to appear in the store. The time starts when this server starts, or when the host
+ * is admitted.
+ */
 const settleMs = 5000;
 /**
  * How long the original host must be disconnected before a known clone may take over. The delay stops the clone from

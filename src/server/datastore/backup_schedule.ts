@@ -78,8 +78,8 @@ class Scheduler {
   readonly #signal: AbortSignal;
   readonly #events: EventRecorder;
   /**
-   * The destination directories with an unfinished attempt. They get no second attempt, because a call into a hung file
-   * system cannot be cancelled and blocks a thread.
+   * The destination directories in which an attempt is still running. No second attempt is started there, because each
+   * call into a hung file system blocks a thread and cannot be cancelled.
    */
   readonly #busyDirectories = new Set<string>();
 

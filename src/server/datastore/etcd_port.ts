@@ -27,6 +27,7 @@ const clientPrefix = "wherry-etcd-client:";
  * immediately.
  */
 const checkEveryMs = 500;
+/** The same interval for a cluster with only one server. */
 const singleServerCheckEveryMs = 5000;
 
 export interface EtcdPort {

@@ -202,7 +202,10 @@ export class EtcdServers implements Servers {
     return [...this.#servers].flatMap(([name, server]) => (server && name !== this.#thisServer.name ? [name] : []));
   }
 
-  /** There is never a server to fail over to, because a full disk on this server does not affect an external etcd. */
+  /**
+   * Always returns undefined. Requests are redirected to another server only if this server's store has a full disk,
+   * which cannot happen with an external etcd.
+   */
   failoverUrl(): undefined {
     return undefined;
   }

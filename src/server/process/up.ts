@@ -129,8 +129,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   };
   try {
     locks.push(await lockDataDirectory(config.dataDir));
-    // Lock the network namespace, because all nodes in it would share one bridge and one set of rules. Only the kubelet
-    // and the proxy use those.
+    // Allow only one node per network namespace, because two would share one bridge and one set of packet rules. A node
+    // without the kubelet and the proxy uses neither, so it needs no lock.
     const touchesNetwork = !(config.disable.includes("kubelet") && config.disable.includes("proxy"));
     if (touchesNetwork) {
       locks.push(await lockNetwork(config.dataDir));

@@ -1,6 +1,6 @@
 /**
- * Sets up Git sources, the repositories that Wherry polls and deploys from: their API routes, and the poller on the
- * leader. Their code is loaded when the first source is used.
+ * Sets up the API routes for Git sources, and the poller that runs on the leader. A Git source is a repository that
+ * Wherry polls and deploys from. The code is loaded when the first source is used.
  */
 
 import type { SourceContext } from "../../additions/sources/context.ts";

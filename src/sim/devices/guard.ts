@@ -12,7 +12,7 @@ import type { SimDocker } from "./docker.ts";
 const tickMs = 250;
 
 export class SimGuard implements Guard {
-  /** Set this to false to inject a fault: the guard then cannot be started. */
+  /** Whether the host has a watchdog. Set it to false to inject a fault: the guard then cannot be started. */
   hasWatchdog = true;
   readonly #clock: Clock;
   readonly #docker: SimDocker;

@@ -350,6 +350,7 @@ export class SimPool implements Pool {
     if (!this.#isInitialized || this.isMissing) throw new PoolError("NoPool", `the pool at ${this.root} is missing`);
   }
 
+  /** Whether the pool has been initialized. Throws if it has, but its disk is missing. */
   #openIfInitialized(): boolean {
     if (this.#isInitialized) this.#requirePool();
     return this.#isInitialized;

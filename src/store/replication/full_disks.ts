@@ -10,8 +10,8 @@ import type { PeerFrame } from "./peer_message.ts";
 type DiskStatus = Extract<PeerFrame, { readonly kind: "disk" }>;
 
 /**
- * Tracks which members have reported a full disk. Each member can then name those members in errors, and reject writes
- * immediately if too few members have space to commit.
+ * Tracks which members have reported a full disk. This lets a member name the full disks in its errors, and reject
+ * writes immediately if too few members have space to commit.
  */
 export class FullDisks {
   readonly #self: MemberId;

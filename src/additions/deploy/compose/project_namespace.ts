@@ -35,8 +35,8 @@ async function exactName(api: RestClient, namespace: string, name: string, objec
 }
 
 /**
- * Returns the original (not normalized) name of the project in the namespace whose label matches `name`, or undefined
- * if that name is not known.
+ * Finds the project in `namespace` whose label matches `name`, and returns its name as the user wrote it. Returns
+ * undefined if that spelling is not known.
  */
 export async function projectNameIn(api: RestClient, namespace: string, name: string): Promise<string | undefined> {
   return exactName(api, namespace, name, await labelledObjects(api, namespace, name));

@@ -78,8 +78,8 @@ function backingOf({ object, name }: LiveObject, volumeName: unknown): { backing
 }
 
 /**
- * Returns the container's mounts from the pod spec. They have no `identity` (Compose volume name), because the pod spec
- * does not contain it.
+ * Returns the container's mounts from the pod spec. The mounts have no `identity` (Compose volume name), because the
+ * pod spec does not contain that name.
  */
 export function mountsOf(workload: LiveObject, container: Container): RecordedMount[] {
   const filledPaths = composeContainers(workload)?.[container.name ?? ""]?.fill?.map(cleanPath) ?? [];
@@ -108,7 +108,10 @@ export interface ImageVolumeClaim {
   readonly path: string;
 }
 
-/** The claims that nodes have created for the VOLUME paths of a project's images, one for each replica. */
+/**
+ * Returns the PVCs that nodes have created for the Dockerfile VOLUME paths of a project's images. Each replica has its
+ * own.
+ */
 export function imageVolumeClaims(
   objects: readonly LiveObject[],
   namespace: string | undefined,

@@ -68,7 +68,10 @@ export async function listRecords(
   return list.items.flatMap((item) => parse(item) ?? []);
 }
 
-/** Stores the record unless it is unchanged. Returns false if the write is forbidden or the namespace is missing. */
+/**
+ * Stores the record unless it is unchanged. Returns whether the record is now stored. It is not if the write is
+ * forbidden, the namespace is missing, or an unrelated ConfigMap has the record's name.
+ */
 export async function writeRecord(api: RestClient, record: DeploymentRecord): Promise<boolean> {
   const { id } = record;
   const data = { [recordKey]: canonicalJson(JSON.parse(JSON.stringify(record))) };

@@ -48,7 +48,7 @@ export interface BackupPlan {
   readonly goneItems: readonly string[];
   /** For each node that cannot run the backup, the reason. */
   readonly obstacles: ReadonlyMap<string, Obstacle>;
-  /** False if no node has both restic and access to the destination. */
+  /** Whether at least one node has both restic and access to the destination. */
   readonly isSetUp: boolean;
   /** The restic password. Undefined if the backup has no volume data. */
   readonly password: string | undefined;
@@ -116,8 +116,8 @@ export class VolumeBackup {
   }
 
   /**
-   * Records the outcome of an item that is left out, or whose node cannot save it. Returns false if a node still has to
-   * save the item.
+   * Records the outcome of an item that is left out, or whose node cannot save it. Returns true in those cases, and
+   * false if a node still has to save the item.
    */
   #recordIfSkipped(item: Item): boolean {
     const { obstacles, isSetUp } = this.#plan;
@@ -162,7 +162,7 @@ export class VolumeBackup {
       await this.#saveOnEarlierNode(node, items, request);
   }
 
-  /** Runs the node's jobs. Returns false if the node has an older release that lacks this RPC. Never throws. */
+  /** Runs the node's jobs. Returns whether the node supports this RPC, which older releases do not. Never throws. */
   async #saveOnNode(node: string, items: readonly Item[], request: SaveRequest, onOpened: () => void) {
     const { caller, signal, onProgress } = this.#options;
     try {

@@ -39,7 +39,7 @@ export function leaseAfterRead(lease: Lease, { record, requestedAtMs, mayRenew }
   return { epoch: record.epoch, expiresAtMs: isRenewed ? requestedAtMs + leaseMs : lease.expiresAtMs, mayBeArmed };
 }
 
-/** Whether an automatic failover is possible, so that the lease is worth enforcing. */
+/** Whether an automatic failover is possible. The lease is worth enforcing only in that case. */
 export function canFailOver({ standby, failoverBlocked }: ReplicaRecord): boolean {
   return standby !== undefined && failoverBlocked === undefined;
 }
@@ -60,7 +60,7 @@ export function isSuperseded(epochs: Epochs, leases: ReadonlyMap<string, Lease>)
   return [...epochs].some(([name, epoch]) => (leases.get(name)?.epoch ?? epoch) !== epoch);
 }
 
-/** Returns the pod's deadline for the guard, or undefined if the pod uses no guarded volume. */
+/** Returns the pod's deadline for the guard, or undefined if the pod uses none of `guardedVolumes`. */
 export function podDeadline(
   podUid: string,
   epochs: Epochs,

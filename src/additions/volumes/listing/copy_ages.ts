@@ -44,8 +44,9 @@ export async function standbyAgeMs(reader: StatusReader, volume: Volume): Promis
     ({ ageMs }) => ageMs,
     () => {
       const recordedMs = copyAgeMs(record, reader.clock.now());
-      // The standby is unreachable, so use the replica record. The holder sets the record's `copiedAt` only after
-      // replication has stalled for `stallMs`. So if `copiedAt` is unset, `stallMs` is an upper bound on the lag.
+      // The standby is unreachable, so use the volume's replica record. The holder sets the record's `copiedAt` only
+      // after replication has stalled for `stallMs`. If `copiedAt` is unset, the lag is therefore at most `stallMs`,
+      // plus the time spent waiting for the standby.
       return recordedMs !== undefined && record.copiedAt === undefined ? stallMs + timeoutMs : recordedMs;
     },
   );

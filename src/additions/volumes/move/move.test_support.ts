@@ -135,8 +135,8 @@ export async function startMoveFixture(sim: Simulation, restartPolicy = "Always"
   await run(podNode());
 
   /**
-   * Returns a cluster client that simulates a crash of the CLI. The client hangs after `requests` requests have taken
-   * effect, and the `died` promise then resolves.
+   * Returns a cluster client that simulates a crash of the CLI. After the given number of write requests and RPCs, the
+   * client hangs and the `died` promise resolves.
    */
   const crashingClient = (requests: number) => {
     const { promise: died, resolve } = Promise.withResolvers<"died">();

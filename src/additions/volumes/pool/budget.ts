@@ -18,12 +18,12 @@ const gibibyte = 2 ** 30;
 
 export const defaultHeadroomBytes = gibibyte;
 
-/** The disk that contains a pool's image file. */
+/** The disk that contains a pool's image file (not a container image). */
 export interface ImageDisk {
   readonly sizeBytes: number;
   readonly availableBytes: number;
   readonly thresholds: readonly Threshold[];
-  /** Whether Docker stores its images on this disk, so that the imagefs thresholds apply too. */
+  /** Whether Docker also stores container images on this disk, so that the kubelet's imagefs thresholds apply too. */
   readonly isImageFs: boolean;
 }
 
@@ -54,7 +54,7 @@ function evictionLimitsOf({ sizeBytes, thresholds, isImageFs }: ImageDisk) {
   return { evictionBytes: Math.max(0, ...amounts), marginBytes: Math.min(sizeBytes / 20, 10 * gibibyte) };
 }
 
-/** The space that the image always leaves free on its disk. */
+/** The space that the image file always leaves free on its disk. */
 export function diskFloorBytes(disk: ImageDisk): number {
   const { evictionBytes, marginBytes } = evictionLimitsOf(disk);
   return evictionBytes + marginBytes;

@@ -34,7 +34,10 @@ export interface MemberState extends VolumeRecord {
   readonly unchangedForMs: number;
   /** Whether a pod that is not terminating uses the volume on the holder. */
   readonly isInUse: boolean;
-  /** Whether a restore or a rollback has put a hold on the volume, which keeps pods from using it. */
+  /**
+   * Whether a restore or a rollback has put a hold on the volume, which keeps pods from using it. This is unrelated to
+   * the holder node.
+   */
   readonly isHeld: boolean;
   /** The value that `record.group` should have, according to the current workloads. */
   readonly wantedGroup: readonly string[] | undefined;

@@ -94,7 +94,7 @@ async function findNewObject(client: Client, namespace: string, saved: readonly 
   const claims = await visibleItems(client.listAll(persistentVolumeClaimKind, { namespace }));
   const currentObjects = {
     secrets: await visibleItems(client.listAll(secretKind, { namespace })),
-    // Ignore the PVCs for the VOLUME paths of container images, because they get a new name at every install.
+    // Ignore the PVCs that back a Dockerfile's VOLUME paths, because they get a new name at every install.
     persistentvolumeclaims: claims.filter((claim) => imageVolumeOf(claim) === undefined),
     deployments: await visibleItems(client.listAll(deploymentKind, { namespace })),
   };

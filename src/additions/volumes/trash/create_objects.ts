@@ -21,7 +21,10 @@ export function kindOf({ plural, object: { apiVersion, kind } }: KeptObject): An
   return { group, version, plural, apiVersion, kind, namespaced } as unknown as AnyKind;
 }
 
-/** Resolves to false if an object could not be created, or if a Secret or ConfigMap exists with other data. */
+/**
+ * Creates the missing objects, and returns whether all were restored. That fails if an object cannot be created, or if
+ * a Secret or ConfigMap already exists with other data.
+ */
 export async function createObjects(
   context: Context,
   objects: readonly KeptObject[],

@@ -15,8 +15,8 @@ const joinUsage = "usage-bootstrap-wherry-join";
 export const joinRoles = ["server", "witness", "agent"] as const;
 export type JoinRole = (typeof joinRoles)[number];
 /**
- * The usage key for a role. A single-role token lacks `joinUsage`, so an older server rejects it instead of ignoring
- * the role.
+ * The usage key for a role. A token for a single role does not have the `joinUsage` key. An older server, which knows
+ * no roles, therefore rejects it instead of admitting every role.
  */
 const usageOf = (role: JoinRole | undefined) => (role === undefined ? joinUsage : `${joinUsage}-${role}`);
 /** The format is w1.CA_HASH.ID.SECRET. */
@@ -40,7 +40,7 @@ export function formatJoinToken({ caSha256, id, secret }: JoinToken): string {
 }
 
 /**
- * Whether the text looks like a join token, even if it is quoted or truncated. A damaged join token is therefore not
+ * Whether the text looks like a join token. The check is lenient, so that a quoted or truncated join token is not
  * mistaken for another kind of token.
  */
 export function isJoinToken(text: string): boolean {

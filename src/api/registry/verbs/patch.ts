@@ -37,9 +37,10 @@ export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, wa
     if (stored?.problems.length) return patchedObject(kind, stored.object as StoredObject, patch, warnings);
     throw invalid(kind, old.metadata.name, [invalidValue("patch", patch.body, error.message)]);
   }
-  // Drop the resourceVersion that came from the stored object, because a patch without one applies to any revision. A
-  // patch that specifies the current resourceVersion loses it here too, which is safe: after a concurrent write the
-  // patch is applied again, and then causes a conflict.
+  // Drop the resourceVersion that came from the stored object, because a patch without one applies to any revision.
+  // This also drops it if the patch itself specified the current resourceVersion. That is safe: after a concurrent
+  // write, the patch is applied again, its resourceVersion is then outdated and kept, and the write fails with a
+  // conflict.
   if (object.metadata.resourceVersion === old.metadata.resourceVersion) delete object.metadata.resourceVersion;
   return object;
 }

@@ -24,8 +24,8 @@ export interface ReplicaSetView {
   /** The number of pods per node, including those of the owning Deployment's other ReplicaSets. */
   relatedOnNode(): ReadonlyMap<string, number>;
   /**
-   * Maps a pod's UID to its slot. Only Docker Compose pods whose image declares volumes have a slot, which identifies
-   * the replica's set of volumes. Newer slots sort after older slots.
+   * Maps a pod's UID to its slot. A slot identifies one replica's set of volumes. Only the pods of a Docker Compose
+   * service whose image declares VOLUME paths have one. Newer slots sort after older slots.
    */
   slots?(): ReadonlyMap<string, string>;
 }
@@ -110,8 +110,8 @@ export function replicaSetStatus(
   const otherConditions = editable(replicaSet.status.conditions ?? []).filter(({ type }) => type !== "ReplicaFailure");
   const previousFailure = replicaSet.status.conditions?.find(({ type }) => type === "ReplicaFailure");
   const conditions = [...otherConditions];
-  // Keep the first message. Each attempt's message names a different pod, and a status that changed every time would
-  // trigger immediate retries.
+  // Keep the message of the first failure. Each attempt's message names a different pod, so updating it would change
+  // the status every time, and each change would trigger an immediate retry.
   if (failure !== undefined)
     conditions.push(
       previousFailure?.reason === failure.reason

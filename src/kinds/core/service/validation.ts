@@ -27,6 +27,10 @@ type Spec = DeepReadonly<ServiceSpec>;
 
 const serviceTypes = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
 
+/**
+ * `hasAllPorts` is true if the Service has the wherry.io/all-ports annotation. A ClusterIP Service with that annotation
+ * does not need to list any ports.
+ */
 export function validateServiceSpec(spec: Spec, hasAllPorts = false): Errors {
   const { type = "", ports = [] } = spec;
   const headless = spec.clusterIP === "None";

@@ -18,7 +18,7 @@ export interface UdpEvents {
   error(error: Error): void;
 }
 
-/** A UDP implementation. Bun's own sockets are 50 % faster than node:dgram. */
+/** A UDP implementation. There are two: `bunUdp` uses Bun's own sockets, and is 50 % faster than `nodeUdp`. */
 export interface UdpSockets {
   bind(address: string, port: number, events: UdpEvents): Promise<UdpSocket>;
   connect(endpoint: EndpointAddress, events: UdpEvents): Promise<UdpSocket>;

@@ -89,7 +89,10 @@ export class Backups {
     if (last?.versions.every((each) => history.rootOf(each) === history.rootOf(version))) last.isPinned = true;
   }
 
-  /** Unpins backups. Call it when deleted volumes may be back, because their next backup supersedes the pinned one. */
+  /**
+   * Unpins the backups of these versions. Call it when deleted volumes may have been restored, because their next
+   * backup replaces the pinned one.
+   */
   unpin(versions: readonly Version[]): void {
     const { history } = this.#deps.app;
     const roots = versions.map((version) => history.rootOf(version));
@@ -103,7 +106,8 @@ export class Backups {
   }
 
   /**
-   * Records new backups, and checks that those that retention must keep still exist. The destination must be mounted.
+   * Records new backups, and checks that no backup was deleted against the retention policy. The destination must be
+   * mounted.
    */
   async update(): Promise<Backup[]> {
     const { cluster, app } = this.#deps;
@@ -132,8 +136,8 @@ export class Backups {
   }
 
   /**
-   * Test-restores each good item under another name. With `again`, it repeats this for items that pruning may have
-   * damaged since.
+   * Restores each good item once, under another name, as a test. With `again`, it also retests the backups that pruning
+   * may have damaged.
    */
   async probe({ again = false } = {}): Promise<void> {
     const { violations, setup } = this.#deps;

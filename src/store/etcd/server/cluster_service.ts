@@ -148,8 +148,8 @@ const sectorBytes = 512;
 const chunkBytes = 64 * 1024;
 
 /**
- * Streams a Wherry backup, zero-padded to a full sector, then the SHA-256 of both. The total size is unknown, so
- * `remainingBytes` is always 0.
+ * Streams a Wherry backup, then zeros up to the next full sector, then the SHA-256 of all those bytes. The total size
+ * is unknown, so `remainingBytes` is always 0.
  */
 async function sendBackup(
   store: ClusterStore,

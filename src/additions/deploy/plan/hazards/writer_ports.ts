@@ -48,8 +48,8 @@ export function portHandover(comparison: Comparison, leftovers: Leftovers, prune
 }
 
 /**
- * Finds this deployment's objects that publish a port that an applied object is about to start using. Returns [current
- * holder, applied object, port] tuples.
+ * Finds port conflicts between this deployment's live objects and the objects that are about to be applied. Returns
+ * [live object that holds the port, object that requests it, port] tuples.
  */
 function heldPorts({ observed, bundle, selected, liveOf }: Comparison, leftovers: Leftovers) {
   const holders = observed.objects.filter(

@@ -87,8 +87,8 @@ export class ClientVerifier {
   #roots: ReadonlySet<CertificateFields> | undefined;
   #revocationLists: RevocationLists | undefined;
   /**
-   * Cached results, keyed by a connection's chain and then by depth, so that a chain is not verified again for each
-   * request.
+   * Cached results, so that a connection's chain is not verified again for each request. They are keyed by chain, and
+   * then by `depth`.
    */
   readonly #results = new WeakMap<readonly X509Certificate[], Map<number, PeerCertificate>>();
 
@@ -116,7 +116,10 @@ export class ClientVerifier {
     return result;
   }
 
-  /** Searches depth first for a valid path to a self-signed CA. Trusted issuers are tried before the client's. */
+  /**
+   * Searches depth first for a valid path to a self-signed CA. The configured CAs are tried before the intermediates
+   * that the client sent.
+   */
   #search(certificate: X509Certificate, sentIntermediates: readonly X509Certificate[], depth: number): PeerCertificate {
     const leaf = readCertificateFields(certificate);
     let reason = validityProblem(leaf);

@@ -21,8 +21,9 @@ interface ValueRowProps {
   readonly placeholder?: string;
   readonly isMasked: boolean;
   readonly state: keyof typeof texts.states | undefined;
-  /** `change` and `remove` are undefined if the action is not available. */
+  /** Undefined if the value cannot be changed. */
   readonly change: ((value: string) => void) | undefined;
+  /** Undefined if the row cannot be removed. */
   readonly remove: (() => void) | undefined;
   readonly undo: () => void;
 }
