@@ -54,10 +54,10 @@ class RuleChecker {
   visit(schema: RuleSchema, context: SchemaContext): void {
     const { path, uncorrelatablePath } = context;
     const count = context.count === undefined ? undefined : childCount(schema, context.count);
-    const visitChild = (part: RuleSchema | undefined, step: string, uncomparablePath = uncorrelatablePath) => {
+    const visitChild = (part: RuleSchema | undefined, step: string, childUncorrelatablePath = uncorrelatablePath) => {
       if (part === undefined) return;
       const root = part["x-kubernetes-embedded-resource"] === true;
-      this.visit(part, { path: `${path}.${step}`, root, count, uncorrelatablePath: uncomparablePath });
+      this.visit(part, { path: `${path}.${step}`, root, count, uncorrelatablePath: childUncorrelatablePath });
     };
     visitChild(valuesOf(schema), "additionalProperties");
     for (const [name, property] of Object.entries(schema.properties ?? {})) visitChild(property, `properties[${name}]`);

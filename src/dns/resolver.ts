@@ -96,16 +96,16 @@ export class Resolver {
     const maxBytes = transport === "udp" ? query.udpBytes : maxTcpBytes;
     const ruleResult = this.#rules.apply(query.name, query.type);
     const localAnswer = ruleResult === undefined ? this.#answerLocally(query.name, query.type) : undefined;
-    const isFinal = localAnswer !== undefined && !("alias" in localAnswer);
+    const isPurelyLocal = localAnswer !== undefined && !("alias" in localAnswer);
     let reply: MaybePromise<Uint8Array>;
-    if (isFinal) reply = writeReply(query, localAnswer, maxBytes);
+    if (isPurelyLocal) reply = writeReply(query, localAnswer, maxBytes);
     else if (localAnswer === undefined && ruleResult === undefined) reply = this.#forward(query, maxBytes);
     else
       reply = andThen(this.#resolve(query, query.name, ruleResult, 0), (found) => writeReply(query, found, maxBytes));
     // A reply that is not purely local may contain upstream records, whose TTL counts down, so cache it for only a
     // second.
     if (transport === "udp" && !(reply instanceof Promise))
-      this.#packetCache.put(query.bytes, query.questionEnd, reply, isFinal ? undefined : nowMs + 1000);
+      this.#packetCache.put(query.bytes, query.questionEnd, reply, isPurelyLocal ? undefined : nowMs + 1000);
     return reply;
   }
 

@@ -105,11 +105,11 @@ export class ObservedDns {
     const dnsConfigMaps = dnsConfigMapNames.flatMap((name) =>
       configMaps.flatMap((informer) => informer.get("kube-system", name) ?? []),
     );
-    const parts = dnsConfigMaps.map((configMap) => ({ configMap, names: recordsIn(configMap) }));
-    this.#staticRecords = mergeRecords(parts.map(({ names }) => names));
+    const recordsByConfigMap = dnsConfigMaps.map((configMap) => ({ configMap, names: recordsIn(configMap) }));
+    this.#staticRecords = mergeRecords(recordsByConfigMap.map(({ names }) => names));
     // Compile all rules together, as the proxy does, because their regular expressions share one size limit.
     const { rejected } = new CustomRules(this.#staticRecords.rules);
-    for (const { configMap, names } of parts) {
+    for (const { configMap, names } of recordsByConfigMap) {
       const ownDirectives = new Set(names.rules.flatMap(({ directives }) => directives));
       const invalid = rejected
         .filter(({ directive }) => ownDirectives.has(directive))

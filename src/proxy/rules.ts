@@ -186,7 +186,7 @@ function portListeners(
   if (
     hasNodePort(service) &&
     port.nodePort &&
-    isFreeNodePort(service, portName({ port: port.nodePort, protocol }), options)
+    mayUseNodePort(service, portName({ port: port.nodePort, protocol }), options)
   )
     listeners.push({
       ...commonFields,
@@ -216,7 +216,7 @@ function portListeners(
 const isServerPort = (name: string, { serverPorts = [], recordedServerPorts }: RuleOptions) =>
   recordedServerPorts?.has(name) === true || serverPorts.some((port) => portName({ port }) === name);
 
-const isFreeNodePort = ({ metadata }: Observed<Service>, name: string, options: RuleOptions) =>
+const mayUseNodePort = ({ metadata }: Observed<Service>, name: string, options: RuleOptions) =>
   !isServerPort(name, options) && !isHeldForHttp(options.recordedServerPorts, name, metadata.namespace);
 
 type IsGranted = (address: string, port: DeepReadonly<ServicePort>) => boolean;
@@ -247,7 +247,7 @@ export function healthCheckOf(
 ): HealthCheck | undefined {
   const { type, externalTrafficPolicy, healthCheckNodePort: port, ports = [] } = service.spec;
   if (type !== "LoadBalancer" || externalTrafficPolicy !== "Local" || !port) return undefined;
-  if (!isFreeNodePort(service, portName({ port }), options)) return undefined;
+  if (!mayUseNodePort(service, portName({ port }), options)) return undefined;
   const ready = ports
     .flatMap((servicePort) => candidatesFor(slices, servicePort, options))
     .filter(({ isLocal, state }) => isLocal && state === "ready");

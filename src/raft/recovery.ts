@@ -52,10 +52,10 @@ export class Recovery {
    * `electionTicks` is how long to wait for responses. A member that is still in term 0 has never voted or acknowledged
    * anything (§3.4), so it needs no recovery.
    */
-  constructor(random: () => number, electionTicks: number, hasPromised: boolean) {
-    this.context = hasPromised ? 1 + Math.floor(random() * 2 ** 48) : 0;
+  constructor(random: () => number, electionTicks: number, isPastTermZero: boolean) {
+    this.context = isPastTermZero ? 1 + Math.floor(random() * 2 ** 48) : 0;
     this.#electionTicks = electionTicks;
-    if (!hasPromised) this.#completedAt = 0;
+    if (!isPastTermZero) this.#completedAt = 0;
   }
 
   /** Whether recovery is complete. Until then, the member does not vote, campaign, acknowledge or confirm a leader. */

@@ -34,7 +34,7 @@ export interface Route {
 
 type Row = readonly [route: string, callers: Callers, requires: string, effect: string];
 
-const group = (listener: Route["listener"], origin: "Wherry" | "Kubernetes", rows: readonly Row[]): Route[] =>
+const routesFor = (listener: Route["listener"], origin: "Wherry" | "Kubernetes", rows: readonly Row[]): Route[] =>
   rows.map(([route, callers, requires, effect]) => {
     const [method = "", path = ""] = route.split(" ");
     return { listener, method, path, callers, requires, effect, isStandard: origin === "Kubernetes" };
@@ -49,7 +49,7 @@ const nodeProxy = "`get` on `nodes/proxy`";
 
 // biome-ignore format: one line for each route
 export const routes: readonly Route[] = [
-  ...group("api", "Wherry", [
+  ...routesFor("api", "Wherry", [
     ["GET /cacerts", "anyone", "Nothing", "Returns the cluster CA's certificate"],
     ["GET /console", "anyone", "Nothing", "Redirects to `/console/`"],
     ["GET /console/", "anyone", "Nothing", "Returns the console's page, which has no cluster data"],
@@ -132,7 +132,7 @@ export const routes: readonly Route[] = [
     ["DELETE /wherry/v1/rpc", "peers", signature, "Deletes an object for a server whose disk is full"],
     ["POST /wherry/v1/nodes/:node/volumes/:operation", "servers", "`create` on `volumeoperations.wherry`", "Runs a node operation as root"],
   ]),
-  ...group("kubelet", "Wherry", [
+  ...routesFor("kubelet", "Wherry", [
     ["GET /wherry/v1/images", "servers", nodeProxy, "Lists the node's images"],
     ["POST /wherry/v1/images", "servers", "`create` on `nodes/proxy`", "Records that the CLI has pulled an image on the node"],
     ["GET /wherry/v1/usage", "servers", nodeProxy, "Returns the usage of the node and its pods"],
@@ -141,7 +141,7 @@ export const routes: readonly Route[] = [
     ["GET /wherry/v1/traffic", "servers", nodeProxy, "Returns the connections of the node's pods"],
   ]),
 
-  ...group("api", "Kubernetes", [
+  ...routesFor("api", "Kubernetes", [
     ["GET /healthz", "anyone", "Nothing", "Health"],
     ["GET /livez", "anyone", "Nothing", "Liveness"],
     ["GET /readyz", "anyone", "Nothing", "Readiness"],
@@ -162,7 +162,7 @@ export const routes: readonly Route[] = [
     ["GET /openapi/v3", "signed-in", getOnUrl, "Schemas"],
     ["GET /openapi/v3/*", "signed-in", getOnUrl, "Schemas"],
   ]),
-  ...group("kubelet", "Kubernetes", [
+  ...routesFor("kubelet", "Kubernetes", [
     ["GET /healthz", "servers", "`get` on `nodes/healthz`", "Health"],
     ["GET /configz", "servers", "`get` on `nodes/configz`", "The kubelet's settings"],
     ["GET /pods", "servers", "`get` on `nodes/pods`", "The node's pods"],

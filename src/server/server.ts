@@ -64,7 +64,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   lifecycle.run("membership", datastore.maintainMembership(lifecycle.stopSignal));
 
   const agents = await openAgentHub(datastore, config, env, lifecycle);
-  const meters = new ControllerMetrics(env.clock);
+  const controllerMetrics = new ControllerMetrics(env.clock);
   let node: RunningNode | undefined;
   const ca = await loadCa(env.pki, credentials);
   const rpc = openRpc(
@@ -86,13 +86,13 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   await saveClusterUid(disk, config.dataDir, clusterUid);
 
   // Set up the HTTP API for external clients.
-  const front = await createRequestFilters(
+  const requestFilters = await createRequestFilters(
     { api, store: datastore.store, credentials },
     config,
     env,
     lifecycle.stopSignal,
   );
-  lifecycle.closeLast("audit log", () => front.close());
+  lifecycle.closeLast("audit log", () => requestFilters.close());
   const history = runHistory(api, datastore, rpc, config, env, lifecycle);
   // Resume a restore before the API listens, because a running agent would act on the restored store immediately.
   const { restored } = await resumeClusterRestore(api, rpc.caller, config, env, lifecycle);
@@ -100,12 +100,12 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   const { port: apiPort, clientAs } = await serveApi(
     {
       api,
-      front,
+      front: requestFilters,
       agents: agents.connect(api, clusterUid, rpc.route),
       datastore,
       credentials,
       rpc,
-      meters,
+      meters: controllerMetrics,
       history,
       images: () => node?.images,
       routes: [
@@ -140,7 +140,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   startAlerts(api, datastore, { kubelets, caller: rpc.caller }, config, env, lifecycle);
   // On a new cluster, wait for the default RBAC roles: the components started below get their permissions from them.
   await api.defaultRoles;
-  startControlLoops(api, front, datastore, agents, meters, config, env, lifecycle);
+  startControlLoops(api, requestFilters, datastore, agents, controllerMetrics, config, env, lifecycle);
   sources.start(clientAs);
   if (!config.disable.includes("controllers"))
     startReplicaController(api, datastore, rpc.caller, config, env, lifecycle);

@@ -40,7 +40,7 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
   const services = new Set(
     objects.filter(({ plural }) => plural === "services").map(({ object }) => asRecord(object.metadata).name),
   );
-  const idleTargets = new Set(objects.flatMap(idleTarget));
+  const idleTargets = new Set(objects.flatMap(scaledToZeroTarget));
   const isIdle = ({ apiVersion, kind, metadata, spec }: AnyRecord) =>
     asRecord(spec).replicas === 0 && idleTargets.has(targetKey({ apiVersion, kind, name: asRecord(metadata).name }));
   const rank = (plural: string) => {
@@ -80,7 +80,7 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
 /**
  * If the object is an autoscaler that has scaled its target to zero, returns the target's key. Otherwise returns [].
  */
-function idleTarget({ plural, object: { spec, status } }: BackedUpObject): string[] {
+function scaledToZeroTarget({ plural, object: { spec, status } }: BackedUpObject): string[] {
   const { conditions } = asRecord(status);
   if (plural !== "horizontalpodautoscalers" || !Array.isArray(conditions)) return [];
   const isAtZero = conditions.map(asRecord).some(({ type, status }) => type === "ScaledToZero" && status === "True");

@@ -17,7 +17,7 @@ const nodeRoutes = /\/wherry\/+v1\/+(join|agent)\b/;
  */
 export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpHandler {
   /** Removes the Authorization header, and returns a response if the request must not reach the API. */
-  const rejection = (request: Request, key: string | undefined): Response | undefined => {
+  const screenRequest = (request: Request, key: string | undefined): Response | undefined => {
     request.headers.delete("authorization");
     const path = pathOf(request.url);
     if (path === "/") return new Response(null, { status: 302, headers: { location: "/console/" } });
@@ -29,13 +29,13 @@ export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpH
   return {
     fetch(request, peer) {
       if (!request.headers.has(consoleHostHeader)) return inner.fetch(request, peer);
-      const response = rejection(request, sessionKeyOfRequest(request));
+      const response = screenRequest(request, sessionKeyOfRequest(request));
       if (response !== undefined && !isConsolePath(pathOf(request.url))) return Promise.resolve(response);
       return inner.fetch(request, proxiedPeer(request, peer));
     },
     upgrade(request, peer) {
       if (!request.headers.has(consoleHostHeader)) return inner.upgrade(request, peer);
-      const response = rejection(request, sessionKeyOfWebSocket(request));
+      const response = screenRequest(request, sessionKeyOfWebSocket(request));
       return response === undefined ? inner.upgrade(request, proxiedPeer(request, peer)) : Promise.resolve(response);
     },
   };

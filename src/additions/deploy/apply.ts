@@ -10,7 +10,7 @@ import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import type { CheckedPlan } from "./dry_run.ts";
 import { type ExecuteOptions, execute } from "./execute/execute.ts";
 import { withLock } from "./execute/lock.ts";
-import { isCompleted, isPublished, reportEntrances, reportOutcomes } from "./execute/outcome.ts";
+import { isCompleted, isPublished, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
 import { storeValues } from "./generated_values.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import { createObject, deleteObject } from "./objects.ts";
@@ -127,7 +127,7 @@ async function checkAndExecute(
     const exposedObjects = [...lastManifestByKey.values()].filter((one) => !(isProject && isPublished(one)));
     await Promise.all([
       isProject && reportServices(context, checked),
-      reportEntrances(context, exposedObjects, (one) => changed.includes(keyOf(refOf(one)))),
+      reportHostAndPortConflicts(context, exposedObjects, (one) => changed.includes(keyOf(refOf(one)))),
     ]);
   }
   return { isOk: errors.length === 0, errors, preview, record };

@@ -14,7 +14,7 @@ import { withChangedVariables } from "./compose/environment_diff.ts";
 import { missingRights, observationRights, type Right } from "./compose/rights.ts";
 import { type DeployContext, DeployError } from "./context.ts";
 import { digestOf } from "./digest.ts";
-import { ownersOf } from "./execute/deletion.ts";
+import { ownersWithUids } from "./execute/deletion.ts";
 import { hasFailed } from "./execute/dependencies.ts";
 import { resumptionOf } from "./execute/stopped.ts";
 import { causeOf, failureTexts, missingRight } from "./failure_text.ts";
@@ -183,7 +183,7 @@ class DryRun {
         await applyObject(this.#context, step.manifest, { ...this.#dryRunOptions(step.manifest), live });
       }
       if (step.type === "release")
-        for (const owner of [step.target, ...ownersOf(this.#planToCheck.observed, step.ownerUids)])
+        for (const owner of [step.target, ...ownersWithUids(this.#planToCheck.observed, step.ownerUids)])
           if (owner === step.target || owner.kind.kind === "StatefulSet") this.#requireRight("patch", owner);
       return {};
     } catch (failure) {

@@ -49,8 +49,8 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
   if (failure !== undefined && !isWithinGrace(failure.lastTransitionTime, nowMs, failureGraceMs)) {
     const knownCausePattern =
       /serviceaccount "[\w.-]+" not found|exceeded quota: [\w.-]+|violates PodSecurity "[\w:.]+"/i;
-    const [safeDetail] = knownCausePattern.exec(failure.message ?? "") ?? [];
-    const reason = `its new pods cannot be created${safeDetail === undefined ? "" : `: ${safeDetail}`}`;
+    const [knownCause] = knownCausePattern.exec(failure.message ?? "") ?? [];
+    const reason = `its new pods cannot be created${knownCause === undefined ? "" : `: ${knownCause}`}`;
     return { state: "stalled", reason, evidence: failure.message };
   }
   const stalledCondition = conditions.find(({ type, status }) => type === "Progressing" && status === "False");

@@ -65,6 +65,6 @@ export function expectedPorts(service: Observed<Service>, ingresses: readonly Ob
   const { ports = [], type = "ClusterIP" } = service.spec;
   // A Service created from a Compose file forwards all ports. The ports it lists are only hints, and need not be in
   // use.
-  const isAdvisory = type === "ClusterIP" && hasAllPorts(service);
-  return ports.filter((port) => !isAdvisory || isRouted(service, port, ingresses));
+  const arePortsHints = type === "ClusterIP" && hasAllPorts(service);
+  return ports.filter((port) => !arePortsHints || isRouted(service, port, ingresses));
 }

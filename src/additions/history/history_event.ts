@@ -144,7 +144,7 @@ export function asEvent(entry: HistoryEvent): Observed<Event> {
 }
 
 /** Converts an Event to an entry, including the last log lines from its annotation. */
-export function historyEventOf(event: Observed<Event>): HistoryEvent {
+export function historyEventWithLogLines(event: Observed<Event>): HistoryEvent {
   const lines = event.metadata.annotations?.[lastLinesAnnotation];
   return { ...historyEvent(event), ...(lines === undefined ? {} : { lastLines: lines.split("\n") }) };
 }

@@ -64,7 +64,7 @@ export const keepFile = ".wherry-keep";
  * Groups of paths that identify a data directory. Single names such as `store` and `pki` are too common, but only a
  * node creates all the paths in a group.
  */
-const signatures = [
+const identifyingPathGroups = [
   ["cluster-uid"],
   ["restore-under-way"],
   ["store/wal", "pki/peer.key"],
@@ -92,7 +92,7 @@ async function isDataDirectory(disk: DiskReader, dataDir: string, entries: reado
   if ([nodeService, witnessService].some(({ defaultDataDir }) => isSamePath(defaultDataDir, dataDir))) return true;
   if ((await readRecord(disk, dataDir).catch(() => undefined))?.role !== undefined) return true;
   const exists = (path: string) => disk.exists(`${dataDir}/${path}`).catch(() => false);
-  for (const paths of signatures) if ((await Promise.all(paths.map(exists))).every(Boolean)) return true;
+  for (const paths of identifyingPathGroups) if ((await Promise.all(paths.map(exists))).every(Boolean)) return true;
   // An earlier release's uninstall leaves the copies of the store, and the store itself if it is interrupted.
   for (const store of entries.filter((name) => name === "store" || storeCopyPattern.test(name))) {
     const segments = await disk.list(`${dataDir}/${store}/wal`).catch(() => []);

@@ -66,12 +66,12 @@ function checkCredentials(url: string, { username, token, ca, sshKey, knownHosts
   if (username !== undefined && token === undefined) throw invalid("a user name requires a token");
 }
 
-const unrelatedSettings = { intervalSeconds: 0, autoRollback: false };
+const ignoredSettings = { intervalSeconds: 0, autoRollback: false };
 
 /**
  * Whether both definitions would deploy the same objects from a given commit. The poll interval, automatic rollback
  * and the credentials are ignored.
  */
 export const deploysSameObjects = (a: Draft, b: Draft): boolean =>
-  equalJson({ ...a.spec, ...unrelatedSettings }, { ...b.spec, ...unrelatedSettings }) &&
+  equalJson({ ...a.spec, ...ignoredSettings }, { ...b.spec, ...ignoredSettings }) &&
   equalJson(a.variables, b.variables);

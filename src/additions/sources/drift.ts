@@ -6,7 +6,7 @@ import { stoppedBy } from "../deploy/execute/stopped.ts";
 import { keyOf, type Manifest, podSpecOf, refOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
 import { command } from "../diagnosis/command_text.ts";
-import { plainObject } from "./inventory.ts";
+import { objectReference } from "./inventory.ts";
 import type { Drift, SourceStatus } from "./source.ts";
 import type { LiveWorkload } from "./workloads.ts";
 
@@ -30,7 +30,7 @@ export function driftOf(
       const override = isApp
         ? { message: "it was deleted", command: command(["source", "sync", sourceName]) }
         : undefined;
-      return [{ object: plainObject(object), isMissing: true, fields: [], override }];
+      return [{ object: objectReference(object), isMissing: true, fields: [], override }];
     }
     const paths = fields.slice(0, 10).map(({ path }) => path.slice(0, 200));
     const detectedOverride = manifest && workload && overrideOf(sourceName, manifest, manifests, workload);
@@ -38,12 +38,12 @@ export function driftOf(
     if (paths.length === 0 && detectedOverride !== undefined) paths.push(detectedOverride.field);
     // A planned change without differing fields is not drift. For example, a failed Job is planned for replacement
     // although it matches Git.
-    return paths.length === 0 ? [] : [{ object: plainObject(object), isMissing: false, fields: paths, override }];
+    return paths.length === 0 ? [] : [{ object: objectReference(object), isMissing: false, fields: paths, override }];
   });
   const removedFromGit = changes.filter(
     ({ object, action }) => (action === "orphan" || action === "delete") && !byKey.has(keyOf(object)),
   );
-  return { drift: drift.slice(0, 100), removed: removedFromGit.map(({ object }) => plainObject(object)) };
+  return { drift: drift.slice(0, 100), removed: removedFromGit.map(({ object }) => objectReference(object)) };
 }
 
 /**
@@ -80,8 +80,8 @@ function overrideOf(
 
   const prefix = { Pod: "/spec", CronJob: "/spec/jobTemplate/spec/template/spec" }[manifest.kind.kind];
   for (const list of ["containers", "initContainers"] as const)
-    for (const [index, container] of (podOf(object)?.[list] ?? []).entries()) {
-      const inGit = podOf(manifest.object)?.[list]?.find(({ name }) => name === container.name);
+    for (const [index, container] of (workloadPodSpec(object)?.[list] ?? []).entries()) {
+      const inGit = workloadPodSpec(manifest.object)?.[list]?.find(({ name }) => name === container.name);
       if (inGit === undefined) continue;
       const path = `${prefix ?? "/spec/template/spec"}/${list}/${index}`;
       const field = (name: string) => `${list}[${container.name}].${name}`;
@@ -105,7 +105,7 @@ function overrideOf(
   return undefined;
 }
 
-function podOf(object: AnyObject) {
+function workloadPodSpec(object: AnyObject) {
   const job = fieldOf(object, "spec", "jobTemplate");
   return podSpecOf(isRecord(job) ? job : object);
 }

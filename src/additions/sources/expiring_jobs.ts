@@ -12,7 +12,7 @@ import { isFinished, isStopped } from "../deploy/execute/stopped.ts";
 import { keyOf, refOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
 import type { RecordedObject } from "../deploy/record/record.ts";
-import { plainObject } from "./inventory.ts";
+import { objectReference } from "./inventory.ts";
 import type { AwaitedJob, Rollout } from "./source.ts";
 import type { LiveWorkload } from "./workloads.ts";
 
@@ -30,7 +30,7 @@ export function expiringJobs(
     changes.some((one) => keyOf(one.object) === key && /^(create|replace)$/.test(one.action));
   return manifests
     .filter(({ kind, object }) => kind.kind === "Job" && fieldOf(object, "spec", "ttlSecondsAfterFinished") != null)
-    .map((manifest) => plainObject(refOf(manifest)))
+    .map((manifest) => objectReference(refOf(manifest)))
     .flatMap((object) => {
       const uid = recorded.find((one) => keyOf(one) === keyOf(object))?.uid;
       if (isNew(keyOf(object))) return uid === undefined ? [] : [{ object, uid }];

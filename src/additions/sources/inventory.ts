@@ -9,7 +9,7 @@ import type { SourceObject, SourceStatus } from "./source.ts";
 
 export type Inventory = SourceStatus["objects"];
 
-export const plainObject = ({ apiVersion, kind, namespace, name }: SourceObject): SourceObject => ({
+export const objectReference = ({ apiVersion, kind, namespace, name }: SourceObject): SourceObject => ({
   apiVersion,
   kind,
   namespace,
@@ -32,7 +32,7 @@ export function nextInventory(
     .map(({ object, action }) => {
       const key = keyOf(object);
       const isCreated = action === "create" || (action === "replace" && oldUids.get(key) !== undefined);
-      return { ...plainObject(object), uid: (isCreated ? newUids.get(key) : undefined) ?? oldUids.get(key) };
+      return { ...objectReference(object), uid: (isCreated ? newUids.get(key) : undefined) ?? oldUids.get(key) };
     });
 }
 
@@ -49,7 +49,7 @@ export function appliedObjects({ objects, removed }: SourceStatus): Inventory {
 export function previousObjects(objects: Inventory, others: readonly SourceStatus[]): RecordedObject[] {
   const shared = new Set(others.flatMap(appliedObjects).map(keyOf));
   return objects.map((object) =>
-    object.uid === undefined || shared.has(keyOf(object)) ? { ...plainObject(object), isAdopted: true } : object,
+    object.uid === undefined || shared.has(keyOf(object)) ? { ...objectReference(object), isAdopted: true } : object,
   );
 }
 

@@ -24,7 +24,13 @@ import { driftOf } from "./drift.ts";
 import { earlierDeployment, recordWithoutCommit, withCreatedUids } from "./earlier_release.ts";
 import { checkExpiringJobs, expiringJobs } from "./expiring_jobs.ts";
 import type { Commit } from "./git/git.ts";
-import { appliedObjects, inventoryAfterRollback, nextInventory, plainObject, previousObjects } from "./inventory.ts";
+import {
+  appliedObjects,
+  inventoryAfterRollback,
+  nextInventory,
+  objectReference,
+  previousObjects,
+} from "./inventory.ts";
 import { lastLogLines } from "./last_log_lines.ts";
 import {
   type Attempt,
@@ -196,8 +202,8 @@ export class SourceSync {
     const isApplied = this.#isApplied(source, ref.commitId);
     // Older releases chose between Compose and manifests for each commit and did not store the choice. For a commit
     // that they applied, leave the type undefined so that it is detected again.
-    const isUnknown = isApplied && (definition.type ?? this.#status.deployment) === undefined;
-    const type = isUnknown ? undefined : typeOf({ definition, status: this.#status });
+    const isTypeUnknown = isApplied && (definition.type ?? this.#status.deployment) === undefined;
+    const type = isTypeUnknown ? undefined : typeOf({ definition, status: this.#status });
     const loaded = await loadCommit(this.#context, attempt, name, { ...definition, type }, ref);
     this.#newestCommit = { revision, loaded };
     return loaded;
@@ -395,7 +401,7 @@ export class SourceSync {
       rollouts: undefined,
       drift: [],
       objects: inventoryAfterRollback(objects, changes, result.record?.objects ?? []),
-      removed: changes.flatMap(({ object, action }) => (action === "orphan" ? plainObject(object) : [])),
+      removed: changes.flatMap(({ object, action }) => (action === "orphan" ? objectReference(object) : [])),
       // The commit stays the applied one, so that later polls do not try it again.
       applied: { ...applied, at: rfc3339(this.#context.clock.now()), error },
       history: history.map((entry, index) => (index === 0 ? { ...entry, isOk: false } : entry)),

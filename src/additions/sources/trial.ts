@@ -16,7 +16,7 @@ import { containerStatuses, imageIdOf, podsOf } from "../deploy/releases/pods.ts
 import type { Release } from "../deploy/releases/release.ts";
 import { titleOfObject } from "../deploy/releases/scope.ts";
 import { hasProblem } from "../diagnosis/diagnosis.ts";
-import { plainObject } from "./inventory.ts";
+import { objectReference } from "./inventory.ts";
 import type { Rollout, SourceObject, Trial } from "./source.ts";
 import type { LiveWorkload } from "./workloads.ts";
 
@@ -31,7 +31,7 @@ export function watchedWorkloads(
 ): SourceObject[] {
   const changed = changes
     .filter(({ object, action }) => workloadKinds.includes(object.kind) && /^(create|change|replace)$/.test(action))
-    .map(({ object }) => plainObject(object));
+    .map(({ object }) => objectReference(object));
   return [...new Map([...previousWorkloads, ...changed].map((one) => [keyOf(one), one])).values()];
 }
 

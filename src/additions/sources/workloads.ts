@@ -21,7 +21,7 @@ import { type ClusterObjects, clusterApps } from "../diagnosis/apps.ts";
 import { hasProblem } from "../diagnosis/diagnosis.ts";
 import type { RolloutStatus } from "../diagnosis/observation.ts";
 import { hasCrashed, isReady, isWithinGrace, statusesOf } from "../diagnosis/pod_view.ts";
-import { plainObject } from "./inventory.ts";
+import { objectReference } from "./inventory.ts";
 import type { Rollout, SourceObject } from "./source.ts";
 
 export interface LiveWorkload {
@@ -43,7 +43,7 @@ export async function readWorkloads(
   for (const ref of objects) {
     const kind = kinds.find((one) => one.kind === ref.kind && one.apiVersion === ref.apiVersion);
     const object = kind && (await findObject(api, resourcePath(kind, ref.namespace, ref.name)));
-    if (object !== undefined) found.push({ ref: plainObject(ref), object });
+    if (object !== undefined) found.push({ ref: objectReference(ref), object });
   }
   const workloads: LiveWorkload[] = [];
   for (const [namespace, namespaceWorkloads] of Map.groupBy(found, ({ ref }) => ref.namespace)) {
@@ -115,7 +115,7 @@ export async function hostAndPortConflicts(api: RestClient, objects: readonly So
   for (const object of objects) {
     const outcome = await entranceOutcome(api, object);
     if (typeof outcome !== "string")
-      conflicts.push({ object: plainObject(object), isFailing: true, message: outcome.problem });
+      conflicts.push({ object: objectReference(object), isFailing: true, message: outcome.problem });
   }
   return conflicts;
 }

@@ -91,18 +91,24 @@ export async function planRollback(cluster: UpgradeCluster, lastUpgrade: Upgrade
   const { version } = lastUpgrade;
   const problems: string[] = [];
   const nodes = (await collectStatuses(cluster)).flatMap(({ node, status, error }): NodeProgress[] => {
-    const origin = versionBeforeUpgrade(lastUpgrade, node.name, status);
+    const originalVersion = versionBeforeUpgrade(lastUpgrade, node.name, status);
     const from = status?.version ?? version;
-    const unchanged = { ...node, from, to: from, state: "unchanged", origin } as const;
-    if (origin === null || from !== version) return status === undefined ? [] : [{ ...unchanged, origin: null }];
+    const unchanged = { ...node, from, to: from, state: "unchanged", origin: originalVersion } as const;
+    if (originalVersion === null || from !== version)
+      return status === undefined ? [] : [{ ...unchanged, origin: null }];
     if (status === undefined) return [{ ...unchanged, skipped: `it is unreachable (${describeError(error)})` }];
-    if (status.previous !== origin && status.replacement === origin)
-      return [{ ...unchanged, skipped: `${origin} is already installed there; restart Wherry to use it` }];
-    if (status.previous !== origin)
-      return [{ ...unchanged, skipped: `it does not have the executable of ${origin}; install that version manually` }];
-    const blocker = blockerOf(status, origin);
+    if (status.previous !== originalVersion && status.replacement === originalVersion)
+      return [{ ...unchanged, skipped: `${originalVersion} is already installed there; restart Wherry to use it` }];
+    if (status.previous !== originalVersion)
+      return [
+        {
+          ...unchanged,
+          skipped: `it does not have the executable of ${originalVersion}; install that version manually`,
+        },
+      ];
+    const blocker = blockerOf(status, originalVersion);
     if (blocker !== undefined) problems.push(`${node.name}: ${blocker}`);
-    return [{ ...unchanged, to: origin, state: "pending" }];
+    return [{ ...unchanged, to: originalVersion, state: "pending" }];
   });
   if (problems.length > 0) throw nodesNotReadyError("rolled back", problems);
   const targetVersions = new Set(nodes.filter(({ state }) => state === "pending").map(({ to }) => to));
@@ -119,7 +125,7 @@ export async function planRollback(cluster: UpgradeCluster, lastUpgrade: Upgrade
 function versionBeforeUpgrade(lastUpgrade: Upgrade, name: string, status: NodeStatus | undefined): string | null {
   const node = lastUpgrade.nodes.find((entry) => entry.name === name);
   if (node === undefined) return null;
-  // Earlier releases do not record `origin`. In that case, use the previous version that the node reports.
+  // Earlier releases do not record `originalVersion`. In that case, use the previous version that the node reports.
   if (node.state === "unchanged") return node.origin === undefined ? (status?.previous ?? null) : node.origin;
   // An upgrade without an archive is a rollback.
   if (lastUpgrade.archive === undefined) return node.state === "done" ? null : node.to;

@@ -88,7 +88,7 @@ describe("a PersistentVolumeClaim", () => {
   test("can be expanded only if its class allows expansion", async () => {
     await storageClass("grows", false);
     await storageClass("stays", false);
-    for (const [storageClassName, phase, text] of [
+    for (const [storageClassName, phase, expectedError] of [
       ["stays", "Bound", "the storageclass that provisions the pvc must support resize"],
       ["grows", "Bound", ""],
     ] as const) {
@@ -104,8 +104,8 @@ describe("a PersistentVolumeClaim", () => {
         ...stored,
         spec: { ...Object(stored.spec), resources },
       });
-      if (text === "") await update;
-      else expect((await rejectionOf(update)).message).toEndWith(text);
+      if (expectedError === "") await update;
+      else expect((await rejectionOf(update)).message).toEndWith(expectedError);
     }
   });
 });

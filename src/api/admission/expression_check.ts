@@ -79,10 +79,10 @@ async function problemsOf(kind: AnyKind, object: unknown): Promise<FieldError[]>
   const webhookKind = [mutatingWebhookConfigurationKind, validatingWebhookConfigurationKind].find(
     (each) => each === kind,
   );
-  const conditions = webhookKind ? (checkObject(webhookKind, object).object.webhooks ?? []) : [];
-  if (conditions.every(({ matchConditions = [] }) => matchConditions.length === 0)) return [];
+  const webhooks = webhookKind ? (checkObject(webhookKind, object).object.webhooks ?? []) : [];
+  if (webhooks.every(({ matchConditions = [] }) => matchConditions.length === 0)) return [];
   const { conditionProblems } = await load();
-  return conditions.flatMap(({ matchConditions = [] }, index) =>
+  return webhooks.flatMap(({ matchConditions = [] }, index) =>
     conditionProblems(matchConditions, `webhooks[${index}].matchConditions`),
   );
 }

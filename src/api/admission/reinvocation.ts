@@ -42,12 +42,12 @@ class Round<Caller> {
   }
 
   /** Records that a webhook or policy ran, and whether it changed the object. */
-  recordCall(caller: Caller, changed: boolean, policy: string | undefined): void {
+  recordCall(caller: Caller, changed: boolean, reinvocationPolicy: string | undefined): void {
     if (changed) {
       for (const earlier of this.#reinvocable) if (earlier !== caller) this.#dueForReinvocation.add(earlier);
       this.#request.reinvocation.wanted = true;
     }
-    if (policy === "IfNeeded") this.#reinvocable.add(caller);
+    if (reinvocationPolicy === "IfNeeded") this.#reinvocable.add(caller);
   }
 
   end(): void {

@@ -31,10 +31,10 @@ export class ValidatingPolicies implements AdmissionPlugin {
   }
 
   async #enforce(request: AdmissionRequest): Promise<void> {
-    const hooks = this.#source.boundPolicies();
-    if (hooks.length === 0) return;
+    const boundPolicies = this.#source.boundPolicies();
+    if (boundPolicies.length === 0) return;
     this.#module ??= import("./policies/enforce.ts");
     const { enforce } = await this.#module;
-    await enforce(hooks, request, this.#options);
+    await enforce(boundPolicies, request, this.#options);
   }
 }

@@ -19,12 +19,12 @@ function ruleMatches(rule: DeepReadonly<PolicyRulesWithSubjects>, attributes: At
     );
   }
   const { group, resource, subresource, namespace } = attributes;
-  const name = subresource === undefined || subresource === "" ? resource : `${resource}/${subresource}`;
+  const resourcePath = subresource === undefined || subresource === "" ? resource : `${resource}/${subresource}`;
   return (rule.resourceRules ?? []).some(
     ({ verbs, apiGroups, resources, namespaces = [], clusterScope = false }) =>
       matchesAny(verbs, verb) &&
       matchesAny(apiGroups, group) &&
-      matchesAny(resources, name) &&
+      matchesAny(resources, resourcePath) &&
       (namespace === undefined || namespace === "" ? clusterScope : matchesAny(namespaces, namespace)),
   );
 }

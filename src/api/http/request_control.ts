@@ -126,12 +126,12 @@ export class RequestControl {
     const { audit } = this.#options;
     const { isStream } = ctx;
     const attributes = requestAttributes(request.method, ctx, identity);
-    let admitted: AdmissionTicket | undefined;
+    let ticket: AdmissionTicket | undefined;
     if (flowControl) {
       const admission = flowControl.admit(attributes, isStream);
-      admitted = admission instanceof Promise ? await admission : admission;
+      ticket = admission instanceof Promise ? await admission : admission;
       ctx.admittedMs = this.#options.clock.monotonicMs();
-      ctx.flow = admitted;
+      ctx.flow = ticket;
     }
     const auditRecord = audit?.begin(ctx, request, attributes, caller);
     try {
@@ -139,8 +139,8 @@ export class RequestControl {
       if (ctx.isTimedOut) throw timeoutError();
       if (isStream || auditRecord) {
         auditRecord?.responded(response.status, isStream);
-        const { leave } = admitted ?? {};
-        admitted = undefined;
+        const { leave } = ticket ?? {};
+        ticket = undefined;
         whenWritten(response, () => {
           leave?.();
           auditRecord?.written();
@@ -151,7 +151,7 @@ export class RequestControl {
       auditRecord?.failed(error);
       throw error;
     } finally {
-      admitted?.leave();
+      ticket?.leave();
     }
   }
 
@@ -165,20 +165,20 @@ export class RequestControl {
   ): Promise<UpgradeResult> {
     const { flowControl, audit } = this.#options;
     const attributes = requestAttributes(request.method, ctx, identity);
-    const admitted = flowControl && !isMaster(identity) ? await flowControl.admit(attributes, true) : undefined;
+    const ticket = flowControl && !isMaster(identity) ? await flowControl.admit(attributes, true) : undefined;
     const auditRecord = audit?.begin(ctx, request, attributes, caller);
     let response: UpgradeResult;
     try {
       response = await handle();
     } catch (error) {
       auditRecord?.failed(error);
-      admitted?.leave();
+      ticket?.leave();
       throw error;
     }
     auditRecord?.responded(response instanceof Response ? response.status : 101, !(response instanceof Response));
     const complete = () => {
       auditRecord?.written();
-      admitted?.leave();
+      ticket?.leave();
     };
     if (response instanceof Response) complete();
     else if ("protocol" in response) {

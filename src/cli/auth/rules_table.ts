@@ -1,6 +1,6 @@
 import type { SubjectRulesReviewStatus } from "../../kinds/authorization/self_subject_rules_review.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { alignTabs, tableStops } from "../output/tab_writer.ts";
+import { alignTabs, kubectlTableTabStops } from "../output/tab_writer.ts";
 
 interface Access {
   readonly verbs: string[];
@@ -14,7 +14,7 @@ interface Access {
 /** The allowed actions, as `auth can-i --list` shows them. */
 export function rulesTable(rules: SubjectRulesReviewStatus, withHeaders: boolean): string {
   const rows = ruleRows(rules);
-  return alignTabs([...(withHeaders ? [ruleHeaders] : []), ...rows].join("\n"), tableStops);
+  return alignTabs([...(withHeaders ? [ruleHeaders] : []), ...rows].join("\n"), kubectlTableTabStops);
 }
 
 export const ruleHeaders = ["Resources", "Non-Resource URLs", "Resource Names", "Verbs"].join("\t");

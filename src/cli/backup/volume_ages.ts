@@ -11,7 +11,7 @@ import { readInventoryInput } from "../../additions/volumes/groups/read_inventor
 import type { Client } from "../../client/client.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { ageOf } from "../../lib/duration.ts";
-import { alignTabs, describeStops } from "../output/tab_writer.ts";
+import { alignTabs, describeTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
 function nameOf({ volume, title }: Item): string {
@@ -41,6 +41,6 @@ export async function volumeAgeTable(client: Client, nowMs: number): Promise<str
   if (rows.length === 0) return undefined;
   return alignTabs(
     ["VOLUME\tLAST GOOD BACKUP\tSIZE\tDESTINATION\tLAST ATTEMPT", ...rows.sort()].join("\n"),
-    describeStops,
+    describeTabStops,
   );
 }

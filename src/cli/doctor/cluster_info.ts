@@ -55,7 +55,7 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
       (state) => (state === undefined ? "none" : { problem: backupProblem(state, nowMs), state }),
       () => undefined,
     ),
-    servedCertificates(cli).catch(emptyList),
+    readTlsSecretCertificates(cli).catch(emptyList),
   ]);
   const [nodeStorage, keptData, backupObjects] = await Promise.all([
     readNodeStorage(cli, nodes, volumes),
@@ -67,7 +67,7 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
 }
 
 /** The certificates in TLS Secrets. The list response includes the private keys, but they are not used. */
-async function servedCertificates(cli: Cli): Promise<CertificateView[]> {
+async function readTlsSecretCertificates(cli: Cli): Promise<CertificateView[]> {
   const { api } = await cli.session();
   const secrets = await readList(api, secretKind, undefined, { fieldSelector: "type=kubernetes.io/tls" });
   const read = async ({ metadata, data }: (typeof secrets)[number]): Promise<CertificateView[]> => {

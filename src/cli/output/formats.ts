@@ -9,7 +9,7 @@ import { readNamedFile } from "../read_file.ts";
 import { didYouMean } from "../suggestions.ts";
 import { goTemplate } from "./go_template.ts";
 import { formatGoValue } from "./go_value.ts";
-import { alignTabs, tableStops } from "./tab_writer.ts";
+import { alignTabs, kubectlTableTabStops } from "./tab_writer.ts";
 
 export type OutputFormat =
   | { readonly type: "table"; readonly wide: boolean }
@@ -138,7 +138,7 @@ function customColumns(spec: string, headers: boolean): (object: AnyObject) => s
         })
         .join("\t"),
     );
-    return `${alignTabs([...(headers ? [columns.map(({ title }) => title).join("\t")] : []), ...lines].join("\n"), tableStops)}\n`;
+    return `${alignTabs([...(headers ? [columns.map(({ title }) => title).join("\t")] : []), ...lines].join("\n"), kubectlTableTabStops)}\n`;
   };
 }
 

@@ -1,18 +1,18 @@
 import { expect, test } from "bun:test";
-import { alignTabs, describeStops, tableStops } from "./tab_writer.ts";
+import { alignTabs, describeTabStops, kubectlTableTabStops } from "./tab_writer.ts";
 
 test("pads each column except the last to its widest cell plus three spaces", () => {
-  expect(alignTabs("NAME\tREADY\tAGE\na-long-name\t1/1\t5s", tableStops)).toBe(
+  expect(alignTabs("NAME\tREADY\tAGE\na-long-name\t1/1\t5s", kubectlTableTabStops)).toBe(
     "NAME          READY   AGE\na-long-name   1/1     5s",
   );
 });
 
 test("a column is at least six characters wide, including padding", () => {
-  expect(alignTabs("A\tB\n1\t2", tableStops)).toBe("A     B\n1     2");
+  expect(alignTabs("A\tB\n1\t2", kubectlTableTabStops)).toBe("A     B\n1     2");
 });
 
 test("a line without a tab ends a block, and each block is aligned separately", () => {
-  expect(alignTabs("Name:\tx\nLabels:\ta=b\n\tc=d\nIPs:\n  IP:\t1\nControlled By:\tthat", describeStops)).toBe(
+  expect(alignTabs("Name:\tx\nLabels:\ta=b\n\tc=d\nIPs:\n  IP:\t1\nControlled By:\tthat", describeTabStops)).toBe(
     "Name:    x\nLabels:  a=b\n         c=d\nIPs:\n  IP:           1\nControlled By:  that",
   );
 });

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { type AnyMeta, type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { stringifyJson } from "../../lib/json/text.ts";
 import { isRecord } from "../../lib/record.ts";
-import { alignTabs, tableStops } from "./tab_writer.ts";
+import { alignTabs, kubectlTableTabStops } from "./tab_writer.ts";
 
 /** A meta.k8s.io/v1 Table: the server supplies the columns and the cells. */
 const Table = z.object({
@@ -84,7 +84,7 @@ export function tableText(table: Pick<Table, "columnDefinitions" | "rows">, opti
     lines.push(cells.join("\t"));
   }
   if (lines.length === 0) return "";
-  const text = alignTabs(lines.join("\n"), tableStops);
+  const text = alignTabs(lines.join("\n"), kubectlTableTabStops);
   return `${options.colour ? colourize(text) : text}\n`;
 }
 

@@ -5,7 +5,7 @@
 import type { Release } from "../../additions/deploy/releases/release.ts";
 import { shortCommit } from "../../additions/sources/source_text.ts";
 import { ageOf } from "../../lib/duration.ts";
-import { alignTabs, describeStops, tableStops } from "../output/tab_writer.ts";
+import { alignTabs, describeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
 function descriptionOf({ restores, source, commit, changes }: Release): string {
@@ -26,7 +26,7 @@ export function releaseTable(releases: readonly Release[], nowMs: number): strin
     descriptionOf(release),
   ]);
   const head = ["RELEASE", "OUTCOME", "AGE", "USER", "VIA", "COMMIT", "DESCRIPTION"];
-  return alignTabs([head, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), tableStops);
+  return alignTabs([head, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), kubectlTableTabStops);
 }
 
 export function releaseDetails(release: Release, log: string): string {
@@ -49,5 +49,5 @@ export function releaseDetails(release: Release, log: string): string {
   const lines = rows.flatMap(([title, texts]) =>
     texts.map((text, index) => `${index === 0 ? `${title}:` : ""}\t${printable(text)}`),
   );
-  return alignTabs(lines.join("\n"), describeStops);
+  return alignTabs(lines.join("\n"), describeTabStops);
 }

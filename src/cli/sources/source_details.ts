@@ -8,7 +8,7 @@ import type { Source } from "../../additions/sources/source.ts";
 import { objectText, shortCommit, stateText } from "../../additions/sources/source_text.ts";
 import { durationText } from "../../kinds/meta/timestamp.ts";
 import { ageOf } from "../../lib/duration.ts";
-import { alignTabs, describeStops, tableStops } from "../output/tab_writer.ts";
+import { alignTabs, describeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
 /** Removes control characters from each line, because text from a repository is untrusted. */
@@ -43,7 +43,7 @@ export function sourceTable(sources: readonly Source[], nowMs: number): string {
     source.spec.url,
   ]);
   const head = ["NAME", "NAMESPACE", "STATE", "COMMIT", "CHECKED", "URL"];
-  return alignTabs([head, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), tableStops);
+  return alignTabs([head, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), kubectlTableTabStops);
 }
 
 export function sourceDetails(source: Source, nowMs: number): string {
@@ -106,5 +106,5 @@ export function sourceDetails(source: Source, nowMs: number): string {
   const lines = rows.flatMap(([title, text]) =>
     text ? text.split("\n").map((line, index) => `${index === 0 ? `${title}:` : ""}\t${printable(line)}`) : [],
   );
-  return alignTabs(lines.join("\n"), describeStops);
+  return alignTabs(lines.join("\n"), describeTabStops);
 }

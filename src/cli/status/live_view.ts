@@ -9,7 +9,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { ageOf } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError, formatError, UsageError } from "../errors.ts";
-import { alignTabs, tableStops } from "../output/tab_writer.ts";
+import { alignTabs, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
 /** How often to poll the cluster's resourceVersion for changes. */
@@ -105,7 +105,7 @@ async function problemsText(cli: Cli): Promise<string> {
     return `${age}\t${kind} ${name}: ${printable((event.message ?? "").replaceAll("\n", " "))}`;
   });
   const tableSection = (title: string, lines: readonly string[]) =>
-    lines.length === 0 ? [] : ["", alignTabs([title, ...lines].join("\n"), tableStops)];
+    lines.length === 0 ? [] : ["", alignTabs([title, ...lines].join("\n"), kubectlTableTabStops)];
   return [...tableSection("STATUS\tRESTARTS\tAGE\tPOD", podRows), ...tableSection("AGO\tWARNING", eventRows)].join(
     "\n",
   );

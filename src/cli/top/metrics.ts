@@ -4,7 +4,7 @@ import { type Quantities, quantitiesOf, zero } from "../../kinds/machinery/quant
 import { compareQuantities, integerValue, milliValue } from "../../kinds/machinery/quantity.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
-import { alignTabs, tableStops } from "../output/tab_writer.ts";
+import { alignTabs, kubectlTableTabStops } from "../output/tab_writer.ts";
 
 const Usage = z.record(z.string(), z.string()).transform((texts): Quantities => quantitiesOf(texts));
 
@@ -67,6 +67,6 @@ export function memoryText(usage: Quantities): string {
 export function usageTable(titles: readonly string[], rows: readonly (readonly string[])[], headers: boolean): string {
   return alignTabs(
     [...(headers ? [titles] : []), ...rows].map((cells) => `${cells.join("\t")}\t`).join("\n"),
-    tableStops,
+    kubectlTableTabStops,
   );
 }

@@ -16,7 +16,7 @@ import { humanDuration } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { rejectEmptyNamespace } from "../global_flags.ts";
-import { alignTabs, describeStops } from "../output/tab_writer.ts";
+import { alignTabs, describeTabStops } from "../output/tab_writer.ts";
 
 /**
  * Parses the arguments that name a deleted item. Accepts "TYPE NAME" and "TYPE/NAME" for a namespace or a PVC, and
@@ -58,7 +58,7 @@ export function trashTable(deletions: readonly Deletion[], nowMs: number): strin
   });
   return alignTabs(
     ["ID\tNAMESPACE\tNAME\tREASON\tVOLUMES\tSIZE\tNODES\tAGE\tEXPIRES", ...rows].join("\n"),
-    describeStops,
+    describeTabStops,
   );
 }
 

@@ -3,7 +3,7 @@
 import type { VolumeRow } from "../../additions/volumes/listing/volume_rows.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { ageOf, humanDuration } from "../../lib/duration.ts";
-import { alignTabs, tableStops } from "../output/tab_writer.ts";
+import { alignTabs, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
 const emptyCell = "-";
@@ -15,7 +15,7 @@ function table(rows: readonly (readonly string[])[], withNamespace: boolean): st
       .map(printable)
       .join("\t"),
   );
-  return alignTabs(lines.join("\n"), tableStops);
+  return alignTabs(lines.join("\n"), kubectlTableTabStops);
 }
 
 function backupText({ lastGoodBackup, lastBackupResult }: VolumeRow, nowMs: number): string {

@@ -11,7 +11,7 @@ import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 const intervalMs = 20_000;
 /** How long a Node must be absent before its pods are deleted. The delay allows the node to register again. */
 const quarantineMs = 40_000;
-const [minPullAgeMs, maxPullAgeMs] = [40_000, 20 * 60_000];
+const [idlePullPodTtlMs, activePullPodTtlMs] = [40_000, 20 * 60_000];
 const maxTerminated = 12_500;
 const outOfServiceTaint = "node.kubernetes.io/out-of-service";
 const nodeGoneCause: DisruptionCause = { reason: "DeletionByPodGC", message: "PodGC: node no longer exists" };
@@ -66,7 +66,7 @@ export function isAbandonedPull(pod: ObservedPod, nowMs: number): boolean {
   if (labels?.[imagePullLabel] === undefined) return false;
   const ageMs = nowMs - Date.parse(creationTimestamp);
   const isDone = pod.status.containerStatuses?.every(({ state }) => state?.waiting?.reason !== "ContainerCreating");
-  return ageMs > (isPodTerminal(pod) || isDone || !pod.spec.nodeName ? minPullAgeMs : maxPullAgeMs);
+  return ageMs > (isPodTerminal(pod) || isDone || !pod.spec.nodeName ? idlePullPodTtlMs : activePullPodTtlMs);
 }
 
 /** Deletes garbage pods and abandoned image pull pods every 20 s. */

@@ -96,8 +96,12 @@ export function runNamespaceController(
     if (namespace.metadata.deletionTimestamp !== undefined) queue.add(keyOf(namespace));
   };
   /** The UIDs of the terminating namespaces whose objects have been saved for `wherry undelete`. */
-  const savedUids = new Set<string>();
-  namespaces.on({ add: enqueue, update: enqueue, delete: ({ metadata }) => void savedUids.delete(metadata.uid) });
+  const uidsSavedForUndelete = new Set<string>();
+  namespaces.on({
+    add: enqueue,
+    update: enqueue,
+    delete: ({ metadata }) => void uidsSavedForUndelete.delete(metadata.uid),
+  });
 
   const deleteAllOf = async (kind: AnyKind, namespace: string): Promise<RemainingObjects> => {
     const resource = `${kind.plural}.${kind.group}`;
@@ -123,9 +127,9 @@ export function runNamespaceController(
     if (!namespace.spec.finalizers?.includes(finalizer)) return;
     const kinds = context.kinds.kinds.filter((kind) => kind.namespaced && isStoredVersion(kind) && canBeEmptied(kind));
     // If the namespace has conditions, an earlier pass has already deleted objects, so it is too late to save them.
-    if (!savedUids.has(namespace.metadata.uid) && !namespace.status.conditions?.length) {
+    if (!uidsSavedForUndelete.has(namespace.metadata.uid) && !namespace.status.conditions?.length) {
       await context.deletions?.keepNamespace(namespace, kinds);
-      savedUids.add(namespace.metadata.uid);
+      uidsSavedForUndelete.add(namespace.metadata.uid);
     }
     // Delete pods first, because a terminating pod still needs its ServiceAccount, policies and claims.
     let remainders = [await deleteAllOf(podKind, name)];

@@ -14,7 +14,7 @@ import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
  * there is such a node. Here, "image volumes" are the volumes for the paths that a Dockerfile declares with VOLUME, not
  * Kubernetes' `image` volumes.
  */
-export function imageVolumes(host: PluginHost): SchedulerPlugin {
+export function composeImageVolumes(host: PluginHost): SchedulerPlugin {
   const volumes = host.informers.of(persistentVolumeKind);
   const namespaces = host.informers.of(namespaceKind);
   const retry = (volume: Parameters<typeof imageVolumeOf>[0]) => {

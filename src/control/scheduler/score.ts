@@ -25,7 +25,7 @@ export function bestNode(
     [1, feasibleNodes.map((view) => resourceScore(pod, view))],
     [1, imageLocalityScores(pod, feasibleNodes, allNodes)],
     [2, scaleAndInvert(feasibleNodes.map(skewOf))],
-    [3, scaleAndInvert(feasibleNodes.map((view) => untoleratedPreferences(pod, view)))],
+    [3, scaleAndInvert(feasibleNodes.map((view) => untoleratedSoftTaintCount(pod, view)))],
     [2, scaleTo100(feasibleNodes.map((view) => preferredAffinity(pod, view)))],
     [2, preferences ? minMaxScaled(feasibleNodes.map(preferences)) : []],
   ];
@@ -113,7 +113,7 @@ function siblingCount(pod: ObservedPod, view: NodeView): number {
 }
 
 /** Counts the node's PreferNoSchedule taints that the pod does not tolerate. */
-function untoleratedPreferences(pod: ObservedPod, view: NodeView): number {
+function untoleratedSoftTaintCount(pod: ObservedPod, view: NodeView): number {
   const tolerations = pod.spec.tolerations ?? [];
   return (view.node.spec.taints ?? []).filter(
     (taint) => taint.effect === "PreferNoSchedule" && !tolerates(tolerations, taint),

@@ -112,31 +112,31 @@ export async function runAddressLeases(
         if (!pool?.has(address)) continue;
         const withEndpoints =
           service.spec.externalTrafficPolicy === "Local" ? endpointNodes.nodesOf(service) : undefined;
-        const other = found.get(address);
+        const allowedSoFar = found.get(address);
         found.set(
           address,
-          withEndpoints && other
-            ? new Set([...withEndpoints].filter((node) => other.has(node)))
-            : (withEndpoints ?? other),
+          withEndpoints && allowedSoFar
+            ? new Set([...withEndpoints].filter((node) => allowedSoFar.has(node)))
+            : (withEndpoints ?? allowedSoFar),
         );
       }
     return found;
   };
 
   const reconcile: ControllerOptions["reconcile"] = async () => {
-    const present = leases.list();
+    const existingLeases = leases.list();
     const wanted = assignedAddresses();
-    if (wanted.size === 0 && present.length === 0) return undefined;
+    if (wanted.size === 0 && existingLeases.length === 0) return undefined;
     const liveNodes = nodes.list().filter(isAlive);
     const assignments = planAddressLeases({
       addresses: wanted,
       nodes: liveNodes
         .map((node) => ({ name: node.metadata.name, networks: hostReportOf(node)?.networks }))
         .sort((a, b) => (a.name < b.name ? -1 : 1)),
-      present: present.flatMap((lease) => addressLeaseOf(lease) ?? []),
+      present: existingLeases.flatMap((lease) => addressLeaseOf(lease) ?? []),
     });
     for (const assignment of assignments) {
-      const lease = present.find(({ metadata }) => metadata.labels?.[addressLabel] === assignment.address);
+      const lease = existingLeases.find(({ metadata }) => metadata.labels?.[addressLabel] === assignment.address);
       const before = lease && addressLeaseOf(lease);
       if (lease !== undefined && same(before, assignment)) continue;
       const copy: Lease = lease === undefined ? {} : editable(lease);
@@ -158,7 +158,7 @@ export async function runAddressLeases(
           `announcing ${assignment.address} from node "${assignment.holder}"`,
         );
     }
-    for (const { metadata } of present)
+    for (const { metadata } of existingLeases)
       if (!wanted.has(metadata.labels?.[addressLabel] ?? ""))
         await ignoreStaleCache(client.delete(leaseKind, metadata, { preconditions: { uid: metadata.uid } }));
     return nodes.list().length > 1 ? { requeueAfterMs: serverPollMs } : undefined;

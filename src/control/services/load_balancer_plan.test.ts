@@ -92,9 +92,9 @@ describe("without a pool", () => {
 
   test("a second Service on the same port gets an error that names the first Service", () => {
     const [first, second] = [service("first"), service("second", { ports: [443, 80] })];
-    const both = "192.0.2.11 192.0.2.12";
+    const nodeAddresses = "192.0.2.11 192.0.2.12";
     expect(plan([second, first])).toEqual([
-      `first ${both}`,
+      `first ${nodeAddresses}`,
       "second PortTaken: port 80/TCP of the nodes is taken by Service shop/first",
     ]);
     const holder = service("second", { currentIp: "192.0.2.11" });

@@ -73,7 +73,7 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
   }
   const kubernetesService = view.services.find(isApiService);
   const externalIps = new ExternalIps(view, owners, heldPortsOf(kubernetesService) !== undefined);
-  const httpEntries = httpRecord(view, services, heldPortsOf(kubernetesService));
+  const httpEntries = httpPortEntries(view, services, heldPortsOf(kubernetesService));
   const plans = services.map((service): ServicePlan => {
     const nodePortConflicts = nodePortsOf(service).flatMap((port) => {
       const holder =
@@ -94,15 +94,15 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
  * Returns the PortsHeld entries for the ports of Ingresses and Gateways. Each port also lists the namespaces that
  * already used it when it was first recorded, because they may keep using it.
  */
-function httpRecord(
+function httpPortEntries(
   { httpPorts = [], hostPods, hasNamespace = () => true }: PortPlanView,
   services: readonly ObservedService[],
-  oldRecord: ReadonlySet<string> = new Set(),
+  oldEntries: ReadonlySet<string> = new Set(),
 ): Set<string> {
   const usersOf = (port: string): string[] => {
     const prefix = httpPortEntry(port, "");
-    if (oldRecord.has(httpPortEntry(port)))
-      return [...oldRecord].flatMap((entry) => (entry.startsWith(prefix) ? entry.slice(prefix.length) : []));
+    if (oldEntries.has(httpPortEntry(port)))
+      return [...oldEntries].flatMap((entry) => (entry.startsWith(prefix) ? entry.slice(prefix.length) : []));
     const pods = hostPods.filter(({ spec }) =>
       [...spec.containers, ...(spec.initContainers ?? [])].some(({ ports }) =>
         ports?.some(({ hostPort = 0, protocol }) => portName({ port: hostPort, protocol }) === port),
@@ -119,14 +119,14 @@ function httpRecord(
 class ExternalIps {
   readonly #view: PortPlanView;
   readonly #owners: PortOwners;
-  readonly #hasRecords: boolean;
+  readonly #hasPortsHeldConditions: boolean;
   readonly #servicesOnAllAddresses: readonly ObservedService[];
   readonly #clusterIps: ReadonlySet<string | undefined>;
 
-  constructor(view: PortPlanView, owners: PortOwners, hasRecords: boolean) {
+  constructor(view: PortPlanView, owners: PortOwners, hasPortsHeldConditions: boolean) {
     this.#view = view;
     this.#owners = owners;
-    this.#hasRecords = hasRecords;
+    this.#hasPortsHeldConditions = hasPortsHeldConditions;
     this.#servicesOnAllAddresses = view.services.filter(hasAllAddresses);
     this.#clusterIps = new Set(view.services.map(({ spec }) => spec.clusterIP));
   }
@@ -177,7 +177,8 @@ class ExternalIps {
     const holder = this.#owners.holderOf(service, address, port);
     // Right after an upgrade, no PortsHeld conditions exist yet. A Service then keeps the ports that the earlier
     // release forwarded to it.
-    if (holder !== undefined || !this.#hasRecords || this.#owners.holds(service, address, port)) return holder;
+    if (holder !== undefined || !this.#hasPortsHeldConditions || this.#owners.holds(service, address, port))
+      return holder;
     if (pool?.has(address)) return "the load balancer pool";
     const node =
       nodes.find(({ status }) => status.addresses?.some((entry) => entry.address === address)) ??

@@ -51,9 +51,9 @@ export function runVolumeGroups(context: ControlContext, signal: AbortSignal): P
       for (const { volume, claim } of group.items) {
         if (volume === undefined || claim === undefined || claim.metadata.deletionTimestamp !== undefined) continue;
         const others = names.filter((name) => name !== claim.metadata.name);
-        const text = others.length === 0 ? null : JSON.stringify(others);
-        if ((volume.metadata.annotations?.[usedWithAnnotation] ?? null) === text) continue;
-        const patch = { metadata: { annotations: { [usedWithAnnotation]: text } } };
+        const annotationValue = others.length === 0 ? null : JSON.stringify(others);
+        if ((volume.metadata.annotations?.[usedWithAnnotation] ?? null) === annotationValue) continue;
+        const patch = { metadata: { annotations: { [usedWithAnnotation]: annotationValue } } };
         const { name } = volume.metadata;
         await client
           .patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch)

@@ -42,9 +42,11 @@ export function servedGateways(objects: GatewayObjects, owners?: HostOwners) {
   const gateways = served.map((gateway): ServedGateway => {
     const { metadata, spec } = gateway;
     const sets = setsByParent.get(parentKey("Gateway", metadata)) ?? [];
-    const policy = { from: "None", ...spec.allowedListeners?.namespaces };
-    const allowed = sets.filter((set) => allowsNamespace(policy, metadata.namespace, set.metadata.namespace, objects));
-    const gatewayListeners = listenersOf(gateway, allowed, objects, owners);
+    const allowedNamespaces = { from: "None", ...spec.allowedListeners?.namespaces };
+    const allowedSets = sets.filter((set) =>
+      allowsNamespace(allowedNamespaces, metadata.namespace, set.metadata.namespace, objects),
+    );
+    const gatewayListeners = listenersOf(gateway, allowedSets, objects, owners);
     const byParent = Map.groupBy(gatewayListeners, ({ parent }) => parent);
     listeners.set(parentKey("Gateway", metadata), byParent.get(gateway) ?? []);
     for (const set of sets) listeners.set(parentKey("ListenerSet", set.metadata), byParent.get(set) ?? []);

@@ -37,7 +37,7 @@ function lacksGroup({ apiVersion = "", kind }: CrossVersionReference, old: Cross
 }
 
 /** Whether any metric can be read while the target has no pods. */
-function hasMetricWithoutPods({ metrics = [] }: DeepReadonly<HorizontalPodAutoscalerSpec>): boolean {
+function hasPodIndependentMetric({ metrics = [] }: DeepReadonly<HorizontalPodAutoscalerSpec>): boolean {
   return metrics.some(({ type }) => type === "Object" || type === "External");
 }
 
@@ -48,7 +48,7 @@ export function validateAutoscaler(
   const { minReplicas = 1, maxReplicas, scaleTargetRef, metrics = [], behavior } = spec;
   const errors: Errors = [];
   if (minReplicas < 0) errors.push(invalidValue("spec.minReplicas", minReplicas, "must be greater than or equal to 0"));
-  if (minReplicas === 0 && !hasMetricWithoutPods(spec))
+  if (minReplicas === 0 && !hasPodIndependentMetric(spec))
     errors.push(
       forbiddenValue(
         "spec.metrics",

@@ -12,7 +12,7 @@ const backend = { service: { name: "web", port: { number: 80 } } };
 const path = { path: "/", pathType: "Prefix", backend };
 const specWithPath = (changes: Fields) => ({ rules: [{ http: { paths: [{ ...path, ...changes }] } }] });
 const specWithPeer = (peer: Fields) => ({ ingress: [{ from: [peer] }] });
-const specWithPort = (specWithPort: Fields) => ({ ingress: [{ ports: [specWithPort] }] });
+const specWithPort = (port: Fields) => ({ ingress: [{ ports: [port] }] });
 
 describe("validation rejects, with Kubernetes' message,", () => {
   const cases: [string, AnyKind, Fields, string][] = [

@@ -74,7 +74,7 @@ export class Attachments {
   /** Writes the volumes in use to the Node's status, unless it is already up to date. */
   report(): Promise<void> {
     const { client, nodeName } = this.#options;
-    const reported = this.#reporting.then(async () => {
+    const statusWrite = this.#reporting.then(async () => {
       const volumesInUse = [...(await this.#namesInUse())].sort();
       const { status } = await client.get(nodeKind, { name: nodeName });
       if (sameValue(status.volumesInUse ?? [], volumesInUse)) return;
@@ -83,8 +83,8 @@ export class Attachments {
         subresource: "status",
       });
     });
-    this.#reporting = reported.catch(() => undefined);
-    return reported;
+    this.#reporting = statusWrite.catch(() => undefined);
+    return statusWrite;
   }
 
   #namesInUse(): Promise<Set<string>> {

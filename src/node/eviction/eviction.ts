@@ -92,7 +92,7 @@ export class Eviction {
     while (!signal.aborted) {
       let delayMs = intervalMs;
       try {
-        const observations = await this.#observeWithoutBuilds();
+        const observations = await this.#observeAfterReclaimingBuilds();
         const evicted = await this.#sync(observations);
         if (this.#isMemoryLow(observations) && !this.#hasNoCandidate) delayMs = lowMemoryIntervalMs;
         if (evicted.length > 0) {
@@ -110,7 +110,7 @@ export class Eviction {
    * Measures the node. If a threshold is met, first frees what image builds use, so that a build never causes a
    * pressure condition or an eviction.
    */
-  async #observeWithoutBuilds(): Promise<Observations> {
+  async #observeAfterReclaimingBuilds(): Promise<Observations> {
     const { settings, clock, reclaimBuilds, log } = this.#options;
     let observations = await this.#observe();
     // The first pass may stop a build, and the second may delete the caches.

@@ -56,17 +56,17 @@ export function firewallChains(listing: string): FirewallChain[] {
  */
 const proxiedMatch = `ct mark & 0x${(0x8000 | Number(externalConnectionMark)).toString(16)} == 0x8000`;
 /** Matches connections that lack `externalConnectionMark`, the mark for clients outside the cluster. */
-const notOutsiderMatch = `ct mark & ${externalConnectionMark} == 0x0`;
+const notExternalMatch = `ct mark & ${externalConnectionMark} == 0x0`;
 
 function wantedMatches({ family, hook }: FirewallChain, foreignRules: string, names: FirewallNames): string[] {
   if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(foreignRules)) return [];
   if (hook === "forward")
-    return [`iifname "${names.bridge}"`, `oifname "${names.bridge}" ${notOutsiderMatch}`, proxiedMatch];
+    return [`iifname "${names.bridge}"`, `oifname "${names.bridge}" ${notExternalMatch}`, proxiedMatch];
   // If the chain already accepts DNATed connections, as firewalld does, only IPv6 needs a rule. IPv6 connections to the
   // proxy are marked but not DNATed.
   if (family === "ip6" || /^\s*ct status dnat accept/m.test(foreignRules))
     return family !== "ip" && names.ipv6Ports.length > 0 ? [proxiedMatch] : [];
-  return [`ip daddr ${names.proxyAddress} ct status dnat ${notOutsiderMatch}`, proxiedMatch];
+  return [`ip daddr ${names.proxyAddress} ct status dnat ${notExternalMatch}`, proxiedMatch];
 }
 
 export interface ChainChange {

@@ -308,8 +308,8 @@ export class PodWorker {
     // Remove old sandboxes before creating another, so that repeated failures do not accumulate sandboxes and IPs.
     for (const id of plan.removeSandboxes) await this.#context.runtime.removePodSandbox(id);
     const current = runningSandbox(this.#podContext.observation());
-    const isDetached = current !== undefined && !this.#sandboxes.isAttached(current.id);
-    if (plan.createSandbox !== undefined || plan.start.length > 0 || isDetached) {
+    const needsNetworkAttach = current !== undefined && !this.#sandboxes.isAttached(current.id);
+    if (plan.createSandbox !== undefined || plan.start.length > 0 || needsNetworkAttach) {
       const startRetryMs = await this.#start(pod, plan, signal);
       retryMs = soonest(retryMs, startRetryMs);
     }

@@ -74,7 +74,7 @@ test("a pod waits with an event while its claim or its volume's directory is una
 });
 
 test("fsGroupChangePolicy defaults to OnRootMismatch only for local-path volumes", async () => {
-  const policies: boolean[] = [];
+  const onRootMismatchFlags: boolean[] = [];
   const onThisNode = { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: ["boat"] }] };
   const localPathSpec = {
     local: { path: "/srv/pv_default_data" },
@@ -86,7 +86,7 @@ test("fsGroupChangePolicy defaults to OnRootMismatch only for local-path volumes
     [{ local: { path: "/srv/data" } }, {}],
   ] as const) {
     await startNode();
-    node.files.applyFsGroup = async (_path, _group, onRootMismatch) => void policies.push(onRootMismatch);
+    node.files.applyFsGroup = async (_path, _group, onRootMismatch) => void onRootMismatchFlags.push(onRootMismatch);
     await node.files.makeDirectory(spec.local.path, 0o777);
     await createBoundClaim(spec, annotations);
     const securityContext = { fsGroup: 999 };
@@ -94,7 +94,7 @@ test("fsGroupChangePolicy defaults to OnRootMismatch only for local-path volumes
     await node.until(() => node.isReady("web"), "a ready pod");
     await node.stop();
   }
-  expect(policies).toEqual([true, false]);
+  expect(onRootMismatchFlags).toEqual([true, false]);
 });
 
 test("a claim with readOnly is mounted read-only in containers", async () => {

@@ -77,7 +77,7 @@ export class TrafficCounter {
  * not application traffic or if another node counts it.
  */
 function flowClassifier(networks: TrafficNetworks): (flow: KernelFlow) => Call | undefined {
-  const isOwnPod = cidrMatcher(networks.podCidr);
+  const isLocalPod = cidrMatcher(networks.podCidr);
   const isPod = cidrMatcher(networks.clusterCidr);
   const isService = cidrMatcher(networks.serviceCidr);
   const bridgeAddress = Number(parseCidr(networks.podCidr)?.value ?? 0) + 1;
@@ -87,7 +87,7 @@ function flowClassifier(networks: TrafficNetworks): (flow: KernelFlow) => Call |
   return ({ from, to, port, replyFrom }) => {
     const isForwarded = to !== replyFrom;
     const isFromPod = isPod(from) && !isHost(from);
-    if (isFromPod ? !isOwnPod(from) : !isForwarded) return undefined;
+    if (isFromPod ? !isLocalPod(from) : !isForwarded) return undefined;
     const endpoint = isPod(replyFrom) ? formatAddress(replyFrom) : undefined;
     if (endpoint === undefined && !isService(to)) return undefined;
     return {

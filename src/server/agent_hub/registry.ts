@@ -79,11 +79,16 @@ export async function readAgent(store: Store, name: string): Promise<StoredAgent
   return kv && { record: AgentRecord.parse(JSON.parse(decodeText(kv.value))), modRevision: kv.modRevision };
 }
 
-/** Returns transaction conditions that pass if the CIDR is unclaimed, or if its only claim is `stale`. */
-function unclaimedConditions(podCidr: string, stale: PodCidrClaim | undefined): Compare[] {
+/** Returns transaction conditions that pass if the CIDR is unclaimed, or if its only claim is `staleClaim`. */
+function unclaimedConditions(podCidr: string, staleClaim: PodCidrClaim | undefined): Compare[] {
   return [
     { key: keyBytes(agentClaimsPrefix + podCidr), target: "create", result: "=", operand: 0 },
-    { key: keyBytes(nonAgentClaimsPrefix + podCidr), target: "mod", result: "=", operand: stale?.modRevision ?? 0 },
+    {
+      key: keyBytes(nonAgentClaimsPrefix + podCidr),
+      target: "mod",
+      result: "=",
+      operand: staleClaim?.modRevision ?? 0,
+    },
   ];
 }
 
@@ -157,9 +162,9 @@ export class AgentRegistry {
   }
 
   /** Claims a pod CIDR for a node that is not an agent. Resolves with false if the CIDR is taken. */
-  async claimPodCidr(name: string, podCidr: string, stale: PodCidrClaim | undefined): Promise<boolean> {
+  async claimPodCidr(name: string, podCidr: string, staleClaim: PodCidrClaim | undefined): Promise<boolean> {
     const { succeeded } = await this.#store.txn({
-      compare: unclaimedConditions(podCidr, stale),
+      compare: unclaimedConditions(podCidr, staleClaim),
       success: [{ type: "put", key: keyBytes(nonAgentClaimsPrefix + podCidr), value: encodeJson(name) }],
       failure: [],
     });
@@ -167,11 +172,11 @@ export class AgentRegistry {
   }
 
   /** Adds an agent and claims its pod CIDR. Returns false if the name or the pod CIDR is taken. */
-  async add(record: AgentRecord, stale: PodCidrClaim | undefined): Promise<boolean> {
+  async add(record: AgentRecord, staleClaim: PodCidrClaim | undefined): Promise<boolean> {
     const { name, podCidr } = record;
     const key = keyBytes(agentRecordsPrefix + name);
     const { succeeded } = await this.#store.txn({
-      compare: [{ key, target: "create", result: "=", operand: 0 }, ...unclaimedConditions(podCidr, stale)],
+      compare: [{ key, target: "create", result: "=", operand: 0 }, ...unclaimedConditions(podCidr, staleClaim)],
       success: [
         { type: "put", key, value: encodeJson(record) },
         { type: "put", key: keyBytes(agentClaimsPrefix + podCidr), value: encodeJson(name) },

@@ -190,8 +190,8 @@ export class AgentRestriction implements AdmissionPlugin {
     const { csi, claimRef: { namespace = "", name = "", uid } = {} } = volume.spec;
     // A reference to a Secret would let the agent read it.
     const hasSecret = Object.keys(csi ?? {}).some((field) => field.endsWith("SecretRef"));
-    const isHeld = volume.metadata.annotations?.[holdAnnotation] !== undefined;
-    if (!isStoredOn(agent, volume) || isHeld || hasSecret || namespace === "" || name === "")
+    const hasHoldAnnotation = volume.metadata.annotations?.[holdAnnotation] !== undefined;
+    if (!isStoredOn(agent, volume) || hasHoldAnnotation || hasSecret || namespace === "" || name === "")
       return "can only create volumes on its own disk, each for a claim";
     const { standby, requested, group, promotion } = replicaRecordOf(volume) ?? {};
     if ((standby ?? requested ?? group ?? promotion) !== undefined)
@@ -199,9 +199,9 @@ export class AgentRestriction implements AdmissionPlugin {
     const claim = await this.#find(persistentVolumeClaimKind, { namespace, name });
     if (claim !== undefined && claim.metadata.uid === uid && selectedNodeOf(claim) === agent) return undefined;
     const service = imageVolumeOf(volume)?.service ?? "";
-    const isImageVolume =
+    const isForImageVolumePath =
       name.startsWith(`${service}.`) && this.#options.index.runsComposeService(agent, namespace, service);
-    return claim === undefined && isImageVolume
+    return claim === undefined && isForImageVolumePath
       ? undefined
       : "can only create volumes for claims that were scheduled to it";
   }

@@ -43,8 +43,13 @@ export function startBuilds(
     );
     return builds;
   };
-  const unchecked = z.unknown();
-  const definition = { allowed: "servers", request: unchecked, result: unchecked, progress: unchecked } as const;
+  const anyValueSchema = z.unknown();
+  const definition = {
+    allowed: "servers",
+    request: anyValueSchema,
+    result: anyValueSchema,
+    progress: anyValueSchema,
+  } as const;
   for (const name of operationNames)
     handlers.handle({ ...definition, name }, async (body, context) => (await load()).operations[name](body, context));
   handlers.serve({ ...definition, name: "build-image-archive" }, async (body, signal) =>

@@ -2,12 +2,12 @@
 import { dayMinutes } from "./day_counts.ts";
 
 /** An estimate needs more than this many samples. There is one sample per minute. */
-const minMinutes = 10;
+const minSamples = 10;
 /**
  * With at least this many samples, one line is fitted to all of them. With fewer, one image pull would dominate that
  * line's slope.
  */
-const singleSlopeMinutes = 120;
+const minSamplesForSingleFit = 120;
 
 export class DiskGrowth {
   /** The available bytes, by minute. */
@@ -28,8 +28,8 @@ export class DiskGrowth {
    */
   bytesPerDay(): number | undefined {
     const points = [...this.#available];
-    if (points.length <= minMinutes) return undefined;
-    if (points.length >= singleSlopeMinutes) return growthPerDay(points);
+    if (points.length <= minSamples) return undefined;
+    if (points.length >= minSamplesForSingleFit) return growthPerDay(points);
     const bound = (third: number) => Math.round((third * points.length) / 3);
     return Math.min(...[0, 1, 2].map((third) => growthPerDay(points.slice(bound(third), bound(third + 1)))));
   }

@@ -179,7 +179,7 @@ class Scheduler {
       file: name,
     };
     const next = dueAt(schedule, state, clock.timeZone ?? "UTC");
-    const subject = await this.#writeState({
+    const stateConfigMap = await this.#writeState({
       ...state,
       // If the schedule has no next time, use a date in the far future, so that it is never reported as late.
       due: next === undefined ? "9999-12-31T23:59:59Z" : rfc3339(next),
@@ -188,18 +188,18 @@ class Scheduler {
       unadopted: pruned?.unadopted ? String(pruned.unadopted) : undefined,
     });
     log.info("the cluster was backed up", { to, file: name });
-    this.#events.report(subject, "Normal", "BackupMade", `${name} to ${to}`);
+    this.#events.report(stateConfigMap, "Normal", "BackupMade", `${name} to ${to}`);
     for (const [reason, problem] of [
       ["VolumeBackupFailed", volumes?.volumeProblem],
       ["BackupCheckFailed", volumes?.checkProblem],
     ] as const) {
       if (problem === undefined) continue;
       log.error("volume data is not completely backed up", { to, reason, error: problem });
-      this.#events.report(subject, "Warning", reason, problem);
+      this.#events.report(stateConfigMap, "Warning", reason, problem);
     }
     if (pruned?.problem === undefined) return;
     log.warn("cannot delete old backups; retrying after the next backup", { to, error: pruned.problem });
-    this.#events.report(subject, "Warning", "BackupPruneFailed", pruned.problem);
+    this.#events.report(stateConfigMap, "Warning", "BackupPruneFailed", pruned.problem);
   }
 
   async #recordFailure(
@@ -216,7 +216,7 @@ class Scheduler {
     const last = previousState?.last ?? parseBackupName((await lastArchive(client, to)) ?? "")?.created;
     const { file, kept, volumeProblem, checked, checkedPart, checkProblem } = previousState ?? {};
     const carriedOverFields = { last, file, kept, volumeProblem, checked, checkedPart, checkProblem };
-    const subject = await this.#writeState({
+    const stateConfigMap = await this.#writeState({
       ...publicSettingsOf(schedule),
       ...carriedOverFields,
       due,
@@ -224,7 +224,7 @@ class Scheduler {
       tried: triedAt,
     });
     log.error("the cluster could not be backed up", { to, error: problem });
-    this.#events.report(subject, "Warning", "BackupFailed", problem);
+    this.#events.report(stateConfigMap, "Warning", "BackupFailed", problem);
   }
 
   async #writeState(state: BackupState) {

@@ -26,9 +26,9 @@ const clientPrefix = "wherry-etcd-client:";
  * How often to check for removed servers and close their open connections. Their new connections are rejected
  * immediately.
  */
-const checkEveryMs = 500;
+const removalCheckIntervalMs = 500;
 /** The same interval for a cluster with only one server. */
-const singleServerCheckEveryMs = 5000;
+const singleServerRemovalCheckIntervalMs = 5000;
 
 export interface EtcdPort {
   readonly port: number;
@@ -81,7 +81,11 @@ export async function serveEtcd(
   };
   const closeRemovedClients = async () => {
     for (let previousNames = serverNames().join(); !signal.aborted; ) {
-      await nextAlignedTick(clock, store.members().length === 1 ? singleServerCheckEveryMs : checkEveryMs, signal);
+      await nextAlignedTick(
+        clock,
+        store.members().length === 1 ? singleServerRemovalCheckIntervalMs : removalCheckIntervalMs,
+        signal,
+      );
       const currentNames = serverNames().join();
       // Setting the TLS options again closes the connections that are no longer admitted.
       if (currentNames !== previousNames && !signal.aborted) server.setTls(tls);

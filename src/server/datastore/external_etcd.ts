@@ -166,8 +166,8 @@ function parseCredentials({ value }: KeyValue): SharedCredentials {
   }
 }
 
-const Server = z.object({ name: z.string(), url: z.url(), publicKey: z.string() });
-type ServerRecord = z.infer<typeof Server>;
+const ServerRecordSchema = z.object({ name: z.string(), url: z.url(), publicKey: z.string() });
+type ServerRecord = z.infer<typeof ServerRecordSchema>;
 
 /** A server that exits without revoking its lease is considered down after this time. */
 const ttlSeconds = 15;
@@ -248,7 +248,7 @@ export class EtcdServers implements Servers {
 
   #recordServer(kv: KeyValue): void {
     try {
-      const server = Server.parse(JSON.parse(text(kv.value)));
+      const server = ServerRecordSchema.parse(JSON.parse(text(kv.value)));
       this.#servers.set(server.name, server);
     } catch (error) {
       this.#env.log.warn("cannot read a server's registration in etcd", {

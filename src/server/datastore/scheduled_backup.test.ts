@@ -16,7 +16,7 @@ import { runScheduledBackup } from "./scheduled_backup.ts";
 const seal = { recipients: [await identityToRecipient(await generateX25519Identity())] };
 const unused = () => Promise.reject(new Error("these backups have no volume data"));
 const caller = { call: unused, stream: unused };
-const timeOfDayNumber = (day: number) => Date.parse("2026-11-01T03:00:00Z") + day * 86_400_000;
+const backupTimeOnDay = (day: number) => Date.parse("2026-11-01T03:00:00Z") + day * 86_400_000;
 
 interface BackupOverrides extends Partial<BackupSchedule> {
   /** The seed of the cluster's UID. */
@@ -38,7 +38,7 @@ async function setUp(kind: string) {
     const client = new Client(new FakeApi(new VirtualClock(), new SeededRandom(cluster)));
     await client.create(namespaceKind, { metadata: { name: "kube-system" } });
     const clock: Clock = {
-      now: () => timeOfDayNumber(day),
+      now: () => backupTimeOnDay(day),
       monotonicMs: () => 0,
       schedule: (delayMs, callback) => {
         if (delayMs === 0) queueMicrotask(callback);
@@ -48,7 +48,7 @@ async function setUp(kind: string) {
     const archive = async function* () {
       yield new Uint8Array(100);
     };
-    const set = rfc3339(timeOfDayNumber(0));
+    const set = rfc3339(backupTimeOnDay(0));
     const schedule: BackupSchedule = {
       version: 1,
       set,
@@ -93,8 +93,8 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     // A scheduled backup's name identifies the schedule that owns it. Manual backups, and the scheduled backups of
     // earlier releases, have no such owner ID.
     const unrelatedFiles = [
-      backupName(timeOfDayNumber(0)),
-      backupName(timeOfDayNumber(9)),
+      backupName(backupTimeOnDay(0)),
+      backupName(backupTimeOnDay(9)),
       `${first}.copy`,
       "notes.txt",
     ];
@@ -108,7 +108,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     const other = await nameOf(1, { cluster: 2, incarnation: "other" });
     await nameOf(1);
     const ownBackup = await nameOf(2, {
-      adopted: { incarnation: "first", until: rfc3339(timeOfDayNumber(2)), files: [] },
+      adopted: { incarnation: "first", until: rfc3339(backupTimeOnDay(2)), files: [] },
     });
     expect(await files()).toEqual([other, ownBackup]);
   });
@@ -121,7 +121,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     expect(await files()).toEqual([...original, name]);
     expect(pruned).toEqual({ unadopted: 2 });
 
-    const adopted = { incarnation: "restored", until: rfc3339(timeOfDayNumber(4)), files: [] };
+    const adopted = { incarnation: "restored", until: rfc3339(backupTimeOnDay(4)), files: [] };
     const drill = await nameOf(5, { incarnation: "drill", adopted });
     expect(await files()).toEqual([...original, name, drill]);
     const latest = await nameOf(6, { incarnation: "restored", adopted });
@@ -130,10 +130,10 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
 
   test("deletes a backup without an owner ID only if the schedule has adopted it", async () => {
     const { nameOf, files, put } = await setUp(kind);
-    const [adoptedFile, otherFile] = [backupName(timeOfDayNumber(1)), backupName(timeOfDayNumber(2))];
+    const [adoptedFile, otherFile] = [backupName(backupTimeOnDay(1)), backupName(backupTimeOnDay(2))];
     for (const name of [adoptedFile, otherFile]) await put(name);
     const latest = await nameOf(3, {
-      adopted: { incarnation: "first", until: rfc3339(timeOfDayNumber(3)), files: [adoptedFile] },
+      adopted: { incarnation: "first", until: rfc3339(backupTimeOnDay(3)), files: [adoptedFile] },
     });
     expect(await files()).toEqual([otherFile, latest]);
   });
@@ -141,7 +141,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
   test("prunes the backups of an edited schedule, but not those of a re-created schedule", async () => {
     const { nameOf, files } = await setUp(kind);
     await nameOf(1);
-    const changed = await nameOf(2, { id: rfc3339(timeOfDayNumber(0)), set: rfc3339(timeOfDayNumber(2)) });
+    const changed = await nameOf(2, { id: rfc3339(backupTimeOnDay(0)), set: rfc3339(backupTimeOnDay(2)) });
     const fresh = await nameOf(3, { id: "another" });
     expect(await files()).toEqual([changed, fresh]);
   });
@@ -162,7 +162,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
 
 test("a schedule deletes its own incomplete files, but not those of manual backups", async () => {
   const { nameOf, files, put } = await setUp("directory");
-  const manual = `${backupName(timeOfDayNumber(0))}.part`;
+  const manual = `${backupName(backupTimeOnDay(0))}.part`;
   await put(manual);
   await put(`${await nameOf(1)}.part`);
   expect([manual, await nameOf(2)]).toEqual(await files());

@@ -4,7 +4,7 @@ import {
   asEvent,
   belongsTo,
   type HistoryEvent,
-  historyEventOf,
+  historyEventWithLogLines,
   mergeReplicas,
   type NamespaceIdentity,
 } from "../../additions/history/history_event.ts";
@@ -44,7 +44,9 @@ export function historyService(options: HistoryServiceOptions): HistoryService {
       ]);
       const mergedEvents = new Map<string, HistoryEvent>();
       for (const { namespaceUid: _, ...event } of localEvents) addOrMergeEvent(mergedEvents, event);
-      const peerEvents = outcomes.flatMap((outcome) => (outcome.ok ? outcome.result.items.map(historyEventOf) : []));
+      const peerEvents = outcomes.flatMap((outcome) =>
+        outcome.ok ? outcome.result.items.map(historyEventWithLogLines) : [],
+      );
       for (const event of peerEvents.filter(isWanted)) addOrMergeEvent(mergedEvents, event, mergeReplicas);
       const latest = [...mergedEvents.values()].sort((a, b) => a.lastMs - b.lastMs).slice(-maxEvents);
       return latest.map(({ lastLines, ...event }) => asEvent(withLines && lastLines ? { ...event, lastLines } : event));

@@ -51,17 +51,17 @@ export function addressProblem({ type, address = "" }: NodeAddress, inUse: Addre
   // Always allow the address that the agent connects from. DHCP may have given the agent an address that another Node
   // still lists.
   if (inUse.observed.some(isSame)) return undefined;
-  const isOnServer = inUse.observed.some((candidate) => isIn(canonical(candidate), loopbackCidrs));
-  if (isIn(address, isOnServer ? reservedCidrs : [...reservedCidrs, ...loopbackCidrs]))
+  const isAgentOnServerHost = inUse.observed.some((candidate) => isIn(canonical(candidate), loopbackCidrs));
+  if (isIn(address, isAgentOnServerHost ? reservedCidrs : [...reservedCidrs, ...loopbackCidrs]))
     return "other hosts cannot reach it";
   // Agents behind different NAT gateways can have the same private address.
   const isBehindNat = ({ roamsFrom }: OtherNode) => roamsFrom !== undefined && !isSame(roamsFrom);
   const nodeWithAddress = inUse.otherNodes
-    .filter((node) => !isBehindNat(node) && !(isOnServer && node.name === inUse.serverName))
+    .filter((node) => !isBehindNat(node) && !(isAgentOnServerHost && node.name === inUse.serverName))
     .find(({ addresses }) => addresses.some((candidate) => isSame(candidate.address)));
   if (nodeWithAddress !== undefined)
     return `node "${nodeWithAddress.name}" has it, and this agent does not connect from it`;
-  const isServiceAddress = !isOnServer && inUse.serviceAddresses.some(isSame);
+  const isServiceAddress = !isAgentOnServerHost && inUse.serviceAddresses.some(isSame);
   return isServiceAddress ? "a Service has it, and this agent does not connect from it" : undefined;
 }
 

@@ -10,12 +10,12 @@ export interface Probe {
 
 // Safe cast: firewall_scenario.ts writes the argument.
 const probes = JSON.parse(process.argv[2] ?? "[]") as Probe[];
-const reaches = ({ timeoutMs, ...target }: Probe) =>
+const canConnect = ({ timeoutMs, ...target }: Probe) =>
   new Promise<boolean>((resolve) => {
     const signal = AbortSignal.timeout(timeoutMs);
     signal.addEventListener("abort", () => resolve(false));
     const socket = net.connect(target, () => resolve(true));
     socket.on("error", () => resolve(false));
   });
-console.log(JSON.stringify(await Promise.all(probes.map(reaches))));
+console.log(JSON.stringify(await Promise.all(probes.map(canConnect))));
 process.exit(0);

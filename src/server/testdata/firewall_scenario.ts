@@ -19,13 +19,13 @@ import type { Probe } from "./connect_probes.ts";
 const backend = process.argv[2] ?? "nft";
 const log: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => log };
 const children: ChildProcess[] = [];
-const enter = (pid: number, command: readonly string[]) =>
+const runInNamespace = (pid: number, command: readonly string[]) =>
   execFileSync("nsenter", ["-t", String(pid), "-n", ...command], { encoding: "utf8", stdio: "pipe" });
-const shell = (pid: number, ...lines: string[]) => enter(pid, ["sh", "-ec", lines.join("\n")]);
-const node = process.pid;
+const shell = (pid: number, ...lines: string[]) => runInNamespace(pid, ["sh", "-ec", lines.join("\n")]);
+const nodePid = process.pid;
 
 /** Starts a process in a new network namespace that accepts connections on port 8080, and returns its pid. */
-async function namespace(): Promise<number> {
+async function startInNewNamespace(): Promise<number> {
   const listen =
     'require("node:net").createServer((s) => s.on("error", () => {})).listen(8080, "0.0.0.0", () => console.log("up"))';
   const child = spawn("unshare", ["-n", process.execPath, "-e", listen]);
@@ -36,14 +36,14 @@ async function namespace(): Promise<number> {
 
 type Target = readonly [host: string, port: number, from?: string];
 
-function check(pid: number, open: readonly Target[], closed: readonly Target[] = []): void {
+function checkReachability(pid: number, open: readonly Target[], closed: readonly Target[] = []): void {
   const probe = (timeoutMs: number) => (target: Target) => {
     const [host, port, localAddress] = target;
     return { host, port, timeoutMs, ...(localAddress === undefined ? {} : { localAddress }) } satisfies Probe;
   };
   const probes = JSON.stringify([...open.map(probe(20_000)), ...closed.map(probe(300))]);
   const results: unknown = JSON.parse(
-    enter(pid, [process.execPath, join(import.meta.dirname, "connect_probes.ts"), probes]),
+    runInNamespace(pid, [process.execPath, join(import.meta.dirname, "connect_probes.ts"), probes]),
   );
   const reached = [...open, ...closed].filter((_, at) => Array.isArray(results) && results[at] === true);
   assert.deepEqual(reached, open);
@@ -56,7 +56,7 @@ function setUpFirewall(): string | undefined {
     const [v4, v6] = [`${backend} -w`, `${backend.replace("ip", "ip6")} -w`];
     const [pods, proxy] = ['"wherry pods"', "wherry-proxy"].map((text) => `-m comment --comment ${text} -j ACCEPT`);
     shell(
-      node,
+      nodePid,
       ...[v4, v6].flatMap((tool) => [`${tool} -P INPUT DROP`, `${tool} -P FORWARD DROP`]),
       `${v6} -A INPUT -p ipv6-icmp -j ACCEPT`,
       `${v4} -A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT`,
@@ -66,39 +66,39 @@ function setUpFirewall(): string | undefined {
     );
     return `${v4} -A INPUT -s 192.0.2.1 -j ACCEPT; ${v4} -A FORWARD -s 192.0.2.1 -j ACCEPT`;
   }
-  const old = (...matches: string[]) => matches.map((match) => `${match} accept comment "wherry pods"\n`).join("");
+  const oldAcceptRules = (...matches: string[]) => matches.map((match) => `${match} accept comment "wherry pods"\n`).join("");
   const dnat = backend === "nft-dnat" ? "ct status dnat accept\n" : "";
-  const marked = "ct mark & 0x8000 == 0x8000";
+  const connmarkMatch = "ct mark & 0x8000 == 0x8000";
   const rules = `table inet site {
     chain inputs { type filter hook input priority filter; policy drop;
-      ${old("ip daddr 169.254.43.1 ct status dnat", marked)}${dnat}ct state established accept; meta l4proto ipv6-icmp accept
+      ${oldAcceptRules("ip daddr 169.254.43.1 ct status dnat", connmarkMatch)}${dnat}ct state established accept; meta l4proto ipv6-icmp accept
     }
     chain forwards { type filter hook forward priority filter; policy drop;
-      ${old('iifname "wherry0"', 'oifname "wherry0"', marked)}${dnat}
+      ${oldAcceptRules('iifname "wherry0"', 'oifname "wherry0"', connmarkMatch)}${dnat}
     }
   }
   table ip6 site { chain inputs { type filter hook input priority filter; policy drop; meta l4proto ipv6-icmp accept; }; }`;
-  shell(node, `nft -f - <<'END'\n${rules}\nEND`);
+  shell(nodePid, `nft -f - <<'END'\n${rules}\nEND`);
   if (dnat !== "") return undefined;
   return "for chain in inputs forwards; do nft add rule inet site $chain ip saddr 192.0.2.1 accept; done";
 }
 
 try {
-  const [neighbour, pod] = await Promise.all([namespace(), namespace()]);
+  const [neighbour, pod] = await Promise.all([startInNewNamespace(), startInNewNamespace()]);
   // 192.0.2.2 is this node, but not the link's primary address. The neighbour acts as an outside host (.1), as another
   // node (.3) with its pod, and as a host that spoofs pod addresses.
   shell(
-    node,
+    nodePid,
     `ip link set lo up; ip link add up0 type veth peer name up0 netns ${neighbour}; ip link set up0 up`,
     "ip address add 192.0.2.9/24 dev up0; ip address add 192.0.2.2/24 dev up0; ip address add 2001:db8::2/64 dev up0 nodad",
     "ip route add default via 192.0.2.1; sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.up0.rp_filter=0",
   );
-  const spoofed = ["10.42.0.77", "10.42.9.9"];
+  const spoofedAddresses = ["10.42.0.77", "10.42.9.9"];
   shell(
     neighbour,
     "ip link set lo up; ip link set up0 up; ip address add 2001:db8::1/64 dev up0 nodad",
     "ip address add 192.0.2.1/24 dev up0; ip address add 192.0.2.3/24 dev up0; ip route add 10.42.0.0/15 via 192.0.2.2",
-    ...["10.42.1.5", ...spoofed].map((address) => `ip address add ${address}/32 dev lo`),
+    ...["10.42.1.5", ...spoofedAddresses].map((address) => `ip address add ${address}/32 dev lo`),
     "nft add table ip peer; nft 'add chain ip peer in { type filter hook input priority 0; }'",
     "nft add rule ip peer in ip saddr 192.0.2.9 ip daddr 10.42.1.5 drop",
   );
@@ -145,54 +145,54 @@ try {
   assert.deepEqual((await kubelet.restore()).problems, []);
   assert.deepEqual([(await kubelet.restore()).restored, await proxy.restore()], [[], []], "the rules are stable");
 
-  const inner: Target[] = [
+  const internalTargets: Target[] = [
     ["10.42.0.2", 8080],
     ["10.43.0.9", 80],
     ["10.43.0.8", 80],
     ["10.43.0.1", 443],
     ["10.43.0.10", 53],
   ];
-  const published: Target[] = [
+  const publishedTargets: Target[] = [
     ["192.0.2.2", 30080],
     ["192.0.2.2", 30081],
     ["192.0.2.2", 80],
     ["2001:db8::2", 80],
   ];
   const fromCluster: Target[] = ["192.0.2.3", "10.42.1.5"].map((from) => ["10.42.0.2", 8080, from]);
-  check(neighbour, [...published, ...fromCluster], [...inner, ["192.0.2.2", 22], ["2001:db8::2", 22]]);
-  check(pod, [...inner.filter(([host]) => host !== "10.43.0.9"), ["10.42.1.5", 8080], ["192.0.2.1", 8080]]);
-  check(node, [
+  checkReachability(neighbour, [...publishedTargets, ...fromCluster], [...internalTargets, ["192.0.2.2", 22], ["2001:db8::2", 22]]);
+  checkReachability(pod, [...internalTargets.filter(([host]) => host !== "10.43.0.9"), ["10.42.1.5", 8080], ["192.0.2.1", 8080]]);
+  checkReachability(nodePid, [
     ["10.42.0.2", 8080],
     ["10.42.1.5", 8080],
   ]);
 
   // Count the spoofed packets that arrive. A connection test would not detect them, because the replies go to another
   // address.
-  const count = [
+  const addCounterCommands = [
     "nft add table ip seen; nft 'add chain ip seen in { type filter hook input priority 200; }'",
-    `nft 'add rule ip seen in ip saddr { ${spoofed.join(", ")} } counter'`,
+    `nft 'add rule ip seen in ip saddr { ${spoofedAddresses.join(", ")} } counter'`,
   ];
-  for (const pid of [node, pod]) shell(pid, ...count);
-  const attempts = [...inner, ["192.0.2.2", 80] as const];
-  check(
+  for (const pid of [nodePid, pod]) shell(pid, ...addCounterCommands);
+  const attempts = [...internalTargets, ["192.0.2.2", 80] as const];
+  checkReachability(
     neighbour,
     [],
-    spoofed.flatMap((from) => attempts.map(([host, port]): Target => [host, port, from])),
+    spoofedAddresses.flatMap((from) => attempts.map(([host, port]): Target => [host, port, from])),
   );
-  for (const pid of [node, pod]) assert.match(shell(pid, "nft list table ip seen"), /counter packets 0 /);
+  for (const pid of [nodePid, pod]) assert.match(shell(pid, "nft list table ip seen"), /counter packets 0 /);
 
   if (allowOutsideHost !== undefined) {
-    shell(node, allowOutsideHost);
-    check(
+    shell(nodePid, allowOutsideHost);
+    checkReachability(
       neighbour,
-      inner.filter(([host]) => host !== "10.43.0.8"),
+      internalTargets.filter(([host]) => host !== "10.43.0.8"),
     );
   }
 
   await proxy.remove();
   await kubelet.removeNode();
   const listings = ["nft list ruleset", "iptables-legacy-save || true", "ip6tables-legacy-save || true"];
-  assert.doesNotMatch(shell(node, ...listings), /wherry/);
+  assert.doesNotMatch(shell(nodePid, ...listings), /wherry/);
   console.log("done");
 } finally {
   for (const child of children) child.kill("SIGKILL");

@@ -104,10 +104,10 @@ export async function resumeClusterRestore(
     await save({ ...plan, takeover });
   }
   const options = { client, caller, clock, log, save };
-  const completing = completeClusterRestore(options, { ...plan, takeover }, takeover, lifecycle.stopSignal);
+  const completion = completeClusterRestore(options, { ...plan, takeover }, takeover, lifecycle.stopSignal);
   lifecycle.run(
     "restore",
-    completing.then(async (unrestored) => {
+    completion.then(async (unrestored) => {
       if (unrestored === undefined) return;
       await disk.remove(path);
       await disk.syncDirectory(dataDir);
@@ -120,7 +120,7 @@ export async function resumeClusterRestore(
     }),
   );
   const restoreEnded = abortedWith(lifecycle.stopSignal);
-  void completing.then(
+  void completion.then(
     () => restoreEnded.abort(),
     () => restoreEnded.abort(),
   );

@@ -16,12 +16,12 @@ export function simDirectoryCopies(files: SimPodFiles): DirectoryCopies {
   return {
     async baseline(path) {
       const baselineTree = readTree(files, path);
-      const treeReader = (isChanged: boolean) => () => {
+      const treeReader = (selectsChanged: boolean) => () => {
         const currentTree = readTree(files, path);
         return filterTree(
           currentTree,
           (entryPath) =>
-            currentTree[entryPath] === null || (currentTree[entryPath] !== baselineTree[entryPath]) === isChanged,
+            currentTree[entryPath] === null || (currentTree[entryPath] !== baselineTree[entryPath]) === selectsChanged,
         );
       };
       return { unchanged: () => encode(treeReader(false)), changes: () => encode(treeReader(true)) };

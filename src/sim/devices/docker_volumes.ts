@@ -15,10 +15,10 @@ export class SimDockerVolumes implements DockerVolumes {
   readonly #volumePathOf: (image: string) => string | undefined;
 
   /** `volumePathOf` returns the path of an image's VOLUME instruction. */
-  constructor(engine: SimDocker, files: SimPodFiles, volumeOf: (image: string) => string | undefined) {
+  constructor(engine: SimDocker, files: SimPodFiles, volumePathOf: (image: string) => string | undefined) {
     this.#engine = engine;
     this.#files = files;
-    this.#volumePathOf = volumeOf;
+    this.#volumePathOf = volumePathOf;
   }
 
   /**

@@ -43,7 +43,7 @@ async function startShop(sim: Simulation) {
     await wherry("wait --for=condition=Ready pod/db");
     await node.files.writeFile(`${directoryOf("data")}/file`, Buffer.from(text), 0o644);
   };
-  const schedule = async (flags: string) => {
+  const changeSchedule = async (flags: string) => {
     await wherry(`backup schedule ${flags}`);
     await clock.advance(45_000);
   };
@@ -54,7 +54,7 @@ async function startShop(sim: Simulation) {
     return node.files.text(`${directoryOf("look")}/file`);
   };
   await install("orders");
-  return { node, run, wherry, install, schedule, files, archives, restored: restoreAndReadFile };
+  return { node, run, wherry, install, schedule: changeSchedule, files, archives, restored: restoreAndReadFile };
 }
 
 test("the last backup from before a PVC was re-created is kept until --release", () =>

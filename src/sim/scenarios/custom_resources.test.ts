@@ -38,14 +38,14 @@ async function startWithBoats(sim: Simulation) {
       .get(undefined, `${plural}.example.com`)
       ?.status.conditions?.find((condition) => condition.type === type);
   /** Waits until the API serves the resource, and returns its kind. */
-  const served = async (plural: string): Promise<AnyKind> => {
+  const waitUntilServed = async (plural: string): Promise<AnyKind> => {
     await clock.runUntil(() => kinds.byResource("example.com", "v1", plural) !== undefined, 10_000, plural);
     const kind = kinds.byResource("example.com", "v1", plural);
     if (kind === undefined) throw new Error(`${plural} is not served`);
     return kind;
   };
   /** Waits for the object to be deleted. Returns false if it still exists after 20 seconds. */
-  const gone = async (kind: AnyKind, name: string) => {
+  const waitUntilGone = async (kind: AnyKind, name: string) => {
     for (let tries = 0; tries < 100; tries++) {
       try {
         await complete(client.get(kind, { namespace: "default", name }));
@@ -57,7 +57,14 @@ async function startWithBoats(sim: Simulation) {
     return false;
   };
   await complete(client.create(customResourceDefinitionKind, definitionOf("boats", "Boat")));
-  return { ...plane, definitions, conditionOf, gone, boats: await served("boats"), served };
+  return {
+    ...plane,
+    definitions,
+    conditionOf,
+    gone: waitUntilGone,
+    boats: await waitUntilServed("boats"),
+    served: waitUntilServed,
+  };
 }
 
 test("if two CRDs use the same kind, the second is not accepted until the first is deleted", () =>

@@ -91,7 +91,7 @@ test("concurrent writes through several servers never exceed a quota", async () 
         const { random, log } = sim;
         const hard = { pods: "4", "requests.cpu": "1500m" };
         await complete(adminClient.create(resourceQuotaKind, quota(hard)));
-        const check = async () => {
+        const checkAndCountUsage = async () => {
           const { items } = await adminClient.list(podKind, { namespace });
           const actualUsage = countQuota(
             { hard },
@@ -124,7 +124,7 @@ test("concurrent writes through several servers never exceed a quota", async () 
               } else {
                 // Recount the usage as the quota controller does, racing with the other clients.
                 const storedQuota = editable(await client.get(resourceQuotaKind, { namespace, name: "q" }));
-                await client.updateStatus(resourceQuotaKind, { ...storedQuota, status: await check() });
+                await client.updateStatus(resourceQuotaKind, { ...storedQuota, status: await checkAndCountUsage() });
               }
             } catch (error) {
               const isForbidden = error instanceof StatusError && error.code === 403;
@@ -133,7 +133,7 @@ test("concurrent writes through several servers never exceed a quota", async () 
             }
         };
         await complete(Promise.all(clients.map(run)));
-        const actualUsage = await complete(check());
+        const actualUsage = await complete(checkAndCountUsage());
         const { status } = await complete(adminClient.get(resourceQuotaKind, { namespace, name: "q" }));
         expect(status).toEqual(actualUsage);
       });

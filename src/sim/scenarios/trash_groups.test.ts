@@ -617,21 +617,21 @@ describe.each(Object.entries(lostEntriesByEvent))("after %s, a cluster restore o
       }),
   );
 
-  const image = [workload([], { labels: composeLabels })];
-  const elsewhere = [
+  const anonymousVolumeWorkload = [workload([], { labels: composeLabels })];
+  const nodePathWorkload = [
     { ...poolClass, provisioner: "rancher.io/local-path", parameters: { nodePath: "/mnt/disk" } },
     ...[claim("data", "pool"), workload(["data"])],
   ];
 
   test.each([
-    ["an image volume", image, "--volumes", 1],
-    ["an image volume that was deleted twice", image, "--volumes", 2],
-    ["a volume in a nodePath", elsewhere, "--volumes", 1],
+    ["an image volume", anonymousVolumeWorkload, "--volumes", 1],
+    ["an image volume that was deleted twice", anonymousVolumeWorkload, "--volumes", 2],
+    ["a volume in a nodePath", nodePathWorkload, "--volumes", 1],
     ["a claim that was deleted twice", localWorkload, "--volumes", 2],
     ["a claim that has no backup", localWorkload, "--no-volumes", 1],
   ])("warns about the deleted data of %s, and keeps it for an undelete", (_, objects, flag, deletions) =>
     simulate(1, async (sim) => {
-      const shop = await boot(sim, 1, { hasDocker: objects === image });
+      const shop = await boot(sim, 1, { hasDocker: objects === anonymousVolumeWorkload });
       const change: Change = async ({ write, remove }) => {
         await write("newer");
         if (deletions === 2) {

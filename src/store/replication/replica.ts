@@ -215,9 +215,9 @@ export class Replica {
       ...raftLimits,
       reads: options.reads === "lease" ? "lease" : "readIndex",
       random: () => options.random.fraction(),
-      confAfter: (changeCount) =>
+      confAfter: (changeEntries) =>
         this.state.members
-          .withChanges(changeCount.map(({ data }) => decodeProposal(data).command).filter(isMemberChange))
+          .withChanges(changeEntries.map(({ data }) => decodeProposal(data).command).filter(isMemberChange))
           .conf(),
     });
     if (index > 0) this.raft.snapshotMade({ index, term, conf });

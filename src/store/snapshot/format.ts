@@ -254,12 +254,12 @@ function frameChecksum(number: number, frame: Uint8Array): number {
   return crc32(frame.subarray(frameHeaderBytes), crc32(frame.subarray(0, 4), number));
 }
 
-function writeMembers(writer: ByteWriter, members: readonly bigint[]): void {
+function writeMemberIds(writer: ByteWriter, members: readonly bigint[]): void {
   writer.varint(members.length);
   for (const member of members) writer.u64(member);
 }
 
-function readMembers(reader: ByteReader): bigint[] {
+function readMemberIds(reader: ByteReader): bigint[] {
   return reader.list(() => reader.u64());
 }
 
@@ -267,11 +267,11 @@ function writeState(writer: ByteWriter, state: SnapshotState): void {
   writer.u64(state.clusterId);
   writer.varint(state.index);
   writer.varint(state.term);
-  writeMembers(writer, state.conf.voters);
-  writeMembers(writer, state.conf.votersOutgoing);
-  writeMembers(writer, state.conf.learners);
-  writeMembers(writer, state.conf.learnersNext);
-  writeMembers(writer, state.conf.witnesses);
+  writeMemberIds(writer, state.conf.voters);
+  writeMemberIds(writer, state.conf.votersOutgoing);
+  writeMemberIds(writer, state.conf.learners);
+  writeMemberIds(writer, state.conf.learnersNext);
+  writeMemberIds(writer, state.conf.witnesses);
   writer.u8(state.conf.autoLeave ? 1 : 0);
   writer.varint(state.members.length);
   for (const member of state.members) writeMember(writer, member);
@@ -291,9 +291,18 @@ function writeState(writer: ByteWriter, state: SnapshotState): void {
 }
 
 function readConf(reader: ByteReader, version: number): ConfState {
-  const conf = { voters: readMembers(reader), votersOutgoing: readMembers(reader), learners: readMembers(reader) };
+  const conf = {
+    voters: readMemberIds(reader),
+    votersOutgoing: readMemberIds(reader),
+    learners: readMemberIds(reader),
+  };
   if (version < 2) return { ...noConf, ...conf };
-  return { ...conf, learnersNext: readMembers(reader), witnesses: readMembers(reader), autoLeave: reader.u8() === 1 };
+  return {
+    ...conf,
+    learnersNext: readMemberIds(reader),
+    witnesses: readMemberIds(reader),
+    autoLeave: reader.u8() === 1,
+  };
 }
 
 function readState(reader: ByteReader, version: number, headerMemberId: bigint): SnapshotState {

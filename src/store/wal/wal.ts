@@ -232,7 +232,7 @@ export class Wal {
         if (!(error instanceof DiskError && (error.code === "ENOSPC" || error.code === "EDQUOT"))) this.#fail(error);
         // A copy-on-write filesystem needs free space even to overwrite allocated blocks. It is safe to wait and retry.
         this.#setFull(true, error);
-        await this.#pause();
+        await this.#waitBeforeRetry();
         if (this.#closed) throw new StoreError("Unavailable", "The log is closed");
       }
     }
@@ -258,7 +258,7 @@ export class Wal {
     throw this.#failure;
   }
 
-  #pause(): Promise<void> {
+  #waitBeforeRetry(): Promise<void> {
     return new Promise((resolve) => {
       this.#options.clock.schedule(fullDiskRetryMs, resolve);
     });
@@ -272,7 +272,7 @@ export class Wal {
       if (this.#sparePreparation === undefined) this.#prepareSpare();
       await this.#sparePreparation;
       if (this.#failure !== undefined) throw this.#failure;
-      if (this.#spare === undefined) await this.#pause();
+      if (this.#spare === undefined) await this.#waitBeforeRetry();
     }
     this.#current = this.#spare;
     this.#segments.push(this.#current);

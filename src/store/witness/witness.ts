@@ -314,7 +314,7 @@ class WitnessProcess implements Witness {
           const response = await this.#peers.call(id, { type: "update", member }, callTimeoutMs);
           if (response.type === "done") break;
           if (response.type === "error" && response.error.code === "InvalidArgument") {
-            this.#keepName(response.error);
+            this.#handleRejectedRename(response.error);
             break;
           }
         } catch (error) {
@@ -327,7 +327,7 @@ class WitnessProcess implements Witness {
   }
 
   /** Handles a rejected rename. The witness continues to vote, because the cluster may depend on it. */
-  #keepName(error: StoreError): void {
+  #handleRejectedRename(error: StoreError): void {
     const name = this.#members.find(({ id }) => id === this.memberId)?.name;
     if (!this.#isNameRejected)
       this.#options.log.warn("cannot rename this witness; it keeps its name", { name, error: error.message });

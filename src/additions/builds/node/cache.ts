@@ -29,7 +29,7 @@ export function cachesToDelete(caches: readonly CacheUsage[], limitBytes: number
 }
 
 /** A cache is renamed to this before it is deleted, so that a crash cannot leave a partial cache in use. */
-const deletedName = "deleted";
+const trashName = "deleted";
 
 /** The caller must not run two methods at once, or delete a cache that a builder uses. */
 export class BuildCaches {
@@ -50,10 +50,10 @@ export class BuildCaches {
 
   async delete(namespaceUid: string): Promise<void> {
     const { files, directory } = this.#options;
-    await files.removeTree(`${directory}/${deletedName}`);
-    if (namespaceUid === deletedName) return;
-    await files.moveDirectory(`${directory}/${namespaceUid}`, `${directory}/${deletedName}`);
-    await files.removeTree(`${directory}/${deletedName}`);
+    await files.removeTree(`${directory}/${trashName}`);
+    if (namespaceUid === trashName) return;
+    await files.moveDirectory(`${directory}/${namespaceUid}`, `${directory}/${trashName}`);
+    await files.removeTree(`${directory}/${trashName}`);
   }
 
   /** Deletes every cache. Returns true if there was at least one. */

@@ -81,7 +81,7 @@ export async function shortenGrace(
   }
 }
 
-export const ownersOf = ({ objects }: Observed, uids: readonly string[]): LiveObject[] =>
+export const ownersWithUids = ({ objects }: Observed, uids: readonly string[]): LiveObject[] =>
   objects.filter(({ object }) => uids.includes(object.metadata?.uid ?? ""));
 
 /** Removes the PVC's owner references to `owners`, so that the PVC survives their deletion. */

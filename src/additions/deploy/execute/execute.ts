@@ -20,7 +20,7 @@ import type { PreviewOptions } from "../preview_types.ts";
 import { missingMembership } from "../record/membership.ts";
 import type { DeploymentRecord } from "../record/record.ts";
 import { deleteRecord, writeRecord } from "../record/store.ts";
-import { deleteAndWait, ownersOf, releaseClaim } from "./deletion.ts";
+import { deleteAndWait, ownersWithUids, releaseClaim } from "./deletion.ts";
 import { type UnmetDependency, waitForDependencies } from "./dependencies.ts";
 import { pullImages } from "./pull.ts";
 import { recordForProgress } from "./record_state.ts";
@@ -123,7 +123,8 @@ class Execution {
       if (step.type === "delete") await this.#delete(step);
       else if (step.type === "apply") await this.#apply(step);
       else if (step.type === "close") await this.#close(step);
-      else if (step.type === "release") await releaseClaim(context, step.target, ownersOf(observed, step.ownerUids));
+      else if (step.type === "release")
+        await releaseClaim(context, step.target, ownersWithUids(observed, step.ownerUids));
       else await pullImages(context, step.manifest, liveObject(observed, step.manifest), observed);
       this.#succeeded.add(step);
       return true;

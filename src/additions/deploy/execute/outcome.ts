@@ -169,7 +169,7 @@ export const isPublished = ({ object }: Workload): boolean =>
  * Reports an error for each Ingress host or Service port that is already in use elsewhere. Waits for a result only for
  * the objects that `isChanged` selects; the other objects are checked once.
  */
-export async function reportEntrances<T extends Workload>(
+export async function reportHostAndPortConflicts<T extends Workload>(
   context: DeployContext,
   manifests: readonly T[],
   isChanged: (manifest: T) => boolean,

@@ -58,7 +58,9 @@ export async function pullImages(
   const images = [...new Set(containers.map(({ image }) => image))].join(", ");
   await context.report({ type: "progress", text: `pulling ${images} for ${manifest.name}` });
   const nodes =
-    live === undefined || placementOf(spec) === placementOf(oldSpec) ? nodesOf(spec, manifest, live, observed) : [];
+    live === undefined || placementOf(spec) === placementOf(oldSpec)
+      ? nodesWithReadyPods(spec, manifest, live, observed)
+      : [];
   const results = await Promise.allSettled(
     (nodes.length === 0 ? [undefined] : nodes).map((node) =>
       pullOnNode(context, manifest, { ...spec, containers }, node),
@@ -77,7 +79,12 @@ export async function pullImages(
  * Returns the nodes on which the workload, or the workload that it replaces, has a ready pod. The new pod usually runs
  * on the same node, because its volumes are there.
  */
-function nodesOf(spec: Spec, { namespace }: Manifest, live: AnyObject | undefined, { objects }: Observed): string[] {
+function nodesWithReadyPods(
+  spec: Spec,
+  { namespace }: Manifest,
+  live: AnyObject | undefined,
+  { objects }: Observed,
+): string[] {
   const isOld = (pod: AnyObject) =>
     live === undefined ? sharesData(dataOf(pod), writableData(spec)) : isOwnedBy(pod, live);
   const isReady = (one: unknown) => fieldOf(one, "type") === "Ready" && fieldOf(one, "status") === "True";

@@ -65,8 +65,12 @@ async function runSteps(
       await perform(step);
       return undefined;
     } catch (error) {
-      const right = missingRight(error);
-      return { step, isSkipped: false, text: right === undefined ? describeError(error) : `${messagePrefix} ${right}` };
+      const permissionProblem = missingRight(error);
+      return {
+        step,
+        isSkipped: false,
+        text: permissionProblem === undefined ? describeError(error) : `${messagePrefix} ${permissionProblem}`,
+      };
     }
   };
   for (const step of steps) results.set(step, run(step));

@@ -22,7 +22,7 @@ import { isFinished, isStopped } from "./stopped.ts";
 const [pollMs, marginMs] = [250, 120_000];
 const controllerKinds = [replicaSetKind, deploymentKind, daemonSetKind, statefulSetKind, jobKind];
 
-const isDeleted = ({ metadata }: AnyObject) => metadata?.deletionTimestamp !== undefined;
+const isTerminating = ({ metadata }: AnyObject) => metadata?.deletionTimestamp !== undefined;
 const phaseOf = (pod: AnyObject) => String(fieldOf(pod, "status", "phase"));
 
 /** How long to wait for one of the object's pods to exit: its grace period, plus a margin for a slow node. */
@@ -72,10 +72,10 @@ async function findOldWriter(
   const isOwn = (pod: AnyObject) => live !== undefined && isOwnedBy(pod, live);
   // A pod on an unreachable node stays in Terminating indefinitely. If the workload already has a running replacement
   // pod, its own old pods do not block an update.
-  const hasSuccessor = writers.some((pod) => isOwn(pod) && !isDeleted(pod) && phaseOf(pod) === "Running");
+  const hasSuccessor = writers.some((pod) => isOwn(pod) && !isTerminating(pod) && phaseOf(pod) === "Running");
   for (const pod of writers) {
     if (hasSuccessor && isOwn(pod)) continue;
-    if (isDeleted(pod) || (await isAboutToStop(context, pod, data))) return pod;
+    if (isTerminating(pod) || (await isAboutToStop(context, pod, data))) return pod;
   }
   return undefined;
 }
@@ -92,7 +92,7 @@ async function isAboutToStop({ api }: DeployContext, pod: AnyObject, data: reado
       isForbidden(error) ? ("forbidden" as const) : Promise.reject(error),
     );
     if (owner === "forbidden") return false;
-    if (owner === undefined || owner.metadata?.uid !== fieldOf(reference, "uid") || isDeleted(owner)) return true;
+    if (owner === undefined || owner.metadata?.uid !== fieldOf(reference, "uid") || isTerminating(owner)) return true;
     object = owner;
   }
   return isStopped(object) || (object.kind !== "StatefulSet" && !sharesData(dataOf(object), data));

@@ -12,7 +12,7 @@ import {
   workload,
 } from "./cluster.test_support.ts";
 
-const port = (name: string, text = "80:80", image = "app:1") => service(name, `ports: ["${text}"]`, image);
+const serviceWithPort = (name: string, text = "80:80", image = "app:1") => service(name, `ports: ["${text}"]`, image);
 const serviceWithRoute = (name: string, extraFields = "") =>
   service(name, `expose: ["80"], labels: {traefik.http.routers.a.rule: "Host(\`shop.test\`)", ${extraFields}}`);
 const files = (...services: string[]) => ({ services: services.join(", ") });
@@ -33,15 +33,15 @@ const cases: [string, HistoryStep[], string[]][] = [
     [dbWithStrategy("app:1", "RollingUpdate"), dbWithStrategy("app:2", "RollingUpdate")],
     ["apply db"],
   ],
-  ["a removed port", [files(port("web")), files(service("web"))], ["delete web-published", "apply web"]],
+  ["a removed port", [files(serviceWithPort("web")), files(service("web"))], ["delete web-published", "apply web"]],
   [
     "a port that moves to an address",
-    [files(port("web")), dropDeploymentRecords, files(port("web", "127.0.0.1:81:80"))],
+    [files(serviceWithPort("web")), dropDeploymentRecords, files(serviceWithPort("web", "127.0.0.1:81:80"))],
     ["delete web-published", "apply web"],
   ],
   [
     "a port that moves to another service",
-    [files(port("web")), files(port("gate"), port("web", "81:80"))],
+    [files(serviceWithPort("web")), files(serviceWithPort("gate"), serviceWithPort("web", "81:80"))],
     ["close web-published", "apply gate-published", "apply gate", "apply web", "apply web-published"],
   ],
   [
@@ -49,7 +49,7 @@ const cases: [string, HistoryStep[], string[]][] = [
     [files(service("web")), files(serviceWithRoute("web").replace('expose: ["80"], ', ""))],
     ["apply web", "apply web-routes"],
   ],
-  ["a new port", [files(service("web")), files(port("web"))], ["apply web", "apply web-published"]],
+  ["a new port", [files(service("web")), files(serviceWithPort("web"))], ["apply web", "apply web-published"]],
   ["a new route", [files(service("web")), files(serviceWithRoute("web"))], ["apply web", "apply web-routes"]],
   [
     "a route that gets a middleware",
@@ -63,7 +63,7 @@ const cases: [string, HistoryStep[], string[]][] = [
   ],
   [
     "a renamed service",
-    [files(port("web")), { ...files(port("app", "80:80", "app:2")), prunes: true }],
+    [files(serviceWithPort("web")), { ...files(serviceWithPort("app", "80:80", "app:2")), prunes: true }],
     [
       "pull app",
       "delete web-published",
@@ -83,12 +83,18 @@ const cases: [string, HistoryStep[], string[]][] = [
   ],
   [
     "a service of an inactive profile",
-    [files(port("a"), service("b")), { ...files(service("a", "profiles: [x]"), service("b")), prunes: true }],
+    [
+      files(serviceWithPort("a"), service("b")),
+      { ...files(service("a", "profiles: [x]"), service("b")), prunes: true },
+    ],
     ["apply b"],
   ],
   [
     "a service that is not selected",
-    [files(port("a"), service("b")), { ...files(service("a"), service("b")), only: ({ name }) => name === "b" }],
+    [
+      files(serviceWithPort("a"), service("b")),
+      { ...files(service("a"), service("b")), only: ({ name }) => name === "b" },
+    ],
     ["apply b"],
   ],
   [
@@ -144,7 +150,7 @@ test.each(pruneCases)("decides whether to prune %s", async (_, change, reason) =
 test("an unchanged deploy writes nothing, and reads only deployment records outside its namespace", async () => {
   const cluster = new Cluster();
   const version = {
-    services: `${serviceWithVolumes("db", "data:/data", "./files:/files")}, ${port("web")}`,
+    services: `${serviceWithVolumes("db", "data:/data", "./files:/files")}, ${serviceWithPort("web")}`,
     node: "n1",
   };
   await cluster.deploy(version);

@@ -72,15 +72,17 @@ export function leftoversOf(comparison: Comparison): Leftovers {
     })
     .map(({ claim }) => claim);
   const classified = new Set([...superseded, ...closed, ...policies, ...environments]);
-  const users = [...inactiveProfileWorkloads, ...bundle.manifests].map(({ object }) => object);
+  const possibleUsers = [...inactiveProfileWorkloads, ...bundle.manifests].map(({ object }) => object);
   const orphans = projectObjects.filter((one) => {
     if (isKind(one, "PersistentVolumeClaim") && unusedVolumes.includes(one.name)) return true;
     const isStillNeeded = belongsToAny(
       one.object,
-      isKind(one, "PersistentVolumeClaim") ? users : users.slice(0, inactiveProfileWorkloads.length),
+      isKind(one, "PersistentVolumeClaim") ? possibleUsers : possibleUsers.slice(0, inactiveProfileWorkloads.length),
     );
-    const isSkipped = bundle.manifests.some((manifest) => manifest.name === one.name && workloads.includes(one));
-    return recorded.has(targetKey(one)) && !classified.has(one) && !isStillNeeded && !isSkipped;
+    const isWorkloadWithManifestName = bundle.manifests.some(
+      (manifest) => manifest.name === one.name && workloads.includes(one),
+    );
+    return recorded.has(targetKey(one)) && !classified.has(one) && !isStillNeeded && !isWorkloadWithManifestName;
   });
   return { superseded, closed, policies, environments, orphans };
 }

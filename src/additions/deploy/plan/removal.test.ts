@@ -34,11 +34,13 @@ const podSpec = ({ claims = [], secrets = [] }: PodDependencies) => ({
 });
 const workload = (
   name: string,
-  { kind = "Deployment", labels = shop, spec = {}, needs, ...used }: WorkloadFields = {},
+  { kind = "Deployment", labels = shop, spec = {}, needs: dependsOn, ...used }: WorkloadFields = {},
 ) =>
   live(kind, name, {
     labels,
-    metadata: needs ? { annotations: { "compose.wherry.io/depends-on": `{"${needs}":"service_started"}` } } : {},
+    metadata: dependsOn
+      ? { annotations: { "compose.wherry.io/depends-on": `{"${dependsOn}":"service_started"}` } }
+      : {},
     spec: { ...spec, template: { metadata: { labels: { app: name } }, spec: podSpec(used) } },
   });
 const podOf = (name: string, used: PodDependencies) =>
@@ -271,15 +273,17 @@ describe("a StatefulSet with the PVC retention policy Delete", () => {
 
 describe("pruning during an update", () => {
   const secret = live("Secret", "password");
-  const next = workload("db", { claims: ["data"] });
+  const updatedWorkload = workload("db", { claims: ["data"] });
 
   test("keeps a Secret until the old pods are gone", () => {
-    expect(keptBy(removalSteps(observed(project.filter((one) => one !== web)), [secret], [manifestOf(next)]))).toEqual({
+    expect(
+      keptBy(removalSteps(observed(project.filter((one) => one !== web)), [secret], [manifestOf(updatedWorkload)])),
+    ).toEqual({
       "Secret password": "the Pod db-abc-1 uses it",
     });
-    expect(deletedBy(removalSteps(observed([next, secret]), [secret], [manifestOf(next)]))).toEqual([
-      "Secret password",
-    ]);
+    expect(
+      deletedBy(removalSteps(observed([updatedWorkload, secret]), [secret], [manifestOf(updatedWorkload)])),
+    ).toEqual(["Secret password"]);
   });
 
   test("removes an updated workload's NetworkPolicy only after the update", () => {

@@ -243,7 +243,7 @@ function nextRecord({ request, record, objects }: Scope, deleted: readonly LiveO
   if (record === undefined) return undefined;
   const remaining = objects.filter((one) => !deleted.includes(one));
   const claims = ofKinds(remaining, "PersistentVolumeClaim");
-  const running = ofKinds(remaining, "Deployment", "DaemonSet", "StatefulSet", "Job", "CronJob");
+  const remainingWorkloads = ofKinds(remaining, "Deployment", "DaemonSet", "StatefulSet", "Job", "CronJob");
   const stillExists = (workload: string, mount: Mount) => {
     const { type } = mount.backing;
     if (type === "imageVolume") return claims.some(({ object }) => imageVolumeOf(object)?.service === workload);
@@ -256,7 +256,7 @@ function nextRecord({ request, record, objects }: Scope, deleted: readonly LiveO
     return claims.some((claim) => mountsClaim(mount, claim));
   };
   const services = record.services.flatMap((service) => {
-    if (running.some(({ name }) => name === service.workload)) return [service];
+    if (remainingWorkloads.some(({ name }) => name === service.workload)) return [service];
     const mounts = service.mounts.filter((mount) => stillExists(service.workload, mount));
     return mounts.length === 0 ? [] : [{ ...service, mounts, ports: [], routes: [] }];
   });

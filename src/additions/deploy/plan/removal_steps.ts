@@ -166,10 +166,10 @@ function prerequisites(
 ): Target[] {
   if (isEntrance(target)) return [];
   if (hasPods(target)) return earlier.filter((one) => dependsOn(one, target));
-  const isPolicy = target.kind.kind === "NetworkPolicy";
+  const isNetworkPolicy = target.kind.kind === "NetworkPolicy";
   const userKeys = new Set(objects.filter(({ object }) => isNeededBy(target.object, object)).map(keyOfTarget));
   return [
-    ...earlier.filter((one) => userKeys.has(keyOfTarget(one)) || (isPolicy && isEntrance(one))),
-    ...applied.filter((one) => userKeys.has(keyOfTarget(one)) || (isPolicy && one.kind === target.kind)),
+    ...earlier.filter((one) => userKeys.has(keyOfTarget(one)) || (isNetworkPolicy && isEntrance(one))),
+    ...applied.filter((one) => userKeys.has(keyOfTarget(one)) || (isNetworkPolicy && one.kind === target.kind)),
   ];
 }

@@ -46,8 +46,8 @@ function mayOverlap({ objects }: Observed, bundle: Bundle, manifest: Manifest, l
     order === undefined && bundle.overlapsVersions === true && targetPorts(bundle, object).length > 0;
   if (order !== "start-first" && !overlapsByDefault) return false;
   // Nodes create a PVC for each VOLUME path of an image. The manifest does not list these PVCs.
-  const hasImageVolume = imageVolumeClaims(objects, namespace, bundle.project).some((one) => one.workload === name);
-  return !hasImageVolume && isStateless(object) && (live === undefined || isStateless(live));
+  const hasImplicitClaim = imageVolumeClaims(objects, namespace, bundle.project).some((one) => one.workload === name);
+  return !hasImplicitClaim && isStateless(object) && (live === undefined || isStateless(live));
 }
 
 function isStateless(workload: AnyObject): boolean {

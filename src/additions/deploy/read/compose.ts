@@ -81,11 +81,11 @@ async function readNamedProject(
       files,
     });
   const project = await read(input.project);
-  const isNamed =
+  const hasExplicitName =
     input.project ||
     !project.directory.endsWith(`/${project.name}`) ||
     [...texts.values()].some((text) => /^name\s*:/m.test(text));
-  const name = normalisedProjectName((isNamed ? project.name : input.defaultProject) ?? "");
+  const name = normalisedProjectName((hasExplicitName ? project.name : input.defaultProject) ?? "");
   if (name === "")
     throw new DeployError(
       "the project has no name with a letter or digit: enter one, or add a line such as name: shop",

@@ -174,13 +174,13 @@ async function readRecords(
 ) {
   const [ownRecord, listed] = await Promise.all([id && readRecord(api, id), listRecords(api, undefined, namespaces)]);
 
-  const releaseIfSourceRemoved = async (record: DeploymentRecord) => {
+  const disownIfSourceRemoved = async (record: DeploymentRecord) => {
     const isRelevant = record === ownRecord || namespacesOf(record.objects).some((one) => namespaces.includes(one));
     const isForeign = owner === undefined || !isSameOwner(owner, record.owner);
     return isRelevant && isForeign && (await isRemovedSource(api, record.owner)) ? asReleased(record) : record;
   };
-  const others = Promise.all(listed.filter((record) => !isSameRecord(record.id, id)).map(releaseIfSourceRemoved));
-  return Promise.all([ownRecord && releaseIfSourceRemoved(ownRecord), others]).then(([stored, otherRecords]) => ({
+  const others = Promise.all(listed.filter((record) => !isSameRecord(record.id, id)).map(disownIfSourceRemoved));
+  return Promise.all([ownRecord && disownIfSourceRemoved(ownRecord), others]).then(([stored, otherRecords]) => ({
     stored,
     others: otherRecords,
   }));

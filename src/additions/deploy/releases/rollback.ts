@@ -70,9 +70,9 @@ export async function prepareRollback(
   const notes = skippedNotes(skippedJobs, content);
   const manifests: Manifest[] = [];
   for (const manifest of storedBundle.manifests) {
-    const isPinned = isTopWorkload(manifest) && !skippedJobs.includes(manifest) && !request.usesTags;
+    const shouldPinImages = isTopWorkload(manifest) && !skippedJobs.includes(manifest) && !request.usesTags;
     const pinned =
-      isPinned && request.pins?.(manifest) !== false
+      shouldPinImages && request.pins?.(manifest) !== false
         ? await withReleaseImages(manifest, release, live.objects, inspect)
         : undefined;
     manifests.push(pinned?.manifest ?? withCurrentClaimSize(manifest, live.objects));
@@ -81,7 +81,7 @@ export async function prepareRollback(
   const jobs = skippedJobs.map(({ object }) => object);
   const others = storedBundle.manifests.filter((one) => isTopWorkload(one) && !skippedJobs.includes(one));
   const restoredWorkloads = others.map(({ object }) => object);
-  const only = ({ object }: Manifest) =>
+  const shouldRestore = ({ object }: Manifest) =>
     object.kind === "Job" ? jobs.length === 0 : belongsToAny(object, restoredWorkloads) || !belongsToAny(object, jobs);
   const bundle = {
     ...storedBundle,
@@ -91,7 +91,13 @@ export async function prepareRollback(
     overlapsVersions,
     name: project === undefined ? name : undefined,
   };
-  return { id, release, content, bundle, options: { only, scope: (target) => isInScope(namespace, refOf(target)) } };
+  return {
+    id,
+    release,
+    content,
+    bundle,
+    options: { only: shouldRestore, scope: (target) => isInScope(namespace, refOf(target)) },
+  };
 }
 
 /** Applies a prepared rollback as a new release. Throws as `applyBundle` does. */

@@ -125,7 +125,7 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
         command: command(["push", image ?? ""]),
       },
     };
-  const otherCause = pullProblem(pod, image ?? "", pullError);
+  const otherCause = registryOrDiskCause(pod, image ?? "", pullError);
   if (otherCause !== undefined) return otherCause;
   const problem = /unauthorized|denied|forbidden|authentication required|no basic auth/i.test(pullError)
     ? "does not exist, or requires registry credentials"
@@ -144,7 +144,7 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
 }
 
 /** Explains a failed pull whose cause is not the image's name, such as a rate limit or a full disk. */
-function pullProblem(pod: Observed<Pod>, image: string, evidence: string): Cause | undefined {
+function registryOrDiskCause(pod: Observed<Pod>, image: string, evidence: string): Cause | undefined {
   const pushRemedy = (text: string) => ({ text, command: command(["push", image]) });
   if (isRateLimit(evidence))
     return {

@@ -46,15 +46,15 @@ function resultOf({ item, saved, gap }: Outcome): VolumeBackupStatus["lastAttemp
 }
 
 /** Returns the item's new status, or undefined if the status does not change. */
-function nextStatus(before: VolumeBackupStatus | undefined, outcome: Outcome, attempt: Attempt) {
+function nextStatus(previousStatus: VolumeBackupStatus | undefined, outcome: Outcome, attempt: Attempt) {
   const { saved, gap } = outcome;
   const result = resultOf(outcome);
   const problem = gap?.cause === "excluded" ? undefined : gap?.reason.slice(0, maxProblemChars);
-  const isSame = before?.lastAttempt.result === result && before?.lastAttempt.problem === problem;
+  const isSame = previousStatus?.lastAttempt.result === result && previousStatus?.lastAttempt.problem === problem;
   if (result === undefined || (result === "excluded" && isSame)) return undefined;
   return {
     version: 1,
-    lastGood: result === "good" ? { ...attempt, bytes: saved?.bytes ?? 0 } : before?.lastGood,
+    lastGood: result === "good" ? { ...attempt, bytes: saved?.bytes ?? 0 } : previousStatus?.lastGood,
     lastAttempt: { time: attempt.time, result, problem },
   } satisfies VolumeBackupStatus;
 }

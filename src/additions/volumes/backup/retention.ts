@@ -219,10 +219,15 @@ function lastCopiesOf(
 }
 
 /** Whether `backup` would be the last copy of the series if only the backups named in `otherRetainedNames` remained. */
-function isLastCopy(backup: Backup, series: Series, backups: readonly Backup[], others: ReadonlySet<string>): boolean {
+function isLastCopy(
+  backup: Backup,
+  series: Series,
+  backups: readonly Backup[],
+  otherRetainedNames: ReadonlySet<string>,
+): boolean {
   const [target] = copiesOf(series, [backup]);
   if (target === undefined) return false;
-  const remaining = backups.filter(({ name }) => others.has(name));
+  const remaining = backups.filter(({ name }) => otherRetainedNames.has(name));
   return isNeeded(target, copiesOf(series, remaining), false);
 }
 

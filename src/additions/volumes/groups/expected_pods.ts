@@ -36,7 +36,10 @@ function stageOf({ holder, standby, state, requested }: ReplicaRecord, nodeName:
 }
 
 /** Whether the standby will take over automatically, because the holder is cordoned or unreachable. */
-function isLeaving({ holder, state, armed, failoverBlocked }: ReplicaRecord, nodes: ClusterObjects["nodes"]): boolean {
+function willStandbyTakeOver(
+  { holder, state, armed, failoverBlocked }: ReplicaRecord,
+  nodes: ClusterObjects["nodes"],
+): boolean {
   const node = nodes.find(({ metadata }) => metadata.name === holder);
   const ready = node?.status.conditions?.find(({ type }) => type === "Ready");
   if (node !== undefined && ready?.status !== "Unknown") return node.spec.unschedulable === true;
@@ -69,7 +72,7 @@ export function expectedPods(
     if (groupVolumes.some(({ metadata }) => metadata.name === volume.metadata.name)) return false;
     if (first !== undefined && rank >= first.rank) return false;
     if (stage !== stages.leaving) return true;
-    return record.holder === first?.record.holder && record.standby === nodeName && isLeaving(record, nodes);
+    return record.holder === first?.record.holder && record.standby === nodeName && willStandbyTakeOver(record, nodes);
   });
   if (earlierVolumes.length === 0) return [];
   const claimKeys = earlierVolumes.flatMap(({ volume }) => claimKeyOf(volume) ?? []);

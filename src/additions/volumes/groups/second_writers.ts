@@ -96,7 +96,7 @@ export const isSameWriter = (a: Writer, b: Writer): boolean =>
   a.workload.namespace === b.workload.namespace && a.workload.name === b.workload.name && a.data === b.data;
 
 /** Returns an error message if re-creating the missing workloads would give some data a second writer. */
-export async function whySecondWriter(client: Client, toRestore: WorkloadsToRestore): Promise<string | undefined> {
+export async function secondWriterProblem(client: Client, toRestore: WorkloadsToRestore): Promise<string | undefined> {
   const { namespace, saved } = toRestore;
   const writers = writersIn(saved);
   if (writers.length === 0) return undefined;

@@ -119,7 +119,7 @@ async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: stri
       canMove &&
       locationOf(volume)?.nodeName === pinnedNode &&
       lastSegment(path) !== lastSegment(volume.spec.local?.path ?? "");
-    if (isSplitting && (await hasData(cluster, volume)))
+    if (isSplitting && (await hasDirectory(cluster, volume)))
       throw rejection(
         `${messagePrefix} on node "${pinnedNode}", so they could not start. First move all of them: ${command}`,
       );
@@ -130,7 +130,7 @@ async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: stri
   return warnings;
 }
 
-async function hasData({ caller }: VolumeCluster, volume: Volume): Promise<boolean> {
+async function hasDirectory({ caller }: VolumeCluster, volume: Volume): Promise<boolean> {
   const { nodeName = "", path } = locationOf(volume) ?? {};
   const { state } = await caller.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path });
   return state === "data" || state === "empty";

@@ -138,9 +138,9 @@ export async function startMoveFixture(sim: Simulation, restartPolicy = "Always"
    * Returns a cluster client that simulates a crash of the CLI. After the given number of write requests and RPCs, the
    * client hangs and the `died` promise resolves.
    */
-  const crashingClient = (requests: number) => {
+  const crashingClient = (requestsBeforeCrash: number) => {
     const { promise: died, resolve } = Promise.withResolvers<"died">();
-    let requestsLeft = requests;
+    let requestsLeft = requestsBeforeCrash;
     const countRequest = async <T>(work: Promise<T>): Promise<T> => {
       await work.catch(() => undefined);
       if (--requestsLeft > 0) return work;

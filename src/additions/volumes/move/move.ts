@@ -236,12 +236,12 @@ async function stopMisplacedPods(cluster: VolumeCluster, moving: readonly Moving
   const { items: volumes } = await client.listAll(persistentVolumeKind);
   const lastPodUids = new Set(volumes.map(({ metadata }) => metadata.annotations?.[lastPodAnnotation]));
   for (const volume of volumes.filter(({ metadata }) => namesOf(moving).includes(metadata.name))) {
-    const image = imageVolumeOf(volume);
-    if (image === undefined) continue;
-    for (const pod of (await client.listAll(podKind, { namespace: image.namespace })).items) {
+    const dockerVolumeRecord = imageVolumeOf(volume);
+    if (dockerVolumeRecord === undefined) continue;
+    for (const pod of (await client.listAll(podKind, { namespace: dockerVolumeRecord.namespace })).items) {
       const { metadata, spec } = pod;
-      const isMisplaced = spec.nodeName && spec.nodeName !== image.node && !lastPodUids.has(metadata.uid);
-      if (!isMisplaced || !isSameService(composeServiceOf(pod), image)) continue;
+      const isMisplaced = spec.nodeName && spec.nodeName !== dockerVolumeRecord.node && !lastPodUids.has(metadata.uid);
+      if (!isMisplaced || !isSameService(composeServiceOf(pod), dockerVolumeRecord)) continue;
       await client.delete(podKind, metadata, { preconditions: { uid: metadata.uid } }).catch((error: unknown) => {
         if (!isNotFound(error) && !isConflict(error)) throw error;
       });

@@ -113,12 +113,12 @@ export async function checkDirectories(
       throw rejection(
         `the directory ${fromPath} is missing or unreadable on node "${from}". If the data is elsewhere, use "wherry volume adopt"`,
       );
-    const isImageVolume = imageVolumeOf(volume) !== undefined;
-    if (target.state !== "missing" && !(isImageVolume && target.state === "empty"))
+    const isDockerVolume = imageVolumeOf(volume) !== undefined;
+    if (target.state !== "missing" && !(isDockerVolume && target.state === "empty"))
       throw rejection(
         `${target.path} already exists on node "${to}". Rename it there, or use it as the volume's data with "wherry volume adopt"`,
       );
-    const fileSystem = isImageVolume ? "docker" : parentOf(target.path);
+    const fileSystem = isDockerVolume ? "docker" : parentOf(target.path);
     const bytes = (neededBytes.get(fileSystem) ?? 0) + usedBytes;
     neededBytes.set(fileSystem, bytes);
     if (target.freeBytes < bytes + reserveBytes)

@@ -137,8 +137,8 @@ export class NodeMoves {
   async #provisionedPath(volume: Volume): Promise<string> {
     const { client, baseDirectory } = this.#options;
     const { path } = this.#requireLocation(volume);
-    const image = imageVolumeOf(volume);
-    if (image !== undefined) return this.#dockerPath(image.dockerVolume);
+    const dockerVolumeRecord = imageVolumeOf(volume);
+    if (dockerVolumeRecord !== undefined) return this.#dockerPath(dockerVolumeRecord.dockerVolume);
     const { items } = await client.list(storageClassKind);
     const storageClass = items.find(({ metadata }) => metadata.name === volume.spec.storageClassName);
     return (storageClass?.parameters?.nodePath ?? baseDirectory) + path.slice(path.lastIndexOf("/"));
@@ -345,14 +345,14 @@ export class NodeMoves {
     const path = isSource ? move.fromPath : move.toPath;
     // For a Docker volume, write this node's location into the trash entry, because `wherry undelete` re-creates the
     // volume on the node that stores the data.
-    const image = imageVolumeOf(volume);
+    const dockerVolumeRecord = imageVolumeOf(volume);
     await trash.put({
       path,
       reason: "moved",
-      volume: image ? withLocation(volume, { nodeName, path }) : volume,
+      volume: dockerVolumeRecord ? withLocation(volume, { nodeName, path }) : volume,
       group,
     });
-    if (image !== undefined) await docker?.remove(image.dockerVolume);
+    if (dockerVolumeRecord !== undefined) await docker?.remove(dockerVolumeRecord.dockerVolume);
     return {};
   }
 }

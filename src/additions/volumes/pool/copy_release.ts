@@ -52,10 +52,10 @@ export async function releaseCopy(options: ReleaseOptions, minBytes: number): Pr
   }
   // Start with the volumes whose holder is this node. Deleting their snapshots forces a full transfer, but the standby
   // keeps its copy.
-  const isHeldHere = ({ record }: Candidate) => record.holder === nodeName;
-  candidates.sort((a, b) => Number(isHeldHere(b)) - Number(isHeldHere(a)) || b.bytes - a.bytes);
+  const isHolderThisNode = ({ record }: Candidate) => record.holder === nodeName;
+  candidates.sort((a, b) => Number(isHolderThisNode(b)) - Number(isHolderThisNode(a)) || b.bytes - a.bytes);
   for (const candidate of candidates) {
-    const deleteSnapshots = isHeldHere(candidate) ? deleteHolderSnapshot : deleteStandbyCopy;
+    const deleteSnapshots = isHolderThisNode(candidate) ? deleteHolderSnapshot : deleteStandbyCopy;
     if (await deleteSnapshots(options, candidate, minBytes).catch(logFailure(candidate.volume))) return true;
   }
   return false;

@@ -20,12 +20,13 @@ export interface QuotaInput {
  * Whether the quota must be larger than the volume's size. It need not be if the volume is at most half full, because a
  * second copy of all its files still fits.
  */
-export const needsSlack = (sizeBytes: number, referencedBytes: number): boolean => referencedBytes > sizeBytes / 2;
+export const needsLargerQuota = (sizeBytes: number, referencedBytes: number): boolean =>
+  referencedBytes > sizeBytes / 2;
 
 /** Returns the quota to set, and `overheadBytes`: the part of `referencedBytes` that is exempt from the size limit. */
 export function planQuota(input: QuotaInput): { quotaBytes: number; overheadBytes: number } {
   const { sizeBytes, referencedBytes, fileBytes } = input;
-  if (!needsSlack(sizeBytes, referencedBytes)) return { quotaBytes: sizeBytes, overheadBytes: 0 };
+  if (!needsLargerQuota(sizeBytes, referencedBytes)) return { quotaBytes: sizeBytes, overheadBytes: 0 };
   const overheadBytes = Math.max(0, Math.min(referencedBytes - fileBytes, maxOverheadFactor * sizeBytes));
   // Allow extra space for overwrites until the next measurement. The allowance drops to zero as the files reach the
   // volume's size, so that files cannot use it to exceed that size.

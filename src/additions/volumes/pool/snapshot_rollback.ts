@@ -45,12 +45,12 @@ function findInterruptedRollback({ target, others, namespaceVolumes }: SnapshotG
 } {
   const hold = [target, ...others].find((member) => member.hold?.operation === operation)?.hold;
   if (hold === undefined) return { held: [] };
-  const isHeld = (member: SnapshotMember) =>
+  const hasRollbackHold = (member: SnapshotMember) =>
     member.hold?.operation === operation &&
     (member === target ||
       others.includes(member) ||
       (hold.data !== undefined && member.hold.data?.keepAs === hold.data.keepAs));
-  return { hold, held: namespaceVolumes.filter(isHeld) };
+  return { hold, held: namespaceVolumes.filter(hasRollbackHold) };
 }
 
 /** Stops the group's pods, replaces the data with the snapshot, and lets the pods start again. */

@@ -64,7 +64,7 @@ export class NodeReplicas {
    * An abort controller for each volume's running task. It is aborted when the holder or standby changes, so that a
    * transfer from or to a dead node does not delay a failover.
    */
-  readonly #transfers = new Map<string, AbortController>();
+  readonly #taskAborts = new Map<string, AbortController>();
   /**
    * The volumes whose old data cannot be preserved as a snapshot, and for which a DataStranded event has been reported.
    */
@@ -84,7 +84,8 @@ export class NodeReplicas {
     const onVolumeChange = (volume: Volume, old?: Volume) => {
       if (!isReplicated(volume)) return;
       const { name } = volume.metadata;
-      if (old && rolesOf(replicaRecordOf(volume)) !== rolesOf(replicaRecordOf(old))) this.#transfers.get(name)?.abort();
+      if (old && rolesOf(replicaRecordOf(volume)) !== rolesOf(replicaRecordOf(old)))
+        this.#taskAborts.get(name)?.abort();
       for (const other of [name, ...(replicaRecordOf(old ?? volume)?.group ?? [])]) this.#queue.add(other);
     };
     volumes.on({
@@ -92,7 +93,7 @@ export class NodeReplicas {
       update: onVolumeChange,
       delete: (volume) => {
         if (!isReplicated(volume)) return;
-        this.#transfers.get(volume.metadata.name)?.abort();
+        this.#taskAborts.get(volume.metadata.name)?.abort();
         onVolumeChange(volume);
       },
     });
@@ -205,13 +206,13 @@ export class NodeReplicas {
   ): Promise<T> {
     const run = async () => {
       const taskAbort = abortedWith(signal);
-      for (const name of names) this.#transfers.set(name, taskAbort);
+      for (const name of names) this.#taskAborts.set(name, taskAbort);
       try {
         return await task(taskAbort.signal);
       } finally {
         taskAbort.abort();
         for (const name of names) {
-          this.#transfers.delete(name);
+          this.#taskAborts.delete(name);
           if (this.#lastTask.get(name) === result) this.#lastTask.delete(name);
         }
       }
@@ -294,8 +295,8 @@ export class NodeReplicas {
       if (state.hasData) await ensureEpochMarker(context, name, record.epoch);
     }
     if (standby === undefined) return undefined;
-    const isHeld = () => members.some(({ name, volume }) => holdOf(this.#volumes.get(undefined, name) ?? volume));
-    const sender = new Sender(context, members, standby, isHeld);
+    const isOnHold = () => members.some(({ name, volume }) => holdOf(this.#volumes.get(undefined, name) ?? volume));
+    const sender = new Sender(context, members, standby, isOnHold);
     for (const { name } of members) this.#senders.set(name, sender);
     return sender.step(members, signal);
   }

@@ -50,8 +50,8 @@ export function planGroup(observed: Observation): Plan {
 }
 
 function planForHolder(observation: HolderObservation): Plan {
-  const { held } = observation;
-  const records = held.map(({ record }) => record);
+  const { held: holderVolumes } = observation;
+  const records = holderVolumes.map(({ record }) => record);
   const promotionRequest = records.find(({ requested }) => requested?.action === "promote")?.requested;
   if (promotionRequest !== undefined) return planRequestedPromotion(observation, promotionRequest);
   if (records.some(({ state }) => state === "Promoting")) return wait;
@@ -62,12 +62,12 @@ function planForHolder(observation: HolderObservation): Plan {
     const isAffected = ({ state, group }: ReplicaRecord) =>
       state !== "Conflict" && group !== undefined && isSameGroup(group, conflict.group);
     const fields = { state: "Conflict", reason: conflict.reason, requested: undefined, copiedAt: undefined } as const;
-    return planRecordUpdate(held, (record) => isAffected(record) && fields) ?? wait;
+    return planRecordUpdate(holderVolumes, (record) => isAffected(record) && fields) ?? wait;
   }
   const holder = nodeOf(observation, observation.holder);
   if (holder === undefined || holder.lostForMs !== undefined) return planLostHolder(observation);
   const cancelFencingPlan = planRecordUpdate(
-    held,
+    holderVolumes,
     ({ state }) => state === "Fencing" && { state: "Protected", reason: undefined },
   );
   return cancelFencingPlan ?? planLiveHolder(observation, holder);

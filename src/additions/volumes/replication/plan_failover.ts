@@ -147,33 +147,37 @@ export function planRequestedPromotion(
   if (statuses === undefined) return { action: "query", node };
   if (statuses === "unreachable") return { action: "wait", forMs: retryMs };
   const { sources, isOneInstant } = sourcesOn(statuses, snapshot);
-  const moving = held.filter((_, index) => sources[index] !== undefined);
-  if (moving.length === 0 || !(allowMixed || (isOneInstant && held.length === members.length))) {
+  const movingVolumes = held.filter((_, index) => sources[index] !== undefined);
+  if (movingVolumes.length === 0 || !(allowMixed || (isOneInstant && held.length === members.length))) {
     const reason = `node ${node} has no copy of ${titlesOf(members)}${members.length > 1 ? " from one instant" : ""}`;
     const cancel = ({ state }: ReplicaRecord) => (state === "Fencing" ? "Behind" : state);
     return planRecordUpdate(held, (record) => ({ state: cancel(record), requested: undefined, reason })) ?? wait;
   }
 
-  const armed = moving.filter(({ record }) => record.armed);
+  const armedVolumes = movingVolumes.filter(({ record }) => record.armed);
   // Fence a group of several volumes even if it is not armed, so that no pod can start while only some of its records
   // are updated.
   const fencingPlan =
-    (armed.length > 0 || moving.length > 1) &&
-    planRecordUpdate(moving, () => ({ state: "Fencing", requested: request }));
+    (armedVolumes.length > 0 || movingVolumes.length > 1) &&
+    planRecordUpdate(movingVolumes, () => ({ state: "Fencing", requested: request }));
   if (fencingPlan) return fencingPlan;
-  const leftMs = fencingMs - Math.min(...armed.map(({ unchangedForMs }) => unchangedForMs));
+  const leftMs = fencingMs - Math.min(...armedVolumes.map(({ unchangedForMs }) => unchangedForMs));
   if (leftMs > 0) return { action: "wait", forMs: leftMs };
   const isPlainStandbyPromotion =
     snapshot === undefined &&
-    moving.every(({ record }) => record.standby === node) &&
-    moving.some(({ record }) => afterEpoch <= record.epoch);
+    movingVolumes.every(({ record }) => record.standby === node) &&
+    movingVolumes.some(({ record }) => afterEpoch <= record.epoch);
   const snapshots = sources
     .filter((source) => source !== undefined)
     .map((source) =>
-      source.kind === "kept" || (source.kind === "copy" && moving.length > 1) ? source.snapshot : undefined,
+      source.kind === "kept" || (source.kind === "copy" && movingVolumes.length > 1) ? source.snapshot : undefined,
     );
   return {
     action: "write",
-    changes: promotionRecords(moving, node, { kind: isPlainStandbyPromotion ? "manual" : "chosen", nowMs, snapshots }),
+    changes: promotionRecords(movingVolumes, node, {
+      kind: isPlainStandbyPromotion ? "manual" : "chosen",
+      nowMs,
+      snapshots,
+    }),
   };
 }

@@ -59,7 +59,7 @@ export class RoundCopier {
   }
 
   /** Runs one round. Returns when the standby has every write that was made before this call. */
-  async run(isHeld: () => boolean, signal: AbortSignal): Promise<ConfirmedRound> {
+  async run(isBlockedByRestore: () => boolean, signal: AbortSignal): Promise<ConfirmedRound> {
     const { clock } = this.#context;
     const states = this.#volumeStates;
     const wasStandbyStateKnown = this.#isStandbyStateKnown && (this.keepsRounds || states.length === 1);
@@ -74,13 +74,13 @@ export class RoundCopier {
     const isAlreadyOnStandby = copies?.every(({ id }, index) => id === states[index]?.parent?.id) === true;
     // Do not copy the group while a rollback or restore is in progress. Those operations replace the volumes one by
     // one, so the volumes may be inconsistent with each other.
-    const checkNotHeld = () => {
-      if (states.length > 1 && !isAlreadyOnStandby && isHeld())
+    const checkNotBlocked = () => {
+      if (states.length > 1 && !isAlreadyOnStandby && isBlockedByRestore())
         throw new Error("a restore or a rollback is in progress");
     };
-    checkNotHeld();
+    checkNotBlocked();
     copies ??= await this.#snapshot();
-    checkNotHeld();
+    checkNotBlocked();
     for (const [index, state] of states.entries()) await this.#send(state, copies[index], atMs, signal);
 
     this.confirmed = { copies, atMs };

@@ -46,7 +46,7 @@ export class Sender {
   /** The group's volumes at the time the sender was created. */
   readonly #members: readonly Member[];
   readonly #standby: string;
-  readonly #isHeld: () => boolean;
+  readonly #isBlockedByRestore: () => boolean;
   readonly #copier: RoundCopier;
   readonly #maxLossMs: number;
   readonly #startedAtMs: number;
@@ -61,11 +61,11 @@ export class Sender {
   /**
    * `members` must be sorted by name. The callback returns whether a restore or rollback currently blocks one of them.
    */
-  constructor(context: NodeContext, members: readonly Member[], standby: string, isHeld: () => boolean) {
+  constructor(context: NodeContext, members: readonly Member[], standby: string, isBlockedByRestore: () => boolean) {
     this.#context = context;
     this.#members = members;
     this.#standby = standby;
-    this.#isHeld = isHeld;
+    this.#isBlockedByRestore = isBlockedByRestore;
     const volumes = members.map(({ name, record }) => ({ volume: name, epoch: record.epoch }));
     this.#copier = new RoundCopier(context, volumes, standby);
     this.#maxLossMs = Math.min(...members.map(({ volume }) => replicationParameters(volume).maxLossMs));
@@ -148,7 +148,7 @@ export class Sender {
     let round: ConfirmedRound;
     let nestedSubvolumeProblem: string | undefined;
     try {
-      round = await this.#copier.run(this.#isHeld, signal);
+      round = await this.#copier.run(this.#isBlockedByRestore, signal);
       nestedSubvolumeProblem = await this.#nestedSubvolumeProblem();
     } catch (error) {
       if (!signal.aborted) await this.#handleFailure(error, members, isFinalRound);

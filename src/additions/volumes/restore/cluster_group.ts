@@ -492,9 +492,9 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
 async function volumeMember(context: GroupContext, pending: PendingVolume, current: Volume, nodeName: string) {
   const { client, caller, takeover, signal } = context;
   const { name } = current.metadata;
-  const isImageVolume = imageVolumeOf(pending.volume) !== undefined;
+  const isDockerfileVolume = imageVolumeOf(pending.volume) !== undefined;
   const isSurvivor = isUnsavedSurvivor(pending, takeover, nodeName);
-  const keepsLocation = isSurvivor || (nodeName === pending.oldNode && !isImageVolume);
+  const keepsLocation = isSurvivor || (nodeName === pending.oldNode && !isDockerfileVolume);
   const volume = keepsLocation ? pending.volume : await placeVolume(context, pending.volume, nodeName);
   const { contains, epoch: poolEpoch } = await caller.call(
     nodeName,
@@ -531,7 +531,7 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
     },
     async leaveWithoutData() {
       // Release the hold, because it would prevent the user from adopting a directory or promoting a copy.
-      if (!isImageVolume) return hold && member.release();
+      if (!isDockerfileVolume) return hold && member.release();
       const { namespace, name: claim } = volume.spec.claimRef ?? {};
       const reason = "the backup has no data for it, and its service would start empty";
       const finish = `wherry delete pvc ${claim} --namespace ${namespace}`;

@@ -51,13 +51,13 @@ test("warns if the chosen snapshot is older than the backup or is inconsistent",
     volumeSnapshot("data", 5),
     volumeSnapshot("data", 5, "inconsistent"),
   ];
-  const chosen = (day: number) => {
+  const choiceOnDay = (day: number) => {
     const found = contentsOf(day, snapshots).group(oneVolume).chosen.get("claim/shop/data");
     return found && [found.snapshot.id, ...found.warnings];
   };
-  expect([chosen(1), chosen(2), chosen(5)]).toEqual([undefined, ["data2f"], ["data5f"]]);
-  expect(chosen(3)).toEqual(["data2f", expect.stringContaining(`the older data of ${backupOnDay(2)}`)]);
-  expect(chosen(4)).toEqual([
+  expect([choiceOnDay(1), choiceOnDay(2), choiceOnDay(5)]).toEqual([undefined, ["data2f"], ["data5f"]]);
+  expect(choiceOnDay(3)).toEqual(["data2f", expect.stringContaining(`the older data of ${backupOnDay(2)}`)]);
+  expect(choiceOnDay(4)).toEqual([
     "data4i",
     expect.stringMatching(/INCONSISTENT.*last consistent backup is wherry-20261102/),
   ]);

@@ -51,7 +51,7 @@ export async function readVolumeState(client: Client, namespace: string, { clust
 /**
  * Changes the plan so that the PVC waits instead of getting an empty volume, which could be mistaken for restored data.
  */
-function withoutEmptyVolume(claim: Claim, plan: ClaimPlan): ClaimPlan {
+function holdInsteadOfProvisioning(claim: Claim, plan: ClaimPlan): ClaimPlan {
   const { volumeName } = claim.spec;
   if (plan.action !== "provision" || !volumeName) return plan;
   return {
@@ -86,7 +86,7 @@ export class VolumeRestore {
     for (const claim of claims) {
       const { name } = claim.metadata;
       const defaultPlan = planRestoredClaim(claim, state);
-      const plan = allowEmpty ? defaultPlan : withoutEmptyVolume(claim, defaultPlan);
+      const plan = allowEmpty ? defaultPlan : holdInsteadOfProvisioning(claim, defaultPlan);
       const existingClaim = existing.find(({ metadata }) => metadata.name === name);
       if (existingClaim !== undefined && !isWaitingFor(existingClaim, plan)) continue;
       this.#plans.set(name, plan);

@@ -243,8 +243,9 @@ async function prepareGroup(
     placementWarning = undefined;
   }
   // Commit a nested path before its parent, because replacing the parent would remove the nested path's staged data.
-  const depthOf = ({ claimName, saved }: ReadyMember) => (claimName === undefined ? (saved?.path?.length ?? 0) : 0);
-  return readyMembers.sort((a, b) => depthOf(b) - depthOf(a));
+  const pathLengthOf = ({ claimName, saved }: ReadyMember) =>
+    claimName === undefined ? (saved?.path?.length ?? 0) : 0;
+  return readyMembers.sort((a, b) => pathLengthOf(b) - pathLengthOf(a));
 }
 
 /**
@@ -358,12 +359,12 @@ const excludesOf = ({ saved, live, data }: ChosenMember): string[] => [
 const prepareVolume: Prepare = async ({ context, data: { repository }, request, live }, member, data, nodeName) => {
   const { saved, claimName = "" } = member;
   if (saved?.claim === undefined || saved.volume === undefined) throw new Error(`${labelOf(member)} is not saved`);
-  const isDetached =
+  const isStandaloneCopy =
     request.claim !== undefined && claimName === request.newName && claimName !== saved.claim.metadata.name;
-  if (member.live === undefined && !isDetached) checkServiceStopped(saved, live);
+  if (member.live === undefined && !isStandaloneCopy) checkServiceStopped(saved, live);
   const { claim, volume } = saved;
   const into = { namespace: live.namespace, name: claimName };
-  const destination = { into, nodeName, path: request.path, isDetached, slot: slotFor(saved, live) };
+  const destination = { into, nodeName, path: request.path, isDetached: isStandaloneCopy, slot: slotFor(saved, live) };
   const prepared = await prepareClaim(context, { snapshot: data.snapshot, claim, volume, ...destination });
   const common = { repository, excludes: excludesOf(member), backupTimeMs: Date.parse(data.time) };
   return { ...prepared, stage: (settings, listener) => prepared.stage({ ...common, ...settings }, listener) };

@@ -190,10 +190,10 @@ async function bindClaim({ client }: VolumeCluster, request: ClaimRestore, claim
     ...boundAnnotation,
     ...(imageVolumeRecord && { [imageVolumeKey]: imageVolumeRecord }),
   };
-  const isDetached = imageVolumeOf(request.claim) !== undefined && imageVolumeRecord === undefined;
+  const becomesOrdinaryClaim = imageVolumeOf(request.claim) !== undefined && imageVolumeRecord === undefined;
   try {
     await client.create(persistentVolumeClaimKind, {
-      metadata: { ...into, labels: isDetached ? {} : metadata.labels, annotations },
+      metadata: { ...into, labels: becomesOrdinaryClaim ? {} : metadata.labels, annotations },
       spec: { ...specWithoutSource, volumeName },
     });
   } catch (error) {

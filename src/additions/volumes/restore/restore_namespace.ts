@@ -9,7 +9,7 @@ import type { Backup } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { type BackedUpObject, namesIn, objectsOf } from "../../backup/objects.ts";
 import { hasGeneratedData, type RestorableObject, restorableObjects } from "../../backup/restored_objects.ts";
-import { isSameWriter, whySecondWriter, writersIn } from "../groups/second_writers.ts";
+import { isSameWriter, secondWriterProblem, writersIn } from "../groups/second_writers.ts";
 import { createIfMissing, kindOf } from "../trash/create_objects.ts";
 import { keyOf, metadataOf } from "../trash/undeleted_objects.ts";
 import { imageFilter, type Origin, type SavedImage } from "./contents.ts";
@@ -119,7 +119,7 @@ async function checkOnlyWriter(
   namespace: string,
   objects: readonly BackedUpObject[],
 ): Promise<void> {
-  const problem = await whySecondWriter(client, {
+  const problem = await secondWriterProblem(client, {
     namespace,
     saved: inventoryInputOf(objects),
     wasSharing(other) {

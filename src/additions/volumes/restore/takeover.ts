@@ -78,8 +78,9 @@ export function planTakeover(
       Object.entries(metadata.labels ?? {}).filter(([key]) => !hostLabelPattern.test(key)),
     );
     const barePods = barePodsOf(objects, name, paths);
-    const isNamed = planRepins(objects, () => ({ [name]: nodeName })).length > 0;
-    if (!replacedNames.includes(name)) expected[name] = { labels: userLabels, pods: barePods, isNamed };
+    const isNamedByWorkload = planRepins(objects, () => ({ [name]: nodeName })).length > 0;
+    if (!replacedNames.includes(name))
+      expected[name] = { labels: userLabels, pods: barePods, isNamed: isNamedByWorkload };
     else {
       const successor = nodeMap[name] ?? nodeName;
       if (Object.keys(userLabels).length > 0) labels[successor] = { ...userLabels, ...labels[successor] };

@@ -136,10 +136,10 @@ export function planData(state: ClaimState, context: PlanContext): DataPlan {
   if (entry === undefined) return planFromFallback(state, parts, context) ?? planMissing(state, trash);
   const isOwnDirectory = entry.storage === undefined && localPathLocation(entry.volume) !== undefined;
   if (isOwnDirectory || replicaRecordOf(entry.volume) !== undefined) return planRecovery(state, entry, parts, context);
-  const isImageVolume = imageVolumeOf(entry.volume) !== undefined && Boolean(entry.volume.spec.claimRef?.name);
-  if (currentVolume !== undefined && (isImageVolume || currentVolume.spec.local?.path === entry.originalPath))
+  const isComposeImageVolume = imageVolumeOf(entry.volume) !== undefined && Boolean(entry.volume.spec.claimRef?.name);
+  if (currentVolume !== undefined && (isComposeImageVolume || currentVolume.spec.local?.path === entry.originalPath))
     return planSwap(currentVolume, entry, trash);
-  if (isImageVolume) return planRecovery(state, entry, parts, context);
+  if (isComposeImageVolume) return planRecovery(state, entry, parts, context);
   return missingBecause(`this data cannot be bound again; copy it from ${entry.path} on node ${entry.nodeName}`);
 }
 

@@ -208,10 +208,10 @@ export function planGroup(
         continue;
       }
       // Also restore an image volume, because the node would otherwise create an empty one.
-      const isTaken = [...items, ...along, ...states.map((deleted) => ({ volume: deleted.oldVolume }))].some(
+      const pathHasVolume = [...items, ...along, ...states.map((deleted) => ({ volume: deleted.oldVolume }))].some(
         ({ volume }) => isSamePath(imageRecordOf(volume), trashedImage),
       );
-      if (!isTaken && consumers.some(({ service }) => isSameService(service, trashedImage))) along.add(each);
+      if (!pathHasVolume && consumers.some(({ service }) => isSameService(service, trashedImage))) along.add(each);
     }
   }
   return {

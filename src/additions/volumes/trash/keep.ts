@@ -48,11 +48,11 @@ export function mayShareDeletion(a: TrashEntry, b: TrashEntry): boolean {
  * Returns the holder's state for a secondary entry. The second argument lists the holder's trash, and is undefined if
  * the holder is unreachable.
  */
-export function holderStateOf(part: TrashEntry, onHolder: readonly TrashEntry[] | undefined): HolderState {
-  if (onHolder === undefined) return "lost";
+export function holderStateOf(part: TrashEntry, holderTrash: readonly TrashEntry[] | undefined): HolderState {
+  if (holderTrash === undefined) return "lost";
   const isPrimaryData = (each: TrashEntry) =>
     !isSecondaryCopy(each) && dataKeyOf(each) === dataKeyOf(part) && mayShareDeletion(each, part);
-  return onHolder.some(isPrimaryData) ? "has the data" : "responds";
+  return holderTrash.some(isPrimaryData) ? "has the data" : "responds";
 }
 
 /**

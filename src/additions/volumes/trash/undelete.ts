@@ -13,7 +13,7 @@ import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
-import { whySecondWriter } from "../groups/second_writers.ts";
+import { secondWriterProblem } from "../groups/second_writers.ts";
 import { releaseGroup, takeGroupHold } from "../hold/group_hold.ts";
 import { checkStoppable, type HoldRequest, stopGroupPods } from "../hold/hold.ts";
 import { waitForReplacements } from "../replication/wait_for_round.ts";
@@ -106,7 +106,7 @@ async function hasPendingClaim({ client }: UndeleteContext, claims: readonly Pla
 }
 
 async function checkOnlyWriter({ client }: UndeleteContext, { deletion, objects }: Source): Promise<void> {
-  const problem = await whySecondWriter(client, {
+  const problem = await secondWriterProblem(client, {
     namespace: deletion.namespace,
     saved: inventoryInputOf(objects),
     // The trash has no record of other namespaces, so assume that the data was already shared if the other workload
@@ -156,12 +156,12 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   });
   const group = `undelete-${sources.map((source) => source.deletion.id).sort()[0]}`;
   const along = sources.length > 1 || claims.length > 1 ? request.name : undefined;
-  const replacedFor = (source: Pick<Source, "deletion">): Replaced => ({
+  const replacedAnnotationFor = (source: Pick<Source, "deletion">): Replaced => ({
     group,
     replacement: { timeMs: source.deletion.deletedAtMs, along: request.kind === "namespace" ? undefined : along },
   });
   const report = (line: string) => void context.warn(line);
-  const paths = await stagePaths(context, sources, finish, replacedFor);
+  const paths = await stagePaths(context, sources, finish, replacedAnnotationFor);
   // If existing data is replaced, hold all volumes, so that no pod starts on a mix of replaced and unreplaced data.
   const mustHold = claimsWithData.length + paths.length > 1 && swaps.length + conflicts.length + paths.length > 0;
   if (mustHold) await useFormat(context.client, "volume-holds");
@@ -177,8 +177,8 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   for (const each of claimsWithData) await restoreVolume(context, each, mustHold ? holdFor(each) : undefined);
   if (swapHolds.length > 0) await stopGroupPods(context, swapHolds, { report });
   for (const { staged } of paths) await staged?.stop();
-  await removeCurrentClaims(context, conflicts, replacedFor);
-  for (const each of swaps) await swapData(context, each, replacedFor(each));
+  await removeCurrentClaims(context, conflicts, replacedAnnotationFor);
+  for (const each of swaps) await swapData(context, each, replacedAnnotationFor(each));
   for (const { staged, nodeName, id, path } of paths) {
     await staged?.commit();
     // Purge the entry, because its files are now only hard links to the restored files.
@@ -189,12 +189,12 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   const objects = sources.flatMap((source) => source.objects);
   const areObjectsCreated = await createObjects(context, objectsFor(objects, claims), objects);
   for (const each of claimsWithData) await awaitBinding(context, each);
-  const isHeld = (each: PlannedClaim) =>
+  const hasUndeleteHold = (each: PlannedClaim) =>
     (mustHold && each.plan.action === "recover") ||
     swaps.includes(each) ||
     (each.plan.action === "rebind" &&
       (holdOf(each.plan.volume)?.operation ?? (mustHold && undeleteOperation)) === undeleteOperation);
-  await releaseGroup(context, claimsWithData.filter(isHeld).map(volumeNameOf), undeleteOperation);
+  await releaseGroup(context, claimsWithData.filter(hasUndeleteHold).map(volumeNameOf), undeleteOperation);
   for (const target of paths) await releasePathHold(context, target);
   return areObjectsCreated;
 }
@@ -207,7 +207,7 @@ async function stagePaths(
   context: UndeleteContext,
   sources: readonly Source[],
   finish: string,
-  replacedFor: (source: Source) => Replaced,
+  replacedAnnotationFor: (source: Source) => Replaced,
 ) {
   const paths = sources.filter(({ deletion }) => deletion.kind === "path");
   const targets = [];
@@ -216,7 +216,17 @@ async function stagePaths(
     const [entry] = entries;
     const nodeName = entry?.nodeName ?? kept?.nodeName ?? "";
     const { id: itemId = "", excludes, keep } = entry?.hostPath ?? {};
-    const request = { nodeName, path, namespace, itemId, excludes, keep, trashId: id, finish, ...replacedFor(source) };
+    const request = {
+      nodeName,
+      path,
+      namespace,
+      itemId,
+      excludes,
+      keep,
+      trashId: id,
+      finish,
+      ...replacedAnnotationFor(source),
+    };
     targets.push({ nodeName, path, id, staged: entry && (await stagePath(context, request, {})) });
   }
   return targets;

@@ -11,7 +11,7 @@ import { EchoProcess } from "./echo_process.test_support.ts";
 import { servePortChannels, serveTunnel } from "./port_forward.ts";
 import { serveSpdyStreams } from "./spdy_streams.ts";
 
-const text = (value: string) => new TextEncoder().encode(value);
+const bytesOf = (value: string) => new TextEncoder().encode(value);
 
 /** Compresses with zlib and the SPDY dictionary, and flushes after each call, as SPDY clients do. */
 function compressor(level: number) {
@@ -36,7 +36,7 @@ function compressor(level: number) {
 test.each([0, 1, 6, 9])("inflates chunks that zlib deflated at level %d", async (level) => {
   await fc.assert(
     fc.asyncProperty(
-      fc.array(fc.oneof(fc.uint8Array({ minLength: 1, maxLength: 3000 }), fc.string({ minLength: 1 }).map(text)), {
+      fc.array(fc.oneof(fc.uint8Array({ minLength: 1, maxLength: 3000 }), fc.string({ minLength: 1 }).map(bytesOf)), {
         minLength: 1,
         maxLength: 6,
       }),
@@ -51,7 +51,7 @@ test.each([0, 1, 6, 9])("inflates chunks that zlib deflated at level %d", async 
 });
 
 test("truncated and oversized blocks throw InflateError", async () => {
-  const result = await compressor(9)(text("options head post put delete ".repeat(20)));
+  const result = await compressor(9)(bytesOf("options head post put delete ".repeat(20)));
   for (let length = 1; length < result.length; length++) {
     try {
       new Inflate(dictionary).push(result.subarray(0, length));
@@ -67,7 +67,7 @@ function headerBlock(headers: Record<string, string>): Uint8Array {
   const entries = Object.entries(headers);
   const bytes = [...uint32(entries.length)];
   for (const pair of entries)
-    for (const nameOrValue of pair) bytes.push(...uint32(nameOrValue.length), ...text(nameOrValue));
+    for (const nameOrValue of pair) bytes.push(...uint32(nameOrValue.length), ...bytesOf(nameOrValue));
   return Uint8Array.from(bytes);
 }
 const uint32 = (value: number) => [(value >>> 24) & 255, (value >>> 16) & 255, (value >>> 8) & 255, value & 255];
@@ -96,7 +96,7 @@ test("a header is rejected if its length exceeds the block", async () => {
 const synStream = (id: number, block: Uint8Array, flags = 0) =>
   Uint8Array.from([0x80, 3, 0, 1, flags, 0, 0, block.length + 10, ...uint32(id), 0, 0, 0, 0, 0, 0, ...block]);
 const dataFrame = (id: number, payload: string, flags = 0) =>
-  Uint8Array.from([...uint32(id), flags, 0, 0, payload.length, ...text(payload)]);
+  Uint8Array.from([...uint32(id), flags, 0, 0, payload.length, ...bytesOf(payload)]);
 
 /** Parses the server's output into frames. */
 function frames(bytes: readonly Uint8Array[]) {
@@ -180,7 +180,7 @@ function upperCaseEcho(): ByteStream & { closed: boolean } {
       }
     })(),
     async write(bytes: Uint8Array) {
-      queue.push(text(new TextDecoder().decode(bytes).toUpperCase()));
+      queue.push(bytesOf(new TextDecoder().decode(bytes).toUpperCase()));
       wake();
     },
     end: finish,
@@ -230,7 +230,7 @@ test("a client receives the output even if it opens a stderr stream for a TTY se
   const raw = { input: connection.messages, write: connection.send, end() {}, close: client.hangUp };
   const options = { stdin: false, stdout: true, stderr: false, tty: true };
   const serving = serveSpdyStreams(raw, Promise.resolve(process), options);
-  await process.writeStdin(text("tide"));
+  await process.writeStdin(bytesOf("tide"));
   process.endStdin();
   for (const [at, streamtype] of ["error", "stdout", "stderr"].entries())
     client.send(synStream(2 * at + 1, await compress(headerBlock({ streamtype }))));
@@ -296,17 +296,17 @@ test("pings are echoed, and a frame that is not SPDY/3.1 ends the session", asyn
 
 test("the channel protocol has two channels per port, each starting with the port number", async () => {
   const client = clientOf("v4.channel.k8s.io");
-  client.send(Uint8Array.from([0, ...text("early")]));
+  client.send(Uint8Array.from([0, ...bytesOf("early")]));
   const serving = servePortChannels(client.connection, [80, 8080], async (port) => {
     if (port === 8080) throw new Error("connection refused");
     return upperCaseEcho();
   });
   await until(() => client.sent.length === 6, "both ports are announced, one fails, and the early data is echoed");
-  expect(client.sent.map((frame) => [...frame])).toContainEqual([0, ...text("EARLY")]);
+  expect(client.sent.map((frame) => [...frame])).toContainEqual([0, ...bytesOf("EARLY")]);
   expect(client.sent.slice(0, 4).map((frame) => [...frame])).toContainEqual([2, 0x90, 0x1f]);
-  client.send(Uint8Array.from([0, ...text("hi")]));
+  client.send(Uint8Array.from([0, ...bytesOf("hi")]));
   await until(() => client.sent.length === 7, "the echo arrives");
-  expect([...(client.sent[6] ?? [])]).toEqual([0, ...text("HI")]);
+  expect([...(client.sent[6] ?? [])]).toEqual([0, ...bytesOf("HI")]);
   client.hangUp();
   await serving;
 });
@@ -321,7 +321,7 @@ test("the v5 channel protocol lets the client half-close one port", async () => 
   client.send(Uint8Array.from([255, 2]));
   await until(() => halfClosedPorts.length === 1, "the pod's connection is half-closed");
   expect(halfClosedPorts).toEqual([8080]);
-  client.send(Uint8Array.from([0, ...text("hi")]));
+  client.send(Uint8Array.from([0, ...bytesOf("hi")]));
   await until(() => client.sent.length === 5, "the other port echoes");
   client.hangUp();
   await serving;

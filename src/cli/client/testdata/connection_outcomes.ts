@@ -59,24 +59,24 @@ async function outcomes(server: string, tls: ClientTls): Promise<Record<string, 
 }
 
 const tls = { caPem: ca.certificatePem, serverName: "api.test" };
-const unnamed = { caPem: ca.certificatePem };
-const good = await httpsServer('{"kind":"Status","message":"reached"}');
-const closed = createServer();
-const closedUrl = await listen(closed);
-const plain = await tcpServer((socket) => socket.end("HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n"));
+const tlsWithoutServerName = { caPem: ca.certificatePem };
+const validUrl = await httpsServer('{"kind":"Status","message":"reached"}');
+const closedServer = createServer();
+const closedUrl = await listen(closedServer);
+const plainHttpUrl = await tcpServer((socket) => socket.end("HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n"));
 const reset = await tcpServer((socket) => socket.destroy());
 const [expired, webPage] = [await httpsServer("", 5), await httpsServer("<!DOCTYPE html><title>Shop</title>")];
-await once(closed.close(), "close");
+await once(closedServer.close(), "close");
 console.log(
   JSON.stringify({
-    serverName: await outcomes(good, tls),
-    wrongName: await outcomes(good, unnamed),
-    wrongServerName: await outcomes(good, { ...tls, serverName: "other.test" }),
-    unknownCa: await outcomes(good, { ...tls, caPem: otherCa.certificatePem }),
+    serverName: await outcomes(validUrl, tls),
+    wrongName: await outcomes(validUrl, tlsWithoutServerName),
+    wrongServerName: await outcomes(validUrl, { ...tls, serverName: "other.test" }),
+    unknownCa: await outcomes(validUrl, { ...tls, caPem: otherCa.certificatePem }),
     expired: await outcomes(expired, tls),
-    refused: await outcomes(closedUrl, unnamed),
-    reset: await outcomes(reset, unnamed),
-    notTls: await outcomes(plain, unnamed),
+    refused: await outcomes(closedUrl, tlsWithoutServerName),
+    reset: await outcomes(reset, tlsWithoutServerName),
+    notTls: await outcomes(plainHttpUrl, tlsWithoutServerName),
     webPage: await outcomes(webPage, tls),
   }),
 );

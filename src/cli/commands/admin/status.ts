@@ -20,7 +20,7 @@ import type { Cli } from "../../cli.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { readLastKnownVolumes, readNodeStorage } from "../../doctor/volume_info.ts";
 import { ExitError } from "../../errors.ts";
-import { alignTabs, describeStops } from "../../output/tab_writer.ts";
+import { alignTabs, describeTabStops } from "../../output/tab_writer.ts";
 import { visibleSources } from "../../sources/source_api.ts";
 import { sourceCounts } from "../../sources/source_details.ts";
 import { agentsText, agentWithoutKubeconfig, localAgentLines, readAgents } from "../../status/agents.ts";
@@ -56,7 +56,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
       }
       const localAgent = await agentWithoutKubeconfig(cli);
       if (localAgent !== undefined) {
-        await cli.print(alignTabs(localAgentLines(localAgent).join("\n"), describeStops));
+        await cli.print(alignTabs(localAgentLines(localAgent).join("\n"), describeTabStops));
         if (localAgent.ready?.status !== "True") throw new ExitError(1);
         return;
       }
@@ -77,7 +77,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         await cli.print(
           output === "json"
             ? JSON.stringify({ healthy: isHealthy, clusterHealthy, ...report }, null, 4)
-            : alignTabs(lines.join("\n"), describeStops),
+            : alignTabs(lines.join("\n"), describeTabStops),
         );
         if (!isHealthy) throw new ExitError(1);
       };

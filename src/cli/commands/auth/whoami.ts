@@ -5,7 +5,7 @@ import { submitReview } from "../../auth/review.ts";
 import type { Cli } from "../../cli.ts";
 import { outputOption } from "../../flags.ts";
 import { outputFormat } from "../../output/formats.ts";
-import { alignTabs, tableStops } from "../../output/tab_writer.ts";
+import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -26,6 +26,6 @@ export function define(cli: Cli) {
           .sort(([a], [b]) => (a < b ? -1 : 1))
           .map(([key, values]) => [`Extra: ${key}`, `[${values.join(" ")}]`]),
       ];
-      return cli.print(alignTabs(rows.map((cells) => cells.join("\t")).join("\n"), tableStops));
+      return cli.print(alignTabs(rows.map((cells) => cells.join("\t")).join("\n"), kubectlTableTabStops));
     });
 }

@@ -8,7 +8,7 @@ import { keptBackupsText } from "../../backup/schedule_report.ts";
 import { volumeAgeTable } from "../../backup/volume_ages.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { alignTabs, describeStops } from "../../output/tab_writer.ts";
+import { alignTabs, describeTabStops } from "../../output/tab_writer.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
@@ -35,7 +35,7 @@ export function define(cli: Cli) {
       const lines = backups.map(
         ({ name, created, bytes }) => `${name}\t${formatFileSize(bytes)}\t${ageOf(created, now)}`,
       );
-      await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), describeStops));
+      await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), describeTabStops));
       const keptBackupsNote = schedule && keptBackupsText(await findBackupState((await cli.session()).api));
       if (keptBackupsNote !== undefined) await cli.warn(`\n${keptBackupsNote}`);
       // Show the volumes' backup ages only for the schedule's destination, because listing an explicit destination must

@@ -109,7 +109,7 @@ export function define(cli: Cli) {
         retention,
         volumes: flags.volumes,
         volumeSettings,
-        seal: await newKey(cli, flags, previous, schedule !== undefined && to !== undefined),
+        seal: await readNewEncryptionKey(cli, flags, previous, schedule !== undefined && to !== undefined),
       };
       const settings = await plannedSettings(client, previous, change).catch((error: unknown) => {
         throw error instanceof BackupError ? new UsageError(error.message) : error;
@@ -147,17 +147,20 @@ function checkValues(schedule: string | undefined, retention: Readonly<Record<st
  * backup. There is no such check for a directory destination, because the directory is on the servers.
  */
 async function checkedBucketAccess(cli: Cli, to: string, previous: BackupSchedule | undefined) {
-  const specified = await s3AccessOf(cli);
+  const environmentAccess = await s3AccessOf(cli);
   const { AWS_REGION, AWS_DEFAULT_REGION, AWS_S3_ADDRESSING_STYLE } = cli.env.environment;
-  const storedAccess = previous?.s3?.endpoint === specified?.endpoint ? previous?.s3 : undefined;
+  const storedAccess = previous?.s3?.endpoint === environmentAccess?.endpoint ? previous?.s3 : undefined;
   // The settings from the environment have defaults for unset variables. Prefer the schedule's stored settings to those
   // defaults.
-  const access = specified && {
-    ...specified,
-    region: AWS_REGION || AWS_DEFAULT_REGION ? specified.region : (storedAccess?.region ?? specified.region),
+  const access = environmentAccess && {
+    ...environmentAccess,
+    region:
+      AWS_REGION || AWS_DEFAULT_REGION ? environmentAccess.region : (storedAccess?.region ?? environmentAccess.region),
     addressingStyle:
-      AWS_S3_ADDRESSING_STYLE || storedAccess === undefined ? specified.addressingStyle : storedAccess.addressingStyle,
-    caPem: specified.caPem ?? storedAccess?.caPem,
+      AWS_S3_ADDRESSING_STYLE || storedAccess === undefined
+        ? environmentAccess.addressingStyle
+        : storedAccess.addressingStyle,
+    caPem: environmentAccess.caPem ?? storedAccess?.caPem,
   };
   await (await openDestination(cli, to, access ?? previous?.s3)).list();
   return access;
@@ -168,7 +171,7 @@ async function checkedBucketAccess(cli: Cli, to: string, previous: BackupSchedul
  * other commands. It therefore replaces the key only if the current key is a passphrase and the command line specifies
  * both a schedule and a destination.
  */
-async function newKey(
+async function readNewEncryptionKey(
   cli: Cli,
   flags: EncryptionFlags,
   previous: BackupSchedule | undefined,

@@ -4,7 +4,7 @@ import { apiVersionOf } from "../../../kinds/kind.ts";
 import type { Cli } from "../../cli.ts";
 import { commaSeparated } from "../../flags.ts";
 import { outputFormat } from "../../output/formats.ts";
-import { alignTabs, tableStops } from "../../output/tab_writer.ts";
+import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
 
 interface Row extends DiscoveredResource {
   readonly group: string;
@@ -61,7 +61,8 @@ export function define(cli: Cli) {
       else {
         const lines = rows.map((row) => cells(row, format.wide));
         if (flags.headers) lines.unshift([...headers, ...(format.wide ? ["VERBS", "CATEGORIES"] : [])]);
-        if (lines.length > 0) await cli.print(alignTabs(lines.map((line) => line.join("\t")).join("\n"), tableStops));
+        if (lines.length > 0)
+          await cli.print(alignTabs(lines.map((line) => line.join("\t")).join("\n"), kubectlTableTabStops));
       }
       const staleVersions = groups.flatMap(({ metadata, versions }) =>
         versions

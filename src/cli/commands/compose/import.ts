@@ -69,7 +69,7 @@ export function define(cli: Cli) {
       };
       if (flags.cancel) return cancelImport(cli, await findTarget(cli, { projectName: name }), confirmPlan);
       const containers = await projectContainers(cli, name);
-      const target = await findSource(cli, name, flags, containers);
+      const target = await loadProjectFiles(cli, name, flags, containers);
       const store = new RecordStore(cli, target);
       const record = await store.read();
       const interrupt = new AbortController();
@@ -129,7 +129,7 @@ export function define(cli: Cli) {
 /**
  * Loads the Compose files named in the labels of the project's Docker containers, unless the flags name other files.
  */
-async function findSource(
+async function loadProjectFiles(
   cli: Cli,
   projectName: string,
   flags: ProjectFlags,

@@ -47,10 +47,16 @@ export function define(cli: Cli) {
       const target = await findTarget(cli, flags);
       const { api } = await cli.session();
       const services = await findServices(cli, target, serviceArguments, { isLimitedToFile: !flags.orphans });
-      const published = await readList(api, serviceKind, target.namespace, {
+      const kubernetesServices = await readList(api, serviceKind, target.namespace, {
         labelSelector: projectSelector(target.name),
       });
-      const view = { target, services, published, nowMs: cli.env.clock.now(), isShortened: flags.trunc };
+      const view = {
+        target,
+        services,
+        published: kubernetesServices,
+        nowMs: cli.env.clock.now(),
+        isShortened: flags.trunc,
+      };
       const containers = [...(await listContainers(cli, target)), ...(flags.all ? await listOneOffs(cli, target) : [])];
       const isListed = ({ State, Service }: Row) =>
         (services.selected.has(objectName(Service)) || (serviceArguments.length === 0 && flags.orphans)) &&

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { openKubeconfig, sortedKubeconfig } from "../../kubeconfig/edit.ts";
-import { alignTabs, tableStops } from "../../output/tab_writer.ts";
+import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
 import { didYouMean } from "../../suggestions.ts";
 
 export function define(cli: Cli) {
@@ -24,7 +24,8 @@ export function define(cli: Cli) {
           namespace,
         ]);
         if (headers) rows.unshift(["CURRENT", "NAME", "CLUSTER", "AUTHINFO", "NAMESPACE"]);
-        if (rows.length > 0) await cli.print(alignTabs(rows.map((row) => row.join("\t")).join("\n"), tableStops));
+        if (rows.length > 0)
+          await cli.print(alignTabs(rows.map((row) => row.join("\t")).join("\n"), kubectlTableTabStops));
       }
       if (requestedName !== undefined && shown.length === 0) {
         const names = file.contexts.map(({ name }) => name);

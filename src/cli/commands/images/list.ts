@@ -6,7 +6,7 @@ import { megabytes } from "../../../lib/byte_size.ts";
 import type { Cli } from "../../cli.ts";
 import { listNodeImages } from "../../images/node_api.ts";
 import { sameImage } from "../../images/references.ts";
-import { alignTabs, tableStops } from "../../output/tab_writer.ts";
+import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
 
 interface Row {
   readonly image: string;
@@ -51,6 +51,6 @@ export function define(cli: Cli) {
       const lines = sorted.map(({ image, sizeBytes, nodes: nodeNames, pods: count }) =>
         [image, `${megabytes(sizeBytes)} MB`, nodeNames.join(","), String(count)].join("\t"),
       );
-      await cli.print(alignTabs(["IMAGE\tSIZE\tNODES\tCONTAINERS", ...lines].join("\n"), tableStops));
+      await cli.print(alignTabs(["IMAGE\tSIZE\tNODES\tCONTAINERS", ...lines].join("\n"), kubectlTableTabStops));
     });
 }

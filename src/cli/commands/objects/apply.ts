@@ -64,7 +64,7 @@ export function define(cli: Cli) {
       };
       const errorText = (error: unknown) =>
         error instanceof ApplyFailed ? formatError(error.cause, error.doing) : formatError(error);
-      const isText = (await outputFormat(cli, { output })).type === "text";
+      const printsObjects = (await outputFormat(cli, { output })).type === "text";
       const objectsToPrint: AnyObject[] = [];
       const convertedObjects = new Set<unknown>();
       const onConverted = (object: unknown) => void convertedObjects.add(object);
@@ -91,7 +91,7 @@ export function define(cli: Cli) {
               resetsVariables: !manifests.includes(manifest),
             });
       const show = async ({ object, operation }: Applied) => {
-        if (isText) objectsToPrint.push(object);
+        if (printsObjects) objectsToPrint.push(object);
         else await printChange(cli, object, flags.serverSide ? "serverside-applied" : operation, { output, dryRun });
       };
       let failed = manifestErrors.length > 0;
@@ -100,7 +100,7 @@ export function define(cli: Cli) {
         for (const manifest of manifests)
           try {
             // Objects converted from a Compose file are only printed here, so no server is needed.
-            if (isText && isConverted(manifest)) objectsToPrint.push(manifest.object);
+            if (printsObjects && isConverted(manifest)) objectsToPrint.push(manifest.object);
             else {
               const result = await write(manifest);
               applied.push({ ...manifest, object: result.object });

@@ -7,7 +7,7 @@ import { ExitError, formatError } from "../../errors.ts";
 import { allNamespacesOption, collect, selectorOption } from "../../flags.ts";
 import { parseTargets } from "../../objects/resource_args.ts";
 import { type SelectedObject, selectObjects } from "../../objects/selection.ts";
-import { alignTabs, describeStops } from "../../output/tab_writer.ts";
+import { alignTabs, describeTabStops } from "../../output/tab_writer.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -37,7 +37,7 @@ export function define(cli: Cli) {
           const describe = await describerOf(subject.kind);
           try {
             const lines = await describe({ api, ...subject, nowMs });
-            const text = alignTabs(lines.join("\n"), describeStops);
+            const text = alignTabs(lines.join("\n"), describeTabStops);
             // Match kubectl's spacing: two blank lines between objects, but one blank line after each object found by
             // name prefix.
             await cli.print(isPrefixMatch ? `${text}\n` : first ? text : `\n\n${text}`);

@@ -12,7 +12,7 @@ import { UsageError } from "../../errors.ts";
 import { allNamespacesOption, collect, durationMs, outputOption } from "../../flags.ts";
 import { parseOne } from "../../objects/resource_args.ts";
 import { asList, outputFormat } from "../../output/formats.ts";
-import { alignTabs, tableStops } from "../../output/tab_writer.ts";
+import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
 
 const eventTypes = ["Normal", "Warning"];
 
@@ -120,5 +120,5 @@ function eventTable(
     "OBJECT",
     "MESSAGE",
   ];
-  return alignTabs([...(options.headers ? [columnNames.join("\t")] : []), ...rows].join("\n"), tableStops);
+  return alignTabs([...(options.headers ? [columnNames.join("\t")] : []), ...rows].join("\n"), kubectlTableTabStops);
 }

@@ -4,7 +4,7 @@ import { deleteCopy } from "../../../additions/volumes/replication/operations.ts
 import { humanDuration } from "../../../lib/duration.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { alignTabs, tableStops } from "../../output/tab_writer.ts";
+import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
 import { askForConfirmation, volumeNameOf } from "../../volumes/replica_prompts.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
@@ -46,5 +46,5 @@ function formatTable(copies: readonly CopyRow[]): string {
   const rows = copies.map(({ volume, node, kind, epoch = "-", snapshot = "-", ageMs, path = "-" }) =>
     [volume, node, kind, epoch, ageMs === undefined ? "-" : humanDuration(ageMs), snapshot, path].join("\t"),
   );
-  return alignTabs(["VOLUME\tNODE\tKIND\tEPOCH\tAGE\tSNAPSHOT\tPATH", ...rows].join("\n"), tableStops);
+  return alignTabs(["VOLUME\tNODE\tKIND\tEPOCH\tAGE\tSNAPSHOT\tPATH", ...rows].join("\n"), kubectlTableTabStops);
 }

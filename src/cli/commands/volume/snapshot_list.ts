@@ -2,7 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { listSnapshots } from "../../../additions/volumes/pool/snapshots.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import type { Cli } from "../../cli.ts";
-import { alignTabs, tableStops } from "../../output/tab_writer.ts";
+import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
@@ -22,6 +22,6 @@ export function define(cli: Cli) {
       const rows = listing.snapshots.map(({ name, nodeName, createdAtMs, path }) =>
         [name, nodeName, humanDuration(Math.max(0, cluster.clock.now() - createdAtMs)), path].join("\t"),
       );
-      await cli.print(alignTabs(["NAME\tNODE\tAGE\tPATH", ...rows].join("\n"), tableStops));
+      await cli.print(alignTabs(["NAME\tNODE\tAGE\tPATH", ...rows].join("\n"), kubectlTableTabStops));
     });
 }

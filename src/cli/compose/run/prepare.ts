@@ -76,12 +76,12 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   const emptyMounts = mounts
     .filter(({ identity }) => identity?.type === "anonymous" && objectName(identity.service) === name)
     .map(({ path }) => ({ path, isReadOnly: false, source: { emptyDir: {} } }));
-  const policy = fullDeployment.bundle.manifests.find(
+  const networkPolicy = fullDeployment.bundle.manifests.find(
     ({ kind, object }) => kind.kind === "NetworkPolicy" && selects(object, serviceWorkload.object),
   );
   // An egress policy exists only if all of the service's networks are internal. Docker publishes no ports for such a
   // service.
-  const ports = policy !== undefined && isolates(policy.object, "Egress") ? [] : request.ports;
+  const ports = networkPolicy !== undefined && isolates(networkPolicy.object, "Egress") ? [] : request.ports;
   if (ports.length < request.ports.length)
     await cli.warn(
       `note: no ports are published, as in Docker, because ${service} has no network that is not internal`,
@@ -119,7 +119,7 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   const remainingEmptyMounts = emptyMounts.filter(({ path }) => !requestedMounts.some((item) => item.path === path));
   return {
     workload: workload.object,
-    policy: policy?.object,
+    policy: networkPolicy?.object,
     mounts: [...remainingEmptyMounts, ...requestedMounts],
     node,
     ports,

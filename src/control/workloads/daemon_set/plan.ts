@@ -56,7 +56,7 @@ export function planDaemonSet(view: DaemonSetView): DaemonSetPlan {
     steps.remove.push(...podsOfMissingNodes(view));
     if (set.spec.updateStrategy?.type !== "OnDelete") {
       if (bounds.maxSurge > 0) updateWithSurge(view, nodeStates, bounds.maxSurge, steps);
-      else updateInPlace(view, nodeStates, bounds.maxUnavailable, steps);
+      else updateWithoutSurge(view, nodeStates, bounds.maxUnavailable, steps);
     }
   }
   const availabilityDelaysMs = pods.flatMap((pod) => untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, nowMs) || []);
@@ -149,7 +149,7 @@ function isAvailable({ set, nowMs }: DaemonSetView, pod: ObservedPod): boolean {
  * Deletes old pods up to `maxUnavailable`. Pods that are already unavailable are deleted immediately. A later reconcile
  * creates the replacements.
  */
-function updateInPlace(
+function updateWithoutSurge(
   view: DaemonSetView,
   nodeStates: readonly NodeState[],
   maxUnavailable: number,

@@ -82,7 +82,7 @@ export function reconcileReplicas<T extends KubeObject>(
       const plan = planReplicaSet({
         replicaSet,
         pods: claims.owned.filter(({ metadata }) => !expectations.isBeingDeleted(metadata.uid)),
-        relatedOnNode: () => relatedOnNode(replicaSet),
+        relatedOnNode: () => countRelatedPodsByNode(replicaSet),
         slots: () => slotsByPod(volumes.list()),
       });
       try {
@@ -115,7 +115,7 @@ export function reconcileReplicas<T extends KubeObject>(
   };
 
   /** Counts, for each node, the active pods of all ReplicaSets that have the same owner. */
-  const relatedOnNode = (replicaSet: Observed<ReplicaSet>): ReadonlyMap<string, number> => {
+  const countRelatedPodsByNode = (replicaSet: Observed<ReplicaSet>): ReadonlyMap<string, number> => {
     const owner = controllerOf(replicaSet);
     const relatedSets =
       owner === undefined ? [replicaSet] : owners.byIndex(byControllerUid, owner.uid).map(anyObserved<T>);

@@ -287,9 +287,9 @@ test("a pod on an unreachable node is not replaced until it is force-deleted", (
 
 test("a rollback resumes a stuck ordered rollout only after the unready pod is deleted", () =>
   simulate(10, async (sim) => {
-    const isGood = (pod: ObservedPod) => pod.spec.containers[0]?.image !== "nginx:2";
+    const hasWorkingImage = (pod: ObservedPod) => pod.spec.containers[0]?.image !== "nginx:2";
     const { client, clock, rolledOut, change, images } = startCluster(sim, {
-      readyAfterMs: (pod) => (isGood(pod) ? 1000 : undefined),
+      readyAfterMs: (pod) => (hasWorkingImage(pod) ? 1000 : undefined),
     });
     await client.create(statefulSetKind, statefulSetOf("db"));
     await rolledOut();

@@ -139,8 +139,8 @@ async function listen(
   });
   tlsServer?.on("tlsClientError", (error: Error) => log.debug("a TLS handshake failed", { error: error.message }));
   http1.on("clientError", (error: Error, socket: Duplex) => {
-    const isLarge = "code" in error && error.code === "HPE_HEADER_OVERFLOW";
-    const status = isLarge ? "431 Request Header Fields Too Large" : "400 Bad Request";
+    const isHeaderTooLarge = "code" in error && error.code === "HPE_HEADER_OVERFLOW";
+    const status = isHeaderTooLarge ? "431 Request Header Fields Too Large" : "400 Bad Request";
     if (socket.writable) socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
     else socket.destroy();
   });

@@ -3,14 +3,14 @@ import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 
 /** Terminals and other per-container entries in /dev, which Docker also excludes. */
-const excluded: readonly string[] = ["pts", "shm", "fd", "mqueue", "console", "ptmx"];
+const excludedNames: readonly string[] = ["pts", "shm", "fd", "mqueue", "console", "ptmx"];
 
 export async function hostDevices(directory = "/dev"): Promise<string[]> {
   const entries = await readdir(directory, { withFileTypes: true }).catch(() => []);
   const found = await Promise.all(
     entries.map(async (entry) => {
       const path = join(directory, entry.name);
-      if (excluded.includes(entry.name)) return [];
+      if (excludedNames.includes(entry.name)) return [];
       if (entry.isDirectory()) return hostDevices(path);
       return entry.isBlockDevice() || entry.isCharacterDevice() ? [path] : [];
     }),

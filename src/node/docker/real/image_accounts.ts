@@ -19,11 +19,11 @@ import { unpackExport } from "./unpack.ts";
  * The timeout for reading files. It is as long as the timeout for starting a container, because on a slow host Docker
  * may be busy with other pods' sandboxes.
  */
-const timeoutMs = 180_000;
+const requestTimeoutMs = 180_000;
 const unpackTimeoutMs = 3_600_000;
 const copyTimeoutMs = 30 * 60_000;
 const maxFileBytes = 4 * 2 ** 20;
-const maxLinks = 8;
+const maxSymlinks = 8;
 const maxCachedImages = 128;
 
 export interface DockerAccountsOptions {
@@ -120,7 +120,7 @@ export class DockerAccounts {
   }
 
   #read(imageId: string): Promise<ImageAccounts> {
-    return this.#withReader(imageId, timeoutMs, async (id, signal) => ({
+    return this.#withReader(imageId, requestTimeoutMs, async (id, signal) => ({
       passwd: await this.#readFile(id, "/etc/passwd", signal),
       group: await this.#readFile(id, "/etc/group", signal),
     }));
@@ -140,7 +140,7 @@ export class DockerAccounts {
     this.#activeReaders.add(reader);
     try {
       const { Id: id } = CreateResponse.parse(
-        await connection.request("POST", "/containers/create", { body, timeoutMs }),
+        await connection.request("POST", "/containers/create", { body, timeoutMs: requestTimeoutMs }),
       );
       try {
         return await read(id, timeout.signal);
@@ -156,7 +156,7 @@ export class DockerAccounts {
   /** Reads a file from a reader container, following symlinks. Returns "" if the file does not exist. */
   async #readFile(id: string, path: string, signal: AbortSignal, links = 0): Promise<string> {
     const archive = await this.#options.connection
-      .stream("GET", `/containers/${id}/archive`, { query: { path }, signal, timeoutMs })
+      .stream("GET", `/containers/${id}/archive`, { query: { path }, signal, timeoutMs: requestTimeoutMs })
       .catch((error: unknown) => {
         if (statusOf(error) === 404 && !/no such container: \w+\s*$/i.test(String(error))) return undefined;
         throw error;
@@ -174,7 +174,7 @@ export class DockerAccounts {
     } finally {
       archive.destroy();
     }
-    if (target === undefined || links >= maxLinks) return Buffer.concat(chunks).toString();
+    if (target === undefined || links >= maxSymlinks) return Buffer.concat(chunks).toString();
     return this.#readFile(id, posix.resolve(posix.dirname(path), target), signal, links + 1);
   }
 }

@@ -11,7 +11,7 @@ export const firewalldTable = "firewalld";
  * The prefix of the rules that `admitUdp` adds. Rich rules cannot have a comment, so Wherry's rules are identified by
  * their priority.
  */
-const wherryRulePrefix = 'rule priority="-10043"';
+const udpRulePrefix = 'rule priority="-10043"';
 
 /**
  * Runs firewall-cmd and returns its output. Returns undefined if firewalld is not installed, is not running, or rejects
@@ -41,7 +41,7 @@ async function zones(): Promise<string[]> {
 export async function admitUdp(from: readonly { readonly address: string; readonly port: number }[]): Promise<boolean> {
   const rules = from.map(
     ({ address, port }) =>
-      `--add-rich-rule=${wherryRulePrefix} family="ipv4" source address="${address}" port port="${port}" protocol="udp" accept`,
+      `--add-rich-rule=${udpRulePrefix} family="ipv4" source address="${address}" port port="${port}" protocol="udp" accept`,
   );
   const zoneResults: boolean[] = [];
   for (const zone of await zones()) zoneResults.push((await firewallCmd(`--zone=${zone}`, ...rules)) !== undefined);
@@ -83,7 +83,7 @@ export async function removeUdpRules(): Promise<void> {
   for (const zone of await zones()) {
     const rules = ((await firewallCmd(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
     const removeArgs = rules
-      .filter((rule) => rule.startsWith(wherryRulePrefix))
+      .filter((rule) => rule.startsWith(udpRulePrefix))
       .map((rule) => `--remove-rich-rule=${rule}`);
     if (removeArgs.length > 0) await firewallCmd(`--zone=${zone}`, ...removeArgs);
   }

@@ -9,30 +9,30 @@ import { type PolicyPod, policyView } from "../../policy_plan.ts";
 import { KernelPolicies, removePolicies } from "../kernel_policies.ts";
 
 const run = (command: string, ...args: string[]) => execFileSync(command, args, { encoding: "utf8", stdio: "pipe" });
-const enter = (child: ChildProcess, ...command: string[]) =>
+const runInNamespace = (child: ChildProcess, ...command: string[]) =>
   spawnSync("nsenter", ["-t", String(child.pid), "-n", ...command], { encoding: "utf8" });
 
 /** Three pods and an external host, each behind a separate veth pair. This network namespace acts as their node. */
 const hostAddresses = ["10.42.0.2", "10.42.0.3", "10.42.0.4", "192.0.2.7"];
-const sleepers = hostAddresses.map(() => spawn("unshare", ["-n", "sleep", "600"]));
-const [web, till, guest, outside] = sleepers;
+const namespaceHolders = hostAddresses.map(() => spawn("unshare", ["-n", "sleep", "600"]));
+const [web, till, guest, outside] = namespaceHolders;
 if (!web || !till || !guest || !outside) throw new Error("nobody to ask");
 
-const echoing = `require("node:net").createServer((socket) => socket.pipe(socket)).listen(81, "0.0.0.0")`;
+const echoServerScript = `require("node:net").createServer((socket) => socket.pipe(socket)).listen(81, "0.0.0.0")`;
 
 /**
  * Returns true if `from` can reach the port. "Connection refused" counts as reachable, because packets passed both
  * ways.
  */
 function reaches(from: ChildProcess, address: string, port = 80): boolean {
-  const tried = enter(from, "timeout", "1", "bash", "-c", `echo > /dev/tcp/${address}/${port}`);
-  return /refused/.test(tried.stderr);
+  const result = runInNamespace(from, "timeout", "1", "bash", "-c", `echo > /dev/tcp/${address}/${port}`);
+  return /refused/.test(result.stderr);
 }
 
 try {
   run("ip", "link", "set", "lo", "up");
   run("sysctl", "-q", "-w", "net.ipv4.ip_forward=1");
-  for (const [at, child] of sleepers.entries()) {
+  for (const [at, child] of namespaceHolders.entries()) {
     const [address = "", link] = [hostAddresses[at], `link${at}`];
     while (run("readlink", `/proc/${child.pid}/ns/net`) === run("readlink", "/proc/self/ns/net")) run("true");
     run("ip", "link", "add", link, "type", "veth", "peer", "name", "eth0", "netns", String(child.pid));
@@ -40,9 +40,9 @@ try {
     run("ip", "address", "add", "10.42.0.1/32", "dev", link);
     run("ip", "route", "add", address, "dev", link);
     for (const command of ["link set lo up", "link set eth0 up", `address add ${address}/32 dev eth0`])
-      enter(child, "ip", ...command.split(" "));
-    enter(child, "ip", "route", "add", "10.42.0.1", "dev", "eth0");
-    enter(child, "ip", "route", "add", "default", "via", "10.42.0.1");
+      runInNamespace(child, "ip", ...command.split(" "));
+    runInNamespace(child, "ip", "route", "add", "10.42.0.1", "dev", "eth0");
+    runInNamespace(child, "ip", "route", "add", "default", "via", "10.42.0.1");
   }
 
   const pods: PolicyPod[] = ["web", "till", "guest"].map((app, at) => ({
@@ -53,12 +53,12 @@ try {
     isLocal: true,
   }));
   const node = { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", bridge: "link*" };
-  const view = (present: readonly PolicyPod[], ...specs: NetworkPolicySpec[]) =>
+  const view = (currentPods: readonly PolicyPod[], ...specs: NetworkPolicySpec[]) =>
     policyView({
       node,
       frontends: ["192.0.2.1", "192.0.2.7", "192.0.2.80", "192.0.2.81"].map((address) => ({ address, port: 80 })),
       policies: specs.map((spec, at) => ({ metadata: { name: `p${at}`, namespace: "shop" }, spec })),
-      pods: present,
+      pods: currentPods,
       namespaces: new Map([["shop", {}]]),
     });
   const podSelector = { matchLabels: { app: "web" } };
@@ -72,9 +72,9 @@ try {
   assert.match(spawnSync("bash", ["-c", "echo > /dev/tcp/10.42.0.2/80"], { encoding: "utf8" }).stderr, /refused/);
 
   // Switching between sets of policies uses only incremental changes.
-  const handles = () =>
+  const forwardChainHandle = () =>
     /chain forward \{ # handle (\d+)/.exec(run("nft", "-a", "list", "table", "ip", "wherry-policy"))?.[1];
-  const table = handles();
+  const originalHandle = forwardChainHandle();
   await kernel.apply(view(pods, fromTill));
   assert.ok(reaches(till, "10.42.0.2") && !reaches(guest, "10.42.0.2") && !reaches(outside, "10.42.0.2"));
   await kernel.apply(view(pods.slice(0, 1), fromTill));
@@ -83,14 +83,14 @@ try {
     view(pods, fromTill, { podSelector, ingress: [{ ports: [{ port: "http" }, { port: 90, endPort: 92 }] }] }),
   );
   assert.ok(reaches(guest, "10.42.0.2") && reaches(outside, "10.42.0.2", 91) && !reaches(guest, "10.42.0.2", 93));
-  const blocks = { podSelector, ingress: [{ from: [{ ipBlock: { cidr: "0.0.0.0/0", except: ["10.42.0.0/16"] } }] }] };
-  await kernel.apply(view(pods, blocks));
+  const ipBlockPolicy = { podSelector, ingress: [{ from: [{ ipBlock: { cidr: "0.0.0.0/0", except: ["10.42.0.0/16"] } }] }] };
+  await kernel.apply(view(pods, ipBlockPolicy));
   assert.ok(reaches(outside, "10.42.0.2") && !reaches(till, "10.42.0.2"));
-  const out = { podSelector, egress: [{ to: [{ ipBlock: { cidr: "192.0.2.0/24" } }], ports: [{ port: 443 }] }] };
-  await kernel.apply(view(pods, { ...out, policyTypes: ["Egress"] }));
+  const egressPolicy = { podSelector, egress: [{ to: [{ ipBlock: { cidr: "192.0.2.0/24" } }], ports: [{ port: 443 }] }] };
+  await kernel.apply(view(pods, { ...egressPolicy, policyTypes: ["Egress"] }));
   assert.ok(reaches(web, "192.0.2.7", 443) && !reaches(web, "192.0.2.7") && !reaches(web, "10.42.0.3", 443));
   assert.ok(reaches(till, "10.42.0.2"));
-  assert.equal(handles(), table, "the table was changed, not replaced");
+  assert.equal(forwardChainHandle(), originalHandle, "the table was changed, not replaced");
 
   // A real node does NAT, so conntrack already tracks connections before any policy exists.
   run("nft", "add table ip node");
@@ -105,24 +105,24 @@ try {
   run("nft", `add rule ip node prerouting ip daddr { 192.0.2.1, 192.0.2.2 } tcp dport 80 dnat to ${proxyAddress}:80`);
   run("nft", "add rule ip node prerouting ip daddr 192.0.2.80 tcp dport 80 dnat to 192.0.2.1:30080");
   run("nft", "add rule ip node prerouting ip daddr 192.0.2.81 tcp dport 80 dnat to 10.42.0.3:80");
-  const reachable = async (rule: NetworkPolicyEgressRule) => {
+  const reachableHosts = async (rule: NetworkPolicyEgressRule) => {
     await kernel.apply(view(pods, { podSelector, policyTypes: ["Egress"], egress: [rule] }));
     const hosts = [1, 2, 7, 80, 81];
     const script = `for n in ${hosts.join(" ")}; do
       (timeout 1 bash -c "echo > /dev/tcp/192.0.2.$n/80" 2>&1 | grep -q refused && echo $n) & done; wait`;
-    const lines = enter(web, "bash", "-c", script).stdout.split("\n");
+    const lines = runInNamespace(web, "bash", "-c", script).stdout.split("\n");
     return hosts.filter((host) => lines.includes(`${host}`));
   };
   const controller = { namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } };
   const addresses = ["192.0.2.2/32", "192.0.2.80/31"].map((cidr) => ({ ipBlock: { cidr } }));
-  assert.deepEqual(await reachable({ to: [controller] }), [1, 2, 7, 80]);
-  assert.deepEqual(await reachable({ to: addresses }), [2, 80]);
-  assert.deepEqual(await reachable({ to: [controller, ...addresses], ports: [{ port: 443 }] }), []);
+  assert.deepEqual(await reachableHosts({ to: [controller] }), [1, 2, 7, 80]);
+  assert.deepEqual(await reachableHosts({ to: addresses }), [2, 80]);
+  assert.deepEqual(await reachableHosts({ to: [controller, ...addresses], ports: [{ port: 443 }] }), []);
 
   // An open connection keeps working in both directions after a policy denies it.
   await kernel.apply(undefined);
-  const echo = spawn("nsenter", ["-t", String(web.pid), "-n", process.execPath, "-e", echoing]);
-  while (!/ [0-9A-F]+:0051 0+:0000 0A/.test(enter(web, "cat", "/proc/net/tcp").stdout)) run("true");
+  const echo = spawn("nsenter", ["-t", String(web.pid), "-n", process.execPath, "-e", echoServerScript]);
+  while (!/ [0-9A-F]+:0051 0+:0000 0A/.test(runInNamespace(web, "cat", "/proc/net/tcp").stdout)) run("true");
   const client = spawn("nsenter", [
     "-t",
     String(till.pid),
@@ -163,5 +163,5 @@ try {
   assert.doesNotMatch(run("nft", "list", "ruleset"), /wherry/);
   console.log("done");
 } finally {
-  for (const child of sleepers) child.kill("SIGKILL");
+  for (const child of namespaceHolders) child.kill("SIGKILL");
 }

@@ -22,7 +22,7 @@ const [getMessageType, deleteMessageType] = [1, 2].map((message) => conntrackSub
 const ipv4 = 2;
 const protocols = { tcp: 6, udp: 17 } as const;
 /** CTA_STATUS, CTA_STATUS_MASK and the status bit IPS_SEEN_REPLY. */
-const [status, statusMask, seenReply] = [3, 26, 2];
+const [statusAttribute, statusMaskAttribute, seenReplyBit] = [3, 26, 2];
 
 export const flowsRequest = netlinkMessage({ type: getMessageType ?? 0, flags: dumpFlag, family: ipv4 });
 
@@ -31,8 +31,8 @@ export const flowsRequest = netlinkMessage({ type: getMessageType ?? 0, flags: d
  * entries.
  */
 export const unrepliedRequest = netlinkMessage({ type: getMessageType ?? 0, flags: dumpFlag, family: ipv4 }, [
-  [status, new Uint8Array(4)],
-  [statusMask, Uint8Array.of(0, 0, 0, seenReply)],
+  [statusAttribute, new Uint8Array(4)],
+  [statusMaskAttribute, Uint8Array.of(0, 0, 0, seenReplyBit)],
 ]);
 
 export function deleteRequest({ tuple }: Flow): Uint8Array {
@@ -47,7 +47,7 @@ export function parseFlow({ payload }: NetlinkMessage, protocol: keyof typeof pr
   const reply = parseTuple(attributes.get(2) ?? new Uint8Array(), protocols[protocol]);
   if (tuple === undefined || original === undefined || reply === undefined) return undefined;
   const { address, port } = original.to;
-  const hasReply = ((attributes.get(status)?.[3] ?? seenReply) & seenReply) !== 0;
+  const hasReply = ((attributes.get(statusAttribute)?.[3] ?? seenReplyBit) & seenReplyBit) !== 0;
   return { address, port, endpoint: `${reply.from.address} . ${reply.from.port}`, hasReply, tuple };
 }
 

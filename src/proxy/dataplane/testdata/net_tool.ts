@@ -83,18 +83,18 @@ async function control(directory: string, version: string, state: string, comman
   const { createLog } = await import("../../../env/real/log.ts");
   const { checkState } = await import("../control/protocol.ts");
   const { connectProxy } = await import("../control/spawn.ts");
-  const [executable = "", ...rest] = command;
+  const [executable = "", ...remainingArgs] = command;
   const write = (line: string) => console.error(line);
   const log = createLog({ level: "info", format: "text", clock: realClock, write });
-  const link = await connectProxy({ directory, executable, args: rest, version, clock: realClock, log });
+  const link = await connectProxy({ directory, executable, args: remainingArgs, version, clock: realClock, log });
   await link.apply(checkState(JSON.parse(state)));
   console.log(String(link.pid));
 }
 
-const [first = "", second = "", third = "", ...rest] = args;
-if (verb === "listen") listen(first, second, Number(third), rest[0] ?? "");
-else if (verb === "request") request(first, second, Number(third), rest[0] ?? "", Number(rest[1]));
+const [first = "", second = "", third = "", ...remainingArgs] = args;
+if (verb === "listen") listen(first, second, Number(third), remainingArgs[0] ?? "");
+else if (verb === "request") request(first, second, Number(third), remainingArgs[0] ?? "", Number(remainingArgs[1]));
 else if (verb === "lookup") await lookup(first, second);
 else if (verb === "keep") keepTcp(first, Number(second));
 else if (verb === "keep-udp") keepUdp(first, Number(second));
-else if (verb === "control") await control(first, second, third, rest);
+else if (verb === "control") await control(first, second, third, remainingArgs);

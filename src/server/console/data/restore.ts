@@ -23,10 +23,11 @@ export async function previewRestore(context: BackupContext, request: RestoreReq
   const { client } = context;
   const source = await openBackup(context, request);
   const data = await openData(context, source);
-  const describe = (plan: DataPlan) => Promise.all(shownMembers(plan).map((each) => describeMember(client, each)));
+  const describeMembers = (plan: DataPlan) =>
+    Promise.all(shownMembers(plan).map((each) => describeMember(client, each)));
   if (request.claim !== undefined) {
     const { plan, origin } = await planClaim(restoreContext(context), source, data, request);
-    return { origin: origin.text, warnings: [], created: [], unchanged: [], claims: await describe(plan) };
+    return { origin: origin.text, warnings: [], created: [], unchanged: [], claims: await describeMembers(plan) };
   }
   const options = { ...request, data };
   const plan = await planNamespaceRestore(
@@ -37,7 +38,7 @@ export async function previewRestore(context: BackupContext, request: RestoreReq
     options,
   );
   const { dataPlan, storage, origin, warnings } = plan;
-  const members = dataPlan === undefined ? [] : await describe(dataPlan);
+  const members = dataPlan === undefined ? [] : await describeMembers(dataPlan);
   const withoutData = storage.claims
     .filter(({ metadata }) => !members.some(({ name }) => name === metadata.name))
     .map(({ metadata: { name } }) => ({ name, action: "none", pods: [], warnings: [] }) as const);

@@ -52,7 +52,7 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   if (loss !== undefined && !lastRunReportedLoss) problems.push(`The ${loss}`);
   const scheduleProblem = state && backupProblem(state, clock.now());
   if (scheduleProblem !== undefined) problems.push(scheduleProblem);
-  const gaps = await gapsOf(client, { problem: scheduleProblem, state }, clock.now());
+  const gaps = await backupCoverageGaps(client, { problem: scheduleProblem, state }, clock.now());
   const textOf = ({ finding }: Finding) => finding.charAt(0).toUpperCase() + finding.slice(1);
   // If the schedule itself has a problem, every item is overdue, so report only that problem.
   const failures = gaps.filter(({ id }) => !isLeftOutFinding(id) && scheduleProblem === undefined).map(textOf);
@@ -83,7 +83,7 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
  * Returns the gaps in backup coverage: the findings about a specific volume or other item, and about items that the
  * schedule excludes.
  */
-async function gapsOf(client: Client, backups: Backups, nowMs: number): Promise<Finding[]> {
+async function backupCoverageGaps(client: Client, backups: Backups, nowMs: number): Promise<Finding[]> {
   if (scheduleOf(backups)?.volumes !== "on") return [];
   const { volumes, claims, pods, ...workloads } = await readInventoryInput(client);
   const input = { volumes, claims, pods, backups, backupObjects: await readBackupObjects(client, workloads), nowMs };

@@ -62,7 +62,7 @@ function pickUnsharedVolume({ volumes }: Project, choice: number): [string, Volu
   );
 }
 
-const releaseChange =
+const newReleaseChange =
   (outcome: NonNullable<Project["migration"]>["outcome"]): Change =>
   (project) => {
     project.migration = { release: ++project.serial, outcome };
@@ -174,9 +174,9 @@ const changes = {
   scale(_, service, choice) {
     if (service.ports.length === 0) service.replicas = 1 + ((service.replicas + (choice % 2)) % 3);
   },
-  release: releaseChange("succeeds"),
-  "slow-release": releaseChange("slow"),
-  "failing-release": releaseChange("fails"),
+  release: newReleaseChange("succeeds"),
+  "slow-release": newReleaseChange("slow"),
+  "failing-release": newReleaseChange("fails"),
 } satisfies Record<string, Change>;
 
 export type EditName = keyof typeof changes;

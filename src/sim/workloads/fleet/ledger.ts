@@ -20,7 +20,7 @@ import { Model } from "../node/model.ts";
 import { WatchChecker } from "../node/watch_checker.ts";
 
 export const ledgerNamespace = "ledger";
-const file = "ledger";
+const fileName = "ledger";
 const tickMs = 500;
 /** The most that a failover may lose: the default `maxLoss` plus one lease period. */
 const maxLostMs = 75_000;
@@ -152,11 +152,11 @@ export class Ledger {
       const epoch = (await pool.readEpoch(this.volume)) ?? 1;
       this.#noteHolder(epoch, name);
       if (this.isIdle || pool.isFull || epoch < this.#writtenInEpoch) continue;
-      const before = data[file] ?? "";
+      const before = data[fileName] ?? "";
       if (before !== this.text) this.#noteLoss(before, epoch);
       this.text = `${before}${Math.round(this.#sim.clock.monotonicMs())},`;
       this.#writtenInEpoch = epoch;
-      pool.write(this.volume, file, this.text, { sync: true });
+      pool.write(this.volume, fileName, this.text, { sync: true });
     }
     await this.#checkLossesRecoverable();
   }
@@ -182,7 +182,7 @@ export class Ledger {
         name.startsWith(snapshotPrefixes.kept),
       );
       for (const name of [undefined, ...keptSnapshots.map((snapshot) => snapshot.name)])
-        texts.push(pool.read(this.volume, name)?.[file] ?? "");
+        texts.push(pool.read(this.volume, name)?.[fileName] ?? "");
     }
     if (!this.losses.every(({ text }) => texts.some((each) => each.startsWith(text))))
       throw correctnessViolation("A promotion has destroyed entries of the ledger");

@@ -23,7 +23,10 @@ test("a run under load and faults is the same for the same seed", async () => {
 });
 
 /** Runs the workload on a deliberately broken host, and returns the kind of violation that the checks find. */
-async function verdictOn(seed: number, prepare: (node: SimulatedNode) => void): Promise<Violation["kind"] | undefined> {
+async function findViolationKind(
+  seed: number,
+  prepare: (node: SimulatedNode) => void,
+): Promise<Violation["kind"] | undefined> {
   try {
     await simulate(seed, (sim) => runWorkload(sim, { minutes: 2, prepare }));
     return undefined;
@@ -38,14 +41,14 @@ test("a disk that ignores syncs is caught as a correctness violation", async () 
   // Try several seeds, because not every seed cuts the power while there is unsynced data.
   let verdict: Violation["kind"] | undefined;
   for (let seed = 1; verdict !== "correctness" && seed <= 10; seed++)
-    verdict = await verdictOn(seed, ({ disk }) => {
+    verdict = await findViolationKind(seed, ({ disk }) => {
       disk.syncsAreLies = true;
     });
   expect(verdict).toBe("correctness");
 });
 
 test("a proxy that ignores updates is caught as a liveness violation", async () => {
-  const verdict = await verdictOn(1, ({ proxy }) => {
+  const verdict = await findViolationKind(1, ({ proxy }) => {
     proxy.apply = async () => undefined;
   });
   expect(verdict).toBe("liveness");

@@ -130,8 +130,8 @@ export class Backups {
       });
     }
     this.all.push(...added);
-    const violationOfDeleting = this.#applyRetention();
-    if (hasLostFiles) for (const backup of earlier) await this.#checkKept(backup, violationOfDeleting);
+    const violationIfDeleted = this.#applyRetention();
+    if (hasLostFiles) for (const backup of earlier) await this.#checkKept(backup, violationIfDeleted);
     return added;
   }
 
@@ -207,13 +207,13 @@ export class Backups {
     };
   }
 
-  async #checkKept(backup: Backup, violationOfDeleting: (backup: Backup, item: Item) => ViolationName | undefined) {
+  async #checkKept(backup: Backup, violationIfDeleted: (backup: Backup, item: Item) => ViolationName | undefined) {
     backup.hasSeenPruning = true;
     backup.exists = this.#files.some((file) => backup.path.endsWith(`/${file}`));
     const remainingItems = backup.exists && backup.good.size > 0 ? await this.#verify(backup.path) : new Set<Item>();
     for (const item of [...backup.good].filter((each) => !remainingItems.has(each))) {
       backup.good.delete(item);
-      const violation = violationOfDeleting(backup, item);
+      const violation = violationIfDeleted(backup, item);
       const policy = JSON.stringify(this.policy);
       if (violation !== undefined) this.#deps.violations.report(violation, `${item} of ${backup.path}, with ${policy}`);
     }

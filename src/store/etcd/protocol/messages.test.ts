@@ -96,12 +96,12 @@ function toProtobufjs(message: Message, value: unknown): Record<string, unknown>
   return Object.fromEntries(
     Object.entries(value).map(([member, item]) => {
       const of = message.fields[member]?.of;
-      const convertElement = (convertElement: unknown): unknown => {
-        if (of?.type === "message") return toProtobufjs(of.message(), convertElement);
-        if (of?.type === "enum") return of.names.indexOf(String(convertElement));
+      const convertElement = (element: unknown): unknown => {
+        if (of?.type === "message") return toProtobufjs(of.message(), element);
+        if (of?.type === "enum") return of.names.indexOf(String(element));
         if (of?.type === "int64" || of?.type === "uint64")
-          return Long.fromString(String(convertElement), of.type === "uint64");
-        return convertElement;
+          return Long.fromString(String(element), of.type === "uint64");
+        return element;
       };
       return [member, Array.isArray(item) ? item.map(convertElement) : convertElement(item)];
     }),

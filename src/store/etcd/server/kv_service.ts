@@ -115,7 +115,7 @@ function compareOf(compare: Decoded<typeof messages.compare>): Compare {
 function txnOf(request: messages.TxnRequest, limit: number): TxnRequest {
   const count = Math.max(request.compare.length, request.success.length, request.failure.length);
   if (count > limit) throw etcdError("tooManyOperations");
-  const convertOperation = (convertOperation: messages.RequestOp) => operationOf(convertOperation, limit - count);
+  const convertOperation = (operation: messages.RequestOp) => operationOf(operation, limit - count);
   return {
     compare: request.compare.map(compareOf),
     success: request.success.map(convertOperation),

@@ -118,7 +118,7 @@ class WatchStream implements StreamReceiver {
       return;
     }
     const filter = { noPut: request.filters.includes("NOPUT"), noDelete: request.filters.includes("NODELETE") };
-    const storeWatch: ClientWatch = {
+    const clientWatch: ClientWatch = {
       id,
       request: { ...range, previous: request.prevKv, filter },
       fragment: request.fragment,
@@ -130,10 +130,10 @@ class WatchStream implements StreamReceiver {
       hadRecentEvents: false,
       isNotificationDue: false,
     };
-    this.#watches.set(id, storeWatch);
+    this.#watches.set(id, clientWatch);
     this.#respond({ watchId: id, created: true });
-    this.#startStoreWatch(storeWatch);
-    if (storeWatch.progressNotify) this.#scheduleProgressCheck();
+    this.#startStoreWatch(clientWatch);
+    if (clientWatch.progressNotify) this.#scheduleProgressCheck();
   }
 
   /** Returns the new watch's ID, or etcd's reason for rejecting the requested ID. */
@@ -145,9 +145,9 @@ class WatchStream implements StreamReceiver {
   }
 
   #cancel(id: number): void {
-    const storeWatch = this.#watches.get(id);
-    if (storeWatch === undefined) return;
-    this.#drop(storeWatch);
+    const clientWatch = this.#watches.get(id);
+    if (clientWatch === undefined) return;
+    this.#drop(clientWatch);
     this.#respond({ watchId: id, canceled: true });
   }
 
@@ -163,31 +163,31 @@ class WatchStream implements StreamReceiver {
 
   // Events from the store
 
-  #startStoreWatch(storeWatch: ClientWatch): void {
-    storeWatch.storeWatch = this.#store.watch(
-      { ...storeWatch.request, startRevision: storeWatch.nextRevision },
+  #startStoreWatch(clientWatch: ClientWatch): void {
+    clientWatch.storeWatch = this.#store.watch(
+      { ...clientWatch.request, startRevision: clientWatch.nextRevision },
       {
-        events: (revision, events) => this.#onEvents(storeWatch, revision, events),
-        progress: (revision) => this.#onProgress(storeWatch, revision),
-        ended: (reason) => this.#onWatchEnded(storeWatch, reason),
+        events: (revision, events) => this.#onEvents(clientWatch, revision, events),
+        progress: (revision) => this.#onProgress(clientWatch, revision),
+        ended: (reason) => this.#onWatchEnded(clientWatch, reason),
       },
     );
-    if (storeWatch.isNotificationDue || this.#progressRequest?.missing.has(storeWatch))
-      storeWatch.storeWatch.requestProgress();
+    if (clientWatch.isNotificationDue || this.#progressRequest?.missing.has(clientWatch))
+      clientWatch.storeWatch.requestProgress();
   }
 
-  #onEvents(storeWatch: ClientWatch, revision: number, events: readonly WatchEvent[]): void {
+  #onEvents(clientWatch: ClientWatch, revision: number, events: readonly WatchEvent[]): void {
     if (this.#call.queuedBytes > pauseAtBytes) {
-      this.#pause(storeWatch, revision);
+      this.#pause(clientWatch, revision);
       return;
     }
     const bytes = encodeEventsCached(events);
-    if (storeWatch.pendingBytes + bytes.length > batchBytes) this.#send(storeWatch);
-    storeWatch.nextRevision = revision + 1;
-    storeWatch.pending.push({ revision, events, bytes });
-    storeWatch.pendingBytes += bytes.length;
-    storeWatch.hadRecentEvents = true;
-    this.#unsent.add(storeWatch);
+    if (clientWatch.pendingBytes + bytes.length > batchBytes) this.#send(clientWatch);
+    clientWatch.nextRevision = revision + 1;
+    clientWatch.pending.push({ revision, events, bytes });
+    clientWatch.pendingBytes += bytes.length;
+    clientWatch.hadRecentEvents = true;
+    this.#unsent.add(clientWatch);
     if (this.#flushScheduled) return;
     this.#flushScheduled = true;
     queueMicrotask(() => {
@@ -196,42 +196,42 @@ class WatchStream implements StreamReceiver {
     });
   }
 
-  #onProgress(storeWatch: ClientWatch, revision: number): void {
-    this.#send(storeWatch);
-    storeWatch.nextRevision = Math.max(storeWatch.nextRevision, revision + 1);
-    if (storeWatch.isNotificationDue) {
-      storeWatch.isNotificationDue = false;
-      if (!storeWatch.hadRecentEvents) this.#respond({ watchId: storeWatch.id }, revision);
+  #onProgress(clientWatch: ClientWatch, revision: number): void {
+    this.#send(clientWatch);
+    clientWatch.nextRevision = Math.max(clientWatch.nextRevision, revision + 1);
+    if (clientWatch.isNotificationDue) {
+      clientWatch.isNotificationDue = false;
+      if (!clientWatch.hadRecentEvents) this.#respond({ watchId: clientWatch.id }, revision);
     }
-    this.#recordProgress(storeWatch, revision);
+    this.#recordProgress(clientWatch, revision);
   }
 
-  #recordProgress(storeWatch: ClientWatch, revision: number): void {
+  #recordProgress(clientWatch: ClientWatch, revision: number): void {
     const progress = this.#progressRequest;
-    if (progress === undefined || !progress.missing.delete(storeWatch)) return;
+    if (progress === undefined || !progress.missing.delete(clientWatch)) return;
     progress.revision = Math.min(progress.revision, revision);
     if (progress.missing.size > 0) return;
     this.#progressRequest = undefined;
     this.#respond({ watchId: -1 }, Number.isFinite(progress.revision) ? progress.revision : undefined);
   }
 
-  #onWatchEnded(storeWatch: ClientWatch, reason: StoreError): void {
+  #onWatchEnded(clientWatch: ClientWatch, reason: StoreError): void {
     if (reason.code !== "Compacted") {
       this.#end(reason);
       return;
     }
-    this.#send(storeWatch);
-    this.#drop(storeWatch);
-    this.#respond({ watchId: storeWatch.id, canceled: true, compactRevision: reason.compactRevision ?? 0 });
+    this.#send(clientWatch);
+    this.#drop(clientWatch);
+    this.#respond({ watchId: clientWatch.id, canceled: true, compactRevision: reason.compactRevision ?? 0 });
   }
 
   // Slow clients
 
-  #pause(storeWatch: ClientWatch, revision: number): void {
-    storeWatch.nextRevision = revision;
-    storeWatch.storeWatch?.cancel();
-    storeWatch.storeWatch = undefined;
-    this.#paused.add(storeWatch);
+  #pause(clientWatch: ClientWatch, revision: number): void {
+    clientWatch.nextRevision = revision;
+    clientWatch.storeWatch?.cancel();
+    clientWatch.storeWatch = undefined;
+    this.#paused.add(clientWatch);
     if (this.#paused.size > 1) return;
     void this.#call.drained().then(() => {
       const waiting = [...this.#paused];
@@ -242,30 +242,30 @@ class WatchStream implements StreamReceiver {
 
   // Responses
 
-  #send(storeWatch: ClientWatch): void {
-    this.#unsent.delete(storeWatch);
-    const { pending } = storeWatch;
+  #send(clientWatch: ClientWatch): void {
+    this.#unsent.delete(clientWatch);
+    const { pending } = clientWatch;
     const last = pending[pending.length - 1];
     if (last === undefined) return;
-    storeWatch.pending = [];
-    const { pendingBytes } = storeWatch;
-    storeWatch.pendingBytes = 0;
+    clientWatch.pending = [];
+    const { pendingBytes } = clientWatch;
+    clientWatch.pendingBytes = 0;
     const maxBytes = this.#options.fragmentBytes ?? 2 * 1024 * 1024;
-    if (storeWatch.fragment && pendingBytes > maxBytes) {
-      this.#sendFragments(storeWatch, pending, maxBytes);
+    if (clientWatch.fragment && pendingBytes > maxBytes) {
+      this.#sendFragments(clientWatch, pending, maxBytes);
       return;
     }
-    const head = this.#encodeWithHeader({ watchId: storeWatch.id }, last.revision);
+    const head = this.#encodeWithHeader({ watchId: clientWatch.id }, last.revision);
     this.#call.send(Buffer.concat([head, ...pending.map(({ bytes }) => bytes)]));
   }
 
-  #sendFragments(storeWatch: ClientWatch, pending: readonly EncodedRevision[], maxBytes: number): void {
+  #sendFragments(clientWatch: ClientWatch, pending: readonly EncodedRevision[], maxBytes: number): void {
     const revision = pending[pending.length - 1]?.revision;
     let encodedParts: Uint8Array[] = [];
     let size = 0;
     const send = (fragment: boolean) => {
       this.#call.send(
-        Buffer.concat([this.#encodeWithHeader({ watchId: storeWatch.id, fragment }, revision), ...encodedParts]),
+        Buffer.concat([this.#encodeWithHeader({ watchId: clientWatch.id, fragment }, revision), ...encodedParts]),
       );
       encodedParts = [];
       size = 0;
@@ -291,13 +291,13 @@ class WatchStream implements StreamReceiver {
 
   // Cleanup
 
-  #drop(storeWatch: ClientWatch): void {
-    this.#watches.delete(storeWatch.id);
-    this.#unsent.delete(storeWatch);
-    this.#paused.delete(storeWatch);
-    storeWatch.storeWatch?.cancel();
+  #drop(clientWatch: ClientWatch): void {
+    this.#watches.delete(clientWatch.id);
+    this.#unsent.delete(clientWatch);
+    this.#paused.delete(clientWatch);
+    clientWatch.storeWatch?.cancel();
     // A pending progress request no longer waits for this watch.
-    this.#recordProgress(storeWatch, Number.POSITIVE_INFINITY);
+    this.#recordProgress(clientWatch, Number.POSITIVE_INFINITY);
   }
 
   #end(error: unknown): void {
@@ -321,14 +321,14 @@ class WatchStream implements StreamReceiver {
       this.#timer = undefined;
       if (this.#isEnded) return;
       let hasNotifyWatch = false;
-      for (const storeWatch of this.#watches.values()) {
-        if (!storeWatch.progressNotify) continue;
+      for (const clientWatch of this.#watches.values()) {
+        if (!clientWatch.progressNotify) continue;
         hasNotifyWatch = true;
-        if (!storeWatch.hadRecentEvents) {
-          storeWatch.isNotificationDue = true;
-          storeWatch.storeWatch?.requestProgress();
+        if (!clientWatch.hadRecentEvents) {
+          clientWatch.isNotificationDue = true;
+          clientWatch.storeWatch?.requestProgress();
         }
-        storeWatch.hadRecentEvents = false;
+        clientWatch.hadRecentEvents = false;
       }
       if (hasNotifyWatch) this.#scheduleProgressCheck();
     });

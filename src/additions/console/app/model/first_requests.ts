@@ -21,8 +21,8 @@ const pluralsByApiVersion = {
 
 export const firstRequests = (): string[] => [
   membersPath,
-  ...Object.entries(pluralsByApiVersion).flatMap(([group, plurals]) =>
-    plurals.map((plural) => withoutQuorum(pathOf(group, plural, undefined))),
+  ...Object.entries(pluralsByApiVersion).flatMap(([apiVersion, plurals]) =>
+    plurals.map((plural) => withoutQuorum(pathOf(apiVersion, plural, undefined))),
   ),
   backupStatePath,
   mountFailuresPath,

@@ -16,8 +16,8 @@ test("YAML has the usual key order, and quotes strings that kubectl would read a
 
 test("a patch contains only the changes, and conflicting fields are reported", () => {
   const base = { spec: { replicas: 1, paused: true, ports: [80], time: null }, status: { ready: 1 } };
-  const mine = patchOf(base, { ...base, spec: { replicas: 2, ports: [80, 443], time: null } });
-  expect(mine).toEqual({ spec: { replicas: 2, paused: null, ports: [80, 443] } });
-  expect(conflictsOf(mine, { spec: { replicas: 2 }, status: { ready: 0 } })).toEqual([]);
-  expect(conflictsOf(mine, { spec: { ports: [8080] } })).toEqual(["spec.ports"]);
+  const localPatch = patchOf(base, { ...base, spec: { replicas: 2, ports: [80, 443], time: null } });
+  expect(localPatch).toEqual({ spec: { replicas: 2, paused: null, ports: [80, 443] } });
+  expect(conflictsOf(localPatch, { spec: { replicas: 2 }, status: { ready: 0 } })).toEqual([]);
+  expect(conflictsOf(localPatch, { spec: { ports: [8080] } })).toEqual(["spec.ports"]);
 });

@@ -2,8 +2,8 @@
  * Builds an API path. The first argument is an apiVersion, such as "apps/v1" or "v1". Omit `namespace` for all
  * namespaces, or for a cluster-scoped resource.
  */
-export function pathOf(group: string, plural: string, namespace: string | undefined, name?: string): string {
-  const start = group === "v1" ? "/api/v1" : `/apis/${group.split("/").map(encodeURIComponent).join("/")}`;
+export function pathOf(apiVersion: string, plural: string, namespace: string | undefined, name?: string): string {
+  const start = apiVersion === "v1" ? "/api/v1" : `/apis/${apiVersion.split("/").map(encodeURIComponent).join("/")}`;
   const scope = namespace === undefined ? "" : `/namespaces/${encodeURIComponent(namespace)}`;
   return `${start}${scope}/${encodeURIComponent(plural)}${name === undefined ? "" : `/${encodeURIComponent(name)}`}`;
 }

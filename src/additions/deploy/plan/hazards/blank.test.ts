@@ -29,37 +29,41 @@ const withEnvFile = (text: string | undefined, extraFields = "", path = "app.env
   services: service("app", `volumes: ["data:/data"], env_file: [{path: ${path}, required: false}], ${extraFields}`),
   files: text === undefined ? {} : { [path]: text },
 });
-const bothVariables = "PASSWORD=hunter2\nA=b";
+const passwordAndOtherVariable = "PASSWORD=hunter2\nA=b";
 
 /**
  * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
  * deploy. The "record" is the stored description of the previous deploy.
  */
 const cases: Case[] = [
-  ["a variable that leaves an env_file", [withEnvFile(bothVariables), withEnvFile("A=b")], blankPasswordHazard],
+  [
+    "a variable that leaves an env_file",
+    [withEnvFile(passwordAndOtherVariable), withEnvFile("A=b")],
+    blankPasswordHazard,
+  ],
   [
     "a variable that leaves an env_file, after down",
-    [withEnvFile(bothVariables), down, withEnvFile("A=b")],
+    [withEnvFile(passwordAndOtherVariable), down, withEnvFile("A=b")],
     blankPasswordHazard,
   ],
   [
     "a variable that leaves an env_file, without a record",
-    [withEnvFile(bothVariables), dropDeploymentRecords, withEnvFile("A=b")],
+    [withEnvFile(passwordAndOtherVariable), dropDeploymentRecords, withEnvFile("A=b")],
     blankPasswordHazard,
   ],
   [
     "a variable that leaves .env as an env_file",
-    [withEnvFile(bothVariables, "", ".env"), withEnvFile("A=b", "", ".env")],
+    [withEnvFile(passwordAndOtherVariable, "", ".env"), withEnvFile("A=b", "", ".env")],
     blankPasswordHazard,
   ],
   [
     "a variable that leaves .env",
-    [{ ...app(asWholeValue), files: { ".env": bothVariables } }, app(asWholeValue)],
+    [{ ...app(asWholeValue), files: { ".env": passwordAndOtherVariable } }, app(asWholeValue)],
     blankPasswordHazard,
   ],
   [
     "a variable that is emptied in an env_file",
-    [withEnvFile(bothVariables), withEnvFile("PASSWORD=\nA=b")],
+    [withEnvFile(passwordAndOtherVariable), withEnvFile("PASSWORD=\nA=b")],
     blankPasswordHazard,
   ],
   [
@@ -69,16 +73,16 @@ const cases: Case[] = [
   ],
   [
     "a variable that has left an env_file, once confirmed",
-    [withEnvFile(bothVariables), withEnvFile("A=b"), withEnvFile("A=b")],
+    [withEnvFile(passwordAndOtherVariable), withEnvFile("A=b"), withEnvFile("A=b")],
     [],
   ],
   [
     "a variable that moves to the Compose file",
-    [withEnvFile(bothVariables), withEnvFile("A=b", "environment: {PASSWORD: x}")],
+    [withEnvFile(passwordAndOtherVariable), withEnvFile("A=b", "environment: {PASSWORD: x}")],
     [],
   ],
   ["an empty variable that leaves an env_file", [withEnvFile("PASSWORD=\nA=b"), withEnvFile("A=b")], []],
-  ["an env_file that is removed from the Compose file", [withEnvFile(bothVariables), app("{}")], []],
+  ["an env_file that is removed from the Compose file", [withEnvFile(passwordAndOtherVariable), app("{}")], []],
   ["an unset variable", [app(asWholeValue, "hunter2"), app(asWholeValue)], blankPasswordHazard],
   ["an unset variable, after down", [app(asWholeValue, "hunter2"), down, app(asWholeValue)], blankPasswordHazard],
   [

@@ -38,7 +38,7 @@ const entryOf = (container: unknown, name: string) =>
   listAt(container, "env").find((one) => fieldOf(one, "name") === name);
 
 /** Whether `text` equals `whole` with one substring removed. */
-function isCutFrom(text: string, whole: string): boolean {
+function isMissingSubstring(text: string, whole: string): boolean {
   let commonPrefixLength = 0;
   while (commonPrefixLength < text.length && text[commonPrefixLength] === whole[commonPrefixLength])
     commonPrefixLength++;
@@ -59,13 +59,13 @@ function blankVariables(
   const currentValues = oldContainer && variablesOf(oldContainer, before.namespace, observed.objects);
   const values = variablesOf(container, next.namespace, [...selected, ...observed.objects]);
   const interpolated = bundle.services.find(({ name }) => name === next.name)?.variables ?? {};
-  const unset = Object.keys(interpolated).filter((name) => !interpolated[name]);
+  const unsetVariables = Object.keys(interpolated).filter((name) => !interpolated[name]);
   // If the record does not list the interpolated variables, infer the loss from a pass-through variable that is now
   // missing, or from a value that got shorter.
-  const lostVariables = unset.filter(
+  const lostVariables = unsetVariables.filter(
     (name) => before.interpolated?.includes(name) ?? (before.variables.includes(name) && !values.has(name)),
   );
-  const mayBeTruncated = before.interpolated === undefined && unset.length > 0;
+  const mayBeTruncated = before.interpolated === undefined && unsetVariables.length > 0;
   // Skip a variable that reads the same Secret as before, because `blankKeys` reports its emptied key.
   const isSameSecret = (name: string) => {
     const [a, b] = [oldContainer, container].map((one) => JSON.stringify(entryOf(one, name) ?? one?.envFrom));
@@ -75,7 +75,8 @@ function blankVariables(
     if (value === undefined || !before.variables.includes(name) || isSameSecret(name)) return [];
     // The Compose conversion stores interpolated values in a Secret, so a key reference suggests interpolation.
     const isInterpolated = [oldContainer, container].some((one) => keyReferenceOf(entryOf(one, name)) !== undefined);
-    return value === "" || (mayBeTruncated && isInterpolated && isCutFrom(value, currentValues?.get(name) ?? ""))
+    return value === "" ||
+      (mayBeTruncated && isInterpolated && isMissingSubstring(value, currentValues?.get(name) ?? ""))
       ? [name]
       : [];
   });
@@ -127,7 +128,7 @@ function blankVariables(
           "blank",
           [service, name],
           `the variable ${name} of ${service} has a value, and would ${values.get(name) === "" ? "become empty" : "lose a part of it"}`,
-          unset.length > 0 ? `Set ${unset.join(", ")}` : "Set its value, or remove the variable",
+          unsetVariables.length > 0 ? `Set ${unsetVariables.join(", ")}` : "Set its value, or remove the variable",
         ),
       ),
   ];

@@ -24,7 +24,7 @@ const site = (content: string) => ({
   services: serviceWithVolumes("db", "./html:/data:ro"),
   files: { "html/a": content },
 });
-const addImageVolume: HistoryStep = (cluster) => cluster.addImageVolume("db", "/data");
+const addDockerfileVolume: HistoryStep = (cluster) => cluster.addImageVolume("db", "/data");
 const withUploadsVolume = { ...withNamedVolume, volumes: "data: {name: uploads}" };
 const blog = { name: "blog", namespace: "blog" };
 const config = (file: string) => ({
@@ -112,7 +112,7 @@ const cases: Case[] = [
   ],
   [
     "a renamed service with an image volume",
-    [withoutVolumes, addImageVolume, down, { services: service("pg") }],
+    [withoutVolumes, addDockerfileVolume, down, { services: service("pg") }],
     ["data:pg:/data"],
   ],
   [
@@ -125,13 +125,21 @@ const cases: Case[] = [
     [withAnonymousVolume, { services: `${serviceWithVolumes("pg", "/data")}, ${service("worker")}` }],
     ["data:pg:/data"],
   ],
-  ["a named volume over an image volume", [withoutVolumes, addImageVolume, withNamedVolume], dataLossHazard],
+  ["a named volume over an image volume", [withoutVolumes, addDockerfileVolume, withNamedVolume], dataLossHazard],
   [
     "an image volume that moves to another pod",
-    [withoutVolumes, addImageVolume, { services: `${service("vpn")}, ${service("db", "network_mode: service:vpn")}` }],
+    [
+      withoutVolumes,
+      addDockerfileVolume,
+      { services: `${service("vpn")}, ${service("db", "network_mode: service:vpn")}` },
+    ],
     dataLossHazard,
   ],
-  ["a new image on an image volume", [withoutVolumes, addImageVolume, { services: service("db", "", "app:2") }], []],
+  [
+    "a new image on an image volume",
+    [withoutVolumes, addDockerfileVolume, { services: service("db", "", "app:2") }],
+    [],
+  ],
   ["another source path", [withBindMount, { services: serviceWithVolumes("db", "./other:/data") }], dataLossHazard],
   [
     "a second server",

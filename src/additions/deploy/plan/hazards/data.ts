@@ -87,7 +87,7 @@ function lostMountHazard(comparison: Comparison, change: ServiceChange, old: Rec
   const isMoved = isLeftInOldNamespace(old, before, next);
   if (
     old.backing.type === "claim" &&
-    isMissing(comparison, isMoved ? { ...change, next: before } : change, old.backing.name)
+    isClaimMissing(comparison, isMoved ? { ...change, next: before } : change, old.backing.name)
   )
     return undefined;
   // Rename detection is a heuristic, so do not report a loss if some service still mounts the data. Exception for
@@ -122,9 +122,9 @@ function lostMountHazard(comparison: Comparison, change: ServiceChange, old: Rec
   return dataHazard(comparison, change, old.path, message, remedy(comparison, change, old, mount));
 }
 
-function isMissing(comparison: Comparison, change: ServiceChange, claim: string): boolean {
-  const isHidden = comparison.observed.unreadable.some(({ kind }) => kind.kind === claimKind);
-  return !isHidden && claimIn(comparison, change, claim) === undefined;
+function isClaimMissing(comparison: Comparison, change: ServiceChange, claim: string): boolean {
+  const areClaimsUnreadable = comparison.observed.unreadable.some(({ kind }) => kind.kind === claimKind);
+  return !areClaimsUnreadable && claimIn(comparison, change, claim) === undefined;
 }
 
 function describeOutcome(
@@ -142,7 +142,7 @@ function describeOutcome(
   if (backing.type === "copy") return "see only a read-only copy of the project's files there";
   if (omitsFiles) return "start with an empty volume, because the files are too large to copy to the cluster";
   const isNew =
-    backing.type === "imageVolume" || (backing.type === "claim" && isMissing(comparison, change, backing.name));
+    backing.type === "imageVolume" || (backing.type === "claim" && isClaimMissing(comparison, change, backing.name));
   return isNew
     ? "start with an empty volume instead"
     : `use ${describeBacking(backing)}${subPath ? ` (${subPath})` : ""} instead`;
@@ -199,7 +199,8 @@ function missingClaimHazard(
   change: ServiceChange,
   { backing, path }: RecordedMount,
 ): Hazard | undefined {
-  if (backing.type !== "claim" || !backing.isExternal || !isMissing(comparison, change, backing.name)) return undefined;
+  if (backing.type !== "claim" || !backing.isExternal || !isClaimMissing(comparison, change, backing.name))
+    return undefined;
   const { next, before } = change;
   const old = before?.mounts.find((one) => one.path === path)?.backing;
   const missingText = `the claim ${backing.name} does not exist`;
@@ -277,7 +278,7 @@ function unusedPvcHazard(
   const { record } = observed;
   if (bundle.project === undefined || record === undefined || record.services.length + (record.data?.length ?? 0) > 0)
     return undefined;
-  if (backing.type !== "claim" || !isWritable || !isMissing(comparison, change, backing.name)) return undefined;
+  if (backing.type !== "claim" || !isWritable || !isClaimMissing(comparison, change, backing.name)) return undefined;
   const unused = observed.objects.filter(
     (one) =>
       isKind(one, claimKind) &&

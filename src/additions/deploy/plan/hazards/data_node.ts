@@ -40,9 +40,11 @@ export function nodeHazards({ observed: { objects }, bundle, selected, liveOf }:
       .map((claim) => ({ claim, node: nodeOf(claim, objects) }));
     // The PVCs for a Dockerfile's VOLUME paths (see `imageVolumeOf`) exist once per replica, so it is enough if one of
     // them is on the target node.
-    const hasLocalImageVolume = nodes.some(({ claim, node }) => node === targetNode && imageVolumeOf(claim.object));
+    const hasDockerfileVolumeOnTarget = nodes.some(
+      ({ claim, node }) => node === targetNode && imageVolumeOf(claim.object),
+    );
     const remoteClaim = nodes.find(
-      ({ claim, node }) => node && node !== targetNode && !(hasLocalImageVolume && imageVolumeOf(claim.object)),
+      ({ claim, node }) => node && node !== targetNode && !(hasDockerfileVolumeOnTarget && imageVolumeOf(claim.object)),
     );
     if (remoteClaim === undefined) return [];
     const message = `${manifest.name} would have to run on the node ${targetNode}, and could not start, because the claim ${remoteClaim.claim.name} is on ${remoteClaim.node}`;

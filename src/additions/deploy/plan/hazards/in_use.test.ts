@@ -3,7 +3,7 @@ import { type Case, hazardsAfter, secret, workload } from "../cluster.test_suppo
 
 const workloadUsingKey = (extraFields = "") =>
   workload("app", `env: [{name: B, valueFrom: {secretKeyRef: {name: keys, key: b, ${extraFields}}}}]`);
-const withBothKeys = { manifests: [secret("a: x, b: y"), workloadUsingKey()] };
+const withKeysAAndB = { manifests: [secret("a: x, b: y"), workloadUsingKey()] };
 const inUseHazard = ["in-use:secret:keys:b"];
 
 /**
@@ -11,11 +11,11 @@ const inUseHazard = ["in-use:secret:keys:b"];
  * deploy. An orphan is a workload that was removed from the files but still runs.
  */
 const cases: Case[] = [
-  ["a key that a workload needs", [withBothKeys, { manifests: [secret("a: x"), workloadUsingKey()] }], inUseHazard],
-  ["a key that an orphan needs", [withBothKeys, { manifests: [secret("a: x")] }], inUseHazard],
-  ["a key that goes with its workload", [withBothKeys, { manifests: [secret("a: x")], prunes: true }], []],
-  ["a key that goes with its variable", [withBothKeys, { manifests: [secret("a: x"), workload("app")] }], []],
-  ["an optional key", [withBothKeys, { manifests: [secret("a: x"), workloadUsingKey("optional: true")] }], []],
+  ["a key that a workload needs", [withKeysAAndB, { manifests: [secret("a: x"), workloadUsingKey()] }], inUseHazard],
+  ["a key that an orphan needs", [withKeysAAndB, { manifests: [secret("a: x")] }], inUseHazard],
+  ["a key that goes with its workload", [withKeysAAndB, { manifests: [secret("a: x")], prunes: true }], []],
+  ["a key that goes with its variable", [withKeysAAndB, { manifests: [secret("a: x"), workload("app")] }], []],
+  ["an optional key", [withKeysAAndB, { manifests: [secret("a: x"), workloadUsingKey("optional: true")] }], []],
 ];
 
 test.each(cases)("checks whether a removed Secret key is still needed: %s", async (_, history, expected) => {

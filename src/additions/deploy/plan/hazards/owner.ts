@@ -17,14 +17,14 @@ import type { LiveObject, Observed } from "../plan.ts";
 const ownerOf = ({ bundle }: Comparison): Owner => bundle.owner ?? { type: "user" };
 
 export function ownerHazards(comparison: Comparison): Hazard[] {
-  const objects = comparison.selected.flatMap((manifest) => {
+  const objectHazards = comparison.selected.flatMap((manifest) => {
     const live = comparison.liveOf(manifest);
     return (
       (live && (otherDeploymentHazard(comparison, manifest, live) ?? projectLabelHazard(comparison, manifest, live))) ??
       []
     );
   });
-  return [...[deploymentTakeoverHazard(comparison) ?? []].flat(), ...objects];
+  return [...[deploymentTakeoverHazard(comparison) ?? []].flat(), ...objectHazards];
 }
 
 function isUnchanged({ object }: Manifest, live: LiveObject | undefined): boolean {

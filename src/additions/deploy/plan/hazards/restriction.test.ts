@@ -8,7 +8,7 @@ const policy = (name: string, extraFields = "") =>
 const balancer = (ranges: string) =>
   `{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {type: LoadBalancer, ports: [{port: 80}], loadBalancerSourceRanges: [${ranges}]}}`;
 const files = (...manifests: string[]) => ({ manifests, prunes: true });
-const login = files(ingress("a", "auth-type: basic"));
+const withLogin = files(ingress("a", "auth-type: basic"));
 const withAllowList = (range: string) => files(ingress("a", `whitelist-source-range: ${range}`));
 const withNetworkPolicy = files(policy("p"), workload("db"));
 const onInternalNetwork = {
@@ -21,10 +21,10 @@ const onInternalNetwork = {
  * deploy. A "login" is an authentication annotation on an Ingress.
  */
 const cases: Case[] = [
-  ["a removed login", [login, files(ingress("a"))], ["restriction:ingress:a"]],
-  ["a renamed Ingress without its login", [login, files(ingress("b"))], ["restriction:ingress:b"]],
-  ["another kind of login", [login, files(ingress("a", "auth-url: x"))], []],
-  ["a login that goes with its route", [login, files(ingress("b", "", "blog.test"))], []],
+  ["a removed login", [withLogin, files(ingress("a"))], ["restriction:ingress:a"]],
+  ["a renamed Ingress without its login", [withLogin, files(ingress("b"))], ["restriction:ingress:b"]],
+  ["another kind of login", [withLogin, files(ingress("a", "auth-url: x"))], []],
+  ["a login that goes with its route", [withLogin, files(ingress("b", "", "blog.test"))], []],
   ["an allow-list of everything", [withAllowList("10.0.0.0/8"), withAllowList("0.0.0.0/0")], ["restriction:ingress:a"]],
   ["another allow-list", [withAllowList("10.0.0.0/8"), withAllowList("10.1.0.0/16")], []],
   ["removed source ranges", [files(balancer("10.0.0.0/8")), files(balancer(""))], ["restriction:service:db"]],

@@ -25,18 +25,19 @@ function writtenMounts(workload: LiveObject) {
  * stopped or finished services that are about to start. Unrelated apps that share data are not reported.
  */
 export function startHazards({ record, objects }: Observed, starting: readonly LiveObject[]): Hazard[] {
-  const keys = starting.map(targetKey);
+  const startingKeys = starting.map(targetKey);
   const running = objects.filter(
-    (one) => isTopWorkload(one) && !isKind(one, "Pod", "CronJob") && (isActive(one) || keys.includes(targetKey(one))),
+    (one) =>
+      isTopWorkload(one) && !isKind(one, "Pod", "CronJob") && (isActive(one) || startingKeys.includes(targetKey(one))),
   );
-  const isOrphan = ({ name }: LiveObject) =>
+  const isRemovedFromFiles = ({ name }: LiveObject) =>
     record?.services.some(({ workload, isRemoved }) => workload === name && isRemoved) === true;
   return starting.flatMap((workload) =>
     running.flatMap((other) => {
       const isSameProject = other.namespace === workload.namespace && projectOf(other) === projectOf(workload);
-      if (isSameProject && isOrphan(other) === isOrphan(workload)) return [];
+      if (isSameProject && isRemovedFromFiles(other) === isRemovedFromFiles(workload)) return [];
       // If both workloads are about to start, report the conflict only once.
-      if (keys.includes(targetKey(other)) && isOrphan(other)) return [];
+      if (startingKeys.includes(targetKey(other)) && isRemovedFromFiles(other)) return [];
       const otherMounts = writtenMounts(other);
       const mount = writtenMounts(workload).find((ownMount) =>
         otherMounts.some(
@@ -46,7 +47,7 @@ export function startHazards({ record, objects }: Observed, starting: readonly L
         ),
       );
       if (mount === undefined) return [];
-      const { kind, name, namespace } = isSameProject && isOrphan(workload) ? workload : other;
+      const { kind, name, namespace } = isSameProject && isRemovedFromFiles(workload) ? workload : other;
       const otherDescription = isSameProject ? other.name : `the ${kind.kind} ${name} in the namespace ${namespace}`;
       const remedy = isSameProject
         ? `${name} is no longer in the files. To remove it, run: wherry delete ${kind.singular}/${name} -n ${namespace} --cascade=foreground`

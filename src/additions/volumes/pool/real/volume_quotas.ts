@@ -2,7 +2,7 @@
  * Measures the replicated volumes that this node serves, and sets the btrfs quotas that ../quota.ts computes for them.
  */
 import type { LiveVolume } from "../pool.ts";
-import { needsSlack, planQuota } from "../quota.ts";
+import { needsLargerQuota, planQuota } from "../quota.ts";
 import { btrfs, run, showQuota, showSubvolume, syncFileSystem } from "./btrfs.ts";
 import type { Counters } from "./counters.ts";
 import { digHoles } from "./holes.ts";
@@ -84,7 +84,7 @@ export class VolumeQuotas {
     if (sizeBytes !== entry.sizeBytes) entry.measured = undefined;
     entry.sizeBytes = sizeBytes;
     let fileBytes = referencedBytes;
-    if (needsSlack(sizeBytes, referencedBytes)) {
+    if (needsLargerQuota(sizeBytes, referencedBytes)) {
       const [{ measured }, atMs] = [entry, performance.now()];
       if (measured !== undefined) {
         const changeBytes = Math.abs(referencedBytes - measured.referencedBytes);

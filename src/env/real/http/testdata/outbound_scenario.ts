@@ -3,30 +3,30 @@ import type { ClientInit } from "../../../http.ts";
 import { describeError } from "../../../log.ts";
 import { realHttpClient } from "../client.ts";
 
-const [http = "", silent = ""] = process.argv.slice(2);
-const short = { connectMs: 300, headersMs: 300, bodyIdleMs: 300, attempts: 1 };
+const [httpUrl = "", silentAddress = ""] = process.argv.slice(2);
+const shortLimits = { connectMs: 300, headersMs: 300, bodyIdleMs: 300, attempts: 1 };
 const call = (url: string, init: ClientInit = {}) =>
   realHttpClient
     .fetch(url, { isOutside: true, ...init })
     .then((response) => response.text())
     .catch((error: unknown) => describeError(error).replace(/127\.0\.0\.1:\d+/, "HOST"));
 
-const stuck = new AbortController();
-const stuckCalls = Array.from({ length: 20 }, () => call(`${http}/no-headers`, { signal: stuck.signal }));
+const stuckCallsAbort = new AbortController();
+const stuckCalls = Array.from({ length: 20 }, () => call(`${httpUrl}/no-headers`, { signal: stuckCallsAbort.signal }));
 const calls = {
-  handshake: call(`https://${silent}/`, { limits: short }),
-  headers: call(`http://${silent}/`, { limits: short }),
-  body: call(`${http}/no-body`, { limits: { bodyIdleMs: 300, attempts: 1 } }),
-  streamedBody: call(`${http}/no-body`, { limits: { bodyIdleMs: 300, stream: true } }),
-  trickle: call(`${http}/trickle`, { limits: { totalMs: 500 } }),
-  tooLong: call(`${http}/trickle`, { limits: { maxBytes: 2 } }),
-  busy: call(`${http}/busy-once`, { method: "PUT", body: new Uint8Array(1 << 20) }),
-  closed: call(`${http}/close`, { method: "POST", body: "x", limits: { retry: "unprocessed" } }).then(() => "failed"),
-  credentials: call(`${http.replace("//", "//me:p%40ss@")}/authorization`),
+  handshake: call(`https://${silentAddress}/`, { limits: shortLimits }),
+  headers: call(`http://${silentAddress}/`, { limits: shortLimits }),
+  body: call(`${httpUrl}/no-body`, { limits: { bodyIdleMs: 300, attempts: 1 } }),
+  streamedBody: call(`${httpUrl}/no-body`, { limits: { bodyIdleMs: 300, stream: true } }),
+  trickle: call(`${httpUrl}/trickle`, { limits: { totalMs: 500 } }),
+  tooLong: call(`${httpUrl}/trickle`, { limits: { maxBytes: 2 } }),
+  busy: call(`${httpUrl}/busy-once`, { method: "PUT", body: new Uint8Array(1 << 20) }),
+  closed: call(`${httpUrl}/close`, { method: "POST", body: "x", limits: { retry: "unprocessed" } }).then(() => "failed"),
+  credentials: call(`${httpUrl.replace("//", "//me:p%40ss@")}/authorization`),
 };
 const results: Record<string, string> = {};
 for (const [name, result] of Object.entries(calls)) results[name] = await result;
-stuck.abort(new Error("cancelled"));
+stuckCallsAbort.abort(new Error("cancelled"));
 results.stuck = [...new Set(await Promise.all(stuckCalls))].join();
 console.log(JSON.stringify(results));
 process.exit(0);

@@ -7,10 +7,10 @@ import { clusterHttpClient, realHttpClient } from "../client.ts";
 import { commandHttpRelay } from "../relay.ts";
 import { commandWebSocketClient } from "../websocket_client.ts";
 
-const [plain = "", secure = "", caPem = ""] = process.argv.slice(2, 4).concat(process.env.AUTHORITY ?? "");
+const [httpUrl = "", httpsUrl = "", caPem = ""] = process.argv.slice(2, 4).concat(process.env.AUTHORITY ?? "");
 const tls = { caPem };
 const results: string[] = [];
-for (const url of [plain, secure]) {
+for (const url of [httpUrl, httpsUrl]) {
   for (const headers of [{}, { "impersonate-group": joinHeaderValues(["a", "b"]) }])
     results.push(await (await realHttpClient.fetch(url, { headers, tls })).text());
   results.push(await (await clusterHttpClient().fetch(url, { tls, isOutside: true })).text());
@@ -21,10 +21,10 @@ for (const url of [plain, secure]) {
   for await (const message of socket.messages) results.push(new TextDecoder().decode(message));
 }
 // A server's requests inside the cluster bypass the proxy, which would reject this address.
-results.push(await (await clusterHttpClient().fetch(plain.replace("boat.invalid", "0.0.0.0"))).text());
+results.push(await (await clusterHttpClient().fetch(httpUrl.replace("boat.invalid", "0.0.0.0"))).text());
 // The server's certificate is verified through a tunnel too.
 const headers = { "impersonate-group": joinHeaderValues(["a", "b"]) };
-const stranger = realHttpClient.fetch(secure, { headers, tls: { caPem, serverName: "other.invalid" } });
-results.push(await stranger.then(String, () => "refused"));
+const wrongNameRequest = realHttpClient.fetch(httpsUrl, { headers, tls: { caPem, serverName: "other.invalid" } });
+results.push(await wrongNameRequest.then(String, () => "refused"));
 console.log(results.join());
 process.exit(0);

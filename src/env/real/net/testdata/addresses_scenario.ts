@@ -12,7 +12,7 @@ const address = "192.0.2.100";
 const children: ChildProcess[] = [];
 
 /** Creates a host in a new network namespace, attached to the bridge `sw0`. */
-function createHost(name: string, own: string) {
+function createHost(name: string, hostAddress: string) {
   const child = spawn("unshare", ["-n", "sleep", "600"]);
   children.push(child);
   const pid = pidOf(child);
@@ -22,14 +22,14 @@ function createHost(name: string, own: string) {
   const inside = (...command: string[]) =>
     spawnSync("nsenter", ["-t", String(pid), "-n", ...command], { encoding: "utf8" });
   inside("ip", "link", "set", "lo", "up");
-  inside("ip", "address", "add", `${own}/24`, "dev", "eth0");
+  inside("ip", "address", "add", `${hostAddress}/24`, "dev", "eth0");
   inside("ip", "link", "set", "eth0", "up");
   const mac = /link\/ether (\S+)/.exec(inside("ip", "link", "show", "eth0").stdout)?.[1] ?? "";
   return { pid, inside, mac };
 }
 
 /** Starts addresses_process.ts on a host. The returned `send` sends one command and reads the reply. */
-function holder(pid: number) {
+function startAddressProcess(pid: number) {
   const script = join(import.meta.dirname, "addresses_process.ts");
   const child = spawn("nsenter", ["-t", String(pid), "-n", process.execPath, script], {
     stdio: ["pipe", "pipe", "inherit"],
@@ -53,20 +53,20 @@ try {
     createHost("port2", "192.0.2.12"),
     createHost("port3", "192.0.2.13"),
   ];
-  const [first, second] = [holder(a.pid), holder(b.pid)];
+  const [first, second] = [startAddressProcess(a.pid), startAddressProcess(b.pid)];
   // "Connection refused" proves that a host has the address.
   const isReachable = () =>
     /refused/.test(client.inside("timeout", "2", "bash", "-c", `echo > /dev/tcp/${address}/9`).stderr);
-  const cached = () => /lladdr (\S+)/.exec(client.inside("ip", "neigh", "show", address).stdout)?.[1];
-  const heldBy = (one: typeof a) => one.inside("ip", "address", "show", "dev", "lo").stdout.includes(address);
-  const until = async (what: string, condition: () => boolean | Promise<boolean>) => {
+  const cachedMac = () => /lladdr (\S+)/.exec(client.inside("ip", "neigh", "show", address).stdout)?.[1];
+  const hasAddress = (host: typeof a) => host.inside("ip", "address", "show", "dev", "lo").stdout.includes(address);
+  const until = async (description: string, condition: () => boolean | Promise<boolean>) => {
     const endMs = performance.now() + 10_000;
-    while (!(await condition())) assert.ok(performance.now() < endMs, `waited in vain for ${what}`);
+    while (!(await condition())) assert.ok(performance.now() < endMs, `waited in vain for ${description}`);
   };
 
   assert.equal(await first.send(`hold ${address}`), "held");
   await until("an answer", isReachable);
-  assert.equal(cached(), a.mac);
+  assert.equal(cachedMac(), a.mac);
   await until("it to be heard", async () => (await second.send(`look ${address}`)) === address);
   // Other hosts reply to probes too. 192.0.2.13 stands in for the router.
   await until("a neighbour", async () => (await second.send("look 192.0.2.13")) === "192.0.2.13");
@@ -75,20 +75,20 @@ try {
   // Neighbours update their ARP caches at once, although the old entry has not expired.
   assert.equal(await second.send(`hold ${address}`), "held");
   assert.equal(await first.send("hold"), "held");
-  await until("the neighbour to follow", () => cached() === b.mac);
+  await until("the neighbour to follow", () => cachedMac() === b.mac);
   assert.ok(isReachable());
-  assert.deepEqual([heldBy(a), heldBy(b)], [false, true]);
+  assert.deepEqual([hasAddress(a), hasAddress(b)], [false, true]);
 
   // If the process dies, addresses added with `hold` are removed, and those added with `keep` stay.
   second.child.kill("SIGKILL");
-  await until("the address to be given up", () => !heldBy(b));
+  await until("the address to be given up", () => !hasAddress(b));
   assert.equal(await first.send(`keep ${address}`), "held");
   first.child.kill("SIGKILL");
-  const next = holder(a.pid);
+  const next = startAddressProcess(a.pid);
   assert.equal(await next.send("look"), "");
-  assert.ok(heldBy(a));
+  assert.ok(hasAddress(a));
   assert.equal(await next.send("hold"), "held");
-  assert.ok(!heldBy(a));
+  assert.ok(!hasAddress(a));
 
   // With arp_ignore, the address is assigned to the interface instead of lo.
   a.inside("sysctl", "-q", "-w", "net.ipv4.conf.all.arp_ignore=1");

@@ -18,74 +18,74 @@ function run(...command: string[]): void {
   if (status !== 0) throw new Error(`${command.join(" ")}: ${stderr}`);
 }
 
-const far = spawn("unshare", ["-n", process.execPath, join(import.meta.dirname, "peer_process.ts")], {
+const farProcess = spawn("unshare", ["-n", process.execPath, join(import.meta.dirname, "peer_process.ts")], {
   stdio: ["pipe", "pipe", "inherit"],
 });
-const inFar = (...command: string[]) => run("nsenter", "-t", String(far.pid), "-n", ...command);
+const runInFarNamespace = (...command: string[]) => run("nsenter", "-t", String(farProcess.pid), "-n", ...command);
 // Wait until unshare has created the namespace.
 const namespaceOf = (process: string) => readlinkSync(`/proc/${process}/ns/net`);
-await until(() => namespaceOf(String(far.pid)) !== namespaceOf("self"), "the namespace");
-run("ip", "link", "add", "near", "type", "veth", "peer", "name", "far", "netns", String(far.pid));
-const up = () => {
+await until(() => namespaceOf(String(farProcess.pid)) !== namespaceOf("self"), "the namespace");
+run("ip", "link", "add", "near", "type", "veth", "peer", "name", "far", "netns", String(farProcess.pid));
+const bringLinkUp = () => {
   run("ip", "address", "replace", "198.51.100.1/24", "dev", "near");
   run("ip", "link", "set", "near", "up");
 };
-up();
-inFar("ip", "address", "add", "198.51.100.2/24", "dev", "far");
-inFar("ip", "link", "set", "far", "up");
+bringLinkUp();
+runInFarNamespace("ip", "address", "add", "198.51.100.2/24", "dev", "far");
+runInFarNamespace("ip", "link", "set", "far", "up");
 
-const [mine, theirs] = [await pki.createPeerIdentity("near"), await pki.createPeerIdentity("far")];
+const [nearIdentity, farIdentity] = [await pki.createPeerIdentity("near"), await pki.createPeerIdentity("far")];
 const configFor = (identity: PeerIdentity, address: string, other: PeerIdentity, otherAddress: string): SideConfig => ({
   identity,
   address,
   port: 2380,
   other: { publicKey: other.publicKeySha256, addresses: [`${otherAddress}:2380`] },
 });
-const replies = createInterface({ input: far.stdout })[Symbol.asyncIterator]();
-far.stdin.write(`${JSON.stringify(configFor(theirs, "198.51.100.2", mine, "198.51.100.1"))}\n`);
-const ours = await openSide(configFor(mine, "198.51.100.1", theirs, "198.51.100.2"));
+const replies = createInterface({ input: farProcess.stdout })[Symbol.asyncIterator]();
+farProcess.stdin.write(`${JSON.stringify(configFor(farIdentity, "198.51.100.2", nearIdentity, "198.51.100.1"))}\n`);
+const nearSide = await openSide(configFor(nearIdentity, "198.51.100.1", farIdentity, "198.51.100.2"));
 const farStatus = async (): Promise<Side> => {
-  far.stdin.write("tell\n");
+  farProcess.stdin.write("tell\n");
   return JSON.parse((await replies.next()).value ?? "");
 };
 /** Waits until both sides are connected or disconnected, and returns the time of the later change. */
-const both = async (isConnected: boolean): Promise<number> => {
+const waitForBothSides = async (isConnected: boolean): Promise<number> => {
   const endMs = realClock.now() + 15_000;
   while (true) {
     const side = await farStatus();
-    if (!ours.inOrder || !side.inOrder) throw new Error("a frame was doubled, or overtaken");
-    if (ours.isConnected === isConnected && side.isConnected === isConnected)
-      return Math.max(ours.changedMs, side.changedMs);
+    if (!nearSide.inOrder || !side.inOrder) throw new Error("a frame was doubled, or overtaken");
+    if (nearSide.isConnected === isConnected && side.isConnected === isConnected)
+      return Math.max(nearSide.changedMs, side.changedMs);
     if (realClock.now() > endMs) throw new Error(`not ${isConnected ? "connected" : "noticed"} within 15 s`);
     await new Promise<void>((resolve) => realClock.schedule(10, resolve));
   }
 };
-const drop = (hook: string) => {
+const dropPackets = (hook: string) => {
   run("nft", "add", "table", "inet", "cut");
   run("nft", "add", "chain", "inet", "cut", hook, `{ type filter hook ${hook} priority 0; policy drop; }`);
 };
 const cuts: [string, () => void, () => void][] = [
-  ["link down", () => run("ip", "link", "set", "near", "down"), up],
-  ["nothing comes in", () => drop("input"), () => run("nft", "delete", "table", "inet", "cut")],
-  ["nothing goes out", () => drop("output"), () => run("nft", "delete", "table", "inet", "cut")],
+  ["link down", () => run("ip", "link", "set", "near", "down"), bringLinkUp],
+  ["nothing comes in", () => dropPackets("input"), () => run("nft", "delete", "table", "inet", "cut")],
+  ["nothing goes out", () => dropPackets("output"), () => run("nft", "delete", "table", "inet", "cut")],
   [
     "both ways",
     () => {
-      drop("input");
-      drop("output");
+      dropPackets("input");
+      dropPackets("output");
     },
     () => run("nft", "delete", "table", "inet", "cut"),
   ],
 ];
 for (const [cut, begin, end] of cuts) {
-  await both(true);
+  await waitForBothSides(true);
   const cutMs = realClock.now();
   begin();
-  const noticedMs = (await both(false)) - cutMs;
+  const noticedMs = (await waitForBothSides(false)) - cutMs;
   const healMs = realClock.now();
   end();
-  const foundMs = (await both(true)) - healMs;
+  const foundMs = (await waitForBothSides(true)) - healMs;
   console.log(JSON.stringify({ cut, noticedMs, foundMs }));
 }
-far.kill();
+farProcess.kill();
 process.exit(0);

@@ -31,7 +31,7 @@ export interface Side {
 
 export async function openSide({ identity, address, port, other }: SideConfig): Promise<Side> {
   const side = { isConnected: false, changedMs: 0, last: 0, inOrder: true };
-  const change = (isConnected: boolean) => {
+  const setConnected = (isConnected: boolean) => {
     side.isConnected = isConnected;
     side.changedMs = realClock.now();
   };
@@ -45,19 +45,19 @@ export async function openSide({ identity, address, port, other }: SideConfig): 
         side.inOrder &&= number > side.last;
         side.last = number;
       },
-      connected: () => change(true),
-      disconnected: () => change(false),
+      connected: () => setConnected(true),
+      disconnected: () => setConnected(false),
     },
   );
   network.setPeers([other]);
   let number = 0;
-  const write = () => {
+  const sendFrame = () => {
     const frame = new Uint8Array(100);
     new DataView(frame.buffer).setUint32(0, ++number);
     network.send(other.publicKey, frame);
-    realClock.schedule(50, write);
+    realClock.schedule(50, sendFrame);
   };
-  write();
+  sendFrame();
   return Object.assign(side, { port: network.port });
 }
 

@@ -12,24 +12,24 @@ import { createPodNetwork } from "../pod_network.ts";
 
 const log: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => log };
 const run = (command: string, ...args: string[]) => execFileSync(command, args, { encoding: "utf8", stdio: "pipe" });
-const enter = (pid: number, ...command: string[]) =>
+const runInNetns = (pid: number, ...command: string[]) =>
   spawnSync("nsenter", ["-t", String(pid), "-n", ...command], { encoding: "utf8" });
 
 run("ip", "link", "set", "lo", "up");
 // The uplink is a veth pair whose other end is the router 192.0.2.1.
-const outside = spawn("unshare", ["-n", "sleep", "600"]);
+const router = spawn("unshare", ["-n", "sleep", "600"]);
 const pods: ChildProcess[] = [spawn("unshare", ["-n", "sleep", "600"]), spawn("unshare", ["-n", "sleep", "600"])];
 const pidOf = (child: ChildProcess) => child.pid ?? assert.fail("no process");
 try {
-  for (const child of [outside, ...pods])
+  for (const child of [router, ...pods])
     while (run("readlink", `/proc/${pidOf(child)}/ns/net`) === run("readlink", "/proc/self/ns/net")) run("true");
-  const out = pidOf(outside);
-  run("ip", "link", "add", "up0", "mtu", "1400", "type", "veth", "peer", "name", "up1", "netns", String(out));
+  const routerPid = pidOf(router);
+  run("ip", "link", "add", "up0", "mtu", "1400", "type", "veth", "peer", "name", "up1", "netns", String(routerPid));
   run("ip", "addr", "add", "192.0.2.2/24", "dev", "up0");
   run("ip", "link", "set", "up0", "up");
   run("ip", "route", "add", "default", "via", "192.0.2.1");
-  enter(out, "ip", "addr", "add", "192.0.2.1/24", "dev", "up1");
-  enter(out, "ip", "link", "set", "up1", "up");
+  runInNetns(routerPid, "ip", "addr", "add", "192.0.2.1/24", "dev", "up1");
+  runInNetns(routerPid, "ip", "link", "set", "up1", "up");
   // Simulate Docker's FORWARD policy and chain.
   run("iptables", "-P", "FORWARD", "DROP");
   run("iptables", "-N", "DOCKER-USER");
@@ -49,15 +49,15 @@ try {
   await network.attach("uid-1", first, "10.42.0.2/24");
   // "Connection refused" proves that packets pass in both directions.
   const connect = (address: string) => ["timeout", "3", "bash", "-c", `echo > /dev/tcp/${address}/9`];
-  const reaches = (pid: number, address: string) => {
-    const tried = enter(pid, ...connect(address));
-    assert.match(tried.stderr, /Connection refused/, `${pid} reaches ${address}: ${tried.stderr}`);
+  const assertReaches = (pid: number, address: string) => {
+    const result = runInNetns(pid, ...connect(address));
+    assert.match(result.stderr, /Connection refused/, `${pid} reaches ${address}: ${result.stderr}`);
   };
-  reaches(first, "10.42.0.3");
-  reaches(second, "10.42.0.1");
-  reaches(first, "192.0.2.2");
+  assertReaches(first, "10.42.0.3");
+  assertReaches(second, "10.42.0.1");
+  assertReaches(first, "192.0.2.2");
   // This works only with masquerading, because the router has no route to 10.42.0.0/24.
-  reaches(first, "192.0.2.1");
+  assertReaches(first, "192.0.2.1");
   const fromNode = spawnSync("bash", ["-c", "echo > /dev/tcp/10.42.0.2/9"], { encoding: "utf8", timeout: 3000 });
   assert.match(fromNode.stderr, /Connection refused/, "the node reaches a pod");
 
@@ -67,34 +67,34 @@ try {
   run("nft", "add rule ip test_nat prerouting ip daddr 10.43.0.9 dnat to 10.42.0.2");
   run("nft", "add chain ip test_nat postrouting { type nat hook postrouting priority srcnat; }");
   run("nft", "add rule ip test_nat postrouting ip saddr 10.42.0.2 ip daddr 10.42.0.2 masquerade");
-  reaches(second, "10.43.0.9");
-  reaches(first, "10.43.0.9");
+  assertReaches(second, "10.43.0.9");
+  assertReaches(first, "10.43.0.9");
 
   // Traffic between pods on one node traverses the forward hook, with or without bridge-nf-call-iptables.
   run("nft", "add chain ip test_nat forward { type filter hook forward priority filter; }");
   run("nft", "add rule ip test_nat forward ip saddr 10.42.0.3 ip daddr 10.42.0.2 tcp flags & (syn | ack) == syn drop");
-  for (const shown of ["1", "0"]) {
-    spawnSync("sysctl", ["-q", "-w", `net.bridge.bridge-nf-call-iptables=${shown}`]);
-    assert.equal(enter(second, ...connect("10.42.0.2")).status, 124, `${shown}: a rule holds between pods of one node`);
-    assert.equal(enter(second, ...connect("10.43.0.9")).status, 124, `${shown}: and behind a virtual address`);
-    reaches(first, "10.42.0.3");
-    reaches(first, "10.43.0.9");
+  for (const bridgeNetfilter of ["1", "0"]) {
+    spawnSync("sysctl", ["-q", "-w", `net.bridge.bridge-nf-call-iptables=${bridgeNetfilter}`]);
+    assert.equal(runInNetns(second, ...connect("10.42.0.2")).status, 124, `${bridgeNetfilter}: a rule holds between pods of one node`);
+    assert.equal(runInNetns(second, ...connect("10.43.0.9")).status, 124, `${bridgeNetfilter}: and behind a virtual address`);
+    assertReaches(first, "10.42.0.3");
+    assertReaches(first, "10.43.0.9");
   }
   run("nft", "delete chain ip test_nat forward");
-  reaches(second, "10.43.0.9");
+  assertReaches(second, "10.43.0.9");
 
   // Packets for unassigned cluster addresses do not leave the host.
   assert.match(run("ip", "route", "show", "type", "unreachable"), /10\.42\.0\.0\/16.*\n?.*10\.43\.0\.0\/16/);
-  const lost = spawnSync("ip", ["route", "get", "10.42.9.9"], { encoding: "utf8" });
-  assert.match(lost.stderr, /No route to host|unreachable/i);
+  const unassignedRoute = spawnSync("ip", ["route", "get", "10.42.9.9"], { encoding: "utf8" });
+  assert.match(unassignedRoute.stderr, /No route to host|unreachable/i);
 
   // Anything that another process removes is detected and restored.
-  const own = { nodeIp: "192.0.2.2", podCidr: config.podCidr };
-  await network.setRoutes([{ nodeName: "other", podCidr: "10.42.1.0/24", via: "192.0.2.1", mode: "auto" }], own);
+  const localNode = { nodeIp: "192.0.2.2", podCidr: config.podCidr };
+  await network.setRoutes([{ nodeName: "other", podCidr: "10.42.1.0/24", via: "192.0.2.1", mode: "auto" }], localNode);
   const restoreOnce = async () => (await network.restore()).restored.join(", ");
   for (let round = 0; round < 13; round++) assert.equal(await restoreOnce(), "", "nothing is missing");
   /** Polls until something is restored, because the kernel reports rule changes asynchronously. */
-  const restored = async () => {
+  const waitForRestore = async () => {
     const endMs = performance.now() + 20_000;
     while (performance.now() < endMs) {
       const found = await restoreOnce();
@@ -103,75 +103,75 @@ try {
     return "nothing";
   };
   /** Calls `restore` often enough that every rule is checked, then returns the reported problems. */
-  const problemsSoon = async () => {
+  const problemsAfterFullCheck = async () => {
     for (let round = 0; round < 12; round++) await network.restore();
     return (await network.restore()).problems.join();
   };
   run("ip", "link", "set", "up0", "down");
   run("ip", "link", "set", "up0", "up");
-  assert.equal(await restored(), "route 10.42.1.0/24 via 192.0.2.1");
+  assert.equal(await waitForRestore(), "route 10.42.1.0/24 via 192.0.2.1");
   assert.match(run("ip", "route", "get", "10.42.1.5"), /via 192.0.2.1/);
   run("ip", "route", "add", "default", "via", "192.0.2.1");
   run("nft", "flush", "ruleset");
-  assert.match(await restored(), /nft table wherry_pods/);
-  reaches(first, "192.0.2.1");
+  assert.match(await waitForRestore(), /nft table wherry_pods/);
+  assertReaches(first, "192.0.2.1");
   run("ip", "link", "del", vethOf("uid-2"));
-  assert.equal(await restored(), `link ${vethOf("uid-2")}`);
-  reaches(first, "10.42.0.3");
+  assert.equal(await waitForRestore(), `link ${vethOf("uid-2")}`);
+  assertReaches(first, "10.42.0.3");
   run("ip", "link", "del", bridgeName);
-  assert.match(await restored(), /bridge wherry0, .*route 10.42.0.0\/24 dev wherry0/);
-  reaches(first, "10.42.0.3");
+  assert.match(await waitForRestore(), /bridge wherry0, .*route 10.42.0.0\/24 dev wherry0/);
+  assertReaches(first, "10.42.0.3");
   run("sysctl", "-q", "-w", "net.ipv4.ip_forward=0");
-  assert.equal(await restored(), "sysctl net/ipv4/ip_forward");
-  reaches(first, "192.0.2.1");
+  assert.equal(await waitForRestore(), "sysctl net/ipv4/ip_forward");
+  assertReaches(first, "192.0.2.1");
   run("iptables", "-P", "FORWARD", "DROP");
   run("iptables", "-N", "DOCKER-USER");
   run("iptables", "-I", "FORWARD", "-j", "DOCKER-USER");
-  assert.equal(await restored(), "rules in the iptables FORWARD chain");
+  assert.equal(await waitForRestore(), "rules in the iptables FORWARD chain");
   // Simulate firewalld's iptables back end: nothing jumps to DOCKER-USER, and the last rule rejects.
   run("iptables", "-P", "FORWARD", "ACCEPT");
   run("iptables", "-F", "FORWARD");
   run("iptables", "-A", "FORWARD", "-m", "conntrack", "--ctstate", "RELATED,ESTABLISHED,DNAT", "-j", "ACCEPT");
   run("iptables", "-A", "FORWARD", "-j", "REJECT", "--reject-with", "icmp-host-prohibited");
-  assert.match(enter(first, ...connect("192.0.2.1")).stderr, /No route to host/);
-  assert.equal(await restored(), "rules in the iptables FORWARD chain");
-  reaches(first, "192.0.2.1");
-  await network.setRoutes([], own);
+  assert.match(runInNetns(first, ...connect("192.0.2.1")).stderr, /No route to host/);
+  assert.equal(await waitForRestore(), "rules in the iptables FORWARD chain");
+  assertReaches(first, "192.0.2.1");
+  await network.setRoutes([], localNode);
   run("nft", "add", "table", "ip", "test_nat");
   run("nft", "add chain ip test_nat prerouting { type nat hook prerouting priority dstnat; }");
 
   // Other firewalls are opened for incoming Service traffic and outgoing pod traffic.
   run("ip", "address", "add", "169.254.43.1/32", "dev", "lo", "scope", "host");
   run("nft", "add rule ip test_nat prerouting ip daddr 10.43.0.7 dnat to 169.254.43.1");
-  const closed = (pid: number, address: string) => assert.equal(enter(pid, ...connect(address)).status, 124);
+  const assertBlocked = (pid: number, address: string) => assert.equal(runInNetns(pid, ...connect(address)).status, 124);
   const chains = ["input", "forward"].map(
     (hook) => `add chain inet site ${hook}s { type filter hook ${hook} priority filter; policy drop; }`,
   );
   for (const line of ["add table inet site", ...chains]) run("nft", line);
   for (const hook of ["input", "forward"])
     run("nft", `add rule inet site ${hook}s ct state established,related accept`);
-  closed(first, "10.43.0.7");
-  closed(first, "192.0.2.1");
+  assertBlocked(first, "10.43.0.7");
+  assertBlocked(first, "192.0.2.1");
   assert.equal(
-    await restored(),
+    await waitForRestore(),
     "accept rules in the firewall chain inet site inputs, accept rules in the firewall chain inet site forwards",
   );
-  reaches(first, "10.43.0.7");
-  reaches(first, "192.0.2.1");
-  closed(first, "192.0.2.2");
+  assertReaches(first, "10.43.0.7");
+  assertReaches(first, "192.0.2.1");
+  assertBlocked(first, "192.0.2.2");
   run("nft", "delete", "table", "inet", "site");
   if (spawnSync("iptables-legacy", ["--version"]).status === 0) {
     run("iptables-legacy", "-P", "FORWARD", "DROP");
-    closed(first, "192.0.2.1");
-    assert.equal(await restored(), "rules in the iptables FORWARD chain");
-    reaches(first, "192.0.2.1");
+    assertBlocked(first, "192.0.2.1");
+    assert.equal(await waitForRestore(), "rules in the iptables FORWARD chain");
+    assertReaches(first, "192.0.2.1");
     // If the iptables-legacy tools are missing, legacy rules cannot be changed, so they are reported as a problem.
     const tool = realpathSync(run("which", "iptables-legacy-save").trim());
     run("mount", "--bind", "/dev/null", tool);
-    const withoutTool = await problemsSoon();
+    const withoutTool = await problemsAfterFullCheck();
     run("umount", tool);
     assert.match(withoutTool, /legacy iptables rules.*iptables-legacy is missing.*Install it/);
-    assert.equal(await problemsSoon(), "");
+    assert.equal(await problemsAfterFullCheck(), "");
   }
   // A table that another process owns must be changed by an administrator. nft 0.9.8 does not support owners.
   if (spawnSync("nft", ["-c", "add table inet firewalld { flags owner; }"]).status === 0) {
@@ -182,30 +182,30 @@ try {
     );
     while (owner.exitCode === null && !run("nft", "list", "chains").includes("filter_INPUT")) await restoreOnce();
     assert.match(
-      await problemsSoon(),
+      await problemsAfterFullCheck(),
       /firewalld filter_INPUT.*cut pods off.*firewall-cmd .*--add-source=10.42.0.0\/16/,
     );
     owner.stdin.end();
     while (run("nft", "list", "chains").includes("filter_INPUT")) await restoreOnce();
-    assert.equal(await problemsSoon(), "");
+    assert.equal(await problemsAfterFullCheck(), "");
   }
 
   // A partial attach is repaired: the veth pair exists, but the pod's end has no address.
-  enter(second, "ip", "addr", "flush", "dev", "eth0");
+  runInNetns(second, "ip", "addr", "flush", "dev", "eth0");
   await network.attach("uid-2", second, "10.42.0.3/24");
-  reaches(second, "10.42.0.2");
+  assertReaches(second, "10.42.0.2");
 
   // The veths are reattached after the bridge was deleted and re-created.
   run("ip", "link", "del", bridgeName);
   await network.prepareNode(config);
   await network.attach("uid-1", first, "10.42.0.2/24");
   await network.attach("uid-2", second, "10.42.0.3/24");
-  reaches(second, "10.42.0.2");
+  assertReaches(second, "10.42.0.2");
 
   // A pod keeps its custom default route when a restarted kubelet attaches it again.
-  enter(second, "ip", "route", "replace", "default", "dev", "lo");
+  runInNetns(second, "ip", "route", "replace", "default", "dev", "lo");
   await network.attach("uid-2", second, "10.42.0.3/24");
-  assert.match(enter(second, "ip", "route", "show", "default").stdout, /dev lo/);
+  assert.match(runInNetns(second, "ip", "route", "show", "default").stdout, /dev lo/);
 
   // A restart with another pod CIDR replaces the bridge's address.
   await createPodNetwork(log, "169.254.43.1", "/nowhere/wireguard.key").prepareNode({
@@ -225,5 +225,5 @@ try {
   assert.equal(run("ip", "route", "show", "type", "unreachable"), "");
   console.log("done");
 } finally {
-  for (const child of [outside, ...pods]) child.kill("SIGKILL");
+  for (const child of [router, ...pods]) child.kill("SIGKILL");
 }

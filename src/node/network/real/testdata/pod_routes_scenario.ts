@@ -18,7 +18,7 @@ const log: Log = {
 };
 const run = (command: string, ...args: string[]) => execFileSync(command, args, { encoding: "utf8", stdio: "pipe" });
 const children: ChildProcess[] = [];
-function namespace(): (
+function createNamespace(): (
   ...command: string[]
 ) => ReturnType<typeof spawnSync> & { stdout: string; stderr: string; pid: number } {
   const child = spawn("unshare", ["-n", "sleep", "600"]);
@@ -32,18 +32,18 @@ function namespace(): (
 }
 
 try {
-  const [router, other, pod] = [namespace(), namespace(), namespace()];
-  const must = (inside: typeof router, line: string) => {
-    const result = inside(...line.split(" "));
+  const [router, otherNode, pod] = [createNamespace(), createNamespace(), createNamespace()];
+  const runChecked = (runInNamespace: typeof router, line: string) => {
+    const result = runInNamespace(...line.split(" "));
     assert.equal(result.status, 0, `${line}: ${result.stderr}`);
     return result.stdout;
   };
-  const pidOf = (inside: typeof router) => inside("true").pid;
+  const pidOf = (runInNamespace: typeof router) => runInNamespace("true").pid;
 
   // This node is 192.0.2.2, and the other node is 198.51.100.2.
   run("ip", "link", "set", "lo", "up");
   run("ip", "link", "add", "up0", "type", "veth", "peer", "name", "near", "netns", String(pidOf(router)));
-  must(router, `ip link add far type veth peer name up0 netns ${pidOf(other)}`);
+  runChecked(router, `ip link add far type veth peer name up0 netns ${pidOf(otherNode)}`);
   run("ip", "address", "add", "192.0.2.2/24", "dev", "up0");
   run("ip", "link", "set", "up0", "up");
   run("ip", "route", "add", "default", "via", "192.0.2.1");
@@ -53,25 +53,25 @@ try {
     "link set near up",
     "link set far up",
   ])
-    must(router, `ip ${line}`);
-  must(router, "sysctl -q -w net.ipv4.ip_forward=1");
+    runChecked(router, `ip ${line}`);
+  runChecked(router, "sysctl -q -w net.ipv4.ip_forward=1");
   // The router has no routes to pods, and forwards only traffic between the two node IPs.
-  must(router, "iptables -P FORWARD DROP");
-  must(router, "iptables -A FORWARD -s 192.0.2.2 -d 198.51.100.2 -j ACCEPT");
-  must(router, "iptables -A FORWARD -d 192.0.2.2 -s 198.51.100.2 -j ACCEPT");
+  runChecked(router, "iptables -P FORWARD DROP");
+  runChecked(router, "iptables -A FORWARD -s 192.0.2.2 -d 198.51.100.2 -j ACCEPT");
+  runChecked(router, "iptables -A FORWARD -d 192.0.2.2 -s 198.51.100.2 -j ACCEPT");
   for (const line of [
     "link set lo up",
     "address add 198.51.100.2/24 dev up0",
     "link set up0 up",
     "route add default via 198.51.100.1",
   ])
-    must(other, `ip ${line}`);
+    runChecked(otherNode, `ip ${line}`);
 
-  const first = createPodNetwork(log, "169.254.43.1", "/dev/shm/wherry-test.key");
+  const firstNetwork = createPodNetwork(log, "169.254.43.1", "/dev/shm/wherry-test.key");
   const shared = { clusterCidr: "10.42.0.0/16", serviceCidr: "10.43.0.0/16" };
-  await first.prepareNode({ podCidr: "10.42.0.0/24", ...shared });
-  await first.attach("uid-1", pidOf(pod), "10.42.0.2/24");
-  const own = { nodeIp: "192.0.2.2", podCidr: "10.42.0.0/24" };
+  await firstNetwork.prepareNode({ podCidr: "10.42.0.0/24", ...shared });
+  await firstNetwork.attach("uid-1", pidOf(pod), "10.42.0.2/24");
+  const thisNode = { nodeIp: "192.0.2.2", podCidr: "10.42.0.0/24" };
   const routesFor = (mode: PodNetworkMode, via = "198.51.100.2") => [
     { nodeName: "far", podCidr: "10.42.1.0/24", via, mode },
   ];
@@ -79,7 +79,7 @@ try {
   // The other node sets up its pod network in a separate process, which keeps running.
   const peer = spawn(
     "nsenter",
-    ["-t", String(pidOf(other)), "-n", process.execPath, `${import.meta.dirname}/pod_routes_peer.ts`],
+    ["-t", String(pidOf(otherNode)), "-n", process.execPath, `${import.meta.dirname}/pod_routes_peer.ts`],
     {
       stdio: ["ignore", "pipe", "inherit"],
     },
@@ -89,106 +89,106 @@ try {
 
   /** A command that connects to a closed port. "Connection refused" proves that packets pass in both directions. */
   const connect = (address: string) => ["timeout", "3", "bash", "-c", `echo > /dev/tcp/${address}/9`];
-  const reaches = (inside: typeof router, address: string) => {
-    const { stderr } = inside(...connect(address));
+  const assertReaches = (runInNamespace: typeof router, address: string) => {
+    const { stderr } = runInNamespace(...connect(address));
     assert.match(stderr, /Connection refused/, `${address}: ${stderr}`);
   };
   await assert.rejects(
-    first.setRoutes(routesFor("routes"), own),
+    firstNetwork.setRoutes(routesFor("routes"), thisNode),
     /node far \(198.51.100.2\) is on another network: start all servers with --pod-network auto/,
   );
-  await first.setRoutes(routesFor("auto"), own);
-  await first.setRoutes(routesFor("auto"), own);
-  const here = (...command: string[]) =>
+  await firstNetwork.setRoutes(routesFor("auto"), thisNode);
+  await firstNetwork.setRoutes(routesFor("auto"), thisNode);
+  const runOnThisNode = (...command: string[]) =>
     spawnSync(command[0] ?? "", command.slice(1), { encoding: "utf8" }) as ReturnType<typeof router>;
-  reaches(pod, "10.42.1.2");
-  reaches(here, "10.42.1.2");
+  assertReaches(pod, "10.42.1.2");
+  assertReaches(runOnThisNode, "10.42.1.2");
   assert.match(run("ip", "link", "show", "wherry-vxlan"), /mtu 1450/);
 
   // A smaller path MTU is measured, logged, and applied to the route, so that pods discover it.
-  const until = async (what: string, condition: () => boolean | Promise<boolean>) => {
+  const until = async (description: string, condition: () => boolean | Promise<boolean>) => {
     const endMs = performance.now() + 20_000;
     while (!(await condition())) {
-      assert.ok(performance.now() < endMs, `timed out waiting for ${what}`);
+      assert.ok(performance.now() < endMs, `timed out waiting for ${description}`);
       // Yield, so that the measurement can proceed.
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
   };
   const ping = (bytes: number) => pod("ping", "-c1", "-W1", "-M", "do", "-s", String(bytes - 28), "10.42.1.2");
-  must(router, "ip link set far mtu 1300");
-  const again = createPodNetwork(log, "169.254.43.1", "/dev/shm/wherry-test.key");
-  await again.prepareNode({ podCidr: "10.42.0.0/24", ...shared });
-  await again.setRoutes(routesFor("auto"), own);
+  runChecked(router, "ip link set far mtu 1300");
+  const secondNetwork = createPodNetwork(log, "169.254.43.1", "/dev/shm/wherry-test.key");
+  await secondNetwork.prepareNode({ podCidr: "10.42.0.0/24", ...shared });
+  await secondNetwork.setRoutes(routesFor("auto"), thisNode);
   await until("the path MTU measurement", () => logLines.some((text) => text.includes('"bytes":1300')));
   await until("the route's new MTU", () => /mtu 1250/.test(run("ip", "route", "show", "10.42.1.0/24")));
   if (spawnSync("ping", ["-V"]).status === 0) {
     assert.equal(ping(1250).status, 0);
     assert.match(ping(1251).stdout, /mtu ?= ?1250/);
   }
-  must(router, "ip link set far mtu 1500");
+  runChecked(router, "ip link set far mtu 1500");
 
   // Anything that another process removes is restored.
-  const restored = async () => {
+  const waitForRestore = async () => {
     const endMs = performance.now() + 20_000;
     for (let found = ""; performance.now() < endMs; ) {
-      found = (await again.restore()).restored.join(", ");
+      found = (await secondNetwork.restore()).restored.join(", ");
       if (found !== "") return found;
     }
     return "nothing";
   };
   run("ip", "link", "del", "wherry-vxlan");
-  assert.match(await restored(), /route 10.42.1.0\/24 via 10.42.1.0/);
-  reaches(pod, "10.42.1.2");
+  assert.match(await waitForRestore(), /route 10.42.1.0\/24 via 10.42.1.0/);
+  assertReaches(pod, "10.42.1.2");
 
   // A closed firewall is opened for the other node, and no other host can use the tunnel.
   run("nft", "add table inet site");
   run("nft", "add chain inet site inputs { type filter hook input priority filter; policy drop; }");
-  assert.match(await restored(), /accept rules for tunnels in inet site inputs/);
+  assert.match(await waitForRestore(), /accept rules for tunnels in inet site inputs/);
   assert.match(run("nft", "list", "chain", "inet", "site", "inputs"), /ip saddr 198.51.100.2 udp dport 4789 accept/);
   assert.match(run("nft", "list", "table", "ip", "wherry_tunnel"), /ip saddr != (\{ )?198.51.100.2( \})? drop/);
   run("nft", "delete", "table", "inet", "site");
   run("nft", "delete", "table", "ip", "wherry_tunnel");
-  assert.match(await restored(), /nft table wherry_tunnel/);
+  assert.match(await waitForRestore(), /nft table wherry_tunnel/);
   run("iptables", "-P", "INPUT", "DROP");
-  assert.match(await restored(), /accept rules for tunnels in the iptables INPUT chain/);
+  assert.match(await waitForRestore(), /accept rules for tunnels in the iptables INPUT chain/);
   run("iptables", "-P", "INPUT", "ACCEPT");
 
   // The other node moves to this node's network, so no tunnel is needed.
-  must(router, "ip address del 198.51.100.1/24 dev far");
+  runChecked(router, "ip address del 198.51.100.1/24 dev far");
   // With br_netfilter, bridged packets also traverse the FORWARD chain.
-  must(router, "iptables -P FORWARD ACCEPT");
-  must(router, "ip link add sw0 type bridge");
+  runChecked(router, "iptables -P FORWARD ACCEPT");
+  runChecked(router, "ip link add sw0 type bridge");
   for (const line of [
     "address flush dev near",
     "link set near master sw0",
     "link set far master sw0",
     "link set sw0 up",
   ])
-    must(router, `ip ${line}`);
+    runChecked(router, `ip ${line}`);
   for (const line of ["address add 192.0.2.3/24 dev up0", "route add 10.42.0.0/24 via 192.0.2.2"])
-    must(other, `ip ${line.replace("route add", "route replace")}`);
-  await again.setRoutes(routesFor("auto", "192.0.2.3"), own);
-  reaches(pod, "10.42.1.2");
+    runChecked(otherNode, `ip ${line.replace("route add", "route replace")}`);
+  await secondNetwork.setRoutes(routesFor("auto", "192.0.2.3"), thisNode);
+  assertReaches(pod, "10.42.1.2");
   assert.doesNotMatch(run("ip", "link"), /vxlan/);
   assert.doesNotMatch(run("nft", "list", "ruleset"), /tunnel/);
 
   // WireGuard never falls back to an unencrypted path.
-  const key = await again.publicKey();
+  const key = await secondNetwork.publicKey();
   assert.match(key, /^[A-Za-z0-9+/]{43}=$/);
-  assert.equal(await first.publicKey(), key);
-  const encrypted = routesFor("wireguard", "192.0.2.3");
-  await assert.rejects(again.setRoutes(encrypted, own), /node far has not published a WireGuard key/);
+  assert.equal(await firstNetwork.publicKey(), key);
+  const wireguardRoutes = routesFor("wireguard", "192.0.2.3");
+  await assert.rejects(secondNetwork.setRoutes(wireguardRoutes, thisNode), /node far has not published a WireGuard key/);
   if (spawnSync("ip", ["link", "add", "try0", "type", "wireguard"]).status !== 0)
     await assert.rejects(
-      again.setRoutes(
-        encrypted.map((route) => ({ ...route, publicKey: key })),
-        own,
+      secondNetwork.setRoutes(
+        wireguardRoutes.map((route) => ({ ...route, publicKey: key })),
+        thisNode,
       ),
       /this kernel does not support WireGuard/,
     );
   assert.equal(run("ip", "route", "show", "10.42.1.0/24"), "");
 
-  await again.removeNode();
+  await secondNetwork.removeNode();
   assert.doesNotMatch(run("ip", "link"), /wherry|whr/);
   assert.doesNotMatch(run("nft", "list", "ruleset"), /wherry/);
   assert.doesNotMatch(run("iptables", "-S"), /wherry/);

@@ -141,7 +141,7 @@ class Http2Request implements StreamOwner, Client {
   #mustSendContinue: boolean;
   #isPaused = false;
   #receivedBytes = 0;
-  #unreadBytes = 0;
+  #unacknowledgedBytes = 0;
   /** The response headers, held back so that they are sent together with the first part of the body. */
   #responseHead: Uint8Array | undefined;
   #responseLength = 0;
@@ -238,7 +238,7 @@ class Http2Request implements StreamOwner, Client {
       return;
     }
     if (to > from) {
-      this.#unreadBytes += to - from;
+      this.#unacknowledgedBytes += to - from;
       this.#exchange.requestData(bytes, from, to);
       if (!this.#isPaused) this.#acknowledgeData();
     }
@@ -251,8 +251,8 @@ class Http2Request implements StreamOwner, Client {
   }
 
   #acknowledgeData(): void {
-    const bytes = this.#unreadBytes;
-    this.#unreadBytes = 0;
+    const bytes = this.#unacknowledgedBytes;
+    this.#unacknowledgedBytes = 0;
     if (bytes > 0) this.#connection.http2.markRead(this.#stream, bytes);
   }
 

@@ -17,7 +17,7 @@ export interface ClientOwner {
   readonly isDraining: boolean;
   exchange(client: Client, request: ClientRequest): ClientEvents;
   /** Switches to HTTP/2 without ALPN (prior knowledge). `initialBytes` holds the bytes that have already been read. */
-  switchToHttp2(link: ClientLink, first: Uint8Array): void;
+  switchToHttp2(link: ClientLink, initialBytes: Uint8Array): void;
 }
 
 /** The listener that accepted the connection. */

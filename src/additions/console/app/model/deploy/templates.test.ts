@@ -7,8 +7,8 @@ import { templateKinds, templateOf } from "./templates.ts";
 test("the API accepts every template as it is", async () => {
   await simulate(1, async (sim) => {
     const { core, kinds, complete } = await startControlPlane(sim, { onlyApi: true });
-    for (const [group = "", kind = ""] of templateKinds.map((key) => key.split(" "))) {
-      const resource = kinds.byKind(group, kind);
+    for (const [apiVersion = "", kind = ""] of templateKinds.map((key) => key.split(" "))) {
+      const resource = kinds.byKind(apiVersion, kind);
       if (resource === undefined) throw new Error(`${kind} is not served`);
       const { object } = await complete(
         core.call({
@@ -17,7 +17,7 @@ test("the API accepts every template as it is", async () => {
           resource,
           namespace: resource.namespaced ? "default" : undefined,
           query: { dryRun: "All", fieldValidation: "Strict" },
-          body: parse(templateOf({ group, kind, isNamespaced: resource.namespaced }, "default")),
+          body: parse(templateOf({ group: apiVersion, kind, isNamespaced: resource.namespaced }, "default")),
         }),
       );
       expect(object).toMatchObject({ kind, metadata: { name: "example" } });

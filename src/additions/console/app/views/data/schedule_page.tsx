@@ -51,10 +51,10 @@ interface ScheduleFormProps {
 
 function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
   // Keep the schedule as it was when the form opened, so that polling does not change what counts as an edit.
-  const [current] = useState(polled);
-  const [values, setValues] = useState(initialValues(current));
+  const [scheduleAtOpen] = useState(polled);
+  const [values, setValues] = useState(initialValues(scheduleAtOpen));
   const [createDirectory, setCreateDirectory] = useState(false);
-  const [volumes, setVolumes] = useState(current?.volumes ?? true);
+  const [volumes, setVolumes] = useState(scheduleAtOpen?.volumes ?? true);
   // `bindMounts` stays undefined until the user clicks its checkbox, so that saving does not add the setting to a
   // schedule that an earlier release created.
   const [bindMounts, setBindMounts] = useState<boolean>();
@@ -68,7 +68,7 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
       setValues((before) => ({ ...before, [name]: value })),
   });
   const isBucket = values.type === "bucket";
-  const hasKey = key === undefined ? current !== undefined : key.isStored;
+  const hasKey = key === undefined ? scheduleAtOpen !== undefined : key.isStored;
   const submitAndGoBack = async (request: () => Promise<unknown>) => {
     if (await run(request)) location.hash = backupsLink;
   };
@@ -80,7 +80,7 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
       verb: text.save,
       button: "primary",
     } as const;
-    if (!hasKey || (current !== undefined && !(await confirmAction(confirmation)))) return;
+    if (!hasKey || (scheduleAtOpen !== undefined && !(await confirmAction(confirmation)))) return;
     await submitAndGoBack(async () => send("PUT", "backups/schedule", requestOf(await readSchedule())));
   };
   /**
@@ -88,11 +88,11 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
    * version.
    */
   const requestOf = (latest: ScheduleSummary | undefined) => {
-    const merged = withEdits(initialValues(latest ?? current), initialValues(current), values);
+    const merged = withEdits(initialValues(latest ?? scheduleAtOpen), initialValues(scheduleAtOpen), values);
     // The destination fields are valid only as a set, and so are the interval fields. If the user edited any field of a
     // set, take the whole set from the form.
     const valuesForGroup = (...keys: readonly (keyof typeof values)[]) =>
-      keys.some((name) => values[name] !== initialValues(current)[name]) ? values : merged;
+      keys.some((name) => values[name] !== initialValues(scheduleAtOpen)[name]) ? values : merged;
     const { type, path, url, endpoint, region, accessKeyId, secret } = valuesForGroup(...destinationFields);
     const destination =
       type === "bucket"
@@ -101,9 +101,9 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
     const { interval, cron } = valuesForGroup("interval", "cron");
     const schedule = interval === "custom" ? cron : interval;
     const retention = Object.fromEntries(retentionKeys.map((unit) => [unit, Number(merged[unit])]));
-    const savesVolumes = volumes === current?.volumes ? (latest?.volumes ?? volumes) : volumes;
+    const savesVolumes = volumes === scheduleAtOpen?.volumes ? (latest?.volumes ?? volumes) : volumes;
     // Omit the optional fields unless they are needed, because a server on an earlier release rejects unknown fields.
-    const bindMountsToSend = current === undefined ? (bindMounts ?? true) : bindMounts;
+    const bindMountsToSend = scheduleAtOpen === undefined ? (bindMounts ?? true) : bindMounts;
     const optionalFields = {
       bindMounts: savesVolumes ? bindMountsToSend : undefined,
       acceptMissing: acceptMissing || undefined,
@@ -111,7 +111,7 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
     return { ...destination, ...optionalFields, schedule, retention, volumes: savesVolumes, recipient: key?.recipient };
   };
   const turnOff = async () => {
-    const consequences = text.offText(current?.recipients === undefined);
+    const consequences = text.offText(scheduleAtOpen?.recipients === undefined);
     if (await confirmAction({ title: text.offTitle, text: consequences, verb: text.off }))
       await submitAndGoBack(() => send("DELETE", "backups/schedule"));
   };
@@ -138,8 +138,13 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
             <Field label={text.accessKeyId}>
               <input {...inputProps("accessKeyId")} autocomplete="off" />
             </Field>
-            <Field label={text.secret} hint={current?.s3 && text.secretHint}>
-              <input {...inputProps("secret")} type="password" autocomplete="new-password" required={!current?.s3} />
+            <Field label={text.secret} hint={scheduleAtOpen?.s3 && text.secretHint}>
+              <input
+                {...inputProps("secret")}
+                type="password"
+                autocomplete="new-password"
+                required={!scheduleAtOpen?.s3}
+              />
             </Field>
           </div>
         ) : (
@@ -186,19 +191,19 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
           {text.volumes}
         </Choice>
         <Choice
-          checked={volumes && (bindMounts ?? current?.bindMounts ?? true)}
+          checked={volumes && (bindMounts ?? scheduleAtOpen?.bindMounts ?? true)}
           disabled={!volumes}
           set={setBindMounts}
         >
           {text.bindMounts}
         </Choice>
       </Card>
-      <KeyCard current={current} generated={key} set={setKey} />
+      <KeyCard current={scheduleAtOpen} generated={key} set={setKey} />
       <div class="buttons">
         <button type="submit" class="primary" disabled={isBusy || !hasKey}>
           {text.save}
         </button>
-        {current !== undefined && (
+        {scheduleAtOpen !== undefined && (
           <button type="button" class="danger" disabled={isBusy} onClick={turnOff}>
             {text.off}
           </button>

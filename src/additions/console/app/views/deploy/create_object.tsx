@@ -20,24 +20,24 @@ interface NewObject {
 }
 
 /**
- * The page #/create/API_VERSION/PLURAL, which creates an object from a YAML template. A kind's `group` field holds its
+ * The page #/create/API_VERSION/PLURAL, which creates an object from a YAML template. A kind's `apiVersion` field holds its
  * apiVersion, such as "apps/v1".
  */
 export function CreateObject({ rest, namespace = "default" }: ViewProps) {
-  const [group, plural] = [rest[0] || "apps/v1", rest[1] || "deployments"];
+  const [apiVersion, plural] = [rest[0] || "apps/v1", rest[1] || "deployments"];
   const { kinds: servedKinds, isLoaded, failure } = useKinds();
   const kinds = servedKinds.filter(({ verbs }) => verbs.includes("create"));
-  const selectedKind = kinds.find((kind) => kind.group === group && kind.plural === plural);
+  const selectedKind = kinds.find((kind) => kind.group === apiVersion && kind.plural === plural);
   return (
     <>
-      <PageHeader title={texts.title} back={{ title: texts.objects, href: linkTo("browse", group, plural) }}>
-        <KindSelect route="create" kinds={kinds} group={group} plural={plural} />
+      <PageHeader title={texts.title} back={{ title: texts.objects, href: linkTo("browse", apiVersion, plural) }}>
+        <KindSelect route="create" kinds={kinds} group={apiVersion} plural={plural} />
       </PageHeader>
       <Failure failure={failure} />
       {selectedKind === undefined ? (
         isLoaded && <Notice tone="warning">{texts.unknown(plural)}</Notice>
       ) : (
-        <Draft key={`${group} ${plural}`} kind={selectedKind} namespace={namespace} />
+        <Draft key={`${apiVersion} ${plural}`} kind={selectedKind} namespace={namespace} />
       )}
     </>
   );

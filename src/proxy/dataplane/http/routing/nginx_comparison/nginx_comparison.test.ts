@@ -33,13 +33,13 @@ interface Case {
   readonly theirs: ReturnType<typeof comparableResult>;
 }
 
-const hasGuard = ({ annotations }: Site, status: number) =>
+const canDenyWithStatus = ({ annotations }: Site, status: number) =>
   (status === 401 && "auth-type" in annotations) || (status === 403 && "allowlist-source-range" in annotations);
 /**
  * Whether another route's access control may apply, because the path is ambiguous or a regular expression may shadow
  * that route.
  */
-const mayInheritGuard = ({ sites, request }: Case) =>
+const mayInheritAccessControl = ({ sites, request }: Case) =>
   /[\\;]|\/\/|\/\.|%(?:2[35ef]|3[bf]|5c)/i.test(pathOf(request.target)) || sites.some(({ path }) => path.includes("("));
 const differsOnlyInLocation = ({ ours: wherry, theirs: nginx }: Case, normalise: (location: string) => string) =>
   Bun.deepEquals(
@@ -58,12 +58,12 @@ const redirectsToDecodedPath = ({ annotations }: Site) =>
 const intendedDifferences: Readonly<Record<string, (testCase: Case) => boolean>> = {
   "access control of another route": (testCase) => {
     const { sites, ours: wherry, theirs: nginx } = testCase;
-    if (!mayInheritGuard(testCase) || nginx.received === undefined) return false;
-    if (wherry.received === undefined) return sites.some((site) => hasGuard(site, wherry.status));
+    if (!mayInheritAccessControl(testCase) || nginx.received === undefined) return false;
+    if (wherry.received === undefined) return sites.some((site) => canDenyWithStatus(site, wherry.status));
     const { authorization, ...headers } = nginx.received.headers;
     const withoutPassword = { ...nginx, received: { ...nginx.received, headers } };
     return (
-      sites.some((site) => hasGuard(site, 401)) &&
+      sites.some((site) => canDenyWithStatus(site, 401)) &&
       authorization !== undefined &&
       Bun.deepEquals(wherry, withoutPassword)
     );
