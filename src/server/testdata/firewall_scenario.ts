@@ -66,7 +66,8 @@ function setUpFirewall(): string | undefined {
     );
     return `${v4} -A INPUT -s 192.0.2.1 -j ACCEPT; ${v4} -A FORWARD -s 192.0.2.1 -j ACCEPT`;
   }
-  const oldAcceptRules = (...matches: string[]) => matches.map((match) => `${match} accept comment "wherry pods"\n`).join("");
+  const oldAcceptRules = (...matches: string[]) =>
+    matches.map((match) => `${match} accept comment "wherry pods"\n`).join("");
   const dnat = backend === "nft-dnat" ? "ct status dnat accept\n" : "";
   const connmarkMatch = "ct mark & 0x8000 == 0x8000";
   const rules = `table inet site {
@@ -159,8 +160,16 @@ try {
     ["2001:db8::2", 80],
   ];
   const fromCluster: Target[] = ["192.0.2.3", "10.42.1.5"].map((from) => ["10.42.0.2", 8080, from]);
-  checkReachability(neighbour, [...publishedTargets, ...fromCluster], [...internalTargets, ["192.0.2.2", 22], ["2001:db8::2", 22]]);
-  checkReachability(pod, [...internalTargets.filter(([host]) => host !== "10.43.0.9"), ["10.42.1.5", 8080], ["192.0.2.1", 8080]]);
+  checkReachability(
+    neighbour,
+    [...publishedTargets, ...fromCluster],
+    [...internalTargets, ["192.0.2.2", 22], ["2001:db8::2", 22]],
+  );
+  checkReachability(pod, [
+    ...internalTargets.filter(([host]) => host !== "10.43.0.9"),
+    ["10.42.1.5", 8080],
+    ["192.0.2.1", 8080],
+  ]);
   checkReachability(nodePid, [
     ["10.42.0.2", 8080],
     ["10.42.1.5", 8080],

@@ -83,10 +83,16 @@ try {
     view(pods, fromTill, { podSelector, ingress: [{ ports: [{ port: "http" }, { port: 90, endPort: 92 }] }] }),
   );
   assert.ok(reaches(guest, "10.42.0.2") && reaches(outside, "10.42.0.2", 91) && !reaches(guest, "10.42.0.2", 93));
-  const ipBlockPolicy = { podSelector, ingress: [{ from: [{ ipBlock: { cidr: "0.0.0.0/0", except: ["10.42.0.0/16"] } }] }] };
+  const ipBlockPolicy = {
+    podSelector,
+    ingress: [{ from: [{ ipBlock: { cidr: "0.0.0.0/0", except: ["10.42.0.0/16"] } }] }],
+  };
   await kernel.apply(view(pods, ipBlockPolicy));
   assert.ok(reaches(outside, "10.42.0.2") && !reaches(till, "10.42.0.2"));
-  const egressPolicy = { podSelector, egress: [{ to: [{ ipBlock: { cidr: "192.0.2.0/24" } }], ports: [{ port: 443 }] }] };
+  const egressPolicy = {
+    podSelector,
+    egress: [{ to: [{ ipBlock: { cidr: "192.0.2.0/24" } }], ports: [{ port: 443 }] }],
+  };
   await kernel.apply(view(pods, { ...egressPolicy, policyTypes: ["Egress"] }));
   assert.ok(reaches(web, "192.0.2.7", 443) && !reaches(web, "192.0.2.7") && !reaches(web, "10.42.0.3", 443));
   assert.ok(reaches(till, "10.42.0.2"));

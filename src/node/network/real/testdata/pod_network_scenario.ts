@@ -75,8 +75,16 @@ try {
   run("nft", "add rule ip test_nat forward ip saddr 10.42.0.3 ip daddr 10.42.0.2 tcp flags & (syn | ack) == syn drop");
   for (const bridgeNetfilter of ["1", "0"]) {
     spawnSync("sysctl", ["-q", "-w", `net.bridge.bridge-nf-call-iptables=${bridgeNetfilter}`]);
-    assert.equal(runInNetns(second, ...connect("10.42.0.2")).status, 124, `${bridgeNetfilter}: a rule holds between pods of one node`);
-    assert.equal(runInNetns(second, ...connect("10.43.0.9")).status, 124, `${bridgeNetfilter}: and behind a virtual address`);
+    assert.equal(
+      runInNetns(second, ...connect("10.42.0.2")).status,
+      124,
+      `${bridgeNetfilter}: a rule holds between pods of one node`,
+    );
+    assert.equal(
+      runInNetns(second, ...connect("10.43.0.9")).status,
+      124,
+      `${bridgeNetfilter}: and behind a virtual address`,
+    );
     assertReaches(first, "10.42.0.3");
     assertReaches(first, "10.43.0.9");
   }
@@ -143,7 +151,8 @@ try {
   // Other firewalls are opened for incoming Service traffic and outgoing pod traffic.
   run("ip", "address", "add", "169.254.43.1/32", "dev", "lo", "scope", "host");
   run("nft", "add rule ip test_nat prerouting ip daddr 10.43.0.7 dnat to 169.254.43.1");
-  const assertBlocked = (pid: number, address: string) => assert.equal(runInNetns(pid, ...connect(address)).status, 124);
+  const assertBlocked = (pid: number, address: string) =>
+    assert.equal(runInNetns(pid, ...connect(address)).status, 124);
   const chains = ["input", "forward"].map(
     (hook) => `add chain inet site ${hook}s { type filter hook ${hook} priority filter; policy drop; }`,
   );

@@ -177,7 +177,10 @@ try {
   assert.match(key, /^[A-Za-z0-9+/]{43}=$/);
   assert.equal(await firstNetwork.publicKey(), key);
   const wireguardRoutes = routesFor("wireguard", "192.0.2.3");
-  await assert.rejects(secondNetwork.setRoutes(wireguardRoutes, thisNode), /node far has not published a WireGuard key/);
+  await assert.rejects(
+    secondNetwork.setRoutes(wireguardRoutes, thisNode),
+    /node far has not published a WireGuard key/,
+  );
   if (spawnSync("ip", ["link", "add", "try0", "type", "wireguard"]).status !== 0)
     await assert.rejects(
       secondNetwork.setRoutes(
