@@ -1,25 +1,15 @@
+import { podResourcesWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import {
-  addQuantities,
-  compareQuantities,
-  milliValue,
-  parseQuantity,
-  type Quantity,
-} from "../../kinds/machinery/quantity.ts";
+import { addQuantities, milliValue, parseQuantity, type Quantity } from "../../kinds/machinery/quantity.ts";
 
-/**
- * Returns a pod's effective request or limit: the sum over its containers, or the largest init container's value if
- * that is higher.
- */
-export function podAmount({ spec }: Observed<Pod>, resource: string, kind: "requests" | "limits"): Quantity {
-  const amountOf = (container: {
-    readonly resources?: { readonly [K in typeof kind]?: Readonly<Record<string, string>> | undefined } | undefined;
-  }) => parseQuantity(container.resources?.[kind]?.[resource] ?? "0");
-  const containersTotal = sumOf(spec.containers.map(amountOf));
-  return (spec.initContainers ?? [])
-    .map(amountOf)
-    .reduce((max, quantity) => (compareQuantities(quantity, max) > 0 ? quantity : max), containersTotal);
+/** Returns a pod's effective request or limit for one resource, including the pod overhead. */
+export function podAmount(
+  { spec }: Pick<Observed<Pod>, "spec">,
+  resource: string,
+  kind: "requests" | "limits",
+): Quantity {
+  return podResourcesWithOverhead(spec, kind).get(resource) ?? parseQuantity("0");
 }
 
 export function sumOf(quantities: readonly Quantity[]): Quantity {
