@@ -27,7 +27,10 @@ export interface ClusterService {
   remove(member: string): Promise<void>;
   /** Rotates the key for encryption at rest. Resolves to the number of rewritten values. */
   rotateEncryptionKey(): Promise<number>;
-  /** A backup of the cluster, including its secrets, in the format of backup/archive.ts. */
+  /**
+   * Streams a backup of the cluster, including its secrets, in the format of backup/archive.ts. `hasVolumeData` is
+   * recorded in the archive, and says whether the caller will store volume data next to it.
+   */
   backup(hasVolumeData?: boolean): AsyncIterable<Uint8Array>;
   /** Installs the encryption keys that another server sends during a key rotation. */
   adoptEncryptionKeys(keys: readonly string[]): Promise<void>;

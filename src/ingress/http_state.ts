@@ -33,8 +33,9 @@ export interface HttpState {
 export interface RestrictedFrontends {
   /** Frontends with a specific address, as "ADDRESS:PORT". */
   readonly addressed: readonly string[];
-  /** Ports that are frontends on every address of this host, and on `nodeAddresses`. */
+  /** Node ports and host ports. They are restricted on every local address and on each of `nodeAddresses`. */
   readonly nodePorts: readonly number[];
+  /** The IP addresses of the cluster's nodes. */
   readonly nodeAddresses: readonly string[];
 }
 
@@ -63,7 +64,10 @@ export interface HttpListener {
 export interface TlsRoute {
   /** The SNI name, in lower case. "*.example.com" matches one or more labels. */
   readonly name: string;
-  /** "https" exempts the name from a wildcard TLSRoute, so that the listener's `hosts` serve it instead. */
+  /**
+   * "passthrough" forwards the encrypted stream to the backends, and "terminate" decrypts it first. "https" serves the
+   * name from the listener's `hosts`, even if a wildcard TLSRoute matches it.
+   */
   readonly mode: "passthrough" | "terminate" | "https";
   /**
    * The backends, chosen by weight. The connection is reset if the chosen backend has no endpoints. These backends

@@ -107,8 +107,8 @@ export interface CustomResource {
   /** The CustomResourceDefinition's name. */
   readonly definition: string;
   /**
-   * Set for a built-in CRD, which is served until a user creates a CRD with the same name. Call `prepareValidation`
-   * before each write.
+   * Set if the CRD ships with Wherry. Such a CRD is served until a user creates one with the same name. Its validation
+   * code is loaded on demand, so await `prepareValidation` before each write.
    */
   readonly builtIn?: { prepareValidation(): Promise<void> };
   /** The object's schema in OpenAPI v2 or v3. `objectFields` are the schemas of apiVersion, kind and metadata. */

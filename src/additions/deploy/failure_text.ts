@@ -17,6 +17,7 @@ export function missingRight(error: unknown): string | undefined {
   return user === undefined ? undefined : rightText(verb, resource, namespace);
 }
 
+/** Returns the message that tells the user which RBAC permission they lack. */
 export const rightText = (verb: string, resource: string, namespace: string | undefined) =>
   `you do not have the right to ${verb} ${resource}${namespace === undefined ? "" : ` in the namespace ${namespace}`}. Ask an administrator for it`;
 

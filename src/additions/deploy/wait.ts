@@ -49,7 +49,8 @@ async function* statesOf(
       hasReachedServer = true;
       yield object;
       if (signal.aborted) return;
-      // If the object does not exist yet, a watch without a resourceVersion still reports one that was just created.
+      // A missing object has no resourceVersion. A watch without one starts with the current state, so it also reports
+      // an object that was created after the read above.
       const resourceVersion = object?.metadata?.resourceVersion;
       const request = {
         method: "GET",

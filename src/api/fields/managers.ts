@@ -120,7 +120,7 @@ export function writeEntries(entries: readonly ManagerEntry[]): ManagedFieldsEnt
     apiVersion,
     ...(time === undefined ? {} : { time }),
     fieldsType: "FieldsV1",
-    // Sets are shared between revisions and must not be modified, which the entry's type cannot express.
+    // The set is shared between revisions of the object. Do not modify it, even though the cast makes it writable.
     fieldsV1: sortedSet(set) as NonNullable<ManagedFieldsEntry["fieldsV1"]>,
     ...(subresource === undefined ? {} : { subresource }),
   }));

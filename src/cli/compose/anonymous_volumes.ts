@@ -11,8 +11,8 @@ import { checkRemoval, deletedObjectsOf, isClaim } from "./take_down.ts";
 import { listObjects, workloadKinds } from "./target.ts";
 
 /**
- * Builds a request to remove the anonymous volumes of the workloads in `names`, and the workloads that mount them.
- * Returns undefined if none of these workloads has an anonymous volume.
+ * Finds the workloads in `names` that have anonymous volumes, and builds a request to remove those workloads along with
+ * their anonymous volumes. Returns undefined if there are none.
  */
 export async function planAnonymousVolumeRenewal(
   cli: Cli,

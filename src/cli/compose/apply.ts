@@ -20,6 +20,7 @@ import { readNamespace } from "./target.ts";
 
 export interface ProjectApplyOptions {
   readonly isDry: boolean;
+  /** Whether to build the services' images (--build). */
   readonly builds: boolean;
   readonly allow: readonly string[] | undefined;
   /** The objects from the non-Compose files on the command line. */
@@ -77,12 +78,12 @@ export async function applyProject(
         await cli.warn(
           `note: ${image} is not built, so the nodes use the image they already have. Use --build to build it and push it to the nodes`,
         );
-    // If this apply starts any pod, that pod may use a newly pulled image. So also re-create every service that runs an
-    // outdated image, as `up` does.
+    // Starting a pod may pull a newer image, which leaves other services running the old one. So if any workload
+    // changes, check the images of all containers and re-create the outdated services, as `compose up` does.
     const startsPods = result.changes.some(({ object, action }) => isWorkload(object) && action !== "unchanged");
     const shouldCheckAllImages = startsPods && (await cli.env.runningNode()) !== undefined;
-    // Compare the running containers' images too. If the node's own Docker built the image, nothing is pushed, so the
-    // push result does not show that the image changed.
+    // After a build, find the outdated containers by comparing their images with the nodes' images. The push result is
+    // not enough: an image built by the node's own Docker is never pushed.
     const hosts = shouldCheckAllImages || builtImages.size > 0 ? await reachableHosts(cli) : [];
     const containers = hosts.length === 0 ? [] : await listContainers(cli, target);
     const containersToCheck = containers.filter(

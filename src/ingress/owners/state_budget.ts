@@ -123,8 +123,8 @@ class Budget {
     const broadRoutes = hosts.filter(isBroad).flatMap(({ routes }) => routes);
     const broadKeys = new Set(broadRoutes.map(({ key }) => key));
     const chargedKeys = new Set<string>();
-    // On a Gateway's own port, a route for all hosts adds an empty table for each host of other namespaces. Those
-    // tables are charged to the route's namespace.
+    // On ports other than 80 and 443, a wildcard or host-less route causes an empty table to be added for each matching
+    // host that another namespace owns. Charge those tables to the route's namespace, not to the host's owner.
     const broadNamespace =
       port === 80 || port === 443 ? undefined : broadRoutes.map(namespaceOfRoute).find((name) => name !== undefined);
     const chargeTable = (table: HttpHost | TlsRoute, namespace: string | undefined, bytes: number) =>
@@ -136,8 +136,9 @@ class Budget {
       const items = host.routes.map((route) => {
         const namespace = namespaceOfRoute(route);
         if (namespace === undefined) return undefined;
-        // The copies of a wildcard or host-less route are charged to the namespace that owns the host and admits them.
-        // Otherwise a namespace could add hosts to push the route's namespace over its share.
+        // A wildcard or host-less route is repeated in the table of each host that it applies to. Charge its first
+        // occurrence to the route's namespace, and each repeat to the host's owner. Otherwise one namespace could push
+        // the route's namespace over its share just by adding hosts.
         const chargedNamespace =
           broadKeys.has(route.key) && chargedKeys.has(route.key) ? (owner ?? namespace) : namespace;
         const [bytes, closedBytes] = [sizes.of(route), sizes.of(closedRoute(route))];

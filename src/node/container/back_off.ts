@@ -24,7 +24,7 @@ export class BackOff {
     return Math.min(Math.max(0, failedMs + entry.delayMs - nowMs), entry.delayMs);
   }
 
-  /** The full delay that follows the last retry; 0 if the key has never been retried. */
+  /** The key's current back-off delay, including any part that has already elapsed. 0 if no retry has been recorded. */
   delayMs(key: string): number {
     return this.#entries.get(key)?.delayMs ?? 0;
   }

@@ -74,8 +74,8 @@ export class PodWorkers {
   }
 
   /**
-   * Starts the workers once the containers and the pods have been listed and the kubelet's root directory exists. Call
-   * `watch` first.
+   * Starts the pod workers. First waits for the container list, the kubelet's root directory and the pod list. `watch`
+   * must be called before this method.
    */
   async start(rootDirectoryReady: Promise<void>): Promise<void> {
     const signal = this.#signal;

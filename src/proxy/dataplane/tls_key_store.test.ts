@@ -14,7 +14,7 @@ describe("private keys", () => {
   const directory = new ProxyDirectory(proxyPath);
   afterEach(() => directory.remove());
 
-  test("are restored with the state without being written to the proxy's directory", () => {
+  test("are never written to the proxy's directory, but are restored when the state is read", () => {
     const pair = (name: string) => ({ hosts: [name], certificate: `certificate of ${name}`, key: `secret of ${name}` });
     const state = proxyState({ http: { listeners: [], certificates: [pair("a"), pair("b")] } });
     directory.writeState(state);

@@ -66,7 +66,8 @@ function logRecovery(
   log: EmbeddedStoreOptions["log"],
   { oldStorePath, formerMembers, newest }: ForcedClusterResult,
 ): void {
-  // Estimate when the newest change was written from the timestamps in its object. An encrypted object shows none.
+  // Estimate the time of the last write from the latest timestamp in the written object. If the object is encrypted, no
+  // timestamp is found and the time is logged as unknown.
   const times = new TextDecoder().decode(newest?.value).match(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/g) ?? [];
   const names = formerMembers.map(({ id, name }) => name || id.toString(16)).join(", ");
   log.warn(

@@ -27,7 +27,7 @@ const openStore = () =>
     compaction: "off",
   });
 
-witnessRegisterContract("A witness's record as a key of another store", async () => {
+witnessRegisterContract("A witness register kept in a key of an embedded store", async () => {
   const store = await openStore();
   return {
     register: new WitnessKey(store, "/witness/9"),
@@ -37,7 +37,7 @@ witnessRegisterContract("A witness's record as a key of another store", async ()
 });
 
 describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () => {
-  witnessRegisterContract("A witness's record as a key of an etcd", async () => {
+  witnessRegisterContract("A witness register kept in an etcd key", async () => {
     const etcd = await etcdPool.take();
     const open = () => openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
     const stores = [await open()];
@@ -59,7 +59,7 @@ describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () 
   });
 });
 
-test("a two-member cluster with a witness key in another store survives the loss of either member", async () => {
+test("a two-member cluster survives the loss of either member if its witness is a key in an external store", async () => {
   const externalStore = await openStore();
   const witness = witnessRegisters((id) => new WitnessKey(externalStore, `/witness/${id}`));
   const cluster = await createCluster(2, 1, {}, witness);

@@ -27,9 +27,9 @@ export interface Comparison {
   readonly options: PlanOptions;
   /** The manifests to apply. */
   readonly selected: readonly Manifest[];
-  /** The services of all manifests. */
+  /** One entry for each service in the bundle, whether or not it is selected. */
   readonly services: readonly ServiceChange[];
-  /** The services of the selected manifests. */
+  /** The entries of `services` whose manifest is in `selected`. */
   readonly changes: readonly ServiceChange[];
   readonly liveOf: (manifest: Manifest) => LiveObject | undefined;
 }
@@ -89,8 +89,8 @@ export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChang
   const removedServices = previousServices.filter(
     (one) => !all.some(({ next }) => isSame(one, next)) && !isDeclared(bundle, one.name),
   );
-  // A service that exists only as a removed entry in the record counts as new, because another service may have been
-  // renamed back to its name.
+  // The record also lists services that an earlier deploy removed. If such a service's workload is gone, treat a
+  // service with that name as new, so that it is checked for being a rename of another service.
   const existedBefore = ({ manifest, next }: (typeof all)[number]) =>
     previousServices.some(
       (one) => isSame(one, next) && (!one.isRemoved || objects.some((live) => targetKey(live) === targetKey(manifest))),

@@ -41,10 +41,11 @@ interface VolumeState {
 }
 
 export class RoundCopier {
+  /** The last round that the standby has stored completely. */
   confirmed: ConfirmedRound | undefined;
   /**
-   * True if the standby keeps a complete round until it has the next one. An older Wherry release keeps only the newest
-   * copy of each volume.
+   * Whether the standby keeps all snapshots of one round until the next round is complete. A standby on an older Wherry
+   * release keeps only the newest snapshot of each volume.
    */
   keepsRounds = false;
   readonly #context: NodeContext;
@@ -58,7 +59,10 @@ export class RoundCopier {
     this.#volumeStates = volumes.map((each) => ({ ...each, local: [], lineage: { spans: [] }, rejectedIncrements: 0 }));
   }
 
-  /** Runs one round. Returns when the standby has every write that was made before this call. */
+  /**
+   * Runs one round. Resolves once the standby has every write that was made before this call. `isBlockedByRestore`
+   * reports whether a restore or rollback of the volumes is in progress.
+   */
   async run(isBlockedByRestore: () => boolean, signal: AbortSignal): Promise<ConfirmedRound> {
     const { clock } = this.#context;
     const states = this.#volumeStates;

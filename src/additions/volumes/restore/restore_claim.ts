@@ -41,9 +41,15 @@ export interface ClaimRestore {
   readonly into: { readonly namespace: string; readonly name: string };
   readonly nodeName: string;
   readonly path?: string | undefined;
-  /** If true, a volume that backs a VOLUME path in a Compose service's image is restored as an ordinary volume. */
+  /**
+   * Applies only to a volume that was created for a Dockerfile VOLUME path of a Compose service. If true, it is
+   * restored as an ordinary volume that the service does not mount.
+   */
   readonly isDetached: boolean;
-  /** For a volume that still backs a VOLUME path after the restore, the service replica that it belongs to. */
+  /**
+   * The ID of the service replica that mounts the restored volume. Applies only to a Dockerfile VOLUME path, and only
+   * if `isDetached` is false.
+   */
   readonly slot?: string | undefined;
 }
 

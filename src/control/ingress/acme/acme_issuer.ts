@@ -101,8 +101,8 @@ export class AcmeIssuer {
     for (const host of spec.hosts) this.#hostsInFlight.add(host);
     try {
       const isSameCa = secret?.metadata.annotations?.[directoryAnnotation] === this.#options.directoryUrl;
-      // If the certificate is from another CA (`renewAtMs` is 0), ignore it, so that it is replaced even if one of its
-      // hosts has a problem.
+      // `renewAtMs` is 0 if the current certificate is from another CA. Order as if there were no certificate.
+      // Otherwise the order could be postponed while one of the certificate's hosts has a problem.
       const waitMs = await this.#attempt(spec, renewAtMs === 0 ? undefined : state.current, isDue, isSameCa);
       return isDue ? waitMs : Math.min(waitMs, renewAtMs - clock.now());
     } finally {

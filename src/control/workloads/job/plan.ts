@@ -19,7 +19,10 @@ import { type JobTally, tallyJob } from "./tally.ts";
 import { jobVerdict, msUntilDeadline } from "./verdict.ts";
 
 export interface JobView {
-  /** The Job. It must be read after the pods, so that its counts include every pod whose finalizer has been removed. */
+  /**
+   * The Job, read after `pods`. A pod can disappear once it is counted in the Job's status. An older status could omit
+   * such a pod, and its work would run again.
+   */
   readonly job: Observed<Job>;
   /** The pods that the Job controls, with the controller's pending writes applied. */
   readonly pods: readonly ObservedPod[];

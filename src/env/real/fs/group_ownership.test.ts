@@ -9,7 +9,7 @@ const groupAndMode = (path: string) => {
   return `${gid} ${(mode & 0o7777).toString(8)}`;
 };
 
-test("applyFsGroup sets the group recursively, and skips an already matching volume in lazy mode", async () => {
+test("applyFsGroup sets the group recursively, but with onRootMismatch skips a volume whose root already matches", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-group-"));
   const [volume, outside] = [join(top, "volume"), join(top, "outside")];
   const [inner, file, program] = ["inner", "inner/file", "program"].map((name) => join(volume, name));

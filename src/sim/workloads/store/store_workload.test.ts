@@ -76,8 +76,8 @@ async function runUntilCaught(
 }
 
 /**
- * Matches errors about a member with entries that its leader lacks, or about two leaders. Both lose acknowledged
- * writes.
+ * Matches errors about a member that has entries which its leader lacks, or about two leaders in one term. Either
+ * failure can lose acknowledged writes.
  */
 const divergenceError = /the leader's log was lost|[Tt]wo leaders/;
 /** Matches errors about a client or watcher that observed something that contradicts the history. */
@@ -309,7 +309,8 @@ describe("an injected bug is caught", () => {
       if (machine instanceof StoreMachine) votes.clear();
       else forgeVoteGrants(machine);
     };
-    // A candidate that has just started may win unnoticed. The history check then finds the lost write.
+    // A newly started candidate may win the election without causing a divergence error. The history check then reports
+    // the lost write instead, so accept that error too.
     const expectedError = new RegExp(`${divergenceError.source}|was acknowledged at revision`);
     expect(await runUntilCaught(expectedError, { ...witnessOptions, prepare }, { seeds: 80, likelySeed: 34 })).toBe(
       "caught",

@@ -170,7 +170,8 @@ class EtcdStore implements Store {
 
   async txn(request: TxnRequest): Promise<TxnResponse> {
     const { term } = request;
-    // Term 0 would pass the comparison when there is no leader, because a missing key has create revision 0.
+    // `guardedByTerm` compares the term with the election key's create revision. Without a leader, that key is missing
+    // and etcd reports revision 0, so term 0 would wrongly pass.
     if (term !== undefined && term <= 0) throw staleTermError(term);
     const message = txnMessage(term === undefined ? request : guardedByTerm(request, term));
     const options = { what: "execute a transaction", repeatable: isReadOnly(request) };

@@ -16,7 +16,10 @@ export interface ClientOwner {
   /** Whether the listener is draining. Each connection then closes after its current request. */
   readonly isDraining: boolean;
   exchange(client: Client, request: ClientRequest): ClientEvents;
-  /** Switches to HTTP/2 without ALPN (prior knowledge). `initialBytes` holds the bytes that have already been read. */
+  /**
+   * Hands the connection over to HTTP/2 when the client sends the HTTP/2 preface without ALPN (prior knowledge).
+   * `initialBytes` is the data that the HTTP/1 parser has already read, which HTTP/2 must process first.
+   */
   switchToHttp2(link: ClientLink, initialBytes: Uint8Array): void;
 }
 
