@@ -24,8 +24,8 @@ export const rightText = (verb: string, resource: string, namespace: string | un
 /** Converts an API error into one message per cause, each with the manifest's file and line if they are known. */
 export function failureTexts(target: Target | Manifest, failure: unknown): string[] {
   const error = causeOf(failure);
-  const right = missingRight(error);
-  if (right !== undefined) return [right];
+  const permissionProblem = missingRight(error);
+  if (permissionProblem !== undefined) return [permissionProblem];
   const withLocation = (field: string | undefined, text: string) =>
     `${"lines" in target && target.lines !== undefined ? `${locationOf(target, field)}: ` : ""}${target.kind.kind} ${target.name}: ${text}`;
   if (!(error instanceof StatusError)) return [withLocation("", describeError(error))];
