@@ -28,6 +28,8 @@ test.each([
   "compose stop",
   "compose up -d",
   "delete -f compose.yaml --volumes",
+  "rollback shop",
+  "source add https://git.example.com/shop.git",
 ])("%s rejects an empty namespace", (command) =>
   expectUsageError([...command.split(" "), "-n", ""], "--namespace is empty"),
 );
@@ -43,4 +45,20 @@ test.each([
   "restore --data-dir /new",
   "restore /backups --data-dir",
   "uninstall --yes --docker-host",
+  "upgrade",
+  "source add https://git.example.com/shop.git --path",
+  "source set shop --path",
 ])('%s "" is rejected', (command) => expectUsageError([...command.split(" "), ""], " is empty: specify"));
+
+test("uninstall rejects an empty WHERRY_DATA_DIR, unless --data-dir overrides it", async () => {
+  const removed: string[] = [];
+  const uninstall = {
+    survey: async () => ["its data"],
+    remove: async ({ dataDir }: { readonly dataDir: string }) => void removed.push(dataDir),
+  };
+  const options = { uninstall, environment: { WHERRY_DATA_DIR: "" } };
+  const { code, err } = await wherry(["uninstall", "--yes"], options);
+  expect([code, err, removed]).toEqual([2, expect.stringContaining("WHERRY_DATA_DIR is empty"), []]);
+  await wherry(["uninstall", "--yes", "--data-dir", "/srv/boat"], options);
+  expect(removed).toEqual(["/srv/boat"]);
+});

@@ -42,6 +42,8 @@ type SettingFlags = ReturnType<ReturnType<typeof commandWithSettings>["opts"]>;
  * given.
  */
 export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceChange> {
+  if (flags.path === "")
+    throw new UsageError('--path is empty: specify a file or directory. For the root of the repository, use "."');
   const read = async (file: string) =>
     new TextDecoder().decode(await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file)));
   const flagVariables: Record<string, string | null> = {};

@@ -27,6 +27,10 @@ export async function findArchives(cli: Cli, paths: readonly string[]): Promise<
   const { files, disk, workingDirectory } = cli.env;
   const found: string[] = [];
   for (const file of paths) {
+    if (file === "")
+      throw new UsageError(
+        'the archive path is empty: specify a file or directory. For the working directory, use "."',
+      );
     const path = absolutePath(workingDirectory, file);
     if ((await files.kindOf(path)) !== "directory") {
       found.push(file);

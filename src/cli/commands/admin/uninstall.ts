@@ -27,7 +27,10 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry uninstall --yes")
     .action(async ({ dataDir, dockerHost, yes, keepProgram }) => {
       const { uninstall, environment, terminal, workingDirectory, disk } = cli.env;
-      const requestedDataDir = dataDir ?? (environment.WHERRY_DATA_DIR || undefined);
+      // Other commands ignore an empty variable. Here, that would remove the installed node and the binary instead.
+      if (dataDir === undefined && environment.WHERRY_DATA_DIR === "")
+        throw new UsageError("WHERRY_DATA_DIR is empty: specify the node's data directory, or unset the variable");
+      const requestedDataDir = dataDir ?? environment.WHERRY_DATA_DIR;
       // Ignore a node that runs in the foreground, because it may not be the installed one.
       const localNode = await findLocalNode(
         { disk, environment },

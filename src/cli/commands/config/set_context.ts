@@ -20,7 +20,7 @@ export function define(cli: Cli) {
       const name = nameArgument || kubeconfig.file["current-context"];
       if (name === "") throw new Error("no current context is set");
       const before = kubeconfig.file.contexts.find((context) => context.name === name);
-      const { namespace = before?.context.namespace } = cli.flags;
+      const namespace = cli.flags.hasEmptyNamespace ? undefined : (cli.flags.namespace ?? before?.context.namespace);
       const { namespace: _, ...otherFields } = before?.context ?? { cluster: "", user: "" };
       const after: NamedContext = {
         ...before,

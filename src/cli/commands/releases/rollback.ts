@@ -14,6 +14,7 @@ import { checkNoImportInProgress } from "../../compose/import/record.ts";
 import { deployContext } from "../../deploy_context.ts";
 import { ExitError } from "../../errors.ts";
 import { durationMs } from "../../flags.ts";
+import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { appArgument, findApp, findOwningSource } from "../../releases/find_app.ts";
 import { parseReleaseNumber } from "../../releases/release_number.ts";
 import { requestSource } from "../../sources/source_api.ts";
@@ -35,6 +36,7 @@ export function define(cli: Cli) {
       "\nIf a Git source deploys the app, the source is paused until you resume it.\n\nExamples:\n  wherry rollback shop\n  wherry rollback shop 12 --dry-run",
     )
     .action(async (app, number, flags) => {
+      rejectEmptyNamespace(cli.flags);
       const context = await printableContext(cli);
       const record = await findApp(cli, app);
       const { id, owner } = record;

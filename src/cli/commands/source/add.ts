@@ -1,6 +1,7 @@
 import { Option } from "@commander-js/extra-typings";
 import { type NewSource, SourceType } from "../../../additions/sources/source.ts";
 import type { Cli } from "../../cli.ts";
+import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { reportSync, requestSource } from "../../sources/source_api.ts";
 import { commandWithSettings, settingsOf } from "../../sources/source_flags.ts";
 
@@ -19,6 +20,7 @@ export function define(cli: Cli) {
       "\nThe source runs with your rights. If the repository cannot be read or its files are rejected, nothing is changed.\nWithout -n, a Compose project gets its own namespace.\n\nExamples:\n  wherry source add https://git.example.com/team/shop.git\n  wherry source add https://git.example.com/team/shop.git --token-file token --env-file production.env\n  wherry source add git@git.example.com:team/ops.git --path manifests --ssh-key-file key --known-hosts-file hosts",
     )
     .action(async (url, flags) => {
+      rejectEmptyNamespace(cli.flags);
       const request: NewSource = {
         ...(await settingsOf(cli, flags)),
         url,
