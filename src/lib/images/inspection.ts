@@ -50,7 +50,12 @@ function canonicalize(value: unknown): unknown {
 export function contentDigestOf({ Os, Architecture, RootFS, Config }: ImageInspection): string | undefined {
   if (!RootFS?.Layers.length) return undefined;
   const content = [Os, Architecture, RootFS.Layers, settings.map((name) => canonicalize(Config?.[name]))];
-  return createHash("sha256").update(JSON.stringify(content)).digest("hex");
+  // ONBUILD triggers affect the images that are built on this one. They are added only if there are any, because
+  // digests without them are stored in the nodes' records of pulls.
+  const triggers = canonicalize(Config?.OnBuild);
+  return createHash("sha256")
+    .update(JSON.stringify(triggers === null ? content : [...content, triggers]))
+    .digest("hex");
 }
 
 /**

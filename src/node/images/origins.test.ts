@@ -101,6 +101,8 @@ test("an image's content digest depends only on its layers and config", () => {
   expect(content("2", olderConfig)).toBe(expected);
   expect(content("1", { ...olderConfig, Cmd: ["bash"] })).not.toBe(expected);
   expect(content("1", olderConfig, ["b"])).not.toBe(expected);
+  expect(content("1", { ...olderConfig, OnBuild: [] })).toBe(expected);
+  expect(content("1", { OnBuild: ["RUN a"] })).not.toBe(content("1", { OnBuild: ["RUN b"] }));
 });
 
 test("the images route reports a pulled image's digest even after the image has lost its tag", async () => {
