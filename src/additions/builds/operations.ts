@@ -82,10 +82,10 @@ export const downloadBuiltImage = {
   request: z.object({ image: z.string() }),
 } as const;
 
-/** Removes built images. The result lists the images that a container still uses. */
+/** Removes built images. The result lists the images that a container still uses, or that have one of `keptIds`. */
 export const removeImages = {
   name: "build-remove-images",
   allowed: "servers",
-  request: z.object({ images: z.array(z.string()) }),
+  request: z.object({ images: z.array(z.string()), keptIds: z.array(z.string()).default([]) }),
   result: z.object({ inUse: z.array(z.string()) }),
 } as const;

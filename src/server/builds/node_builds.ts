@@ -86,9 +86,10 @@ export async function openNodeBuilds(
         await builtImages.copy(image, from, signal);
         return {};
       },
-      "build-remove-images": async (body) => ({
-        inUse: await builtImages.remove(removeImages.request.parse(body).images),
-      }),
+      "build-remove-images": async (body) => {
+        const { images: names, keptIds } = removeImages.request.parse(body);
+        return { inUse: await builtImages.remove(names, keptIds) };
+      },
     },
     archive: (body, signal) => builtImages.archive(downloadBuiltImage.request.parse(body).image, signal),
     reclaim: (resource) => queue.reclaim(resource),

@@ -12,8 +12,10 @@ import { VirtualClock } from "../../../sim/clock.ts";
 import { FakeApi } from "../../../sim/fake_api.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { FakeNodes } from "../../rpc/nodes.test_support.ts";
+import { keptImagesConfigMap, keptImagesKey } from "../../wherry_api/deploy/kept_images.ts";
 import { builtImageName } from "../image_name.ts";
 import { firewallRules } from "../node/builder_commands.ts";
+import { BuiltImages } from "../node/built_images.ts";
 import { type BuildJob, type BuildStatus, copyImage, prepareBuild, removeImages, runBuild } from "../operations.ts";
 import { BuildSpec, type Outcome } from "../protocol.ts";
 import { coordinateBuild } from "./coordinator.ts";
@@ -34,6 +36,7 @@ beforeEach(() => {
 });
 
 const imageOf = (version: number) => builtImageName("shop", "web", String(version).padStart(32, "0"));
+const idOf = (image: string) => `sha256:${image.slice(-32).repeat(2)}`;
 
 interface NodeOptions extends Partial<BuildStatus> {
   readonly labels?: Record<string, string>;
@@ -60,10 +63,16 @@ async function addNode(name: string, { labels = {}, spec = {}, run, ...status }:
     return { built: { image, architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] } };
   });
   handlers.handle(copyImage, async ({ image }) => stored.add(image) && {});
-  handlers.handle(removeImages, async (request) => {
-    for (const image of request.images) stored.delete(image);
-    return { inUse: [] };
-  });
+  const runtime = {
+    imageStatus: async (image: string) => ({ id: idOf(image), tags: [image], sizeBytes: 1, user: "" }),
+    removeImage: async (image: string) => stored.delete(image) || true,
+    saveImage: () => Promise.reject(new Error("not used")),
+    loadImage: async () => {},
+  };
+  const builtImages = new BuiltImages(runtime, nodes.caller, async () => undefined);
+  handlers.handle(removeImages, async (request) => ({
+    inUse: await builtImages.remove(request.images, request.keptIds),
+  }));
 }
 
 /** Nodes whose names start with "server" are servers. */
@@ -162,6 +171,19 @@ test("keeps the six newest images, and every image that an object mentions", asy
   // Version 4 is built twice, which makes it one of the newest.
   for (const version of [1, 2, 3, 4, 5, 6, 7, 8, 9, 4, 10, 11]) await build(version);
   expect(versionsOn("server1")).toEqual([1, 2, 3, 4, 7, 8, 9, 10, 11]);
+});
+
+test("keeps the images of releases in all namespaces, and images that are referred to by ID", async () => {
+  await addNode("server1");
+  const metadata = { namespace: "other", name: "web" };
+  const [second, third, fourth] = [idOf(imageOf(2)), idOf(imageOf(3)), idOf(imageOf(4))];
+  const releases = JSON.stringify([{ number: 1, images: [{ image: imageOf(1) }] }]);
+  await client.create(configMapKind, { metadata, data: { "releases.json": releases } });
+  const data = { [keptImagesKey]: `${second}\nweb@${third}` };
+  await client.create(configMapKind, { metadata: keptImagesConfigMap, data });
+  await client.create(podKind, { metadata, spec: { containers: [{ name: "web", image: fourth }] } });
+  for (let version = 1; version <= 11; version++) await build(version);
+  expect(versionsOn("server1")).toEqual([1, 2, 3, 4, 6, 7, 8, 9, 10, 11]);
 });
 
 test("keeps an old image in the record until every node has removed it", async () => {

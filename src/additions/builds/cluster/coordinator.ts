@@ -161,12 +161,12 @@ async function recordImageAndPruneOld(
   nodes: readonly Observed<Node>[],
 ): Promise<void> {
   /** Removes the images from the nodes. Returns the ones that no node has any more. */
-  const remove = async (images: readonly string[]) => {
+  const remove = async (images: readonly string[], keptIds: readonly string[]) => {
     const calls = callAll(
       caller,
       namesOf(nodes.filter(isReady)),
       removeImages,
-      { images },
+      { images, keptIds },
       { timeoutMs: removeTimeoutMs },
     );
     const results = (await Array.fromAsync(calls)).flatMap((outcome) => (outcome.ok ? [outcome.result] : []));

@@ -14,6 +14,7 @@ import { replicationControllerKind } from "../../../kinds/core/replication_contr
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { editable } from "../../../kinds/kind.ts";
 import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { keptImagesConfigMap, keptImagesKey } from "../../wherry_api/deploy/kept_images.ts";
 import { builtImageName, builtImagesIn } from "../image_name.ts";
 
 /** How many of the newest images are kept for each name, even if nothing refers to them. */
@@ -22,8 +23,8 @@ const maxWriteAttempts = 5;
 
 export interface RetentionOptions {
   readonly client: Client;
-  /** Removes the images from the nodes. Returns the images that no node has any more. */
-  remove(images: readonly string[]): Promise<readonly string[]>;
+  /** Removes the images from the nodes, except those with one of `keptIds`. Returns the images that no node has. */
+  remove(images: readonly string[], keptIds: readonly string[]): Promise<readonly string[]>;
 }
 
 export interface RecordedBuild {
@@ -39,12 +40,17 @@ export async function recordAndPrune({ client, remove }: RetentionOptions, build
   ]);
   const old = recorded.slice(0, -keptImageCount);
   if (old.length === 0) return;
-  const referenced = await referencedImages(client, build.namespace);
-  const unused = old.filter((image) => !referenced.has(image));
-  const removed = unused.length === 0 ? [] : await remove(unused);
+  const { names, ids } = await referencedImages(client, build.namespace);
+  const unused = old.filter((image) => !names.has(image));
+  const removed = unused.length === 0 ? [] : await remove(unused, [...ids]);
   if (removed.length > 0)
     await updateRecord(client, build, (images) => images.filter((image) => !removed.includes(image)));
 }
+
+const findConfigMap = (client: Client, metadata: { readonly namespace: string; readonly name: string }) =>
+  client.get(configMapKind, metadata).catch((error: unknown) => {
+    if (!isNotFound(error)) throw error;
+  });
 
 /**
  * Updates the recorded images for one image name, which are ordered from oldest to newest. The record is a ConfigMap in
@@ -57,9 +63,7 @@ async function updateRecord(
 ): Promise<string[]> {
   const metadata = { namespace: "kube-system", name: `wherry-built-images-${namespace}` };
   for (let attempt = 1; ; attempt++) {
-    const record = await client.get(configMapKind, metadata).catch((error: unknown) => {
-      if (!isNotFound(error)) throw error;
-    });
+    const record = await findConfigMap(client, metadata);
     const tags = record?.data?.[name]?.match(/\S+/g) ?? [];
     const images = change(tags.map((tag) => builtImageName(namespace, name, tag)));
     const data = { ...record?.data, [name]: images.map((image) => image.split(":")[1]).join("\n") };
@@ -73,8 +77,19 @@ async function updateRecord(
   }
 }
 
-/** Returns the built images that are referenced by any workload, or by a ConfigMap or Secret in `namespace`. */
-async function referencedImages(client: Client, namespace: string): Promise<Set<string>> {
+interface References {
+  readonly names: Set<string>;
+  /** Image IDs and digests. A rollback may use one in place of a name, and only a node can resolve it. */
+  readonly ids: Set<string>;
+}
+
+/** Returns the images that any workload, release or ConfigMap refers to, or a Secret in `namespace`. */
+async function referencedImages(client: Client, namespace: string): Promise<References> {
+  const references: References = { names: new Set(), ids: new Set() };
+  const scan = (text: string) => {
+    for (const name of builtImagesIn(text)) references.names.add(name);
+    for (const [, id = ""] of text.matchAll(/"image":"(?:[^"@]*@)?(sha256:[0-9a-f]{64})"/g)) references.ids.add(id);
+  };
   const lists = [
     () => client.listAll(deploymentKind),
     () => client.listAll(replicaSetKind),
@@ -85,12 +100,13 @@ async function referencedImages(client: Client, namespace: string): Promise<Set<
     () => client.listAll(cronJobKind),
     () => client.listAll(jobKind),
     () => client.listAll(podKind),
-    () => client.listAll(configMapKind, { namespace }),
+    // These include the lists of releases. An app is often in another namespace than its builds.
+    () => client.listAll(configMapKind),
   ];
-  const images: string[] = [];
-  for (const list of lists)
-    for (const object of (await list()).items) images.push(...builtImagesIn(JSON.stringify(object)));
+  for (const list of lists) for (const object of (await list()).items) scan(JSON.stringify(object));
+  const kept = await findConfigMap(client, keptImagesConfigMap);
+  for (const id of kept?.data?.[keptImagesKey]?.match(/sha256:[0-9a-f]{64}/g) ?? []) references.ids.add(id);
   for (const { data = {} } of (await client.listAll(secretKind, { namespace })).items)
-    for (const value of Object.values(data)) images.push(...builtImagesIn(Buffer.from(value, "base64").toString()));
-  return new Set(images);
+    for (const value of Object.values(data)) scan(Buffer.from(value, "base64").toString());
+  return references;
 }

@@ -61,10 +61,14 @@ export class BuiltImages {
     await this.#runtime.loadImage(verifiedArchive(withinDisk(archive, this.#checkDisk), { rename: image }), signal);
   }
 
-  /** Returns the images that Docker did not remove, because a container uses them. */
-  async remove(images: readonly string[]): Promise<string[]> {
+  /** Returns the images that were not removed, because a container uses them or they have one of `keptIds`. */
+  async remove(images: readonly string[], keptIds: readonly string[]): Promise<string[]> {
     const inUse: string[] = [];
-    for (const image of images) if (!(await this.#runtime.removeImage(requireBuiltImageName(image)))) inUse.push(image);
+    for (const image of images) {
+      const found = await this.#runtime.imageStatus(requireBuiltImageName(image));
+      const isKept = found !== undefined && keptIds.includes(found.id);
+      if (isKept || !(await this.#runtime.removeImage(image))) inUse.push(image);
+    }
     return inUse;
   }
 }
