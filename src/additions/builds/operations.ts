@@ -48,6 +48,8 @@ const Progress = z.discriminatedUnion("type", [
   z.object({ type: z.literal("queued"), ahead: z.int() }),
   z.object({ type: z.literal("upload") }),
   z.object({ type: z.literal("log"), text: z.string() }),
+  /** The node starts to load the image, and may have it even if the build fails from now on. */
+  z.object({ type: z.literal("storing"), image: z.string() }),
 ]);
 export type Progress = z.infer<typeof Progress>;
 

@@ -36,6 +36,8 @@ beforeEach(() => {
 });
 
 const imageOf = (version: number) => builtImageName("shop", "web", String(version).padStart(32, "0"));
+/** The build of this version fails after the node has stored its image. */
+const failingVersion = 99;
 const idOf = (image: string) => `sha256:${image.slice(-32).repeat(2)}`;
 
 interface NodeOptions extends Partial<BuildStatus> {
@@ -55,11 +57,13 @@ async function addNode(name: string, { labels = {}, spec = {}, run, ...status }:
   images.set(name, stored);
   const handlers = nodes.node(name);
   handlers.handle(prepareBuild, async () => ({ builds: 0, freeMemoryBytes: 1, ...status }));
-  handlers.handle(runBuild, async (job) => {
+  handlers.handle(runBuild, async (job, { report }) => {
     lastJob = job;
     if (run !== undefined) return run();
     const image = imageOf(Number(job.spec.dockerfile));
+    report({ type: "storing", image });
     stored.add(image);
+    if (image === imageOf(failingVersion)) return { failure: { reason: "TimedOut", message: "" } };
     return { built: { image, architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] } };
   });
   handlers.handle(copyImage, async ({ image }) => stored.add(image) && {});
@@ -184,6 +188,12 @@ test("keeps the images of releases in all namespaces, and images that are referr
   await client.create(podKind, { metadata, spec: { containers: [{ name: "web", image: fourth }] } });
   for (let version = 1; version <= 11; version++) await build(version);
   expect(versionsOn("server1")).toEqual([1, 2, 3, 4, 6, 7, 8, 9, 10, 11]);
+});
+
+test("removes the image of a build that failed after the node had stored it", async () => {
+  await addNode("server1");
+  for (const version of [1, 2, 3, 4, 5, failingVersion, 6]) await build(version);
+  expect(versionsOn("server1")).toEqual([1, 2, 3, 4, 5, 6]);
 });
 
 test("keeps an old image in the record until every node has removed it", async () => {

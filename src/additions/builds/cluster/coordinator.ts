@@ -17,7 +17,7 @@ import { type BuildEvent, BuildFailed, type BuiltImage, buildFailed, type Outcom
 import { deniedAddresses } from "./denied_addresses.ts";
 import { egressPolicyOf } from "./egress.ts";
 import { architectureOf, type Candidate, chooseNode, isReady } from "./placement.ts";
-import { recordAndPrune } from "./retention.ts";
+import { recordAndPrune, recordLeftover } from "./retention.ts";
 
 export interface CoordinatorOptions {
   /** A client with the server's own rights. */
@@ -44,11 +44,15 @@ const removeTimeoutMs = 30_000;
 
 /** Runs the build. Never throws: a failure is returned in the outcome. */
 export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun): Promise<Outcome> {
+  const { namespace, spec } = run.job;
+  let storedImage = "";
   try {
     const { items: nodes } = await options.client.listAll(nodeKind);
     const ownNode = nodes.find(({ metadata }) => metadata.name === options.nodeName);
     const node = chooseNode(await prepareNodes(options, run, nodes), ownNode && architectureOf(ownNode));
-    const built = await buildOnNode(options, run, node.metadata.name, nodes);
+    const built = await buildOnNode(options, run, node.metadata.name, nodes, (image) => {
+      storedImage = image;
+    });
     try {
       await copyToServers(options, run, built.image, node, nodes);
     } finally {
@@ -57,6 +61,9 @@ export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun
     }
     return { built };
   } catch (error) {
+    if (isBuildOf(storedImage, namespace, spec.name))
+      // Ignore an error here, because the build's own failure is the one to report.
+      await recordLeftover(options.client, { namespace, name: spec.name, image: storedImage }).catch(() => undefined);
     const buildError = error instanceof BuildFailed ? error : buildFailed("BuilderFailed", describeError(error));
     return { failure: buildError.failure };
   }
@@ -87,6 +94,7 @@ async function buildOnNode(
   { job, signal, send }: BuildRun,
   node: string,
   nodes: readonly Observed<Node>[],
+  onStoring: (image: string) => void,
 ): Promise<BuiltImage> {
   const { items: services } = await client.listAll(serviceKind);
   const denied = deniedAddresses({ networks, apiAddresses: apiAddresses(), nodes, services });
@@ -103,6 +111,7 @@ async function buildOnNode(
         signal,
         onProgress(progress) {
           if (progress.type === "queued") send({ type: "placed", node, ahead: progress.ahead });
+          else if (progress.type === "storing") onStoring(progress.image);
           else send(progress.type === "upload" ? { type: "upload", node, id: job.id } : progress);
         },
       },

@@ -47,6 +47,16 @@ export async function recordAndPrune({ client, remove }: RetentionOptions, build
     await updateRecord(client, build, (images) => images.filter((image) => !removed.includes(image)));
 }
 
+/**
+ * Records the image of a failed build as the oldest, so that a later build removes it. It is not removed now, because a
+ * build that superseded this one may have produced the same image.
+ */
+export async function recordLeftover(client: Client, build: RecordedBuild): Promise<void> {
+  await updateRecord(client, build, (images) =>
+    images.includes(build.image) ? [...images] : [build.image, ...images],
+  );
+}
+
 const findConfigMap = (client: Client, metadata: { readonly namespace: string; readonly name: string }) =>
   client.get(configMapKind, metadata).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;

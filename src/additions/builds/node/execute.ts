@@ -132,7 +132,7 @@ async function watchResources(
 
 async function buildAndStore(
   options: ExecuteOptions,
-  { job, stop }: RunningBuild,
+  { job, stop, report }: RunningBuild,
   builder: Builder,
   buildLog: BuildLog,
 ): Promise<BuiltImage> {
@@ -145,6 +145,7 @@ async function buildAndStore(
     if (result === undefined) throw new BuildFailed(buildKitFailure(buildLog.tail));
     const { digest, ...details } = result;
     const image = builtImageName(job.namespace, job.spec.name, digest);
+    report({ type: "storing", image });
     if ((await runtime.imageStatus(image)) === undefined)
       await runtime.loadImage(verifiedArchive(await builder.saveResult(), { rename: image }), stop.signal);
     return { image, ...details };
