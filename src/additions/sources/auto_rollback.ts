@@ -25,7 +25,7 @@ import type { Attempt } from "./load_commit.ts";
 import type { SourceStatus, Trial } from "./source.ts";
 import { stopsOf } from "./stops.ts";
 import type { StoredSource } from "./stored_source.ts";
-import { newImageOnVolume, possibleMigration, watchedWorkloads } from "./trial.ts";
+import { newImageOnVolume, pendingStep, possibleMigration, watchedWorkloads } from "./trial.ts";
 
 const visibleReleases = async ({ api }: Attempt, id: DeploymentId) =>
   (await readReleases(api, id).catch(undefinedIfHidden)) ?? [];
@@ -117,6 +117,9 @@ export async function rollBack(
   const migration = await findMigration(attempt, id, trial, releases);
   if (migration !== undefined)
     return { obstacle: `${migration}, so the data may no longer fit release ${number}`, migration };
+  const fallback = releases.find((one) => one.number === number);
+  const step = fallback && pendingStep(trial, fallback, (await listWorkloads(attempt.api, id.namespace)).objects);
+  if (step !== undefined) return { obstacle: `the one-shot step ${step} may still run` };
   try {
     // The other workloads keep their pods, which may have started with a newer image of the same tag.
     const pins = (manifest: Manifest) => trial.workloads.some((one) => keyOf(one) === keyOf(refOf(manifest)));

@@ -12,7 +12,7 @@ import { dataOf, podTemplateOf, uses } from "../deploy/plan/usage.ts";
 import type { Change } from "../deploy/preview.ts";
 import { imageVolumeClaims } from "../deploy/record/services.ts";
 import { containersOf, findIn, isKind, listAt, projectOf } from "../deploy/record/workloads.ts";
-import { containerStatuses, imageIdOf, podsOf } from "../deploy/releases/pods.ts";
+import { containerStatuses, imageIdOf, isOneShotStep, podsOf } from "../deploy/releases/pods.ts";
 import type { Release } from "../deploy/releases/release.ts";
 import { titleOfObject } from "../deploy/releases/scope.ts";
 import { hasProblem } from "../diagnosis/diagnosis.ts";
@@ -80,9 +80,8 @@ export function possibleMigration(
       return `the CronJob ${name} has run`;
     // A Compose service without `restart`, or with `on-failure`, is a Deployment whose pod stays completed.
     const isOneShot = (pod: AnyObject) =>
-      kind === "Pod"
-        ? fieldOf(pod, "spec", "restartPolicy") !== "Always"
-        : fieldOf(pod, "status", "phase") === "Succeeded" && pod.metadata?.deletionTimestamp === undefined;
+      isOneShotStep(workload, fallback) ||
+      (fieldOf(pod, "status", "phase") === "Succeeded" && pod.metadata?.deletionTimestamp === undefined);
     if (startedContainers.some(({ pod }) => isOneShot(pod))) return `the one-shot step ${name} has run`;
     for (const { pod, container } of startedContainers.filter((one) => isInitContainer(one.pod, one.container))) {
       const step = `the init container ${container} of ${name} has run`;
@@ -91,6 +90,20 @@ export function possibleMigration(
     }
   }
   return newImageOnVolume(trial.workloads, fallback, objects);
+}
+
+/**
+ * Names a changed one-shot step that may still start, for example when its image arrives. A rollback would leave the
+ * step in place, so it would then run beside the earlier release.
+ */
+export function pendingStep(trial: Trial, fallback: Release, objects: readonly LiveObject[]): string | undefined {
+  return trial.workloads.find(({ kind, namespace, name }) => {
+    const workload = findIn(objects, kind, namespace, name);
+    if (workload === undefined || !isOneShotStep(workload, fallback)) return false;
+    const hasFinished = (pod: AnyObject) => ["Succeeded", "Failed"].includes(String(fieldOf(pod, "status", "phase")));
+    const pods = podsOf(objects, workload);
+    return pods.length === 0 || !pods.every(hasFinished);
+  })?.name;
 }
 
 /** Names a workload whose pod can write to a volume, and has started with another image than in `fallback`. */

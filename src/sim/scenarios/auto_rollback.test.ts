@@ -151,3 +151,23 @@ scenario("the last log lines do not show a variable that is in the command", asy
   );
   expect(output).toMatch(/cannot-connect\s+\*\*\*/);
 });
+
+scenario("a commit is not rolled back while its migration may still start", async (shop) => {
+  const files = (level: string, more = {}) =>
+    composeFile(
+      withLevel("migrate", level, { restart: "no", command: "sim exit 0", ...more }),
+      withLevel("web", level, level === "1" ? {} : crash),
+    );
+  await addSource(shop, files("1"));
+  await pushFailing(shop, files("2", { deploy: { resources: { reservations: { cpus: "1000" } } } }));
+  await shop.cluster.sleep(60_000);
+  expect(await shop.must("source show shop")).toContain("the one-shot step migrate may still run");
+});
+
+scenario("a failing service that completed in the earlier release is a one-shot step", async (shop) => {
+  const files = (code: number) =>
+    composeFile(withLevel("migrate", "1", { restart: "on-failure", command: `sim exit ${code}` }));
+  await addSource(shop, files(0));
+  await shop.cluster.sleep(5000);
+  expect(await pushFailing(shop, files(1))).toContain("the one-shot step migrate has run");
+});

@@ -174,3 +174,52 @@ scenario("a rollback to a release that keeps crashing does not report success", 
   await up(shop, composeFile(service("web")));
   expect((await shop.run("rollback shop --timeout 30s")).stderr).toContain("web is not ready");
 });
+
+scenario("a rollback does not run a service again that had completed", async (shop) => {
+  const files = (level: string) =>
+    composeFile(
+      withLevel("migrate", level, { restart: undefined, command: `sim print ${level} exit 0` }),
+      withLevel("web", level),
+    );
+  for (const level of ["one", "two"]) {
+    await up(shop, files(level));
+    await shop.cluster.sleep(5000);
+  }
+  expect(await shop.must("rollback shop")).toContain("migrate is not restored");
+  expect([await shop.levels(), await shop.must("logs deployment/migrate -n shop")]).toEqual([{ web: "one" }, "two\n"]);
+  await shop.must("rollback shop 1 --run-jobs");
+  expect(await shop.must("logs deployment/migrate -n shop")).toBe("one\n");
+});
+
+scenario("a rollback restores a server that a later release has made exit with 0", async (shop) => {
+  await up(shop, composeFile(withLevel("web", "1", { restart: undefined })));
+  await up(shop, composeFile(withLevel("web", "2", { restart: undefined, command: "sim exit 0" })));
+  await shop.must("rollback shop");
+  expect(await shop.levels()).toEqual({ web: "1" });
+});
+
+scenario("releases do not use up a quota of Secrets", async (shop) => {
+  await shop.must("create namespace shop");
+  await shop.must("create quota secrets -n shop --hard secrets=10");
+  for (const level of "123456") {
+    await up(shop, { ...composeFile(withLevel("web", "$LEVEL")), ".env": `LEVEL=${level}` }, " -n shop");
+    await shop.cluster.sleep(5000);
+  }
+  await shop.must("rollback shop");
+  expect(await shop.levels()).toEqual({ web: "5" });
+});
+
+scenario("a rollback names the pods that a restored ConfigMap does not restart", async (shop) => {
+  const deploy = (value: string, level: string) => {
+    const web = JSON.parse(deployment(level));
+    web.spec.template.spec.containers[0].envFrom = [{ configMapRef: { name: "web" } }];
+    const config = { ...JSON.parse(configMap("web")), data: { value } };
+    const files = { "web.yaml": JSON.stringify(web), "config.yaml": JSON.stringify(config) };
+    return shop.deploy(files, { name: "shop", namespace: "shop" });
+  };
+  await deploy("a", "1");
+  await deploy("b", "1");
+  await deploy("c", "2");
+  expect(await shop.must("rollback shop")).not.toContain("rollout restart");
+  expect(await shop.must("rollback shop")).toContain("wherry rollout restart deployment/web -n shop");
+});

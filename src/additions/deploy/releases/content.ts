@@ -6,7 +6,9 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import * as z from "zod/mini";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject, readAnyList } from "../../../client/rest/object.ts";
+import { resourceQuotaKind } from "../../../kinds/core/resource_quota.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
+import { integerValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { Mount } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
@@ -73,6 +75,7 @@ export async function writeContent(
   const existingSecret = await findObject(api, pathOf(id, number));
   if (existingSecret !== undefined && existingSecret.metadata?.labels?.[releaseLabel] === undefined)
     throw new Error(`the Secret ${name} exists and is used for something else`);
+  if (existingSecret === undefined) await ensureQuota(api, id, content);
   const body = {
     apiVersion: "v1",
     kind: "Secret",
@@ -88,6 +91,31 @@ export async function writeContent(
       : { method: "PUT", path: pathOf(id, number), body },
   );
   return isStored;
+}
+
+/**
+ * Keeps releases from using up a quota of Secrets, which would block every later deploy. Deletes the Secrets of the
+ * oldest releases until the next deploy could replace each of its Secrets and add one. Throws if that is not enough.
+ */
+async function ensureQuota(api: RestClient, id: DeploymentId, content: ReleaseContent | undefined): Promise<void> {
+  const quotas = await readAnyList(api, resourceQuotaKind, id.namespace, {}).catch(undefinedIfHidden);
+  const hardLimits = (quotas?.items ?? []).flatMap((quota) =>
+    ["secrets", "count/secrets"].flatMap((key) => fieldOf(quota, "spec", "hard", key) ?? []),
+  );
+  if (hardLimits.length === 0) return;
+  // Count the Secrets, because a quota's status lags behind deletions.
+  const { items } = await readAnyList(api, secretKind, id.namespace, {});
+  const reserved = (content?.objects.filter(({ kind }) => kind === "Secret").length ?? 0) + 1;
+  const excess =
+    items.length + 1 + reserved - Math.min(...hardLimits.map((limit) => integerValue(parseQuantity(String(limit)))));
+  if (excess <= 0) return;
+  const releaseSecrets = items.filter(({ metadata }) => metadata?.labels?.[releaseLabel] !== undefined);
+  const oldestFirst = (await readReleases(api, id))
+    .toReversed()
+    .flatMap(({ number }) => releaseSecrets.filter(({ metadata }) => metadata?.name === secretName(id, number)));
+  for (const { metadata: { name = "", uid } = {} } of oldestFirst.slice(0, excess))
+    await deleteObject(api, { kind: secretKind, namespace: id.namespace, name }, { uid });
+  if (excess > oldestFirst.length) throw new Error("the namespace's quota of Secrets is nearly used up");
 }
 
 /** Returns undefined if the content is missing or damaged. */

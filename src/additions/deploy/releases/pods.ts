@@ -9,12 +9,13 @@ import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
 import { refOf } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
-import { isOwnedBy } from "../plan/usage.ts";
+import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { LiveObjects } from "../record/live_objects.ts";
-import { containersOf, isKind, listAt } from "../record/workloads.ts";
-import { ReleaseImage } from "./release.ts";
+import { containersOf, isKind, listAt, projectOf } from "../record/workloads.ts";
+import { type Release, ReleaseImage } from "./release.ts";
 import { titleOfObject } from "./scope.ts";
 
 const workloadKinds = [deploymentKind, replicaSetKind, statefulSetKind, daemonSetKind, jobKind, cronJobKind, podKind];
@@ -83,4 +84,25 @@ export function withImageIds(images: readonly ReleaseImage[], objects: readonly 
     const observed = pod && { ...entry, id: imageIdOf(pod, entry.container), node: fieldOf(pod, "spec", "nodeName") };
     return ReleaseImage.safeParse(observed).data ?? entry;
   });
+}
+
+/**
+ * Lists the release's Compose services that have exited with 0, as a migration does. A service with a port is a server,
+ * even if it has exited.
+ */
+export function completedServices({ images }: Release, objects: readonly LiveObject[]): string[] {
+  return [...new Set(images.map(({ workload }) => workload))].filter((title) => {
+    const workload = findWorkload(objects, title);
+    if (workload === undefined || !isKind(workload, "Deployment") || projectOf(workload) === undefined) return false;
+    // Safe cast: the server has validated the pods.
+    const pods = currentPodsOf(objects, workload) as unknown as Parameters<typeof hasCompleted>[0][];
+    const hasPort = containersOf(workload.object).some(({ ports }) => ports?.length);
+    return !hasPort && pods.length > 0 && pods.every(hasCompleted);
+  });
+}
+
+/** Whether the workload runs to completion, so that restoring it from `release` would repeat its work. */
+export function isOneShotStep(workload: LiveObject, release: Release): boolean {
+  if (isKind(workload, "Pod")) return (podTemplateOf(workload.object)?.spec.restartPolicy ?? "Always") !== "Always";
+  return isKind(workload, "Job") || release.completed?.includes(titleOfObject(refOf(workload))) === true;
 }

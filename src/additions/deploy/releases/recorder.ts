@@ -13,7 +13,7 @@ import { undefinedIfHidden } from "../record/store.ts";
 import { logOf } from "../route/history.ts";
 import { deleteUnlistedContent, type ReleaseContent, writeContent } from "./content.ts";
 import { readReleases, updateReleases } from "./ledger.ts";
-import { listWorkloads, withImageIds } from "./pods.ts";
+import { completedServices, listWorkloads, withImageIds } from "./pods.ts";
 import type { Release } from "./release.ts";
 import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
 
@@ -107,10 +107,15 @@ export class ReleaseRecorder {
       images: [...snapshot.images],
       changes: changeSummary(id.namespace, preview.changes),
     };
+    // The previous release's deploy may have finished before its containers started or exited.
+    const withPodStates = (release: Release): Release => ({
+      ...release,
+      images: withImageIds(release.images, observed.objects),
+      completed: completedServices(release, observed.objects),
+    });
     const releases = await updateReleases(api, id, ([newest, ...older]) => [
       { number: (newest?.number ?? 0) + 1, ...entry },
-      // Fill in the previous release's image IDs, because its deploy may have finished before its containers started.
-      ...(newest ? [{ ...newest, images: withImageIds(newest.images, observed.objects) }] : []),
+      ...(newest ? [withPodStates(newest)] : []),
       ...older,
     ]);
     if (releases?.[0] !== undefined) this.#currentRelease = { id, number: releases[0].number, snapshot };

@@ -8,9 +8,9 @@ import { userManager } from "../change_author.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { type InspectImage, inspectThroughApi } from "../execute/pinned_images.ts";
 import { missingRight } from "../failure_text.ts";
-import { type Manifest, refOf } from "../manifest.ts";
+import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import type { LiveObject, PlanOptions } from "../plan/plan.ts";
-import { belongsToAny } from "../plan/usage.ts";
+import { belongsToAny, podTemplateOf, uses } from "../plan/usage.ts";
 import type { Preview } from "../preview.ts";
 import type { DeploymentId, Owner } from "../record/record.ts";
 import { findIn, isKind, isTopWorkload } from "../record/workloads.ts";
@@ -19,7 +19,7 @@ import { saveFiles } from "../route/saved_files.ts";
 import { type ReleaseContent, readContent } from "./content.ts";
 import { withReleaseImages } from "./images.ts";
 import { readReleases } from "./ledger.ts";
-import { listWorkloads } from "./pods.ts";
+import { isOneShotStep, listWorkloads } from "./pods.ts";
 import { currentUser, type ReleaseOrigin } from "./recorder.ts";
 import { previousRelease, type Release } from "./release.ts";
 import { isInScope, titleOfObject } from "./scope.ts";
@@ -31,7 +31,7 @@ export interface RollbackRequest {
   readonly owner: Owner;
   /** The release to restore (default: see `previousRelease`). */
   readonly number?: number | undefined;
-  /** Whether to also restore the Jobs. A Job that differs from the live one then runs again. */
+  /** Whether to also restore the one-shot steps, such as Jobs. A step that differs from the live one runs again. */
   readonly runsJobs?: boolean | undefined;
   /** Whether to use the images that the tags point to now, instead of the images that the release ran. */
   readonly usesTags?: boolean | undefined;
@@ -66,7 +66,7 @@ export async function prepareRollback(
   const storedBundle = await resolveBundle(api, read, namespace);
   const live = await listWorkloads(api, namespace);
   await live.list([{ kind: persistentVolumeClaimKind, namespace }]);
-  const skippedJobs = request.runsJobs ? [] : storedBundle.manifests.filter((one) => isKind(one, "Job"));
+  const skippedJobs = request.runsJobs ? [] : storedBundle.manifests.filter((one) => isOneShotStep(one, release));
   const notes = skippedNotes(skippedJobs, content);
   const manifests: Manifest[] = [];
   for (const manifest of storedBundle.manifests) {
@@ -82,7 +82,9 @@ export async function prepareRollback(
   const others = storedBundle.manifests.filter((one) => isTopWorkload(one) && !skippedJobs.includes(one));
   const restoredWorkloads = others.map(({ object }) => object);
   const shouldRestore = ({ object }: Manifest) =>
-    object.kind === "Job" ? jobs.length === 0 : belongsToAny(object, restoredWorkloads) || !belongsToAny(object, jobs);
+    podTemplateOf(object) !== undefined
+      ? !jobs.some(({ kind, metadata }) => kind === object.kind && metadata?.name === object.metadata?.name)
+      : belongsToAny(object, restoredWorkloads) || !belongsToAny(object, jobs);
   const bundle = {
     ...storedBundle,
     manifests,
@@ -118,7 +120,27 @@ export async function applyRollback(
     release: { ...origin, user, commit, restores, request, omitted },
   });
   await deleteStuckPods(context, bundle.manifests);
+  for (const text of restartNotes(bundle, result.preview)) await context.report({ type: "note", text });
   return result;
+}
+
+/**
+ * Names the workloads whose pods keep newer values. As in Kubernetes, a changed ConfigMap or Secret in manifests does
+ * not restart pods.
+ */
+function restartNotes({ manifests, project, namespace }: Bundle, { changes }: Preview): string[] {
+  if (project !== undefined) return [];
+  const changeOf = (manifest: Manifest) => changes.find(({ object }) => keyOf(object) === keyOf(refOf(manifest)));
+  const restored = manifests.filter((one) => isKind(one, "ConfigMap", "Secret") && changeOf(one)?.action === "change");
+  const keepsPods = (workload: Manifest) =>
+    changeOf(workload)?.fields.some(({ path }) => path.startsWith("spec.template")) === false;
+  return manifests
+    .filter((one) => isKind(one, "Deployment", "StatefulSet", "DaemonSet") && keepsPods(one))
+    .filter((workload) => restored.some(({ object }) => uses(workload.object, object)))
+    .map(
+      ({ kind, name }) =>
+        `${name} may still use newer values, because a restored ConfigMap or Secret does not restart pods. To restart them, run: wherry rollout restart ${kind.kind.toLowerCase()}/${name} -n ${namespace}`,
+    );
 }
 
 function chooseRelease(releases: readonly Release[], { id, number }: RollbackRequest): Release {
@@ -155,7 +177,9 @@ async function readRestorable({ api }: DeployContext, id: DeploymentId, release:
 function skippedNotes(jobs: readonly Manifest[], { omitted }: ReleaseContent): string[] {
   const titles = omitted.slice(0, 10).map(({ title }) => title);
   return [
-    ...jobs.map(({ name }) => `the Job ${name} is not restored, because it would run again. To run it, add --run-jobs`),
+    ...jobs.map(
+      ({ name }) => `the one-shot step ${name} is not restored, because it would run again. To run it, add --run-jobs`,
+    ),
     ...(titles.length === 0
       ? []
       : [`these objects stay as they are, because a release holds only what editors may write: ${titles.join(", ")}`]),

@@ -116,11 +116,11 @@ async function noteOrphans({ report }: DeployContext, { changes, kept }: Preview
 /** Throws, and marks the new release as failed, if a workload is not ready in time. */
 async function awaitPods(
   context: DeployContext,
-  { id, bundle }: Rollback,
+  { id, bundle, options }: Rollback,
   number: number | undefined,
   timeoutMs: number,
 ) {
-  const [unready] = await unreadyWorkloads(context, bundle.manifests, timeoutMs);
+  const [unready] = await unreadyWorkloads(context, bundle.manifests.filter(options.only), timeoutMs);
   if (unready === undefined) return;
   if (number !== undefined) await updateRelease(context.api, id, number, { outcome: "failed" });
   throw new Error(
