@@ -3,7 +3,7 @@
  * See DESIGN.md. The functions here are pure.
  */
 import type { Job } from "../../kinds/batch/job.ts";
-import { podSummary } from "../../kinds/core/pod/columns.ts";
+import { podSummary } from "../../kinds/core/pod/summary.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { servesUnready } from "../../kinds/core/service/annotations.ts";
 import type { Observed } from "../../kinds/kind.ts";

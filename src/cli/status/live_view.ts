@@ -4,7 +4,7 @@ import { anyObject, readList } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
-import { podSummary } from "../../kinds/core/pod/columns.ts";
+import { podSummary } from "../../kinds/core/pod/summary.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { ageOf } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";

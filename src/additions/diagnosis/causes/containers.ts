@@ -1,4 +1,4 @@
-import { podSummary } from "../../../kinds/core/pod/columns.ts";
+import { podSummary } from "../../../kinds/core/pod/summary.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { integerValue, milliValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";

@@ -2,7 +2,7 @@ import type { DaemonSet } from "../../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../../kinds/apps/deployment.ts";
 import type { StatefulSet } from "../../../kinds/apps/stateful_set.ts";
 import type { Job } from "../../../kinds/batch/job.ts";
-import { podSummary } from "../../../kinds/core/pod/columns.ts";
+import { podSummary } from "../../../kinds/core/pod/summary.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";

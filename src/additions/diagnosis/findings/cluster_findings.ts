@@ -3,7 +3,7 @@ import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
-import { podSummary } from "../../../kinds/core/pod/columns.ts";
+import { podSummary } from "../../../kinds/core/pod/summary.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { podKind } from "../pod.ts";
-import type { PodView } from "./columns.ts";
-import { podSummary } from "./columns.ts";
 import type { ContainerStatus, PodStatus } from "./status.ts";
+import type { PodView } from "./summary.ts";
+import { podSummary } from "./summary.ts";
 
 const now = Date.parse("2026-11-23T22:00:00Z");
 const ago = (seconds: number) => new Date(now - seconds * 1000).toISOString().replace(".000", "");

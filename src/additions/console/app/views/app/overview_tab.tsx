@@ -1,4 +1,4 @@
-import { podSummary } from "../../../../../kinds/core/pod/columns.ts";
+import { podSummary } from "../../../../../kinds/core/pod/summary.ts";
 import { formatBytes } from "../../../../../lib/byte_size.ts";
 import { Age, Card, Stat } from "../../components.tsx";
 import { cpuPercentText } from "../../model/metrics/usage.ts";
