@@ -12,6 +12,7 @@ import type { Preview, PreviewOptions } from "./preview.ts";
 import { observeRemoval } from "./record/observe.ts";
 import type { DeploymentId, RecordedMount } from "./record/record.ts";
 import { deleteReleases } from "./releases/content.ts";
+import { recordPodStates } from "./releases/recorder.ts";
 import { savedFilesLabel } from "./route/protocol.ts";
 
 export type RemovalOptions = Pick<PreviewOptions, "digest" | "graceSeconds">;
@@ -31,6 +32,8 @@ export async function applyRemoval(
   return withLock(context, name === undefined ? undefined : { namespace, name }, async (lockedContext) => {
     const checkedPlan = requireApproved(await checkRemoval(lockedContext, request, options), options.digest);
     for (const text of checkedPlan.preview.notes) await context.report({ type: "note", text });
+    if (name !== undefined && checkedPlan.plan.record !== undefined)
+      await recordPodStates(lockedContext, checkedPlan.plan.record.id);
     const record = await execute(lockedContext, checkedPlan, options);
     const isFullyRemoved = request.forgets && !request.workloads && record === undefined && errors.length === 0;
     if (name !== undefined && isFullyRemoved && !mayHaveData(checkedPlan))

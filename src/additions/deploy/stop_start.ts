@@ -12,6 +12,7 @@ import { hazardText } from "./plan/hazard.ts";
 import type { LiveObject } from "./plan/plan.ts";
 import { planRunState, type RunPlan, type RunRequest, type RunStep } from "./plan/run_state.ts";
 import { observeRunState } from "./record/observe.ts";
+import { recordPodStates } from "./releases/recorder.ts";
 import type { ProjectRequest, StartRequest } from "./route/protocol.ts";
 
 export interface RunOptions {
@@ -53,6 +54,7 @@ export function changeRunState(
   const work = async (context: DeployContext) => {
     const { groups, awaited, notes } = await checkRunState(context.api, request);
     for (const text of notes) await context.report({ type: "note", text });
+    if (isStop) await recordPodStates(context, { type: "compose", name, namespace });
     const workloadsToStart = groups.flat().flatMap(({ type, target }) => (type === "start" ? [target] : []));
     const images = (await imagesFor?.(workloadsToStart)) ?? new Map<string, string>();
     const run = async (step: RunStep) => {

@@ -51,8 +51,9 @@ export async function nextTrial(
     return { startedAt, fallback, migration, workloads: watchedWorkloads(trial.workloads, changes) };
   }
   const workloads = watchedWorkloads([], changes);
-  // Do not fall back past a failed release, because it is unknown whether that release has migrated data.
-  const fallback = releases[0]?.outcome === "deployed" ? releases[0] : undefined;
+  // Do not fall back past a failed release or an unrecorded apply, because either may have migrated data.
+  const isRecorded = applied === undefined || applied.hasRelease === true;
+  const fallback = isRecorded && releases[0]?.outcome === "deployed" ? releases[0] : undefined;
   if (workloads.length === 0) return undefined;
   // A tag can have moved since that release. Check now, because the commit replaces these pods.
   const migration = fallback && newImageOnVolume(workloads, fallback, (await listEvidence(attempt, id)).objects);

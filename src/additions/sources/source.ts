@@ -216,7 +216,16 @@ export const SourceStatus = z.object({
    */
   unfinished: z.object({ commitId: z.string(), revision: z.string(), stops: z.array(z.string()) }).optional(),
   /** The last apply. If it failed, it is not repeated until the commit or the revision changes. */
-  applied: z.object({ commit: Commit, revision: z.string(), at: z.string(), error: Failure.optional() }).optional(),
+  applied: z
+    .object({
+      commit: Commit,
+      revision: z.string(),
+      at: z.string(),
+      error: Failure.optional(),
+      /** Whether the releases include this apply. They do not if an earlier version of Wherry has made it. */
+      hasRelease: z.boolean().optional(),
+    })
+    .optional(),
   error: Failure.optional(),
   /** The last applies, newest first. */
   history: z

@@ -294,7 +294,14 @@ export class SourceSync {
       awaitedJobs: expiringJobs(bundle, changes, result.record?.objects ?? [], this.#status.awaitedJobs),
       removed: driftOf(name, bundle, changes, []).removed,
       notes: [...loaded.notes, ...notes].slice(0, 50).map((note) => withoutSecrets(note, definition).slice(0, 1000)),
-      applied: { commit, revision, at, error: result.isOk ? undefined : failureOf(failure, definition, commit) },
+      applied: {
+        commit,
+        revision,
+        at,
+        error: result.isOk ? undefined : failureOf(failure, definition, commit),
+        // An apply that changes nothing is not a release, so the previous apply decides.
+        hasRelease: result.release !== undefined || before === undefined || before.hasRelease,
+      },
       history: [{ commit, at, isOk: result.isOk, release: result.release }, ...history].slice(0, historyLength),
     });
     log.info("applied a commit", { source: name, commit: commit.id, user: definition.user.name });

@@ -42,7 +42,10 @@ export function openSources(
   let serverClientAs: ClientAs | undefined;
   const releaseRecords = async (sourceName: string) => {
     const store = await import("../../additions/deploy/record/store.ts");
-    if (serverClientAs !== undefined) await store.releaseRecords(serverClientAs(identity), sourceName);
+    const { deleteSourceReleases } = await import("../../additions/deploy/releases/content.ts");
+    if (serverClientAs === undefined) return;
+    await deleteSourceReleases(serverClientAs(identity), sourceName);
+    await store.releaseRecords(serverClientAs(identity), sourceName);
   };
   let sharedContext: Promise<Omit<SourceContext, "clientAs">> | undefined;
   const context = () => {

@@ -2,6 +2,7 @@
 
 import { expect } from "bun:test";
 import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
+import { secretOfSource } from "../../additions/wherry_api/deploy/source_secret.ts";
 import { imageName } from "../workloads/deploys/project.ts";
 import { composeFile, image, type Shop, scenario, service } from "./shop.test_support.ts";
 
@@ -171,3 +172,28 @@ scenario("a failing service that completed in the earlier release is a one-shot 
   await shop.cluster.sleep(5000);
   expect(await pushFailing(shop, files(1))).toContain("the one-shot step migrate has run");
 });
+
+for (const isRecorded of [true, false])
+  scenario(
+    `a rollback needs a release of the previous commit, which ${isRecorded ? "exists" : "is missing"}`,
+    async (shop, cluster) => {
+      await addSource(shop, composeFile(withLevel("web", "1")));
+      if (!isRecorded) {
+        // An earlier version of Wherry stores an apply with only these fields, and can leave the releases as they are.
+        const { status } = await shop.source("shop");
+        const { commit, revision, at } = status.applied ?? {};
+        const data = {
+          status: btoa(JSON.stringify({ ...status, trial: undefined, applied: { commit, revision, at } })),
+        };
+        const { namespace, name } = secretOfSource("shop");
+        await shop.must(`patch secret ${name} -n ${namespace} -p ${JSON.stringify({ data })}`);
+        await cluster.restartServer();
+      }
+      // A commit that changes no object is not a release.
+      await cluster.push("shop", { ...composeFile(withLevel("web", "1")), "README.md": "Shop" });
+      await shop.must("source sync shop");
+      expect(await pushFailing(shop, composeFile(withLevel("web", "2", crash)))).toContain(
+        isRecorded ? "rolled back to release 1" : "no earlier release is known to work",
+      );
+    },
+  );

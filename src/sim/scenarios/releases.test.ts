@@ -223,3 +223,33 @@ scenario("a rollback names the pods that a restored ConfigMap does not restart",
   expect(await shop.must("rollback shop")).not.toContain("rollout restart");
   expect(await shop.must("rollback shop")).toContain("wherry rollout restart deployment/web -n shop");
 });
+
+for (const command of ["down", "stop"])
+  scenario(`a rollback does not run a service again that had completed before compose ${command}`, async (shop) => {
+    const files = (level: string) =>
+      composeFile(
+        withLevel("migrate", level, { restart: undefined, command: `sim print ${level} exit 0` }),
+        withLevel("web", level, { volumes: ["./data:/data"] }),
+      );
+    await up(shop, files("one"));
+    await shop.cluster.sleep(5000);
+    await shop.must(`compose ${command}`);
+    await up(shop, files("two"));
+    await shop.cluster.sleep(5000);
+    expect(await shop.must("rollback shop")).toContain("migrate is not restored");
+    expect(await shop.must("logs deployment/migrate -n shop")).toBe("two\n");
+  });
+
+scenario("removing a source of manifests deletes their releases", async (shop, cluster) => {
+  await shop.must(`source add ${await cluster.push("shop", { "a.yaml": deployment("1") })} -n shop`);
+  await shop.must("source remove shop");
+  expect(await shop.must("get secrets -n shop -o name")).not.toContain("release");
+  expect(await shop.levels()).toEqual({ web: "1" });
+});
+
+scenario("the releases' Secrets are deleted with the record", async (shop) => {
+  await up(shop, composeFile(withLevel("web", "1")));
+  await shop.must("delete configmap wherry-project.shop -n shop");
+  await shop.cluster.sleep(5000);
+  expect(await shop.must("get secrets -n shop -o name")).not.toContain("release");
+});

@@ -15,7 +15,7 @@ import { objectName } from "../../compose/names.ts";
 import { deleteObject } from "../objects.ts";
 import { limits } from "../read/input.ts";
 import type { DeploymentId } from "../record/record.ts";
-import { recordName, undefinedIfHidden } from "../record/store.ts";
+import { listRecords, recordName, recordPath, undefinedIfHidden } from "../record/store.ts";
 import { readReleases, updateReleases } from "./ledger.ts";
 
 /** The label on a release's Secret. Its value is the deployment's name. */
@@ -76,10 +76,14 @@ export async function writeContent(
   if (existingSecret !== undefined && existingSecret.metadata?.labels?.[releaseLabel] === undefined)
     throw new Error(`the Secret ${name} exists and is used for something else`);
   if (existingSecret === undefined) await ensureQuota(api, id, content);
+  // With the record as its owner, the Secret is also deleted if an earlier version of Wherry deletes the record.
+  const uid = (await findObject(api, recordPath(id)))?.metadata?.uid;
+  if (uid === undefined) throw new Error("the app was removed in the meantime");
+  const ownerReferences = [{ apiVersion: "v1", kind: "ConfigMap", name: recordName(id), uid }];
   const body = {
     apiVersion: "v1",
     kind: "Secret",
-    metadata: existingSecret?.metadata ?? { name, labels: { [releaseLabel]: objectName(id.name) } },
+    metadata: { name, labels: { [releaseLabel]: objectName(id.name) }, ...existingSecret?.metadata, ownerReferences },
     data: {
       [logKey]: Buffer.from(log).toString("base64"),
       ...(isStored ? { [contentKey]: compressed.toString("base64") } : {}),
@@ -149,4 +153,13 @@ export async function deleteUnlistedContent(api: RestClient, id: DeploymentId): 
 export async function deleteReleases(api: RestClient, id: DeploymentId): Promise<void> {
   await updateReleases(api, id, () => []).catch(undefinedIfHidden);
   await deleteUnlistedContent(api, id).catch(undefinedIfHidden);
+}
+
+/**
+ * Deletes the releases of the manifests that a Git source stops deploying. No later command would delete them, because
+ * plain manifests are deleted one object at a time.
+ */
+export async function deleteSourceReleases(api: RestClient, source: string): Promise<void> {
+  for (const { id, owner } of await listRecords(api))
+    if (id.type === "manifests" && owner.type === "source" && owner.name === source) await deleteReleases(api, id);
 }

@@ -88,18 +88,26 @@ export function withImageIds(images: readonly ReleaseImage[], objects: readonly 
 
 /**
  * Lists the release's Compose services that have exited with 0, as a migration does. A service with a port is a server,
- * even if it has exited.
+ * even if it has exited. A service without pods keeps its recorded state.
  */
-export function completedServices({ images }: Release, objects: readonly LiveObject[]): string[] {
+function completedServices({ images, completed = [] }: Release, objects: readonly LiveObject[]): string[] {
   return [...new Set(images.map(({ workload }) => workload))].filter((title) => {
     const workload = findWorkload(objects, title);
-    if (workload === undefined || !isKind(workload, "Deployment") || projectOf(workload) === undefined) return false;
+    if (workload === undefined || currentPodsOf(objects, workload).length === 0) return completed.includes(title);
+    if (!isKind(workload, "Deployment") || projectOf(workload) === undefined) return false;
     // Safe cast: the server has validated the pods.
     const pods = currentPodsOf(objects, workload) as unknown as Parameters<typeof hasCompleted>[0][];
     const hasPort = containersOf(workload.object).some(({ ports }) => ports?.length);
-    return !hasPort && pods.length > 0 && pods.every(hasCompleted);
+    return !hasPort && pods.every(hasCompleted);
   });
 }
+
+/** Adds what only the pods show, because a deploy can finish before its containers start or exit. */
+export const withPodStates = (release: Release, objects: readonly LiveObject[]): Release => ({
+  ...release,
+  images: withImageIds(release.images, objects),
+  completed: completedServices(release, objects),
+});
 
 /** Whether the workload runs to completion, so that restoring it from `release` would repeat its work. */
 export function isOneShotStep(workload: LiveObject, release: Release): boolean {

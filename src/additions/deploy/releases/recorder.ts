@@ -2,6 +2,7 @@
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
+import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { Bundle } from "../bundle.ts";
 import type { DeployContext, DeployEvent } from "../context.ts";
@@ -13,7 +14,7 @@ import { undefinedIfHidden } from "../record/store.ts";
 import { logOf } from "../route/history.ts";
 import { deleteUnlistedContent, type ReleaseContent, writeContent } from "./content.ts";
 import { readReleases, updateReleases } from "./ledger.ts";
-import { completedServices, listWorkloads, withImageIds } from "./pods.ts";
+import { listWorkloads, withImageIds, withPodStates } from "./pods.ts";
 import type { Release } from "./release.ts";
 import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
 
@@ -107,15 +108,9 @@ export class ReleaseRecorder {
       images: [...snapshot.images],
       changes: changeSummary(id.namespace, preview.changes),
     };
-    // The previous release's deploy may have finished before its containers started or exited.
-    const withPodStates = (release: Release): Release => ({
-      ...release,
-      images: withImageIds(release.images, observed.objects),
-      completed: completedServices(release, observed.objects),
-    });
     const releases = await updateReleases(api, id, ([newest, ...older]) => [
       { number: (newest?.number ?? 0) + 1, ...entry },
-      ...(newest ? [withPodStates(newest)] : []),
+      ...(newest ? [withPodStates(newest, observed.objects)] : []),
       ...older,
     ]);
     if (releases?.[0] !== undefined) this.#currentRelease = { id, number: releases[0].number, snapshot };
@@ -129,6 +124,21 @@ export class ReleaseRecorder {
       const text = `you cannot roll back to this deploy later, because it was not saved: ${missingRight(error) ?? describeError(error)}`;
       await this.#context.report({ type: "note", text });
     }
+  }
+}
+
+/** Updates the newest release from its pods. Call this before the pods are stopped or removed. */
+export async function recordPodStates({ api, report, signal }: DeployContext, id: DeploymentId): Promise<void> {
+  try {
+    if ((await readReleases(api, id)).length === 0) return;
+    const { objects } = await listWorkloads(api, id.namespace);
+    await updateReleases(api, id, (releases) =>
+      releases.map((one, index) => (index === 0 ? withPodStates(one, objects) : one)),
+    );
+  } catch (error) {
+    signal?.throwIfAborted();
+    if (!isForbidden(error))
+      await report({ type: "note", text: `the newest release was not updated: ${describeError(error)}` });
   }
 }
 

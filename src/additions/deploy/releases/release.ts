@@ -30,7 +30,7 @@ export const Release = z.object({
   restores: z.optional(z.int()),
   outcome: z.enum(["unfinished", "deployed", "failed"]),
   images: z.array(ReleaseImage),
-  /** The Compose services that are not Jobs, but had exited with 0 when the next deploy started. */
+  /** The Compose services that are not Jobs, but had exited with 0 before they were replaced, stopped or removed. */
   completed: z.optional(z.array(text(300))),
   /** The changed objects, with the names of their changed fields. */
   changes: z.array(z.object({ object: text(300), action: text(20), fields: z.array(text(200)) })),
