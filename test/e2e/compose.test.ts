@@ -120,8 +120,11 @@ test('delete prompts about volumes, keeps the data after "no", and deletes it af
   const deleteCommand = "wherry delete -n shop -f compose.yaml";
   const { stdout } = await operator.runOnTerminal(deleteCommand, "no\n", inProject("shop"));
   expect(stdout).toContain("Also delete the volumes and all their data (data)? (yes/no)");
-  // The project's ConfigMap remains, because it records which project owns the claim.
-  await operator.until(listRemaining("shop"), /^configmap\/wherry-project\.shop\npersistentvolumeclaim\/data\n$/);
+  // The project's ConfigMap remains, because it records which project owns the claim. Its releases remain with it.
+  await operator.until(
+    listRemaining("shop"),
+    /^configmap\/wherry-project\.shop\n(secret\/wherry-project\.shop\.release-\d+\n)+persistentvolumeclaim\/data\n$/,
+  );
   await operator.run(applyCommands.shop, inProject("shop"));
   await operator.until(page(8082, "cgi-bin/goods"), "oar\nsail\n");
   expect(await operator.runOnTerminal(deleteCommand, "yes\n", inProject("shop"))).toMatchObject({ code: 0 });
