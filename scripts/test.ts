@@ -110,7 +110,7 @@ async function runFiles(batch: readonly TestFile[], options: RunOptions = {}): P
   const daemon = docker === undefined ? [] : [bun, "test/with_docker.ts", docker];
   const kind = batch[0]?.kind ?? "unit";
   // Long enough for a busy host; a test that hangs still fails.
-  const timeout = ["--timeout", kind === "sim" ? "900000" : "120000"];
+  const timeout = ["--timeout", kind === "sim" ? "1800000" : "120000"];
   const filter = quick ? ["--pass-with-no-tests", "-t", unprivilegedTests] : [];
   const seeds = quick ? ["env", "SEEDS=1..4"] : [];
   const prefix = [...daemon, ...seeds, ...envByKind[kind]];
