@@ -155,6 +155,17 @@ test("the image file system is monitored for disk pressure, with a warning if it
   await node.until(() => nodeCondition("DiskPressure")?.status === "True", "the condition");
 });
 
+test("evicts a pod if stopping an image build hangs", async () => {
+  await startNode(["web", "10Mi"]);
+  node.reclaimBuilds = () => new Promise(() => {});
+  setFreeMemory(50);
+  await node.clock.advance(30_000);
+  expect(node.isReady("web")).toBe(true);
+  await node.clock.advance(120_000);
+  expect(nodeCondition("MemoryPressure")?.status).toBe("True");
+  expect(node.isReady("web")).toBe(false);
+});
+
 test("stops an image build instead of evicting a pod, and reports no pressure", async () => {
   await startNode(["web", "10Mi"]);
   const reclaimed: string[] = [];

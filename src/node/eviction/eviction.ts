@@ -26,6 +26,9 @@ import type { EvictionSettings } from "./settings.ts";
 import { hasStorageLimit, storageLimitViolation } from "./storage_limits.ts";
 import { amountOf, type Observations, type Threshold } from "./thresholds.ts";
 
+/** How long to wait for image builds to free their resources. After that, pods are evicted as usual. */
+const buildReclaimTimeoutMs = 60_000;
+
 export interface EvictionOptions {
   readonly settings: EvictionSettings;
   /** The memory that is reserved for the system and unavailable to pods. */
@@ -107,8 +110,8 @@ export class Eviction {
   }
 
   /**
-   * Measures the node. If a threshold is met, first frees what image builds use, so that a build never causes a
-   * pressure condition or an eviction.
+   * Measures the node. If a threshold is met, first frees what image builds use, so that a build causes no
+   * pressure condition or eviction unless its removal times out.
    */
   async #observeAfterReclaimingBuilds(): Promise<Observations> {
     const { settings, clock, reclaimBuilds, log } = this.#options;
@@ -119,11 +122,19 @@ export class Eviction {
       const signal = assess(thresholds, observations, this.#state, clock.monotonicMs(), transitionMs).starved?.threshold
         .signal;
       if (signal === undefined || signal === "pid.available") break;
-      const hasFreed = await reclaimBuilds(signal === "memory.available" ? "memory" : "disk").catch((error: unknown) =>
+      const reclaiming = reclaimBuilds(signal === "memory.available" ? "memory" : "disk").catch((error: unknown) =>
         log.warn("cannot free the resources of image builds", { error: describeError(error) }),
       );
-      if (!hasFreed) break;
+      const cancelTimeout = new AbortController();
+      const timeout = sleep(clock, buildReclaimTimeoutMs, cancelTimeout.signal).then(() => "timed out" as const);
+      const outcome = await Promise.race([reclaiming, timeout]);
+      cancelTimeout.abort();
+      if (!outcome) break;
       observations = await this.#observe();
+      if (outcome === "timed out") {
+        log.warn("image builds did not free their resources in time", { timeoutMs: buildReclaimTimeoutMs });
+        break;
+      }
     }
     return observations;
   }
