@@ -28,6 +28,7 @@ const stringWithoutNul = (maxLength: number) =>
     .max(maxLength)
     .regex(/^[^\0]*$/, "must not contain a NUL character");
 const identifier = z.string().regex(/^\w[\w.-]{0,127}$/, "must consist of letters, digits, '_', '.' and '-'");
+const labelName = z.string().regex(/^[^=\0]{1,512}$/, "must have 1 to 512 characters, and no '='");
 const imageReference = z.string().regex(/^\w[\w.:/@-]{0,510}$/, "must be an image name");
 
 export const BuildSpec = z.strictObject({
@@ -42,6 +43,11 @@ export const BuildSpec = z.strictObject({
   dockerfile: z.string().max(256 * 1024),
   args: z.record(identifier, stringWithoutNul(32 * 1024)).default({}),
   target: identifier.optional(),
+  labels: z.record(labelName, stringWithoutNul(32 * 1024)).optional(),
+  /** Runs every step, even if its result is cached. */
+  noCache: z.boolean().optional(),
+  /** Resolves every base image in its registry, even if the node or the cache has it. */
+  pull: z.boolean().optional(),
   /** The values for `RUN --mount=type=secret` in base64, by ID. */
   secrets: z
     .record(identifier, z.base64())

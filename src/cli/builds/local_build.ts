@@ -12,6 +12,10 @@ export interface BuildFlags {
   readonly file?: string | undefined;
   readonly buildArg?: readonly string[] | undefined;
   readonly target?: string | undefined;
+  readonly label?: readonly string[] | undefined;
+  /** False for `--no-cache`. */
+  readonly cache?: boolean | undefined;
+  readonly pull?: boolean | undefined;
   readonly secret?: readonly string[] | undefined;
   readonly buildContext?: readonly string[] | undefined;
 }
@@ -37,6 +41,9 @@ export async function readLocalBuild(cli: Cli, contextPath: string, flags: Build
         .filter(([, value]) => value !== undefined),
     ),
     target: flags.target,
+    labels: flags.label && Object.fromEntries(flags.label.map(splitPair).map(([name, value = ""]) => [name, value])),
+    noCache: flags.cache === false ? true : undefined,
+    pull: flags.pull,
     secrets: Object.fromEntries(await Promise.all((flags.secret ?? []).map((text) => readSecret(cli, text)))),
     contexts: additionalContexts.map(({ name, image }) => ({ name, image })),
   });

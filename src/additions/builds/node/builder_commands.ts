@@ -102,7 +102,7 @@ export function inputsArchive({ dockerfile, secrets }: BuildSpec): Uint8Array[] 
   ];
 }
 
-export function buildCommand({ args, target, secrets, contexts }: BuildSpec): string[] {
+export function buildCommand({ args, target, labels = {}, noCache, pull, secrets, contexts }: BuildSpec): string[] {
   const sourceOf = (image: string | undefined, index: number) =>
     image === undefined ? `${contextsRoot}/${contextDirectory(index)}` : `docker-image://${image}`;
   return [
@@ -116,6 +116,9 @@ export function buildCommand({ args, target, secrets, contexts }: BuildSpec): st
     ],
     ...Object.entries(args).map(([name, value]) => `--build-arg=${name}=${value}`),
     ...(target === undefined ? [] : [`--target=${target}`]),
+    ...Object.entries(labels).map(([name, value]) => `--label=${name}=${value}`),
+    ...(noCache ? ["--no-cache"] : []),
+    ...(pull ? ["--pull"] : []),
     ...Object.keys(secrets).map((id) => `--secret=id=${id},src=${inputsRoot}/secrets/${id}`),
     ...contexts.map(({ name, image }, index) => `--build-context=${name}=${sourceOf(image, index)}`),
     `${contextsRoot}/${contextDirectory()}`,

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { defaultEvictionSettings } from "../../../node/eviction/settings.ts";
 import { BuildSpec } from "../protocol.ts";
 import { mentionedImages } from "./base_images.ts";
-import { firewallRules } from "./builder_commands.ts";
+import { buildCommand, firewallRules } from "./builder_commands.ts";
 import { cachesToDelete } from "./cache.ts";
 import { memoryLimitOf, type NodeResources, outOfMemoryError, shortageOf } from "./resources.ts";
 
@@ -57,4 +57,16 @@ test("copies the images that a build mentions, except for other namespaces' buil
 test("the firewall rules always deny link-local addresses and IPv6", () => {
   expect(firewallRules([])).toContain("elements = { 169.254.0.0/16 }");
   expect(firewallRules([])).toContain("meta nfproto ipv6 reject");
+});
+
+test("passes labels, noCache and pull to buildx only if they are set", () => {
+  const commandWith = (options: object) => buildCommand(BuildSpec.parse({ name: "web", dockerfile: "", ...options }));
+  const plain = commandWith({ noCache: false, pull: false });
+  const full = commandWith({ labels: { "example.com/team": "a=b, c" }, noCache: true, pull: true });
+  expect(full.filter((flag) => !plain.includes(flag))).toEqual([
+    "--label=example.com/team=a=b, c",
+    "--no-cache",
+    "--pull",
+  ]);
+  expect(() => commandWith({ labels: { "a=b": "c" } })).toThrow("no '='");
 });

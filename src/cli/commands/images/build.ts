@@ -14,6 +14,9 @@ export function define(cli: Cli) {
     .option("-f, --file <path>", "Path of the Dockerfile (default: DIR/Dockerfile)")
     .option("--build-arg <name=value>", "Value for an ARG; may be repeated", collect)
     .option("--target <stage>", "Stage to build (default: the last one)")
+    .option("--label <name=value>", "Label for the image; may be repeated", collect)
+    .option("--no-cache", "Run every step, even if its result is cached")
+    .option("--pull", "Pull the base images from their registries, even if the node has them")
     .option("--secret <spec>", "Build secret as id=NAME,src=FILE or id=NAME,env=VARIABLE; may be repeated", collect)
     .option(
       "--build-context <name=source>",
