@@ -46,6 +46,8 @@ export class Poller {
     for (const source of sources) {
       const existingLoop = this.#loops.get(source.uid);
       if (existingLoop !== undefined && this.#isSame(existingLoop.source, source)) {
+        if ((source.webhook?.pushCount ?? 0) > (existingLoop.source.webhook?.pushCount ?? 0))
+          existingLoop.sync.pushes.fire();
         existingLoop.source = source;
         continue;
       }
@@ -113,6 +115,7 @@ export class Poller {
       // Give each iteration its own signal. Aborting it afterwards frees the signals that the iteration's requests
       // derived from it.
       const poll = abortedWith(signal);
+      const seenPushes = sync.pushes.count;
       const isDue = nextPollMs <= clock.monotonicMs();
       const error = await sync[isDue ? "poll" : "follow"](source, poll.signal).then(() => "", describeError);
       poll.abort();
@@ -124,9 +127,9 @@ export class Poller {
       progressChecks = sync.isProgressing ? progressChecks + 1 : 0;
       const waitMs = progressChecks === 0 ? workloadCheckIntervalMs : Math.min(progressChecks * 200, 5000);
       const untilPollMs = nextPollMs - clock.monotonicMs();
-      await sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), signal);
+      await sync.pushes.sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), seenPushes, signal);
       // Make the poll due now, because a timer may fire slightly early.
-      if (untilPollMs <= waitMs) nextPollMs = clock.monotonicMs();
+      if (untilPollMs <= waitMs || sync.pushes.count !== seenPushes) nextPollMs = clock.monotonicMs();
     }
   }
 }

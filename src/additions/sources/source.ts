@@ -3,7 +3,9 @@
  * Wherry polls and deploys from. A "hazard" is a risky change in a commit that a user must confirm.
  */
 import { z } from "zod";
+import { CommitStatusSummary } from "./commit_status/commit_status.ts";
 import { failureReasons } from "./source_error.ts";
+import { WebhookSummary } from "./webhooks/webhook.ts";
 
 export { sourcesPath } from "./sources_path.ts";
 
@@ -270,6 +272,10 @@ export const Source = z.object({
   state: SourceState,
   checkedAt: z.string().optional(),
   status: SourceStatus,
+  /** Set if the push webhook is enabled. */
+  webhook: WebhookSummary.optional(),
+  /** Set if commit statuses are reported. */
+  commitStatus: CommitStatusSummary.optional(),
 });
 export type Source = z.infer<typeof Source>;
 

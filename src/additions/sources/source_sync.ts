@@ -50,6 +50,7 @@ import { authorizeSource } from "./source_user.ts";
 import { requireNoNewStop, StoppedError, stopsOf } from "./stops.ts";
 import { encodeValue, type StoredSource, typeOf } from "./stored_source.ts";
 import { verdictOf } from "./trial.ts";
+import { PollTrigger } from "./webhooks/poll_trigger.ts";
 import { hostAndPortConflicts, type LiveWorkload, readWorkloads, rolloutsOf, vanishedFailures } from "./workloads.ts";
 
 export interface SyncContext extends SourceContext {
@@ -64,6 +65,7 @@ const comparableStatusJson = ({ changedAt: _, ...status }: SourceStatus) =>
 
 export class SourceSync {
   checkedAt: string | undefined;
+  readonly pushes = new PollTrigger();
   readonly #context: SyncContext;
   /** The current status. Only this instance writes the status, so this copy is never older than the stored status. */
   #status: SourceStatus;

@@ -7,8 +7,10 @@ import { z } from "zod";
 import type { Client } from "../../client/client.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { commitStatusSummary, StatusReports, StatusTarget } from "./commit_status/commit_status.ts";
 import { Credentials, type Source, SourceSpec, type SourceState, SourceStatus, SourceType } from "./source.ts";
 import { sourceOfSecret, sourceSecrets, sourceSecretType } from "./source_secrets.ts";
+import { StoredWebhook } from "./webhooks/webhook.ts";
 
 const Definition = z.object({
   version: z.literal(1),
@@ -36,6 +38,9 @@ export interface StoredSource extends Control {
   readonly resourceVersion: string;
   readonly definition: Definition;
   readonly status: SourceStatus;
+  readonly webhook?: StoredWebhook | undefined;
+  readonly statusTarget?: StatusTarget | undefined;
+  readonly statusReports?: StatusReports | undefined;
   /** Whether a server of this cluster wrote this definition under this name. */
   isSigned(key: Uint8Array): boolean;
 }
@@ -51,8 +56,9 @@ export function signingKey(caKeyPem: string): Uint8Array {
 const signatureOf = (key: Uint8Array, name: string, definition: string) =>
   createHmac("sha256", key).update(`${name}\n${definition}`).digest();
 
-export const encodeValue = (value: Definition | Control | SourceStatus): string =>
-  Buffer.from(JSON.stringify(value)).toString("base64");
+export const encodeValue = (
+  value: Definition | Control | SourceStatus | StoredWebhook | StatusTarget | StatusReports,
+): string => Buffer.from(JSON.stringify(value)).toString("base64");
 
 function decodeValue<T>(schema: z.ZodType<T>, text = ""): T | undefined {
   try {
@@ -80,6 +86,9 @@ export function readStoredSource({ metadata, type, data = {} }: Observed<Secret>
     definition,
     ...(decodeValue(Control, data.control) ?? { revision: "unknown" }),
     status: decodeValue(SourceStatus, data.status) ?? SourceStatus.parse({}),
+    webhook: decodeValue(StoredWebhook, data.webhook),
+    statusTarget: decodeValue(StatusTarget, data.statusTarget),
+    statusReports: decodeValue(StatusReports, data.statusReports),
     isSigned(key) {
       const [actual, expected] = [
         Buffer.from(data.signature ?? "", "base64"),
@@ -127,5 +136,7 @@ export function publicSource(stored: StoredSource, checkedAt?: string): Source {
     state: stateOf(stored),
     checkedAt: checkedAt ?? status.changedAt,
     status,
+    webhook: stored.webhook && { lastDelivery: stored.webhook.lastDelivery },
+    commitStatus: stored.statusTarget && commitStatusSummary(stored.statusTarget, stored.statusReports),
   };
 }

@@ -1,0 +1,73 @@
+/** The types of commit statuses, with which a source reports the outcome of each commit to its Git provider. */
+import { z } from "zod";
+import { Provider } from "../webhooks/webhook.ts";
+
+/** The body of a PUT to NAME/commit-status. */
+export const CommitStatusRequest = z.strictObject({
+  token: z
+    .string()
+    .trim()
+    .regex(/^[!-~]{1,4096}$/, "must be one line of ASCII characters without spaces"),
+  /** The default is known only for github.com, gitlab.com, codeberg.org and gitea.com. */
+  provider: Provider.optional(),
+  /** The root of the provider's API (default: derived from the repository's URL). */
+  apiUrl: z.string().max(1000).optional(),
+  /** The CA of the API's certificate (default: the source's CA, or else the host's CAs). */
+  ca: z.string().trim().max(65_536).includes("-----BEGIN CERTIFICATE-----", "must be a PEM certificate").optional(),
+  /** The name under which the provider lists the status (default: wherry/SOURCE). */
+  context: z
+    .string()
+    .regex(/^\P{Cc}{1,100}$/u, "must be one line of at most 100 characters")
+    .optional(),
+});
+export type CommitStatusRequest = z.infer<typeof CommitStatusRequest>;
+
+/** Where statuses are sent, and with which token. */
+export const StatusTarget = z.object({
+  /** A random ID that changes whenever the target is set. */
+  id: z.string(),
+  provider: Provider,
+  apiUrl: z.string(),
+  /** The repository's path at the provider, such as "team/shop". */
+  repository: z.string(),
+  /** The source's URL when the target was set. Nothing is reported while the source has another URL. */
+  sourceUrl: z.string(),
+  context: z.string(),
+  token: z.string(),
+  ca: z.string().optional(),
+});
+export type StatusTarget = z.infer<typeof StatusTarget>;
+
+export const CommitStatus = z.object({
+  commit: z.string(),
+  state: z.enum(["pending", "success", "failure", "superseded"]),
+  description: z.string(),
+});
+export type CommitStatus = z.infer<typeof CommitStatus>;
+
+/** The leader's record of what it has reported. */
+export const StatusReports = z.object({
+  targetId: z.string(),
+  /** The last status of each recent commit, in the order of their changes. */
+  statuses: z.array(CommitStatus.extend({ sentAt: z.string().optional() })),
+  /** Why the last attempt failed. */
+  error: z.string().optional(),
+});
+export type StatusReports = z.infer<typeof StatusReports>;
+
+/** What every reader of the source sees. */
+export const CommitStatusSummary = z.object({
+  provider: z.string(),
+  apiUrl: z.string(),
+  context: z.string(),
+  lastReport: z.object({ commit: z.string(), state: z.string(), at: z.string() }).optional(),
+  error: z.string().optional(),
+});
+export type CommitStatusSummary = z.infer<typeof CommitStatusSummary>;
+
+export function commitStatusSummary(target: StatusTarget, reports: StatusReports | undefined): CommitStatusSummary {
+  const { provider, apiUrl, context } = target;
+  if (reports?.targetId !== target.id) return { provider, apiUrl, context };
+  const sent = reports.statuses.flatMap(({ commit, state, sentAt }) => (sentAt ? { commit, state, at: sentAt } : []));
+  return { provider, apiUrl, context, lastReport: sent.at(-1), error: reports.error };
+}

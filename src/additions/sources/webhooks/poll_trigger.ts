@@ -1,0 +1,28 @@
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { abortedWith } from "../../../lib/abort.ts";
+
+/** Tells a source's polling loop that a push has arrived. A push that arrives during a poll causes one more poll. */
+export class PollTrigger {
+  #count = 0;
+  readonly #sleepers = new Set<AbortController>();
+
+  /** The number of pushes so far. Read it before contacting the repository, and pass it to `sleep` afterwards. */
+  get count(): number {
+    return this.#count;
+  }
+
+  fire(): void {
+    this.#count++;
+    for (const sleeper of this.#sleepers) sleeper.abort();
+  }
+
+  /** Sleeps until the delay has passed, `signal` is aborted, or `count` differs from `seenCount`. */
+  async sleep(clock: Clock, delayMs: number, seenCount: number, signal: AbortSignal): Promise<void> {
+    if (this.#count !== seenCount) return;
+    const sleeper = abortedWith(signal);
+    this.#sleepers.add(sleeper);
+    await sleep(clock, delayMs, sleeper.signal);
+    this.#sleepers.delete(sleeper);
+    sleeper.abort();
+  }
+}

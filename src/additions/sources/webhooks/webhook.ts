@@ -1,0 +1,45 @@
+/** The types of push webhooks, with which a Git provider makes a source poll its repository at once. */
+import { z } from "zod";
+
+/** "gitea" includes Forgejo. */
+export const Provider = z.enum(["github", "gitlab", "gitea"]);
+export type Provider = z.infer<typeof Provider>;
+
+/** An authenticated request from the provider. `result` is the message that the provider received in response. */
+export const Delivery = z.object({ at: z.string(), provider: z.string(), result: z.string() });
+export type Delivery = z.infer<typeof Delivery>;
+
+/** What every reader of the source sees. */
+export const WebhookSummary = z.object({ lastDelivery: Delivery.optional() });
+
+export const StoredWebhook = WebhookSummary.extend({
+  secret: z.string().min(1),
+  /** Counts the deliveries that requested a poll. The leader polls whenever it increases. */
+  pushCount: z.number(),
+  /** The fingerprints of the last deliveries, newest first. */
+  fingerprints: z.array(z.string()),
+});
+export type StoredWebhook = z.infer<typeof StoredWebhook>;
+
+/** The body of a POST to NAME/webhook. An empty body enables the webhook, and keeps an existing secret. */
+export const WebhookChange = z
+  .strictObject({
+    rotate: z.boolean().optional(),
+    secret: z
+      .string()
+      .trim()
+      .regex(/^[!-~]{16,200}$/, "must be 16 to 200 ASCII characters without spaces")
+      .optional(),
+  })
+  .refine(({ rotate, secret }) => !rotate || secret === undefined, "give either rotate or a secret, not both");
+export type WebhookChange = z.infer<typeof WebhookChange>;
+
+/** The values to enter at the provider. */
+export const WebhookSetup = z.object({
+  /** The URL's path, which every server's API port serves. */
+  path: z.string(),
+  /** The URL under the console's hostname. Missing if the console has no hostname with a valid certificate. */
+  url: z.string().optional(),
+  secret: z.string(),
+});
+export type WebhookSetup = z.infer<typeof WebhookSetup>;
