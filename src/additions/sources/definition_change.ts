@@ -17,6 +17,13 @@ export function withChange(before: Draft, change: SourceChange): Draft {
   const { spec } = before;
   const { url = spec.url, ref = spec.ref, path = spec.path, profiles = spec.profiles, prune = spec.prune } = change;
   const { intervalSeconds = spec.intervalSeconds, autoRollback = spec.autoRollback } = change;
+  const { host = spec.host, port = spec.port, buildsNamedImages = spec.buildsNamedImages } = change;
+  const optionalSettings = {
+    ...(autoRollback === undefined ? {} : { autoRollback }),
+    ...(buildsNamedImages === undefined ? {} : { buildsNamedImages }),
+    ...(host ? { host } : {}),
+    ...(port ? { port } : {}),
+  };
   const credentials = { ...keptCredentials(before, url, change), ...change.credentials };
   checkCredentials(url, credentials);
   const variables = Object.entries({ ...before.variables, ...change.variables }).flatMap(([name, value]) =>
@@ -26,7 +33,7 @@ export function withChange(before: Draft, change: SourceChange): Draft {
     throw invalid(`the variables are larger than ${maxVariableBytes / 1024} KiB. Put large values in a Secret`);
   return {
     ...before,
-    spec: { url, ref, path, profiles, intervalSeconds, prune, ...(autoRollback === undefined ? {} : { autoRollback }) },
+    spec: { url, ref, path, profiles, intervalSeconds, prune, ...optionalSettings },
     credentials,
     variables: Object.fromEntries(variables),
   };

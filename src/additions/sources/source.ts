@@ -7,7 +7,7 @@ import { CommitStatusSummary } from "./commit_status/commit_status.ts";
 import { failureReasons } from "./source_error.ts";
 import { WebhookSummary } from "./webhooks/webhook.ts";
 
-export { sourcesPath } from "./sources_path.ts";
+export { sourceInspectionPath, sourcesPath } from "./sources_path.ts";
 
 const dnsLabel = z
   .string()
@@ -27,6 +27,16 @@ const RepositoryPath = z
   )
   .transform((path) => pathParts(path).join("/"));
 
+const Host = z
+  .string()
+  .toLowerCase()
+  .max(253)
+  .regex(
+    /^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z]([a-z0-9-]{0,61}[a-z0-9])?$/,
+    "must be a domain name such as shop.example.com, without a scheme, port or path",
+  );
+const Port = z.number().refine((port) => Number.isInteger(port) && port >= 1 && port <= 65_535, "must be 1 to 65535");
+
 const settings = {
   /** A branch or tag. Empty means the default branch. */
   ref: z.string().refine((ref) => ref === "" || isRefName(ref), "must be the name of a branch or tag"),
@@ -45,6 +55,15 @@ const settings = {
    * rolled back.
    */
   autoRollback: z.boolean().optional(),
+  /**
+   * Whether a Compose service that has both `image` and `build` is built. A source that an older Wherry version added
+   * lacks this field, and runs the `image`.
+   */
+  buildsNamedImages: z.boolean().optional(),
+  /** The domain of an app that has only a Dockerfile. It is served with TLS. */
+  host: Host.optional(),
+  /** The port on which that app listens (default: from EXPOSE). */
+  port: Port.optional(),
 };
 
 export const SourceSpec = z.object({ url: z.string().max(1000), ...settings });
@@ -57,6 +76,7 @@ export const defaultSettings = {
   intervalSeconds: 60,
   prune: false,
   autoRollback: true,
+  buildsNamedImages: true,
 };
 
 const credential = z.string().trim().min(1).max(65_536);
@@ -79,10 +99,12 @@ export type SourceType = z.infer<typeof SourceType>;
 
 const hazardIds = z.array(z.string().min(1).max(1000)).max(500);
 
-/** The body of a PATCH. A credential or variable that is not listed is kept, and null removes a variable. */
+/** The body of a PATCH. Anything that is not listed is kept. Null removes a variable, the host or the port. */
 export const SourceChange = z
   .strictObject({
     ...SourceSpec.shape,
+    host: Host.nullable(),
+    port: Port.nullable(),
     credentials: Credentials,
     /**
      * Applies if `url` points to a different server: true sends the stored credentials to that server, and false
@@ -145,7 +167,7 @@ const Failure = z.object({
   commit: Commit.optional(),
   /** The commit's hazards. Set if the reason is "NeedsApproval". */
   hazards: z.array(SourceHazard).optional(),
-  /** The end of the failing container's log, with the values of its Secrets masked. */
+  /** The end of the log of the failing container or build, with secret values masked. */
   logLines: z.array(z.string()).optional(),
   /** Why a failed commit was not rolled back automatically. */
   notRolledBack: z.string().optional(),
@@ -205,11 +227,33 @@ const Trial = z.object({
 });
 export type Trial = z.infer<typeof Trial>;
 
+/** One attempt to build the images that a commit needs. */
+const SourceBuild = z.object({
+  id: z.string(),
+  commit: Commit,
+  revision: z.string(),
+  /** The services whose inputs have changed. */
+  services: z.array(z.string()),
+  state: z.enum(["running", "succeeded", "failed", "cancelled"]).catch("failed"),
+  startedAt: z.string(),
+  finishedAt: z.string().optional(),
+  /** Counts the attempts for this commit and revision, from 1. */
+  attempt: z.number(),
+  error: Failure.optional(),
+  /** When the next attempt starts. Set only if the cause of the failure is not in the commit. */
+  retryAt: z.string().optional(),
+});
+export type SourceBuild = z.infer<typeof SourceBuild>;
+
 export const SourceStatus = z.object({
   /** The `Source.revision` that the leader last processed. */
   revision: z.string().default(""),
   /** When the status last changed. */
   changedAt: z.string().optional(),
+  /** The running build, or else the last one. */
+  build: SourceBuild.optional(),
+  /** The URLs of the applied commit's Ingresses. */
+  urls: z.array(z.string()).optional(),
   /** Set while a commit is being applied. */
   applying: Commit.optional(),
   /**
@@ -280,3 +324,38 @@ export const Source = z.object({
 export type Source = z.infer<typeof Source>;
 
 export const SourceList = z.object({ items: z.array(Source) });
+
+/** The response to GET NAME/build-log?build=ID&offset=N. To follow the log, send `build` and `offset` back. */
+export const BuildLogPage = z.object({
+  /** The build's ID, or "" if there is no log. If it is not the requested ID, `text` starts at the beginning. */
+  build: z.string(),
+  /** Complete lines. They come from the repository's code, so they are untrusted. */
+  text: z.string(),
+  offset: z.number(),
+  isRunning: z.boolean(),
+});
+export type BuildLogPage = z.infer<typeof BuildLogPage>;
+
+/** What a source would deploy. It is the response to a POST of a `NewSource` to `sourceInspectionPath`. */
+export const SourceInspection = z.object({
+  name: z.string(),
+  commit: Commit,
+  detected: z.enum(["compose", "dockerfile", "manifests"]).optional(),
+  /** Why the files cannot be deployed with these settings. `variables` is valid even then. */
+  problem: z.string().optional(),
+  namespace: z.string().optional(),
+  services: z.array(z.object({ name: z.string(), isBuilt: z.boolean() })),
+  objects: z.array(SourceObject),
+  /** The variables that the Compose file uses. See `Variable` in deploy/read/input.ts. */
+  variables: z.array(
+    z.object({
+      name: z.string(),
+      fallback: z.string().optional(),
+      isNeeded: z.boolean(),
+      isInEnvFile: z.boolean(),
+      generate: z.enum(["secret", "user", "domain"]).optional(),
+    }),
+  ),
+  notes: z.array(z.string()),
+});
+export type SourceInspection = z.infer<typeof SourceInspection>;

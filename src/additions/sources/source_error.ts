@@ -14,6 +14,8 @@ export const failureReasons = [
   "Degraded",
   /** The commit's pods failed, so an earlier release was deployed again. */
   "RolledBack",
+  /** An image of the commit could not be built. Nothing was changed. */
+  "BuildFailed",
 ] as const;
 
 export type FailureReason = (typeof failureReasons)[number];

@@ -6,10 +6,11 @@ import type { Source, SourceObject, SourceState } from "./source.ts";
 
 export const shortCommit = ({ id }: { readonly id: string }): string => id.slice(0, 7);
 
-export type StateText = SourceState | "Waiting" | "Progressing" | "Degraded" | "RolledBack";
+export type StateText = SourceState | "Building" | "Waiting" | "Progressing" | "Degraded" | "RolledBack";
 
 /** Returns the state to display. It refines "Syncing" and "Failed" into more specific states. */
 export function stateText({ state, revision, status }: Pick<Source, "state" | "revision" | "status">): StateText {
+  if (state === "Syncing" && status.build?.state === "running") return "Building";
   if (state === "Syncing") return status.revision === revision && !status.applying ? "Progressing" : state;
   if (state !== "Failed") return state;
   const reason = status.error?.reason;

@@ -3,3 +3,4 @@
  * bundle.
  */
 export const sourcesPath = "/wherry/v1/sources";
+export const sourceInspectionPath = "/wherry/v1/source-inspection";

@@ -110,6 +110,7 @@ export function typeOf({ definition, status }: Pick<StoredSource, "definition" |
 function stateOf({ pausedBy, revision, status }: StoredSource): SourceState {
   if (pausedBy !== undefined) return "Paused";
   if (status.revision !== revision || status.applying !== undefined) return "Syncing";
+  if (status.build?.state === "running") return "Syncing";
   if (status.error !== undefined) return "Failed";
   if (status.drift.length > 0) return "Drifted";
   return status.rollouts?.length ? "Syncing" : "Synced";

@@ -10,6 +10,7 @@ import { strings } from "./strings.ts";
 const tones = {
   Synced: "good",
   Syncing: "info",
+  Building: "info",
   Progressing: "info",
   Drifted: "warning",
   Waiting: "warning",
