@@ -131,7 +131,9 @@ class DryRun {
     const changes = this.#changesOf(results);
     const decisions = new Map<Step, Decision>();
     for (const [step, { decision }] of resultsByStep) if (decision !== undefined) decisions.set(step, decision);
-    const generalNotes = observed.record === undefined ? (bundle?.generalNotes ?? []) : [];
+    // A failed first build leaves an empty record.
+    const isFirstDeploy = !observed.record?.objects.length && !observed.record?.services.length;
+    const generalNotes = isFirstDeploy ? (bundle?.generalNotes ?? []) : [];
     const preview: Preview = {
       namespace,
       project,

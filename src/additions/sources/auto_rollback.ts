@@ -19,7 +19,7 @@ import { undefinedIfHidden } from "../deploy/record/store.ts";
 import { readContent } from "../deploy/releases/content.ts";
 import { readReleases, updateReleases } from "../deploy/releases/ledger.ts";
 import { listWorkloads } from "../deploy/releases/pods.ts";
-import type { Release } from "../deploy/releases/release.ts";
+import { appliedReleases, type Release } from "../deploy/releases/release.ts";
 import { applyRollback, prepareRollback } from "../deploy/releases/rollback.ts";
 import type { Attempt } from "./load_commit.ts";
 import type { SourceStatus, Trial } from "./source.ts";
@@ -28,7 +28,7 @@ import type { StoredSource } from "./stored_source.ts";
 import { newImageOnVolume, pendingStep, possibleMigration, watchedWorkloads } from "./trial.ts";
 
 const visibleReleases = async ({ api }: Attempt, id: DeploymentId) =>
-  (await readReleases(api, id).catch(undefinedIfHidden)) ?? [];
+  appliedReleases((await readReleases(api, id).catch(undefinedIfHidden)) ?? []);
 
 /**
  * Returns the trial for a commit that is about to be applied, or undefined if no workload changes. If the previous
@@ -85,13 +85,17 @@ export async function markTrialReleases(
 ): Promise<void> {
   const { deployment, trial, applied } = status;
   if (deployment === undefined || trial === undefined) return;
-  const isAffected = ({ source, restores, at, commit }: Release, index: number) =>
+  const isAffected = ({ source, restores, at, commit }: Release, isCurrent: boolean) =>
     source === name &&
     restores === undefined &&
     at >= trial.startedAt &&
-    (outcome === "failed" || (index === 0 && commit?.id === applied?.commit.id));
+    (outcome === "failed" || (isCurrent && commit?.id === applied?.commit.id));
   const mark = (releases: readonly Release[]) =>
-    releases.map((one, index) => (isAffected(one, index) && one.number !== trial.fallback ? { ...one, outcome } : one));
+    releases.map((one) =>
+      isAffected(one, one === appliedReleases(releases)[0]) && one.number !== trial.fallback
+        ? { ...one, outcome }
+        : one,
+    );
   await updateReleases(api, deployment, mark).catch(undefinedIfHidden);
 }
 

@@ -8,7 +8,8 @@ import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, describeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
-function descriptionOf({ restores, source, commit, changes }: Release): string {
+function descriptionOf({ restores, source, commit, changes, isFailedBuild }: Release): string {
+  if (isFailedBuild) return commit === undefined ? "build failed" : `build failed: ${commit.subject}`;
   if (restores !== undefined) return `${source === undefined ? "rollback" : "automatic rollback"} to ${restores}`;
   if (commit !== undefined) return commit.subject;
   const objects = changes.slice(0, 3).map(({ object }) => object);
@@ -29,7 +30,7 @@ export function releaseTable(releases: readonly Release[], nowMs: number): strin
   return alignTabs([head, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), kubectlTableTabStops);
 }
 
-export function releaseDetails(release: Release, log: string): string {
+export function releaseDetails(release: Release, log: string, buildLog: string): string {
   const { commit, images, changes } = release;
   const rows: [title: string, lines: readonly string[]][] = [
     ["Release", [String(release.number)]],
@@ -44,6 +45,7 @@ export function releaseDetails(release: Release, log: string): string {
       "Changes",
       changes.flatMap(({ object, action, fields }) => [`${action} ${object}`, ...fields.map((f) => `  ${f}`)]),
     ],
+    ["Build log", buildLog === "" ? [] : buildLog.trimEnd().replaceAll("\t", "  ").split("\n")],
     ["Log", log === "" ? [] : log.split("\n")],
   ];
   const lines = rows.flatMap(([title, texts]) =>

@@ -17,12 +17,14 @@ import { limits } from "../read/input.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { listRecords, recordName, recordPath, undefinedIfHidden } from "../record/store.ts";
 import { readReleases, updateReleases } from "./ledger.ts";
+import { appliedReleases } from "./release.ts";
 
 /** The label on a release's Secret. Its value is the deployment's name. */
 export const releaseLabel = "wherry.io/release-of";
-const [contentKey, logKey] = ["content.json.gz", "log"];
+const [contentKey, logKey, buildLogKey] = ["content.json.gz", "log", "build.log.gz"];
 /** Leaves room for the log in a Secret's 1 MiB. */
 const maxStoredBytes = 1_000_000;
+const maxBuildLogBytes = 100_000;
 const maxExpandedBytes = 2 * limits.objectBytes;
 
 const StoredObject = z.looseObject({
@@ -60,17 +62,34 @@ const pathOf = (id: DeploymentId, number: number) => resourcePath(secretKind, id
 const decodeSecretValue = (secret: unknown, key: string) =>
   Buffer.from(String(fieldOf(secret, "data", key) ?? ""), "base64");
 
-/** Stores the log, and the content unless it is undefined or too large. Returns whether the content was stored. */
+export interface ReleaseLogs {
+  readonly log: string;
+  readonly buildLog?: string | undefined;
+}
+
+/** Compresses the end of the build log, because errors come last. */
+function compressBuildLog(buildLog: string, maxBytes: number): string {
+  const bytes = Buffer.from(buildLog);
+  if (bytes.length <= maxBytes) return gzipSync(bytes).toString("base64");
+  const wholeLines = bytes
+    .subarray(bytes.length - maxBytes)
+    .toString()
+    .replace(/^[^\n]*\n/, "");
+  return gzipSync(`(earlier lines were not stored)\n${wholeLines}`).toString("base64");
+}
+
+/** Stores the logs, and the content unless it is undefined or too large. Returns whether the content was stored. */
 export async function writeContent(
   api: RestClient,
   id: DeploymentId,
   number: number,
   content: ReleaseContent | undefined,
-  log: string,
+  { log, buildLog }: ReleaseLogs,
 ): Promise<boolean> {
   const json = Buffer.from(content === undefined ? "" : JSON.stringify(content));
   const compressed = gzipSync(json);
   const isStored = content !== undefined && json.length <= maxExpandedBytes && compressed.length <= maxStoredBytes;
+  const buildLogBytes = Math.min(maxBuildLogBytes, maxStoredBytes - (isStored ? compressed.length : 0));
   const name = secretName(id, number);
   const existingSecret = await findObject(api, pathOf(id, number));
   if (existingSecret !== undefined && existingSecret.metadata?.labels?.[releaseLabel] === undefined)
@@ -86,6 +105,7 @@ export async function writeContent(
     metadata: { name, labels: { [releaseLabel]: objectName(id.name) }, ...existingSecret?.metadata, ownerReferences },
     data: {
       [logKey]: Buffer.from(log).toString("base64"),
+      ...(buildLog ? { [buildLogKey]: compressBuildLog(buildLog, buildLogBytes) } : {}),
       ...(isStored ? { [contentKey]: compressed.toString("base64") } : {}),
     },
   };
@@ -100,6 +120,7 @@ export async function writeContent(
 /**
  * Keeps releases from using up a quota of Secrets, which would block every later deploy. Deletes the Secrets of the
  * oldest releases until the next deploy could replace each of its Secrets and add one. Throws if that is not enough.
+ * Failed builds go first. A failed build, which has no `content`, displaces only other failed builds.
  */
 async function ensureQuota(api: RestClient, id: DeploymentId, content: ReleaseContent | undefined): Promise<void> {
   const quotas = await readAnyList(api, resourceQuotaKind, id.namespace, {}).catch(undefinedIfHidden);
@@ -109,14 +130,18 @@ async function ensureQuota(api: RestClient, id: DeploymentId, content: ReleaseCo
   if (hardLimits.length === 0) return;
   // Count the Secrets, because a quota's status lags behind deletions.
   const { items } = await readAnyList(api, secretKind, id.namespace, {});
-  const reserved = (content?.objects.filter(({ kind }) => kind === "Secret").length ?? 0) + 1;
+  const releaseSecrets = items.filter(({ metadata }) => metadata?.labels?.[releaseLabel] !== undefined);
+  const appSecrets =
+    content?.objects.filter(({ kind }) => kind === "Secret") ?? items.filter((one) => !releaseSecrets.includes(one));
+  const reserved = appSecrets.length + 1;
   const excess =
     items.length + 1 + reserved - Math.min(...hardLimits.map((limit) => integerValue(parseQuantity(String(limit)))));
   if (excess <= 0) return;
-  const releaseSecrets = items.filter(({ metadata }) => metadata?.labels?.[releaseLabel] !== undefined);
-  const oldestFirst = (await readReleases(api, id))
-    .toReversed()
-    .flatMap(({ number }) => releaseSecrets.filter(({ metadata }) => metadata?.name === secretName(id, number)));
+  const releases = (await readReleases(api, id)).toReversed();
+  const oldestFirst = [
+    ...releases.filter((one) => one.isFailedBuild),
+    ...(content ? appliedReleases(releases) : []),
+  ].flatMap(({ number }) => releaseSecrets.filter(({ metadata }) => metadata?.name === secretName(id, number)));
   for (const { metadata: { name = "", uid } = {} } of oldestFirst.slice(0, excess))
     await deleteObject(api, { kind: secretKind, namespace: id.namespace, name }, { uid });
   if (excess > oldestFirst.length) throw new Error("the namespace's quota of Secrets is nearly used up");
@@ -135,6 +160,16 @@ export async function readContent(api: RestClient, id: DeploymentId, number: num
 
 export async function readLog(api: RestClient, id: DeploymentId, number: number): Promise<string> {
   return decodeSecretValue(await findObject(api, pathOf(id, number)), logKey).toString();
+}
+
+/** Returns "" if nothing was built, or if the log is missing or damaged. */
+export async function readBuildLog(api: RestClient, id: DeploymentId, number: number): Promise<string> {
+  const secret = await findObject(api, pathOf(id, number));
+  try {
+    return gunzipSync(decodeSecretValue(secret, buildLogKey), { maxOutputLength: 2 * maxBuildLogBytes }).toString();
+  } catch {
+    return "";
+  }
 }
 
 /** Deletes the Secrets of the releases that are no longer listed. */

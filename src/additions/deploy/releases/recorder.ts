@@ -8,14 +8,16 @@ import type { Bundle } from "../bundle.ts";
 import type { DeployContext, DeployEvent } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { missingRight } from "../failure_text.ts";
+import { deploymentIdOf } from "../plan/comparison.ts";
 import type { PlanOptions } from "../plan/plan.ts";
+import { observe } from "../record/observe.ts";
 import type { DeploymentId } from "../record/record.ts";
-import { undefinedIfHidden } from "../record/store.ts";
+import { readRecord, undefinedIfHidden, writeRecord } from "../record/store.ts";
 import { logOf } from "../route/history.ts";
 import { deleteUnlistedContent, type ReleaseContent, writeContent } from "./content.ts";
 import { readReleases, updateReleases } from "./ledger.ts";
 import { listWorkloads, withImageIds, withPodStates } from "./pods.ts";
-import type { Release } from "./release.ts";
+import { appliedReleases, type Release, withCurrentRelease } from "./release.ts";
 import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
 
 /** Describes where a deploy comes from. */
@@ -23,6 +25,8 @@ export interface ReleaseOrigin extends Pick<Release, "source" | "commit" | "rest
   readonly via: "cli" | "console" | "git";
   /** The user who deploys (default: the user of the context's client). */
   readonly user?: string | undefined;
+  /** The output of the builds, with secrets masked. Only its end is stored. */
+  readonly buildLog?: string | undefined;
   readonly request?: ReleaseContent["request"];
   /**
    * Objects that the bundle lacks because it was restored from a release, which does not store objects outside its
@@ -67,20 +71,21 @@ export class ReleaseRecorder {
     if (this.#currentRelease === undefined) return undefined;
     const { id, number, snapshot } = this.#currentRelease;
     const { api } = this.#context;
-    const { request, omitted = snapshot.content.omitted } = this.#origin;
+    const { request, buildLog, omitted = snapshot.content.omitted } = this.#origin;
     let isSaved = false;
     await this.#runAndReportFailure(async () => {
       const content = { ...snapshot.content, omitted, request };
-      isSaved = await writeContent(api, id, number, content, logOf(this.events, maxLogLength));
+      isSaved = await writeContent(api, id, number, content, { log: logOf(this.events, maxLogLength), buildLog });
       if (!isSaved) throw new Error("its objects are larger than 1 MB after compression");
     });
     await this.#runAndReportFailure(async () => {
       const { objects } = await listWorkloads(api, id.namespace);
       await updateReleases(api, id, (releases) =>
-        releases.map((one, index) => {
+        releases.map((one) => {
           if (one.number !== number) return one;
           // If a newer deploy has started, the pods may already be that deploy's.
-          return { ...one, outcome, isSaved, images: index === 0 ? withImageIds(one.images, objects) : one.images };
+          const isCurrent = one === appliedReleases(releases)[0];
+          return { ...one, outcome, isSaved, images: isCurrent ? withImageIds(one.images, objects) : one.images };
         }),
       );
       await deleteUnlistedContent(api, id).catch(undefinedIfHidden);
@@ -89,29 +94,25 @@ export class ReleaseRecorder {
   }
 
   async #start(id: DeploymentId, { observed, preview, isIdle }: CheckedPlan): Promise<void> {
-    const { api, clock } = this.#context;
-    const { via, source, commit, restores } = this.#origin;
+    const { api } = this.#context;
+    const { restores } = this.#origin;
     // Without the right to read ConfigMaps there is no record either, which the executor has already reported.
     const previousReleases = await readReleases(api, id).catch(undefinedIfHidden);
     if (previousReleases === undefined) return;
-    const [latest] = previousReleases;
+    const [latest] = appliedReleases(previousReleases);
     // Record a rollback even if it changes nothing, so that the next rollback goes further back.
     const isSameRelease = restores === undefined || restores === (latest?.restores ?? latest?.number);
     if (isIdle && isSameRelease && latest?.outcome === "deployed") return;
     const snapshot = snapshotOf(this.#bundle, observed, this.#only);
     const entry = {
-      at: rfc3339(clock.now()),
-      user: (this.#origin.user ?? (await currentUser(api))).slice(0, 300),
-      ...{ via, source, restores },
-      commit: commit && { id: commit.id, subject: commit.subject.slice(0, 300), author: commit.author.slice(0, 300) },
+      ...(await originFields(this.#context, this.#origin)),
       outcome: "unfinished" as const,
       images: [...snapshot.images],
       changes: changeSummary(id.namespace, preview.changes),
     };
-    const releases = await updateReleases(api, id, ([newest, ...older]) => [
-      { number: (newest?.number ?? 0) + 1, ...entry },
-      ...(newest ? [withPodStates(newest, observed.objects)] : []),
-      ...older,
+    const releases = await updateReleases(api, id, (earlier) => [
+      { number: nextNumber(earlier), ...entry },
+      ...withCurrentRelease(earlier, (current) => withPodStates(current, observed.objects)),
     ]);
     if (releases?.[0] !== undefined) this.#currentRelease = { id, number: releases[0].number, snapshot };
   }
@@ -127,13 +128,58 @@ export class ReleaseRecorder {
   }
 }
 
-/** Updates the newest release from its pods. Call this before the pods are stopped or removed. */
+const nextNumber = ([newest]: readonly Release[]) => (newest?.number ?? 0) + 1;
+
+async function originFields({ api, clock }: DeployContext, { user, via, source, restores, commit }: ReleaseOrigin) {
+  return {
+    at: rfc3339(clock.now()),
+    user: (user ?? (await currentUser(api))).slice(0, 300),
+    ...{ via, source, restores },
+    commit: commit && { id: commit.id, subject: commit.subject.slice(0, 300), author: commit.author.slice(0, 300) },
+  };
+}
+
+/**
+ * Lists a failed build as a failed release, and returns its number. `origin.buildLog` should end with the error. If the
+ * release cannot be recorded, reports a note instead of throwing.
+ */
+export async function recordFailedBuild(
+  context: DeployContext,
+  bundle: Bundle,
+  origin: ReleaseOrigin,
+): Promise<number | undefined> {
+  const { api } = context;
+  const id = deploymentIdOf(bundle);
+  if (id === undefined) return undefined;
+  try {
+    // An app whose first build fails needs an empty record to hold the list.
+    if ((await readRecord(api, id)) === undefined && (await observe(api, bundle)).record === undefined)
+      await writeRecord(api, { version: 1, id, owner: bundle.owner ?? { type: "user" }, objects: [], services: [] });
+    const fields = await originFields(context, origin);
+    const releases = await updateReleases(api, id, (earlier) => [
+      { number: nextNumber(earlier), ...fields, outcome: "failed", isFailedBuild: true, images: [], changes: [] },
+      ...earlier,
+    ]);
+    const number = releases?.[0]?.number;
+    if (number === undefined) return undefined;
+    await deleteUnlistedContent(api, id).catch(undefinedIfHidden);
+    const log = "error: the build failed, so nothing was changed";
+    await writeContent(api, id, number, undefined, { log, buildLog: origin.buildLog });
+    return number;
+  } catch (error) {
+    const text = `the log of the failed build was not saved: ${missingRight(error) ?? describeError(error)}`;
+    if (!context.signal?.aborted) await context.report({ type: "note", text });
+    return undefined;
+  }
+}
+
+/** Updates the newest applied release from its pods. Call this before the pods are stopped or removed. */
 export async function recordPodStates({ api, report, signal }: DeployContext, id: DeploymentId): Promise<void> {
   try {
     if ((await readReleases(api, id)).length === 0) return;
     const { objects } = await listWorkloads(api, id.namespace);
     await updateReleases(api, id, (releases) =>
-      releases.map((one, index) => (index === 0 ? withPodStates(one, objects) : one)),
+      withCurrentRelease(releases, (current) => withPodStates(current, objects)),
     );
   } catch (error) {
     signal?.throwIfAborted();

@@ -2,12 +2,16 @@ import { expect, test } from "bun:test";
 import { imageList } from "./publish_images.ts";
 import { keptImages, keptReleases, parseReleases, previousRelease, type Release } from "./release.ts";
 
-/** Parses a history, oldest first: "d" is deployed, "f" is failed, and a digit is a rollback to that release. */
+/**
+ * Parses a history, oldest first: "d" is deployed, "f" is failed, "b" is a failed build, and a digit is a rollback to
+ * that release.
+ */
 function history(text: string): Release[] {
   const releases = [...text].map(
     (letter, index): Release => ({
       ...{ number: index + 1, at: "", user: "ada", via: "cli", changes: [] },
-      outcome: letter === "f" ? "failed" : "deployed",
+      outcome: "fb".includes(letter) ? "failed" : "deployed",
+      isFailedBuild: letter === "b",
       restores: Number(letter) || undefined,
       images: [{ workload: "Deployment/web", container: "web", image: `web:${index + 1}` }],
     }),
@@ -18,6 +22,9 @@ function history(text: string): Release[] {
 test.each([
   ["d", undefined],
   ["dd", 1],
+  ["db", undefined],
+  ["ddb", 1],
+  ["ddfb", 2],
   ["ddff", 2],
   ["dfd", 1],
   ["ddd2", 1],
@@ -33,6 +40,12 @@ test("failed releases do not displace the deployed releases or their images", ()
   const kept = keptReleases(history("d".repeat(8) + "f".repeat(20)));
   expect(kept.map(({ number }) => number).slice(9)).toEqual([19, 8, 7, 6, 5, 4, 3]);
   expect(keptImages(kept)).toEqual([28, 8, 7, 6, 5, 4, 3].map((number) => `web:${number}`));
+});
+
+test("failed builds displace only other failed builds", () => {
+  const kept = keptReleases(history(`df${"b".repeat(20)}`));
+  expect(kept.map(({ number }) => number)).toEqual([22, 21, 20, 19, 18, 2, 1]);
+  expect(keptImages(kept)).toEqual(["web:2", "web:1"]);
 });
 
 test("damaged entries are dropped", () => {

@@ -29,6 +29,8 @@ export const Release = z.object({
   /** Set for a rollback: the number of the release that was first deployed with this content. */
   restores: z.optional(z.int()),
   outcome: z.enum(["unfinished", "deployed", "failed"]),
+  /** Set if the release failed while its images were built, so nothing was applied. */
+  isFailedBuild: z.optional(z.boolean()),
   images: z.array(ReleaseImage),
   /** The Compose services that are not Jobs, but had exited with 0 before they were replaced, stopped or removed. */
   completed: z.optional(z.array(text(300))),
@@ -42,16 +44,30 @@ export type Release = z.infer<typeof Release>;
 const maxReleases = 10;
 /** The number of deployed releases that are always kept: the running release and the five before it. */
 const maxRestorable = 6;
+/** Failed builds are counted separately, so that they cannot displace other releases. */
+const maxFailedBuilds = 5;
 
 /** Parses a stored list, newest first. Damaged entries are dropped. */
 export function parseReleases(stored: unknown): Release[] {
   try {
     const entries = z.array(z.unknown()).parse(JSON.parse(String(stored)));
-    const valid = entries.slice(0, maxReleases + maxRestorable).flatMap((one) => Release.safeParse(one).data ?? []);
+    const valid = entries
+      .slice(0, maxReleases + maxRestorable + maxFailedBuilds)
+      .flatMap((one) => Release.safeParse(one).data ?? []);
     return valid.toSorted((a, b) => b.number - a.number);
   } catch {
     return [];
   }
+}
+
+/** Leaves out failed builds. The first release of the result is the one that the cluster has. */
+export const appliedReleases = (releases: readonly Release[]): Release[] =>
+  releases.filter(({ isFailedBuild }) => !isFailedBuild);
+
+/** Changes the newest applied release. */
+export function withCurrentRelease(releases: readonly Release[], change: (current: Release) => Release): Release[] {
+  const [current] = appliedReleases(releases);
+  return releases.map((one) => (one === current ? change(one) : one));
 }
 
 const newestDeployed = (releases: readonly Release[]) =>
@@ -59,13 +75,19 @@ const newestDeployed = (releases: readonly Release[]) =>
 
 /** Drops old releases. A series of failures cannot displace the releases that worked. */
 export function keptReleases(releases: readonly Release[]): Release[] {
-  const deployed = newestDeployed(releases);
-  return releases.filter((release, index) => index < maxReleases || deployed.includes(release));
+  const kept = [
+    ...appliedReleases(releases).slice(0, maxReleases),
+    ...newestDeployed(releases),
+    ...releases.filter(({ isFailedBuild }) => isFailedBuild).slice(0, maxFailedBuilds),
+  ];
+  return releases.filter((release) => kept.includes(release));
 }
 
 /** The images that must not be garbage-collected, by ID. An image whose ID is not known yet is listed by its name. */
 export function keptImages(releases: readonly Release[]): string[] {
-  const images = [...releases.slice(0, 1), ...newestDeployed(releases)].flatMap((release) => release.images);
+  const images = [...appliedReleases(releases).slice(0, 1), ...newestDeployed(releases)].flatMap(
+    (release) => release.images,
+  );
   return [...new Set(images.map(({ id, image }) => id ?? image))];
 }
 
@@ -74,7 +96,7 @@ export function keptImages(releases: readonly Release[]): string[] {
  * running. A second rollback therefore goes further back, instead of undoing the first.
  */
 export function previousRelease(releases: readonly Release[]): Release | undefined {
-  const [newest, ...older] = releases;
+  const [newest, ...older] = appliedReleases(releases);
   const deployed = older.filter(({ outcome }) => outcome === "deployed");
   if (newest?.outcome !== "deployed") return deployed[0];
   const running = newest.restores ?? newest.number;

@@ -150,6 +150,8 @@ function chooseRelease(releases: readonly Release[], { id, number }: RollbackReq
     throw new DeployError(
       `${id.name} has no ${number ? `release ${number}` : "earlier release that worked"}. ${listHint}`,
     );
+  if (release.isFailedBuild)
+    throw new DeployError(`release ${number} cannot be restored, because its build failed. ${listHint}`);
   if (release.outcome !== "deployed")
     throw new DeployError(
       `release ${number} cannot be restored, because it ${release.outcome === "failed" ? "failed" : "did not finish"}. ${listHint}`,

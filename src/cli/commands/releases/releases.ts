@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { readLog } from "../../../additions/deploy/releases/content.ts";
+import { readBuildLog, readLog } from "../../../additions/deploy/releases/content.ts";
 import { readReleases } from "../../../additions/deploy/releases/ledger.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
@@ -27,11 +27,14 @@ export function define(cli: Cli) {
       const release = items.find((one) => one.number === number);
       if (release === undefined)
         throw new Error(`${app} has no release ${number}. To list the releases, run: wherry releases ${app}`);
-      const log = await readLog(api, id, number).catch(async (error: unknown) => {
+      const logs = Promise.all([readLog(api, id, number), readBuildLog(api, id, number)]);
+      const [log, buildLog] = await logs.catch(async (error: unknown) => {
         if (!isForbidden(error)) throw error;
         await cli.warn(`note: the log is not shown, because you may not read Secrets in the namespace ${id.namespace}`);
-        return "";
+        return ["", ""] as const;
       });
-      await (output === "json" ? printJson(cli, { ...release, log }) : cli.print(releaseDetails(release, log)));
+      await (output === "json"
+        ? printJson(cli, { ...release, log, buildLog })
+        : cli.print(releaseDetails(release, log, buildLog)));
     });
 }
