@@ -9,7 +9,7 @@ export async function loadLazyModules(): Promise<void> {
   const source = join(import.meta.dirname, "..");
   const isSimulated = (path: string) => !/\/(real|process)\/|\.test(_support)?\.ts$/.test(path);
   await import("yaml");
-  const patterns = ["{api,cli,server}/**/*.ts", "additions/{backup,compose,deploy,sources,volumes}/**/*.ts"];
+  const patterns = ["{api,cli,server}/**/*.ts", "additions/{backup,builds,compose,deploy,sources,volumes}/**/*.ts"];
   for (const file of patterns.flatMap((pattern) => [...new Bun.Glob(pattern).scanSync({ cwd: source })]))
     for (const [, target = ""] of readFileSync(join(source, file), "utf8").matchAll(/\bimport\("(\.[^"]+\.ts)"\)/g))
       if (isSimulated(file) && isSimulated(target)) await import(join(source, dirname(file), target));

@@ -1,5 +1,6 @@
 /** A complete node, running the unmodified `startServer` or `startAgent` on a simulated host. */
 
+import type { BuilderHost } from "../additions/builds/node/builder.ts";
 import type { AppFiles } from "../additions/console/app_files.ts";
 import type { Git } from "../additions/sources/git/git.ts";
 import type { Installation } from "../additions/upgrade/node_protocol.ts";
@@ -20,6 +21,7 @@ import { readConfig } from "../server/config/read_config.ts";
 import { type Server, startServer } from "../server/server.ts";
 import { version } from "../server/version.ts";
 import type { Store } from "../store/store.ts";
+import { SimBuilderHost } from "./devices/builder.ts";
 import { simDirectoryCopies } from "./devices/directory_copies.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
 import { SimDocker } from "./devices/docker.ts";
@@ -97,6 +99,7 @@ export class SimulatedNode {
   readonly config: Config;
   readonly disk: SimulatedDisk;
   readonly engine: SimDocker;
+  readonly builder: SimBuilderHost;
   readonly guard: SimGuard;
   readonly network: SimPodNetwork;
   /** The load balancer addresses that this host holds. */
@@ -192,6 +195,7 @@ export class SimulatedNode {
       registry: options.registry ?? [],
       note: (text) => trace.note(text),
     });
+    this.builder = new SimBuilderHost(clock);
     this.guard = new SimGuard(clock, this.engine, () => {
       trace.note(`the watchdog resets node ${this.name}`);
       this.cutPower();
@@ -268,6 +272,7 @@ export class SimulatedNode {
         ...(git === undefined ? {} : { git: async () => lifetime.bind(git) }),
         ...(consoleApp === undefined ? {} : { consoleApp: async () => consoleApp }),
         ...(installation === undefined ? {} : { installation }),
+        builderHost: async () => this.#openBuilderHost(lifetime),
         podNetwork: lifetime.bind(this.network),
         guard: lifetime.bind(this.guard),
         addressLink: lifetime.bind(this.addresses),
@@ -314,6 +319,15 @@ export class SimulatedNode {
       () => lifetime.isOver || trace.note(`node ${this.name} is ready`),
       () => undefined,
     );
+  }
+
+  #openBuilderHost(lifetime: ProcessLifetime): BuilderHost {
+    const { texts } = this.kernelFiles;
+    // A build needs free memory, which a simulated host does not report by default.
+    if (!texts.has("/proc/meminfo"))
+      texts.set("/proc/meminfo", "MemTotal: 4194304 kB\nMemFree: 3145728 kB\nMemAvailable: 3145728 kB\n");
+    const host = lifetime.bind(this.builder);
+    return { problem: () => host.problem(), start: async () => lifetime.bind(await host.start()) };
   }
 
   #handleFailure(error: Error): void {

@@ -20,6 +20,7 @@ import {
   type RuntimeEvent,
   type RuntimeHandler,
 } from "../../node/container/runtime.ts";
+import { idOfImage, type SimImage } from "./built_image.ts";
 import { SimProcess } from "./container_process.ts";
 import { type SimContainer, type SimDaemon, SimRuntime, type SimSandbox, type Verb } from "./runtime.ts";
 
@@ -39,6 +40,7 @@ export class SimDocker implements SimDaemon {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #images = new Map<string, ObservedImage>();
+  readonly #builtImagesById = new Map<string, SimImage>();
   readonly #registry: Set<string>;
   readonly sandboxes = new Map<string, SimSandbox>();
   readonly containers = new Map<string, SimContainer>();
@@ -84,6 +86,17 @@ export class SimDocker implements SimDaemon {
       user,
       ...(architecture && { architecture }),
     });
+  }
+
+  addBuiltImage(tag: string, image: SimImage): void {
+    const id = idOfImage(image);
+    this.#builtImagesById.set(id, image);
+    const stored = this.image(id) ?? { id, tags: [], sizeBytes: 1_000_000, sources: [], user: "" };
+    this.#setTags(stored, [...new Set([...stored.tags, tag])]);
+  }
+
+  builtImage(name: string): SimImage | undefined {
+    return this.#builtImagesById.get(this.image(name)?.id ?? "");
   }
 
   /** Like `docker tag`. */
@@ -232,8 +245,8 @@ export class SimDocker implements SimDaemon {
   }
 
   run(container: SimContainer): void {
-    const { command = [], args = [] } = container.config;
-    const argv = [...command, ...args];
+    const { command = [], args = [], image } = container.config;
+    const argv = command.length + args.length > 0 ? [...command, ...args] : (this.builtImage(image)?.command ?? []);
     if (argv[0] === "/no/such/program") {
       container.state = "exited";
       container.exitCode = 127;

@@ -14,11 +14,11 @@ export class SimDockerVolumes implements DockerVolumes {
   readonly #files: SimPodFiles;
   readonly #volumePathOf: (image: string) => string | undefined;
 
-  /** `volumePathOf` returns the path of an image's VOLUME instruction. */
+  /** `volumePathOf` returns the path of an image's VOLUME instruction. A built image has its own first VOLUME. */
   constructor(engine: SimDocker, files: SimPodFiles, volumePathOf: (image: string) => string | undefined) {
     this.#engine = engine;
     this.#files = files;
-    this.#volumePathOf = volumePathOf;
+    this.#volumePathOf = (image) => engine.builtImage(image)?.volumes[0] ?? volumePathOf(image);
   }
 
   /**

@@ -1,4 +1,5 @@
 /** A user's files on a simulated host, as the command line reads them. */
+import { posix } from "node:path";
 import { type Disk, DiskError } from "../../env/disk.ts";
 import type { LocalEntry, LocalFiles } from "../../env/local_files.ts";
 import { readTree } from "./file_trees.ts";
@@ -28,7 +29,8 @@ export function simLocalFiles(host: SimPodFiles): LocalFiles {
   };
   return {
     kindOf: async (path) => (host.files.has(path) ? "file" : host.directories.has(path) ? "directory" : undefined),
-    async *walk(root) {
+    async *walk(directory) {
+      const root = posix.resolve("/", directory);
       for (const path of ["", ...Object.keys(readTree(host, root))]) yield entryOf(root, path);
     },
     async write(path, content, mode) {

@@ -18,6 +18,7 @@ import {
   type RuntimeVersion,
   type SandboxConfig,
 } from "../../node/container/runtime.ts";
+import { imageArchive, parseImageArchive, type SimImage } from "./built_image.ts";
 import type { SimProcess } from "./container_process.ts";
 
 /** The constant memory usage of every container. */
@@ -87,6 +88,9 @@ export interface SimDaemon {
   image(name: string): ObservedImage | undefined;
   images(): ObservedImage[];
   addImage(name: string): void;
+  addBuiltImage(tag: string, image: SimImage): void;
+  /** Undefined unless the image is present and came from a build. */
+  builtImage(name: string): SimImage | undefined;
   pull(name: string): void;
   removeImage(reference: string): boolean;
   emit(event: RuntimeEvent): void;
@@ -345,7 +349,9 @@ export class SimRuntime implements ContainerRuntime {
   async saveImage(tag: string): Promise<AsyncIterable<Uint8Array>> {
     await this.#docker.begin("image", 100, 500);
     if (this.#docker.image(tag) === undefined) throw new RuntimeError("NotFound", `Cannot save the image ${tag}`);
-    // A simulated image archive contains only the image's name.
+    const built = this.#docker.builtImage(tag);
+    if (built !== undefined) return imageArchive(tag, built);
+    // The archive of any other image contains only the image's name.
     return (async function* () {
       yield new TextEncoder().encode(tag);
     })();
@@ -353,7 +359,11 @@ export class SimRuntime implements ContainerRuntime {
 
   async loadImage(archive: AsyncIterable<Uint8Array>): Promise<void> {
     await this.#docker.begin("image", 100, 500);
-    for await (const chunk of archive) this.#docker.addImage(new TextDecoder().decode(chunk));
+    const bytes = Buffer.concat(await Array.fromAsync(archive));
+    const isTar = bytes.includes(0);
+    if (!isTar) return this.#docker.addImage(bytes.toString());
+    const { name, image } = await parseImageArchive(bytes);
+    this.#docker.addBuiltImage(name, image);
   }
 
   async listImages(): Promise<readonly ObservedImage[]> {

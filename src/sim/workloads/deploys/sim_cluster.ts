@@ -152,7 +152,10 @@ export class SimCluster implements DeployCluster {
         id,
         podUid: config.pod.uid,
         image: config.image,
-        environment: Object.fromEntries(config.env.map(({ name, value }) => [name, value])),
+        environment: {
+          ...this.node.engine.builtImage(config.image)?.environment,
+          ...Object.fromEntries(config.env.map(({ name, value }) => [name, value])),
+        },
         writable: new Map(mounts.flatMap((mount) => (mount.readOnly ? [] : [[mount.containerPath, mount.hostPath]]))),
         read: async (path) => files.text(hostPathOf(path)),
         write: (path, text) => files.writeFile(hostPathOf(path), Buffer.from(text), 0o644),
