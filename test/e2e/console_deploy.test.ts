@@ -100,8 +100,8 @@ ui.test(
     await page.getByRole("link", { name: "shop", exact: true }).click();
     await shows(card("Variables"), /DB_PASSWORD.*PGPASSWORD/s);
     await shows(card("Volumes"), /data.*Never/s);
-    await card("Deployments").locator("summary").last().click();
-    await shows(card("Deployments").locator("details[open]"), "Deployment web created");
+    await card("Releases").locator("summary").last().click();
+    await shows(card("Releases").locator("details[open]"), "Deployment web created");
     await ui.checkLayout("project");
 
     await page.getByRole("link", { name: "Edit", exact: true }).click();

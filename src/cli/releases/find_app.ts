@@ -1,13 +1,9 @@
-/** Finds the deployment that a user names in `releases` and `rollback`, and the Git source that deploys it. */
+/** Finds the deployment that a user names in `releases` and `rollback`. */
 import { projectNamespace } from "../../additions/compose/namespace.ts";
 import type { DeploymentRecord } from "../../additions/deploy/record/record.ts";
 import { listRecords } from "../../additions/deploy/record/store.ts";
-import type { Source } from "../../additions/sources/source.ts";
-import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
-import { equalJson } from "../../lib/json/fields.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
-import { requestSource } from "../sources/source_api.ts";
 
 export const appArgument = "Name of a Compose project, a Git source, or manifests deployed in the console";
 
@@ -34,28 +30,4 @@ export async function findApp(cli: Cli, app: string): Promise<DeploymentRecord> 
   if (matches.length === 1) return match;
   const choices = matches.slice(0, 10).map(({ id }) => printable(`  ${id.type}/${id.name} -n ${id.namespace}`));
   throw new Error(`several apps are named "${app}". Use one of these instead:\n${choices.join("\n")}`);
-}
-
-/**
- * Returns the Git source that owns the app. Namespace editors can forge the record's owner, so the source's status must
- * also name this app.
- */
-export async function findOwningSource(cli: Cli, { id, owner }: DeploymentRecord): Promise<Source | undefined> {
-  if (owner.type !== "source") return undefined;
-  const name = printable(owner.name);
-  const isValidName = /^[a-z0-9][a-z0-9-]*$/.test(owner.name);
-  const source = isValidName
-    ? await requestSource(cli, "GET", [owner.name]).catch((error: unknown) => {
-        if (!isNotFound(error) && !isForbidden(error)) throw error;
-      })
-    : undefined;
-  if (!source)
-    throw new Error(
-      `nothing was changed, because the Git source ${name} deploys this app and must be paused first. That needs the rights to get and patch sources in the namespace ${id.namespace}`,
-    );
-  if (!equalJson(source.status.deployment, id))
-    throw new Error(
-      `nothing was changed, because the app's record names the source ${name}, which deploys another app`,
-    );
-  return source;
 }

@@ -6,20 +6,23 @@
 import { maxRequestBytes, runParameter } from "../../additions/deploy/route/protocol.ts";
 import {
   parseProjectRequest,
+  parseReleaseRequest,
   parseRemoveRequest,
   parseRequest,
+  parseRollbackRequest,
   parseStartRequest,
 } from "../../additions/deploy/route/request.ts";
 import { NamedRuns, type Run } from "../../additions/deploy/route/runs.ts";
 import { DeployService, type DeployServiceOptions } from "../../additions/deploy/route/service.ts";
+import { findOwningSource } from "../../additions/sources/owning_source.ts";
 import type { Identity } from "../../api/core.ts";
 import { readBody } from "../../api/http/codec/body.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 
-export function deployRoute(options: DeployServiceOptions) {
-  const service = new DeployService(options);
+export function deployRoute(options: Omit<DeployServiceOptions, "findSource">) {
+  const service = new DeployService({ ...options, findSource: findOwningSource });
   const runs = new NamedRuns();
   return async (request: Request, { identity, api }: { readonly identity: Identity; readonly api: RestClient }) => {
     const url = new URL(request.url);
@@ -47,6 +50,12 @@ export function deployRoute(options: DeployServiceOptions) {
       ["remove", (body) => streamRunEvents(() => service.remove(caller, parseRemoveRequest(body)))],
       ["stop", (body) => streamRunEvents(() => service.stop(caller, parseProjectRequest(body)))],
       ["start", (body) => streamRunEvents(() => service.start(caller, parseStartRequest(body)))],
+      ["release-log", async (body) => jsonResponse(200, await service.releaseLog(caller, parseReleaseRequest(body)))],
+      [
+        "preview-rollback",
+        async (body) => jsonResponse(200, await service.previewRollback(caller, parseRollbackRequest(body))),
+      ],
+      ["rollback", (body) => streamRunEvents(() => service.rollBack(caller, parseRollbackRequest(body)))],
       ["follow", follow],
     ]).get(action);
     if (handle === undefined) return pathNotFound();

@@ -9,15 +9,16 @@ import { pathOf } from "./model/paths.ts";
 
 type RecordObject = LiveObject & { readonly data?: Readonly<Record<string, string>> };
 
+export const useRecordConfigMaps = (namespace: string | undefined) =>
+  useLive<RecordObject>(`${pathOf("v1", "configmaps", namespace)}?labelSelector=${recordLabel}`);
+
 /**
  * Loads where apps came from: the Git sources, and the deployment records (ConfigMaps that list what each deploy
  * applied). Each list is empty if the user may not read it.
  */
 export function useOrigins(namespace: string | undefined): Origins & { readonly loaded: boolean } {
   const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 5000);
-  const recordConfigMaps = useLive<RecordObject>(
-    `${pathOf("v1", "configmaps", namespace)}?labelSelector=${recordLabel}`,
-  );
+  const recordConfigMaps = useRecordConfigMaps(namespace);
   const records = useMemo(
     () => recordConfigMaps.items.flatMap(({ data }) => parseRecord(data?.[recordKey])),
     [recordConfigMaps.items],

@@ -34,6 +34,7 @@ export const routes: readonly Route[] = [
     nav: "apps",
     View: lazyView<ViewProps>(async () => (await pages()).ProjectPage),
   },
+  { name: "rollback", nav: "apps", View: lazyView<ViewProps>(async () => (await pages()).RollbackPage) },
   {
     name: "shell",
     nav: "apps",

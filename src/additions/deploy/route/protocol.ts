@@ -1,13 +1,14 @@
 /**
- * The messages of POST /wherry/v1/deploy/{inspect,preview,apply,preview-removal,remove,stop,start,follow}. The web
- * console imports this file, so it has only types and constants. A "hazard" is a risky change that the user must
- * confirm.
+ * The messages of POST /wherry/v1/deploy/ACTION. The web console imports this file, so it has only types and constants.
+ * A "hazard" is a risky change that the user must confirm.
  */
+
 import type { DeployEvent } from "../context.ts";
 import type { Hazard } from "../plan/hazard.ts";
 import type { RemovalRequest } from "../plan/plan.ts";
 import type { Preview } from "../preview_types.ts";
 import type { Variable } from "../read/input.ts";
+import type { DeploymentId } from "../record/record.ts";
 
 export const deployPath = "/wherry/v1/deploy";
 /** The maximum request size. A request must fit into the Secret in which it is saved. */
@@ -67,6 +68,34 @@ export interface ProjectRequest {
 export interface StartRequest extends ProjectRequest {
   /** The IDs of the confirmed hazards. */
   readonly allow?: readonly string[] | undefined;
+}
+
+/** The body of `release-log`, which responds with a ReleaseLog. */
+export interface ReleaseRequest {
+  readonly id: DeploymentId;
+  readonly number: number;
+}
+
+export interface ReleaseLog {
+  readonly log: string;
+  /** Empty if the release built nothing. */
+  readonly buildLog: string;
+}
+
+/** The body of `preview-rollback`, and of `rollback`, which responds as `apply` does. */
+export interface ReleaseRollbackRequest extends ReleaseRequest, Pick<DeployRequest, "allow" | "digest" | "prune"> {
+  /** As `wherry rollback --run-jobs`. */
+  readonly runJobs?: boolean | undefined;
+  /** As `wherry rollback --by-tag`. */
+  readonly byTag?: boolean | undefined;
+}
+
+/** The response to `preview-rollback`. If the `preview` field is missing, `problem` gives the reason. */
+export interface RollbackPreview {
+  readonly preview?: Preview | undefined;
+  readonly problem?: string | undefined;
+  /** The Git source that the rollback pauses. */
+  readonly source?: string | undefined;
 }
 
 /** The response to `inspect`, which only reads the files. */

@@ -1,7 +1,14 @@
 import { z } from "zod";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import type { DeployInput } from "../read/input.ts";
-import type { DeployRequest, ProjectRequest, RemoveRequest, StartRequest } from "./protocol.ts";
+import type {
+  DeployRequest,
+  ProjectRequest,
+  ReleaseRequest,
+  ReleaseRollbackRequest,
+  RemoveRequest,
+  StartRequest,
+} from "./protocol.ts";
 
 const ShortString = z.string().max(1024);
 const File = z
@@ -33,6 +40,17 @@ const Namespace = z.string().regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, "expe
 const ProjectName = ShortString.regex(/^[a-z0-9][a-z0-9_-]*$/, "expected the name of a project");
 const Project = z.strictObject({ namespace: Namespace, project: ProjectName });
 const Start = Project.extend({ allow: ConfirmedHazardIds });
+const Release = z.strictObject({
+  id: z.strictObject({ type: z.enum(["compose", "manifests"]), namespace: Namespace, name: ProjectName }),
+  number: z.int().positive(),
+});
+const Rollback = Release.extend({
+  allow: ConfirmedHazardIds,
+  digest: ShortString.optional(),
+  prune: z.boolean().optional(),
+  runJobs: z.boolean().optional(),
+  byTag: z.boolean().optional(),
+});
 const WorkloadRef = z.strictObject({
   apiVersion: ShortString,
   kind: ShortString,
@@ -64,6 +82,8 @@ export const parseRequest = (body: Uint8Array): DeployRequest => parse(Request, 
 export const parseRemoveRequest = (body: Uint8Array): RemoveRequest => parse(Removal, body);
 export const parseProjectRequest = (body: Uint8Array): ProjectRequest => parse(Project, body);
 export const parseStartRequest = (body: Uint8Array): StartRequest => parse(Start, body);
+export const parseReleaseRequest = (body: Uint8Array): ReleaseRequest => parse(Release, body);
+export const parseRollbackRequest = (body: Uint8Array): ReleaseRollbackRequest => parse(Rollback, body);
 
 /** Parses and validates a JSON body. Throws StatusError 400 if it is invalid. */
 function parse<T>(schema: z.ZodType<T>, body: Uint8Array): T {

@@ -1,4 +1,5 @@
-/** Implements the deploy API: previews, applies and removals, with limits on concurrency and duration. */
+/** Implements the deploy API: previews, applies, rollbacks and removals, with concurrency and time limits. */
+
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
@@ -15,6 +16,13 @@ import { refOf } from "../manifest.ts";
 import { type Preview, type PreviewOptions, preview } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
 import { readRecord } from "../record/store.ts";
+import { readBuildLog, readLog } from "../releases/content.ts";
+import {
+  type FindOwningSource,
+  planManualRollback,
+  previewManualRollback,
+  runManualRollback,
+} from "../releases/manual_rollback.ts";
 import { applyRemoval, previewRemoval } from "../remove.ts";
 import { startProject, stopProject } from "../stop_start.ts";
 import { addToHistory, logOf } from "./history.ts";
@@ -23,7 +31,11 @@ import type {
   Inspection,
   PreviewResponse,
   ProjectRequest,
+  ReleaseLog,
+  ReleaseRequest,
+  ReleaseRollbackRequest,
   RemoveRequest,
+  RollbackPreview,
   StartRequest,
 } from "./protocol.ts";
 import { inputOf } from "./request.ts";
@@ -36,6 +48,7 @@ export interface DeployServiceOptions {
   readonly log: Log;
   readonly random: Random;
   readonly read?: Reader | undefined;
+  readonly findSource: FindOwningSource;
   /** Aborted when the server stops. */
   readonly signal: AbortSignal;
 }
@@ -123,6 +136,47 @@ export class DeployService {
 
   start(caller: Caller, request: StartRequest): Run {
     return this.#runInBackground(caller, (context) => startProject(context, request));
+  }
+
+  async releaseLog({ api }: Caller, { id, number }: ReleaseRequest): Promise<ReleaseLog> {
+    return { log: await readLog(api, id, number), buildLog: await readBuildLog(api, id, number) };
+  }
+
+  previewRollback(caller: Caller, request: ReleaseRollbackRequest): Promise<RollbackPreview> {
+    const run = this.#admit(caller, previewTimeoutMs);
+    return run(async (context) => {
+      try {
+        const plan = await this.#planRollback(context, request);
+        return { preview: await previewManualRollback(context, plan), source: plan.source?.name };
+      } catch (error) {
+        if (!(error instanceof DeployError)) throw error;
+        return { problem: error.message };
+      }
+    });
+  }
+
+  rollBack(caller: Caller, request: ReleaseRollbackRequest): Run {
+    return this.#runInBackground(caller, async (context) => {
+      const plan = await this.#planRollback(context, request);
+      const manager = userManager(caller.name, "rollback");
+      const origin = { via: "console", user: caller.name } as const;
+      return (await runManualRollback({ ...context, manager }, plan, { origin })).isOk;
+    });
+  }
+
+  async #planRollback(context: DeployContext, { id, prune, runJobs, byTag, ...rest }: ReleaseRollbackRequest) {
+    const record = await readRecord(context.api, id);
+    if (record === undefined)
+      throw new DeployError(`the namespace ${id.namespace} has no app ${id.name} that you may see`);
+    return planManualRollback(context, {
+      ...rest,
+      record,
+      findSource: this.#options.findSource,
+      runsJobs: runJobs,
+      usesTags: byTag,
+      prunes: prune,
+      howToPrune: "select the option to remove the services that the release does not have",
+    });
   }
 
   /**

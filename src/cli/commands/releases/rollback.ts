@@ -1,23 +1,21 @@
 import { Command } from "@commander-js/extra-typings";
 import type { DeployContext } from "../../../additions/deploy/context.ts";
-import { type Preview, preview } from "../../../additions/deploy/preview.ts";
-import { updateRelease } from "../../../additions/deploy/releases/ledger.ts";
-import { unreadyWorkloads } from "../../../additions/deploy/releases/readiness.ts";
-import { applyRollback, prepareRollback, type Rollback } from "../../../additions/deploy/releases/rollback.ts";
-import { titleOfObject } from "../../../additions/deploy/releases/scope.ts";
-import { previousObjects } from "../../../additions/sources/inventory.ts";
-import type { Source } from "../../../additions/sources/source.ts";
+import type { Preview } from "../../../additions/deploy/preview.ts";
+import {
+  planManualRollback,
+  previewManualRollback,
+  runManualRollback,
+} from "../../../additions/deploy/releases/manual_rollback.ts";
+import { findOwningSource } from "../../../additions/sources/owning_source.ts";
 import type { Cli } from "../../cli.ts";
 import { allowOption, checkPreview, reportConfirmed, withHazardHints } from "../../compose/hazards.ts";
 import { releaseHeldPorts } from "../../compose/held_ports.ts";
-import { checkNoImportInProgress } from "../../compose/import/record.ts";
 import { deployContext } from "../../deploy_context.ts";
 import { ExitError } from "../../errors.ts";
 import { durationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
-import { appArgument, findApp, findOwningSource } from "../../releases/find_app.ts";
+import { appArgument, findApp } from "../../releases/find_app.ts";
 import { parseReleaseNumber } from "../../releases/release_number.ts";
-import { requestSource } from "../../sources/source_api.ts";
 import { printableLines } from "../../sources/source_details.ts";
 
 export function define(cli: Cli) {
@@ -38,21 +36,21 @@ export function define(cli: Cli) {
     .action(async (app, number, flags) => {
       rejectEmptyNamespace(cli.flags);
       const context = await printableContext(cli);
-      const record = await findApp(cli, app);
-      const { id, owner } = record;
-      const source = await findOwningSource(cli, record);
-      if (id.type === "compose") await checkNoImportInProgress(cli, { ...id, definition: undefined });
-      const request = { id, owner, number, runsJobs: flags.runJobs, usesTags: flags.byTag };
-      const rollback = await withHazardHints(prepareRollback(context, request));
-      const options = {
+      const request = {
+        record: await findApp(cli, app),
+        findSource: findOwningSource,
+        number,
+        runsJobs: flags.runJobs,
+        usesTags: flags.byTag,
         allow: flags.allow,
         prunes: flags.removeOrphans,
         howToPrune: "add --remove-orphans",
-        previous: source && previousObjects(source.status.objects, []),
       };
+      const plan = await withHazardHints(planManualRollback(context, request));
+      const { rollback } = plan;
       if (flags.dryRun) {
         const check = async () => {
-          const result = await preview(context, rollback.bundle, { ...options, ...rollback.options });
+          const result = await previewManualRollback(context, plan);
           checkPreview(result, flags.allow);
           return result;
         };
@@ -60,15 +58,12 @@ export function define(cli: Cli) {
       }
       const onPreviewed = async (result: Preview) => {
         await reportConfirmed(cli, result, flags.allow);
-        if (source !== undefined) await pause(cli, source);
         await releaseHeldPorts(cli, rollback.bundle.manifests.filter(rollback.options.only));
       };
       const result = await withHazardHints(
-        applyRollback(context, rollback, { via: "cli" }, { ...options, onPreviewed }),
+        runManualRollback(context, plan, { origin: { via: "cli" }, timeoutMs: flags.timeout, onPreviewed }),
       );
-      await noteOrphans(context, result.preview);
       if (!result.isOk) throw new ExitError(1);
-      if (flags.timeout !== 0) await awaitPods(context, rollback, result.release, flags.timeout ?? 300_000);
       const newReleaseSuffix = result.release === undefined ? "" : `, as release ${result.release}`;
       await cli.print(`${app} was rolled back to release ${rollback.release.number}${newReleaseSuffix}`);
       await cli.print("Data in volumes and databases was left as it is.");
@@ -88,42 +83,10 @@ async function printableContext(cli: Cli): Promise<DeployContext> {
   return { ...context, report };
 }
 
-async function pause(cli: Cli, { name, pausedBy }: Source): Promise<void> {
-  if (pausedBy === undefined) await requestSource(cli, "POST", [name, "pause"]);
-  await cli.warn(
-    `note: the source ${name} is paused, so pushes are not deployed. To deploy the newest commit, run: wherry source resume ${name}`,
-  );
-}
-
 async function printPreview({ report }: DeployContext, cli: Cli, { changes, notes }: Preview): Promise<void> {
   for (const text of notes) await report({ type: "note", text });
   for (const { object, action, fields } of changes) {
     const paths = action === "change" ? fields.map(({ path }) => `\n  ${path}`) : [];
     await cli.print(printableLines(`${object.kind} ${object.name}: ${action}${paths.join("")}`));
   }
-}
-
-async function noteOrphans({ report }: DeployContext, { changes, kept }: Preview): Promise<void> {
-  for (const { object } of changes.filter(({ action }) => action === "orphan")) {
-    const reason = kept.find((one) => titleOfObject(one.object) === titleOfObject(object))?.reason;
-    await report({
-      type: "note",
-      text: `${titleOfObject(object)} is not in the release. It is kept, because ${reason}`,
-    });
-  }
-}
-
-/** Throws, and marks the new release as failed, if a workload is not ready in time. */
-async function awaitPods(
-  context: DeployContext,
-  { id, bundle, options }: Rollback,
-  number: number | undefined,
-  timeoutMs: number,
-) {
-  const [unready] = await unreadyWorkloads(context, bundle.manifests.filter(options.only), timeoutMs);
-  if (unready === undefined) return;
-  if (number !== undefined) await updateRelease(context.api, id, number, { outcome: "failed" });
-  throw new Error(
-    `the release was applied, but ${unready.name} is not ready. For details, run: wherry why ${unready.name} -n ${id.namespace}`,
-  );
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { LogLines, parseTimestamp } from "./log_lines.ts";
+import { LogLines, parseTimestamp, withoutEscapes } from "./log_lines.ts";
 
 test("the newest lines are kept, and can be searched", () => {
   const lines = new LogLines(100);
@@ -27,4 +27,8 @@ test("lines from several logs are sorted by time, regardless of their arrival or
     text: " two spaces",
   });
   expect(parseTimestamp("unable to retrieve container logs")).toBeUndefined();
+});
+
+test("colours and control characters are removed from a log, and markup is kept as text", () => {
+  expect(withoutEscapes("\x1b[1;31m<b>red</b>\x1b[0m\x07\r\n[1m\t10%\r20%")).toBe("<b>red</b>\n[1m\t10%\n20%");
 });

@@ -64,3 +64,8 @@ export function parseTimestamp(line: string): { readonly time: string; readonly 
     ? undefined
     : { time: `${seconds}.${fraction.padEnd(9, "0")}Z`, text: line.slice(timestampPrefix.length) };
 }
+
+/** Removes terminal escape sequences, such as colours, and the other control characters except tabs and newlines. */
+export const withoutEscapes = (text: string): string =>
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: an escape sequence starts with ESC
+  text.replace(/\r\n?/g, "\n").replace(/\x1b\[[0-?]*[ -/]*[@-~]|[^\P{Cc}\t\n]/gu, "");

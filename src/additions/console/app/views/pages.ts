@@ -8,4 +8,5 @@ export { ServersPage } from "./cluster/servers_page.tsx";
 export { DataPage } from "./data/data_page.tsx";
 export { DeployPage } from "./deploy/deploy_page.tsx";
 export { ProjectPage } from "./project/project_page.tsx";
+export { RollbackPage } from "./releases/rollback_page.tsx";
 export { Sources } from "./sources/sources.tsx";

@@ -4,10 +4,15 @@ import { applyChange } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { type App, shortImage } from "../../model/apps.ts";
 import { differenceOf } from "../../model/difference.ts";
+import { originOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";
+import { linkToProject } from "../../model/projects.ts";
 import type { Revision } from "../../model/revisions.ts";
+import { useOrigins } from "../../origins.ts";
 import { strings } from "../../strings.ts";
 import { confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";
+import { strings as releaseStrings } from "../releases/strings.ts";
+import { useReleases } from "../releases/use_releases.ts";
 
 interface RevisionsProps {
   readonly app: App;
@@ -16,6 +21,7 @@ interface RevisionsProps {
 }
 
 const { revisions: texts } = strings;
+const { revisions: releaseTexts } = releaseStrings;
 
 /** Shows the diff between two revisions of a workload, and offers a rollback. */
 export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
@@ -26,9 +32,23 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
   const from = revisions.find(({ number }) => number === selection.from) ?? previous;
   const to = revisions.find(({ number }) => number === selection.to) ?? current;
   const lines = useMemo(() => differenceOf(from?.template, to?.template), [from, to]);
+  const { record, source } = originOf(useOrigins(app.namespace), app);
+  const hasReleases = useReleases(app.namespace)(record?.id).length > 0;
   if (from === undefined || to === undefined) return null;
+  const releaseHint = hasReleases && (
+    <Notice tone="info">
+      {releaseTexts.scope} {source && releaseTexts.source(source.name)}{" "}
+      <a href={linkToProject(app)}>{releaseTexts.link}</a>
+    </Notice>
+  );
   const rollBack = async () => {
-    const question = { title: texts.confirm(from.number), text: texts.consequences, verb: texts.verb };
+    const text = (
+      <>
+        <p>{texts.consequences}</p>
+        {releaseHint}
+      </>
+    );
+    const question = { title: texts.confirm(from.number), text, verb: texts.verb };
     if (!(await confirmAction({ ...question, button: "primary" }))) return;
     setRestoredRevision(undefined);
     await run(async () => {
@@ -45,6 +65,7 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
   const undo = ["rollout", "undo", `${app.typeName}/${app.name}`, `--to-revision=${from.number}`];
   return (
     <Card title={texts.title}>
+      {releaseHint}
       {restoredRevision !== undefined && <Notice tone="good">{texts.done(restoredRevision)}</Notice>}
       <div class="bar">
         {(["from", "to"] as const).map((side) => (

@@ -7,6 +7,10 @@ import {
   type Inspection,
   maxRequestBytes,
   type PreviewResponse,
+  type ReleaseLog,
+  type ReleaseRequest,
+  type ReleaseRollbackRequest,
+  type RollbackPreview,
   savedFilesSecret,
   savedRequestKey,
 } from "../../../../deploy/route/protocol.ts";
@@ -50,6 +54,11 @@ export const previewFiles = (request: DeployRequest) =>
 
 export const previewRemoval = (request: RemovalRequest) =>
   previewWithHazardsConfirmed<Preview>("preview-removal", request, (preview) => preview);
+
+export const previewRollback = (request: ReleaseRollbackRequest) =>
+  previewWithHazardsConfirmed<RollbackPreview>("preview-rollback", request, ({ preview }) => preview);
+
+export const readReleaseLog = (request: ReleaseRequest) => query<ReleaseLog>("release-log", request);
 
 /** Returns the request fields that tell the server which preview, and which of its hazards, the user has confirmed. */
 export const confirmationOf = (preview: Preview) => ({ digest: preview.digest, allow: hazardIdsOf(preview) });

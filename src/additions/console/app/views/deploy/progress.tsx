@@ -18,11 +18,12 @@ interface ProgressProps {
   readonly isRunning: boolean;
   readonly nowMs: number;
   readonly back: () => void;
+  readonly wording?: Readonly<Record<"running" | "succeeded" | "failed" | "back", string>>;
 }
 
 const { progress: texts } = strings;
 
-export function Progress({ preview, events, remaining, isRunning, nowMs, back }: ProgressProps) {
+export function Progress({ preview, events, remaining, isRunning, nowMs, back, wording = texts }: ProgressProps) {
   const isOk = outcomeOf(events);
   const errors = errorsOf(events);
   const remainingCount = remaining?.changes.filter(
@@ -51,12 +52,19 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back }:
   return (
     <>
       {isOk === undefined && (
-        <Notice tone={isRunning ? "info" : "warning"}>{isRunning ? texts.running : texts.lost(remainingCount)}</Notice>
+        <Notice tone={isRunning ? "info" : "warning"}>
+          {isRunning ? wording.running : texts.lost(remainingCount)}
+        </Notice>
       )}
-      {isOk === true && <Result unfinished={preview.project === undefined ? unfinishedWorkloads(objects, apps) : []} />}
+      {isOk === true && (
+        <Result
+          success={wording.succeeded}
+          unfinished={preview.project === undefined ? unfinishedWorkloads(objects, apps) : []}
+        />
+      )}
       {(errors.length > 0 || isOk === false) && (
         <Notice tone="bad">
-          <strong>{texts.failed}</strong>
+          <strong>{wording.failed}</strong>
           {errors.map((text) => (
             <p key={text} class="problem">
               {text}
@@ -78,14 +86,19 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back }:
         </Card>
       )}
       <button type="button" disabled={isRunning} onClick={back}>
-        {texts.back}
+        {wording.back}
       </button>
     </>
   );
 }
 
-function Result({ unfinished }: { readonly unfinished: readonly UnfinishedWorkload[] }) {
-  if (unfinished.length === 0) return <Notice tone="good">{texts.succeeded}</Notice>;
+interface ResultProps {
+  readonly unfinished: readonly UnfinishedWorkload[];
+  readonly success: string;
+}
+
+function Result({ unfinished, success }: ResultProps) {
+  if (unfinished.length === 0) return <Notice tone="good">{success}</Notice>;
   return (
     <Notice tone={unfinished.some(({ state }) => state === "failing") ? "bad" : "info"}>
       <strong>{texts.applied}</strong>

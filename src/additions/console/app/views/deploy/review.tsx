@@ -98,7 +98,12 @@ export function Review({ request, preview, reverts, nowMs, back }: ReviewProps) 
   );
 }
 
-function Changes({ preview: { namespace, changes, notes, kept } }: { readonly preview: Preview }) {
+interface ChangesProps {
+  readonly preview: Preview;
+  readonly wording?: Readonly<Record<"nothing" | "orphans", string>>;
+}
+
+export function Changes({ preview: { namespace, changes, notes, kept }, wording = texts }: ChangesProps) {
   const changed = changes.filter(({ action }) => action !== "unchanged").sort((a, b) => rank(a) - rank(b));
   return (
     <>
@@ -113,7 +118,7 @@ function Changes({ preview: { namespace, changes, notes, kept } }: { readonly pr
         </Notice>
       )}
       <Card title={texts.title(namespace)}>
-        {changed.length === 0 && <p>{texts.nothing}</p>}
+        {changed.length === 0 && <p>{wording.nothing}</p>}
         <ul class="deploy-changes">
           {changed.map((change) => (
             <li key={JSON.stringify(change.object)}>
@@ -128,7 +133,7 @@ function Changes({ preview: { namespace, changes, notes, kept } }: { readonly pr
           </p>
         ))}
         {changed.some(({ action, object }) => action === "orphan" && object.kind !== "PersistentVolumeClaim") && (
-          <p class="quiet">{texts.orphans}</p>
+          <p class="quiet">{wording.orphans}</p>
         )}
       </Card>
     </>

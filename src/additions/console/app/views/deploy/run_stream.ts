@@ -1,5 +1,5 @@
 /**
- * Starts a run (an apply, removal, stop or start that the server executes) and streams its events until it ends.
+ * Starts a run (an operation such as an apply, which the server executes) and streams its events until it ends.
  *
  * Each run has an ID, with which the page reconnects. Disconnects are common if the browser runs on a node: every pod
  * start changes the node's IP addresses, and Chromium then aborts all requests.
@@ -19,7 +19,7 @@ const maxRetries = 300;
  * the run.
  */
 export async function followRun(
-  action: "apply" | "remove" | "stop" | "start",
+  action: "apply" | "rollback" | "remove" | "stop" | "start",
   body: string,
   onEvents?: (events: readonly ApplyEvent[]) => void,
 ): Promise<readonly ApplyEvent[]> {

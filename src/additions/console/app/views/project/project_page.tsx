@@ -17,6 +17,8 @@ import { Empty } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { AddressLink, AppTable, linkToApp } from "../apps.tsx";
 import { ListState, useVolumes, VolumeTable } from "../data/volumes.tsx";
+import { Releases } from "../releases/releases.tsx";
+import { useReleases } from "../releases/use_releases.ts";
 import { useStores } from "../settings/stores.ts";
 import { Commits, SourceLine, StateNotice } from "../sources/source_parts.tsx";
 import { ProjectHeader } from "./project_header.tsx";
@@ -48,7 +50,10 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
   const sources = [...new Set(appOrigins.flatMap(({ source }) => source ?? []))];
   // Each deploy stores a record of the objects it applied. A project that is grouped by namespace or label may span
   // several records, and then has no single set of files to edit.
-  const [record, otherRecord] = new Set(appOrigins.flatMap((origin) => origin.record ?? []));
+  const records = [...new Set(appOrigins.flatMap((origin) => origin.record ?? []))];
+  const [record, otherRecord] = records;
+  const releasesOf = useReleases(namespace);
+  const hasReleases = records.some((one) => releasesOf(one.id).length > 0);
   const id = otherRecord ? undefined : record?.id;
   const isCompose = project.origin === "compose";
   const unrecordedId = useUnrecordedId(project, origins.loaded && !isCompose && !record && sources.length === 0);
@@ -81,13 +86,18 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
         ))}
         {sources.length === 0 && isLoaded && <p>{savedFiles.files ? strings.saved : strings.notSaved}</p>}
       </Card>
-      <Card title={strings.deployments}>
-        {sources.map((source) => (
-          <Commits key={source.name} source={source} nowMs={nowMs} />
-        ))}
-        <SavedDeployments history={savedFiles.files?.history ?? []} nowMs={nowMs} />
-        <TabLinks title={strings.revisions} apps={apps} tab="history" />
-      </Card>
+      {records.map(({ id: { type, name } }) => (
+        <Releases key={`${type}/${name}`} id={{ type, name, namespace }} showsName={records.length > 1} nowMs={nowMs} />
+      ))}
+      {!hasReleases && (
+        <Card title={strings.deployments}>
+          {sources.map((source) => (
+            <Commits key={source.name} source={source} nowMs={nowMs} />
+          ))}
+          <SavedDeployments history={savedFiles.files?.history ?? []} nowMs={nowMs} />
+          <TabLinks title={strings.revisions} apps={apps} tab="history" />
+        </Card>
+      )}
       <Card title={strings.domains}>
         <p>
           {addresses.length === 0 && strings.noDomains}

@@ -88,7 +88,7 @@ export function Commits({ source, nowMs }: { readonly source: Source; readonly n
   );
 }
 
-export function CommitLine({ commit }: { readonly commit: Commit }) {
+export function CommitLine({ commit }: { readonly commit: Pick<Commit, "id" | "subject"> }) {
   return (
     <>
       <code title={commit.id}>{shortCommit(commit)}</code> {commit.subject}

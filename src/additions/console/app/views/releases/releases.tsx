@@ -1,0 +1,116 @@
+import { useEffect, useState } from "preact/hooks";
+import type { DeploymentId } from "../../../../deploy/record/record.ts";
+import { appliedReleases, type Release } from "../../../../deploy/releases/release.ts";
+import type { ReleaseLog } from "../../../../deploy/route/protocol.ts";
+import { command } from "../../../../diagnosis/command_text.ts";
+import { Card, Command, Failure } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import { Badge, Icon, useAction } from "../../ui/index.ts";
+import { readReleaseLog } from "../deploy/deploy_api.ts";
+import { ago, CommitLine } from "../sources/source_parts.tsx";
+import { LogText } from "./log_text.tsx";
+import { strings } from "./strings.ts";
+import { useReleases } from "./use_releases.ts";
+
+const tones = { deployed: "good", failed: "bad", unfinished: "warning" } as const;
+
+interface ReleasesProps {
+  readonly id: DeploymentId;
+  /** Whether the title names the deployment, because the page shows several. */
+  readonly showsName?: boolean;
+  readonly nowMs: number;
+}
+
+/** A card with the releases of a Compose project or of named manifests. Renders nothing if there are none. */
+export function Releases({ id, showsName, nowMs }: ReleasesProps) {
+  const releases = useReleases(id.namespace)(id);
+  const [current] = appliedReleases(releases);
+  if (releases.length === 0) return null;
+  return (
+    <Card title={showsName ? strings.titleOf(id.name) : strings.title}>
+      <ul class="deploy-changes releases">
+        {releases.map((release) => (
+          <li key={release.number}>
+            <ReleaseRow id={id} release={release} nowMs={nowMs} />
+            {release !== current && release.outcome === "deployed" && release.isSaved && (
+              <a
+                class="button"
+                aria-label={strings.rollBackTo(release.number)}
+                href={linkTo("rollback", id.namespace, id.type, id.name, `${release.number}`)}
+              >
+                <Icon name="history" />
+                {strings.rollBack}
+              </a>
+            )}
+          </li>
+        ))}
+      </ul>
+      <Command line={command(["releases", id.name], id.namespace)} />
+    </Card>
+  );
+}
+
+interface ReleaseProps {
+  readonly id: DeploymentId;
+  readonly release: Release;
+  readonly nowMs: number;
+}
+
+/** The release's number and commit, and who deployed it when. */
+export function ReleaseTitle({ release, nowMs }: Omit<ReleaseProps, "id">) {
+  const { number, restores, commit, user, via, at } = release;
+  const origin = [`${user} (${strings.via.get(via) ?? via})`, ago(at, nowMs)];
+  return (
+    <span class="release-title">
+      <strong>{strings.release(number)}</strong>
+      {restores !== undefined && ` (${strings.restores(restores)})`} {commit && <CommitLine commit={commit} />}
+      <small>{origin.concat(commit ? strings.committedBy(commit.author) : []).join(", ")}</small>
+    </span>
+  );
+}
+
+function ReleaseRow({ id, release, nowMs }: ReleaseProps) {
+  const [isOpen, setOpen] = useState(false);
+  const { outcome } = release;
+  return (
+    <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
+      <summary class="row">
+        <Icon name="chevron" />
+        <Badge tone={tones[outcome]}>{release.isFailedBuild ? strings.buildFailed : strings.outcomes[outcome]}</Badge>
+        <ReleaseTitle release={release} nowMs={nowMs} />
+      </summary>
+      {/* The key reloads the log, which is stored when the deploy finishes. */}
+      {isOpen && <ReleaseDetails key={outcome} id={id} release={release} />}
+    </details>
+  );
+}
+
+function ReleaseDetails({ id, release: { number, images, changes } }: Omit<ReleaseProps, "nowMs">) {
+  const [logs, setLogs] = useState<ReleaseLog>();
+  const { run, failure } = useAction();
+  useEffect(() => void run(async () => setLogs(await readReleaseLog({ id, number }))), []);
+  const imageLines = images.map(({ workload, image }) => `${workload}: ${image}`);
+  const changeLines = changes.map(({ object, action, fields }) => `${object}: ${action} ${fields.join(", ")}`);
+  return (
+    <>
+      <dl>
+        <Lines title={strings.images} lines={imageLines} />
+        <Lines title={strings.changes} lines={changeLines} />
+      </dl>
+      <Failure failure={failure} />
+      {logs?.buildLog && <LogText label={strings.buildLog} text={logs.buildLog} />}
+      {logs?.log && <LogText label={strings.log} text={logs.log} />}
+      {logs?.log === "" && logs.buildLog === "" && <p class="quiet">{strings.noLog}</p>}
+    </>
+  );
+}
+
+function Lines({ title, lines }: { readonly title: string; readonly lines: readonly string[] }) {
+  if (lines.length === 0) return null;
+  return (
+    <div>
+      <dt>{title}</dt>
+      <dd>{lines.join("\n")}</dd>
+    </div>
+  );
+}

@@ -1,0 +1,46 @@
+/** The UI strings for releases and rollbacks. */
+export const strings = {
+  title: "Releases",
+  titleOf: (name: string) => `Releases of ${name}`,
+  release: (number: number) => `Release ${number}`,
+  outcomes: { deployed: "Deployed", failed: "Failed", unfinished: "Not finished" },
+  restores: (number: number) => `rollback to ${number}`,
+  via: new Map([
+    ["cli", "command line"],
+    ["git", "Git"],
+  ]),
+  committedBy: (author: string) => `commit by ${author}`,
+  images: "Images",
+  changes: "Changes",
+  log: "Deploy log",
+  buildLog: "Build log",
+  buildFailed: "Build failed",
+  noLog: "No log is stored for this release.",
+  rollBack: "Roll back",
+  rollBackTo: (number: number) => `Roll back to release ${number}`,
+  revisions: {
+    scope: "A revision holds only this app's pod template. Use it to undo a change that you made in the app's tabs.",
+    source: (name: string) => `The Git source ${name} overwrites it at its next commit or sync.`,
+    link: "To undo a deploy, roll back to one of the project's releases.",
+  },
+  rollback: {
+    subtitle: (name: string) => `Restores the images, variables and files of ${name}, without building.`,
+    data: "Data in volumes and databases is left as it is. A migration is not undone.",
+    pauses: (source: string) =>
+      `The Git source ${source} will be paused, so pushes are not deployed until you resume it.`,
+    options: "Options",
+    choices: {
+      prune: "Remove the services that the release does not have, but not their volumes",
+      runJobs: "Also restore its Jobs, such as a migration, which runs them if they differ (--run-jobs)",
+      byTag: "Use the images that the tags name now, instead of those that the release ran (--by-tag)",
+    },
+    checking: "Checking…",
+    cancel: "Cancel",
+    nothing: "The cluster already matches this release.",
+    orphans: "Objects that the release does not have keep running, unless you remove them under Options.",
+    running: "Rolling back, and waiting for the pods… This continues if you close the page.",
+    succeeded: "Rolled back. Data in volumes and databases was left as it is.",
+    failed: "The rollback did not succeed.",
+    back: "Back to the preview",
+  },
+} as const;

@@ -1,0 +1,19 @@
+import { useMemo } from "preact/hooks";
+import { recordKey, releasesKey } from "../../../../deploy/record/keys.ts";
+import type { DeploymentId } from "../../../../deploy/record/record.ts";
+import { parseReleases, type Release } from "../../../../deploy/releases/release.ts";
+import { parseRecord } from "../../model/origins.ts";
+import { useRecordConfigMaps } from "../../origins.ts";
+
+/** Watches the releases in a namespace. Returns a function that lists those of one deployment, newest first. */
+export function useReleases(namespace: string): (id: DeploymentId | undefined) => readonly Release[] {
+  const { items } = useRecordConfigMaps(namespace);
+  const deployments = useMemo(
+    () =>
+      items.flatMap(({ data }) =>
+        parseRecord(data?.[recordKey]).map(({ id }) => ({ ...id, releases: parseReleases(data?.[releasesKey]) })),
+      ),
+    [items],
+  );
+  return (id) => deployments.find(({ type, name }) => type === id?.type && name === id?.name)?.releases ?? [];
+}

@@ -1,0 +1,105 @@
+/** A rollback that a user requests, with `wherry rollback` or in the console. */
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import type { ApplyResult } from "../apply.ts";
+import { rejectDuringImport } from "../compose/import_record.ts";
+import type { DeployContext } from "../context.ts";
+import { type Preview, type PreviewOptions, preview } from "../preview.ts";
+import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
+import { updateRelease } from "./ledger.ts";
+import { unreadyWorkloads } from "./readiness.ts";
+import type { ReleaseOrigin } from "./recorder.ts";
+import { applyRollback, prepareRollback, type Rollback, type RollbackRequest } from "./rollback.ts";
+import { titleOfObject } from "./scope.ts";
+
+/** The Git source that deploys an app. */
+export interface OwningSource {
+  readonly name: string;
+  /** The objects that the source has applied. */
+  readonly objects: readonly RecordedObject[];
+  pause(): Promise<void>;
+}
+
+/** Returns undefined if no source owns the app. Throws DeployError if the owner cannot be verified. */
+export type FindOwningSource = (api: RestClient, record: DeploymentRecord) => Promise<OwningSource | undefined>;
+
+type PlanChoices = Pick<PreviewOptions, "allow" | "prunes" | "howToPrune" | "digest">;
+
+export interface ManualRollbackRequest extends PlanChoices, Pick<RollbackRequest, "number" | "runsJobs" | "usesTags"> {
+  readonly record: DeploymentRecord;
+  readonly findSource: FindOwningSource;
+}
+
+export interface ManualRollback {
+  readonly rollback: Rollback;
+  readonly source: OwningSource | undefined;
+  readonly options: PreviewOptions;
+}
+
+export interface RunOptions {
+  readonly origin: Pick<ReleaseOrigin, "via" | "user">;
+  /** How long to wait for the pods; 0 does not wait (default: five minutes). */
+  readonly timeoutMs?: number | undefined;
+  /** Called after the checks have passed and the source is paused, before anything is applied. */
+  readonly onPreviewed?: ((preview: Preview) => Promise<void>) | undefined;
+}
+
+/** Changes nothing. Throws DeployError if the release cannot be restored. */
+export async function planManualRollback(
+  context: DeployContext,
+  { record, findSource, number, runsJobs, usesTags, ...choices }: ManualRollbackRequest,
+): Promise<ManualRollback> {
+  const { id, owner } = record;
+  const source = await findSource(context.api, record);
+  if (id.type === "compose") await rejectDuringImport(context.api, id);
+  const rollback = await prepareRollback(context, { id, owner, number, runsJobs, usesTags });
+  return { rollback, source, options: { ...choices, previous: source?.objects } };
+}
+
+export function previewManualRollback(context: DeployContext, { rollback, options }: ManualRollback): Promise<Preview> {
+  return preview(context, rollback.bundle, { ...options, ...rollback.options });
+}
+
+/**
+ * Pauses the source, applies the release and waits for its pods. Throws, and marks the new release as failed, if a
+ * workload is not ready in time.
+ */
+export async function runManualRollback(
+  context: DeployContext,
+  { rollback, source, options }: ManualRollback,
+  { origin, timeoutMs = 300_000, onPreviewed }: RunOptions,
+): Promise<ApplyResult> {
+  const result = await applyRollback(context, rollback, origin, {
+    ...options,
+    onPreviewed: async (checked) => {
+      if (source !== undefined) await pause(context, source);
+      await onPreviewed?.(checked);
+    },
+  });
+  await noteOrphans(context, result.preview);
+  if (!result.isOk || timeoutMs === 0) return result;
+  const { id, bundle } = rollback;
+  const [unready] = await unreadyWorkloads(context, bundle.manifests.filter(rollback.options.only), timeoutMs);
+  if (unready === undefined) return result;
+  if (result.release !== undefined) await updateRelease(context.api, id, result.release, { outcome: "failed" });
+  throw new Error(
+    `the release was applied, but ${unready.name} is not ready. For details, run: wherry why ${unready.name} -n ${id.namespace}`,
+  );
+}
+
+async function pause({ report }: DeployContext, source: OwningSource): Promise<void> {
+  await source.pause();
+  await report({
+    type: "note",
+    text: `the source ${source.name} is paused, so pushes are not deployed. To deploy the newest commit, run: wherry source resume ${source.name}`,
+  });
+}
+
+async function noteOrphans({ report }: DeployContext, { changes, kept }: Preview): Promise<void> {
+  for (const { object } of changes.filter(({ action }) => action === "orphan")) {
+    const reason = kept.find((one) => titleOfObject(one.object) === titleOfObject(object))?.reason;
+    await report({
+      type: "note",
+      text: `${titleOfObject(object)} is not in the release. It is kept, because ${reason}`,
+    });
+  }
+}

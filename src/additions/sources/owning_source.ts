@@ -1,0 +1,34 @@
+import { equalJson } from "../../lib/json/fields.ts";
+import { DeployError } from "../deploy/context.ts";
+import { undefinedIfHidden } from "../deploy/record/store.ts";
+import type { FindOwningSource } from "../deploy/releases/manual_rollback.ts";
+import { previousObjects } from "./inventory.ts";
+import { Source, sourcesPath } from "./source.ts";
+
+/**
+ * Returns the Git source that owns the app. Namespace editors can forge the record's owner, so the source's status must
+ * also name this app.
+ */
+export const findOwningSource: FindOwningSource = async (api, { id, owner }) => {
+  if (owner.type !== "source") return undefined;
+  const name = owner.name.replace(/[^a-z0-9-]/g, "?");
+  const path = `${sourcesPath}/${name}`;
+  const isValidName = /^[a-z0-9][a-z0-9-]*$/.test(name);
+  const response = isValidName ? await api.json({ method: "GET", path }).catch(undefinedIfHidden) : undefined;
+  if (response === undefined)
+    throw new DeployError(
+      `nothing was changed, because the Git source ${name} deploys this app and must be paused first. That needs the rights to get and patch sources in the namespace ${id.namespace}`,
+    );
+  const { status, pausedBy } = Source.parse(response);
+  if (!equalJson(status.deployment, id))
+    throw new DeployError(
+      `nothing was changed, because the app's record names the source ${name}, which deploys another app`,
+    );
+  return {
+    name,
+    objects: previousObjects(status.objects, []),
+    pause: async () => {
+      if (pausedBy === undefined) await api.json({ method: "POST", path: `${path}/pause` });
+    },
+  };
+};
