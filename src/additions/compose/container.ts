@@ -37,10 +37,12 @@ export async function containerOf(
       ? fieldIfSet("command", toArguments(spec.command))
       : { ...fieldIfSet("command", toArguments(spec.entrypoint)), ...fieldIfSet("args", toArguments(spec.command)) };
   const check = healthCommand(context, service, spec.healthcheck, environment);
+  const built = context.builtImages.get(service);
   return {
     name: context.names.get(service),
-    image: imageOf(context, service, spec),
-    imagePullPolicy: pullPolicy(context, service, spec),
+    image: built?.image ?? imageOf(context, service, spec),
+    // A built image never changes, and a node that lacks it must fetch it from a server.
+    imagePullPolicy: built === undefined ? pullPolicy(context, service, spec) : "IfNotPresent",
     ...command,
     ...fieldIfSet("workingDir", spec.working_dir),
     ...fieldIfSet("env", await environment.finish()),

@@ -1,3 +1,4 @@
+import type { TlsMode } from "../wherry_api/networking/tls_annotation.ts";
 import { composeProjectLabel } from "../wherry_api/storage/image_volumes.ts";
 import type { Project } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
@@ -34,11 +35,32 @@ export interface LocalDirectories {
   node(): Promise<string | undefined>;
 }
 
+/** An image that the cluster has built. Its EXPOSE ports and VOLUME paths are undefined if they are not known. */
+export interface ServiceImage {
+  readonly image: string;
+  readonly ports?: readonly { readonly port: number; readonly protocol: string }[] | undefined;
+  readonly volumes?: readonly string[] | undefined;
+}
+
+/** Built images, by the service's name in the Compose file. */
+export type BuiltImages = Readonly<Record<string, ServiceImage>>;
+
+/** A hostname that the user has given outside the Compose file, and the service that receives its requests. */
+export interface Domain {
+  readonly host: string;
+  readonly service: string;
+  readonly port: number | undefined;
+  readonly tls: TlsMode;
+}
+
 /** The state shared by all steps that convert a Compose project to Kubernetes objects. */
 export interface Context {
   readonly project: Project;
   readonly directories: LocalDirectories;
   readonly specs: ReadonlyMap<string, ServiceSpec>;
+  /** The images that replace the services' own `image`, by service. */
+  readonly builtImages: ReadonlyMap<string, ServiceImage>;
+  readonly domain: Domain | undefined;
   /** The Kubernetes object name of each service. */
   readonly names: ReadonlyMap<string, string>;
   /** The labels on every generated object, which identify the project. */

@@ -1,14 +1,22 @@
 import { isRecord } from "../../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
-import { imageOf } from "./container.ts";
-import { type ComposedObject, type Context, type LocalDirectories, projectLabel } from "./context.ts";
+import {
+  type BuiltImages,
+  type ComposedObject,
+  type Context,
+  type Domain,
+  type LocalDirectories,
+  projectLabel,
+} from "./context.ts";
 import { withCoolifyExtensions } from "./coolify.ts";
+import { type DomainOptions, resolveDomain } from "./domain.ts";
 import { parseEnvFile } from "./env_file.ts";
 import type { ServiceInfo } from "./mounts.ts";
 import { objectName, objectNames } from "./names.ts";
 import { projectNamespace } from "./namespace.ts";
 import { ownerOf } from "./pod_groups.ts";
 import type { Project, ProjectFiles } from "./project.ts";
+import { assignBuiltImages, type ServiceBuild, serviceBuilds } from "./service_builds.ts";
 import { readService, type ServiceSpec } from "./service_spec.ts";
 import { networkObjectsOf } from "./services.ts";
 import { ignoredProjectKeyNotes } from "./unsupported.ts";
@@ -29,7 +37,15 @@ export interface Composed {
   /** Differences that nearly every project has. They are shown only at the first deploy. */
   readonly generalNotes: readonly string[];
   /** Images that must be built before the objects are applied. */
-  readonly builds: readonly { readonly image: string; readonly build: NonNullable<ServiceSpec["build"]> }[];
+  readonly builds: readonly ServiceBuild[];
+  /** Set if the options have a `host`. */
+  readonly domain?: Domain | undefined;
+}
+
+export interface ConversionOptions extends DomainOptions {
+  readonly isLenient?: boolean | undefined;
+  /** The images that the cluster has built. Any other service with `build` uses the tag that Compose would give it. */
+  readonly images?: BuiltImages | undefined;
 }
 
 /**
@@ -40,7 +56,7 @@ export interface Composed {
 export async function composedObjects(
   originalProject: Project,
   effects: { readonly files: ProjectFiles; readonly directories: LocalDirectories },
-  { isLenient = false }: { readonly isLenient?: boolean | undefined } = {},
+  { isLenient = false, images = {}, ...domainOptions }: ConversionOptions = {},
 ): Promise<Composed> {
   const project = withCoolifyExtensions(originalProject);
   const generalNotes = new Set<string>();
@@ -57,10 +73,13 @@ export async function composedObjects(
   for (const [service, spec] of specs) specs.set(service, await withLabelFiles(effects.files, spec));
   const rejections = new Set<string>();
   const supportingObjects = new Map<string, ComposedObject>();
+  const builtImages = assignBuiltImages({ project, specs }, images);
   const context: Context = {
     project,
     directories: effects.directories,
     specs,
+    builtImages,
+    domain: resolveDomain({ specs, builtImages, note }, domainOptions),
     names,
     labels: { [projectLabel]: objectName(project.name) },
     add: (object) => void supportingObjects.set(`${object.kind}/${object.metadata.name}`, object),
@@ -89,9 +108,8 @@ export async function composedObjects(
     declared: [...names.values(), ...Object.keys(project.inactive ?? {}).map(objectName)],
     notes: mergeSimilarNotes([...notes]),
     generalNotes: mergeSimilarNotes([...generalNotes]),
-    builds: [...specs].flatMap(([service, spec]) =>
-      spec.build === undefined ? [] : [{ image: imageOf(context, service, spec), build: spec.build }],
-    ),
+    builds: serviceBuilds(context),
+    domain: context.domain,
   };
 }
 

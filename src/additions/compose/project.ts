@@ -4,7 +4,7 @@ import { derivedDomains, isCoolifyTemplate } from "./coolify.ts";
 import { parseEnvFile } from "./env_file.ts";
 import { interpolate, interpolateAll, type Variables, VariableUses } from "./interpolation.ts";
 import { type Directive, mergeTrees } from "./merge.ts";
-import { type Tree, toLongSyntax } from "./short_syntax.ts";
+import { type Tree, toLongSyntax, withDefaultContexts } from "./short_syntax.ts";
 import { type YamlNumber, yamlNumber } from "./yaml_scalars.ts";
 
 /** The interface for reading the files that a Compose file refers to. */
@@ -116,6 +116,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
     const { tree, directives } = await reader.read(source, directory);
     combined = mergeTrees(combined, tree, directives);
   }
+  combined = withDefaultContexts(combined, directory);
   const profiles = [...options.profiles, ...(environment.COMPOSE_PROFILES ?? "").split(",")];
   const sections = Object.fromEntries(
     sectionNames.map((sectionName) => [sectionName, section(combined, sectionName)]),
@@ -361,7 +362,7 @@ class Reader {
       const read = await reader.read(await this.#readSource(one, "referenced by include"), base);
       tree = mergeTrees(tree, read.tree, read.directives);
     }
-    return tree;
+    return withDefaultContexts(tree, base);
   }
 
   /** Resolves `extends`. The service's own settings override the inherited ones. */

@@ -1,5 +1,6 @@
 /** Turns the routing labels of Traefik and caddy-docker-proxy, and Coolify's domain variables, into Ingresses. */
 import { type TlsMode, tlsAnnotation } from "../wherry_api/networking/tls_annotation.ts";
+import { ComposeError } from "./compose_error.ts";
 import type { ComposedObject, Context } from "./context.ts";
 import { declaredDomain, domainOf } from "./coolify.ts";
 import { objectName } from "./names.ts";
@@ -18,7 +19,7 @@ export interface Route {
   readonly obstacle: string | undefined;
 }
 
-const isHost = (host: string) =>
+export const isHost = (host: string): boolean =>
   /^(\*\.)?[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/.test(host) && !/^[\d.]+$/.test(host);
 const listOf = (text = "") => text.split(/[\s,]+/).filter((word) => word !== "");
 
@@ -132,13 +133,20 @@ function coolifyRoutes({ project, note }: Context, service: string, { environmen
 export function routesOf(context: Context, service: string, spec: ServiceSpec): Route[] {
   const { specs, names, note } = context;
   const labels = labelsOf(spec);
+  const domain = context.domain?.service === service ? context.domain : undefined;
   const parsedRoutes = [
     ...traefikRoutes(labels, [...specs.values()].map(labelsOf)),
     ...caddyRoutes(labels),
     ...coolifyRoutes(context, service, spec),
   ];
+  if (domain !== undefined)
+    parsedRoutes.push({ hosts: [domain.host], path: "/", port: domain.port, tls: domain.tls, obstacle: undefined });
   const [proxyService] =
     [...specs].find(([, { ports }]) => ports?.some(({ published }) => published === 80 || published === 443)) ?? [];
+  if (domain !== undefined && proxyService !== undefined)
+    throw new ComposeError(
+      `services.${proxyService}.ports: the domain ${domain.host} needs the ports 80 and 443. Publish another port, or list the container's port under expose instead`,
+    );
   const declaredPorts = new Set([
     ...(spec.ports ?? []).map(({ target }) => target),
     ...(spec.expose ?? []).map((text) => Number.parseInt(text, 10)),
@@ -160,6 +168,10 @@ export function routesOf(context: Context, service: string, spec: ServiceSpec): 
   // bypass the restriction.
   const blocked = routes.filter(({ obstacle }) => obstacle !== undefined);
   if (blocked.length === 0) return routes;
+  if (domain !== undefined)
+    throw new ComposeError(
+      `services.${service}: the domain ${domain.host} cannot be added, because ${blocked[0]?.obstacle}`,
+    );
   const name = names.get(ownerOf(specs, service));
   const portFlag = (port: number | undefined) =>
     port === undefined && canUseImagePort ? "" : ` --port ${port ?? "PORT"}`;

@@ -99,6 +99,17 @@ const fields = {
       dockerfile: z.string().optional(),
       target: z.string().optional(),
       args: map.optional(),
+      dockerfile_inline: z.string().optional(),
+      secrets: z.array(z.object({ source: text, target: text.optional() })).optional(),
+      additional_contexts: z.record(z.string(), z.string()).optional(),
+      labels: z
+        .record(
+          z.string(),
+          text.nullable().transform((value) => value ?? ""),
+        )
+        .optional(),
+      no_cache: boolean.optional(),
+      pull: boolean.optional(),
     })
     .optional(),
   cap_add: texts.optional(),

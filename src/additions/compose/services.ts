@@ -106,7 +106,7 @@ export function networkObjectsOf(
     spec: { selector, ports: [{ name: "http", port: 80, targetPort: imagePortName, protocol: "TCP" }] },
   };
   const usesImagePort = routes.some(([, memberRoutes]) => memberRoutes.some(({ port }) => port === undefined));
-  if (usesImagePort)
+  if (usesImagePort && context.domain?.service !== service)
     note(`services.${service}.labels: no port is given, so requests go to the lowest port that the image exposes`);
   const publicPorts = [...balanced, ...onHost.filter((port) => !isLoopback(port))].map(({ target, protocol }) => ({
     port: target,

@@ -38,13 +38,40 @@ export function toLongSyntax(service: Tree, where: string, resolve: (path: strin
       return { ...entry, path: resolve(String(entry.path)) };
     }),
   );
-  convertKey("build", (value) => {
-    const build = typeof value === "string" ? { context: value } : (value as Tree);
-    const context = String(build.context ?? ".");
-    const args = build.args === undefined ? {} : { args: keyValueParser("=")(build.args, `${where}.build.args`) };
-    return { ...build, ...args, context: /^[\w+]+:\/\/|^git@/.test(context) ? context : resolve(context) };
-  });
+  convertKey("build", (value, at) => parseBuild(isRecord(value) ? value : { context: value }, at, resolve));
   return out;
+}
+
+/** Whether a build context is a path, and not a URL, an image or another service. */
+export const isLocalContext = (source: string): boolean => !/^([\w+-]+:\/\/|git@|service:)/.test(source);
+
+/** The context gets no default here, because that would replace the context of an earlier file in the merge. */
+function parseBuild(section: Tree, where: string, resolve: (path: string) => string): Tree {
+  const build = Object.fromEntries(Object.entries(section).filter(([, value]) => value !== null));
+  const resolveContext = (source: unknown) => (isLocalContext(String(source)) ? resolve(String(source)) : source);
+  for (const key of ["args", "labels", "additional_contexts"])
+    if (key in build) build[key] = keyValueParser("=")(build[key], `${where}.${key}`);
+  if ("context" in build) build.context = resolveContext(build.context);
+  if (isRecord(build.additional_contexts))
+    build.additional_contexts = Object.fromEntries(
+      Object.entries(build.additional_contexts).map(([name, source]) => [name, source && resolveContext(source)]),
+    );
+  if ("secrets" in build)
+    build.secrets = requireList(build.secrets, `${where}.secrets`).map((one) =>
+      isRecord(one) ? one : { source: one },
+    );
+  return build;
+}
+
+/** Makes `directory` the context of each build that has none after the files are merged. */
+export function withDefaultContexts(project: Tree, directory: string): Tree {
+  if (!isRecord(project.services)) return project;
+  const services = Object.entries(project.services).map(([name, service]) =>
+    isRecord(service) && isRecord(service.build)
+      ? [name, { ...service, build: { context: directory, ...service.build } }]
+      : [name, service],
+  );
+  return { ...project, services: Object.fromEntries(services) };
 }
 
 function requireList(value: unknown, where: string): readonly unknown[] {

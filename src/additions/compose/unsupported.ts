@@ -45,10 +45,10 @@ const singleNetworkAdvice = "all pods use the cluster network and get their IP a
  * removed. The first match applies.
  */
 const nestedKeyAdvice: readonly (readonly [RegExp, string])[] = [
-  [
-    /^build\./,
-    "--build supports only context, dockerfile, target and args; for other options, use docker build and wherry push",
-  ],
+  [/^build\.cache_(from|to)$/, "each node has its own build cache"],
+  [/^build\.platforms$/, "the node's platform is used"],
+  [/^build\.network$/, "steps have a network, but not the host's. To run a step without it, use RUN --network=none"],
+  [/^build\./, "if the build needs it, use docker build and wherry push"],
   [/^depends_on\.restart$/, "a service is not restarted with its dependencies; use wherry rollout restart"],
   [/^deploy\.placement\./, "set affinity and topologySpreadConstraints in the Deployment"],
   [/^deploy\.resources\./, "install a device plugin, and add its resource to the container's limits"],

@@ -20,7 +20,10 @@ async function platformFlags(cli: Cli, nodes: readonly DockerHost[]): Promise<st
 }
 
 /** Builds images with the local Docker, and pushes the missing layers to the nodes. */
-export async function buildImages(cli: Cli, builds: Composed["builds"]): Promise<ReadonlyMap<string, PushResult>> {
+export async function buildImages(
+  cli: Cli,
+  builds: readonly Pick<Composed["builds"][number], "image" | "build">[],
+): Promise<ReadonlyMap<string, PushResult>> {
   const built = new Map<string, PushResult>();
   const hosts = builds.length === 0 ? [] : await nodeDockerHosts(cli);
   const platform = await platformFlags(cli, hosts);

@@ -1,14 +1,17 @@
 import { pasteMistake } from "../../../lib/yaml/documents.ts";
 import { ComposeError } from "../../compose/compose_error.ts";
+import { dockerfileProject } from "../../compose/dockerfile_app.ts";
 import { normalisedProjectName } from "../../compose/namespace.ts";
 import { composedObjects } from "../../compose/objects.ts";
 import { type Project, readProject } from "../../compose/project.ts";
 import { inactiveGuests, withRunningGuests } from "../../compose/selection.ts";
+import type { ServiceBuild } from "../../compose/service_builds.ts";
 import { DeployError } from "../context.ts";
 import { locationOf } from "../location.ts";
 import { type DeployInput, failedRead, type ReadResult } from "./input.ts";
 import { fieldLines } from "./lines.ts";
 import { textOf } from "./text.ts";
+import { imagesOrPlaceholders, withTreePaths } from "./tree_builds.ts";
 import { TreeFiles, toVirtualPath, withRelativePaths } from "./tree_files.ts";
 import { variablesIn } from "./variables.ts";
 
@@ -20,7 +23,11 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
   const texts = new Map(paths.map((path) => [path, textOf(path, input.files.get(path)?.bytes ?? new Uint8Array())]));
   const files = new TreeFiles(input.files);
   const envFile = (paths[0] ?? "").replace(/[^/]*$/, ".env");
-  const result = await convert(input, texts, files).catch((error: unknown) => {
+  const read = async () => {
+    const project = withRunningGuests(await readNamedProject(input, texts, files), input.running ?? []);
+    return convert(input, project, paths.join(", "), files);
+  };
+  const result = await read().catch((error: unknown) => {
     if (!(error instanceof ComposeError || error instanceof DeployError)) throw error;
     for (const [path, text] of texts) {
       const mistake = pasteMistake(text);
@@ -34,34 +41,53 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
     ...result,
     variables: variablesIn([...texts.values(), ...included], files.texts.get(envFile) ?? ""),
     missingFiles: [...missingTexts, ...files.missingMounts],
-    unusedFiles: [...input.files.keys()].filter((path) => !texts.has(path) && !files.isUsed(path)),
+    // A build may read any file.
+    unusedFiles: result.builds?.length
+      ? []
+      : [...input.files.keys()].filter((path) => !texts.has(path) && !files.isUsed(path)),
   };
 }
 
-async function convert(input: DeployInput, texts: ReadonlyMap<string, string>, files: TreeFiles): Promise<ReadResult> {
-  const project = withRunningGuests(await readNamedProject(input, texts, files), input.running ?? []);
-  const buildOnlyService = Object.entries(project.services).find(
-    ([, { build, image }]) => build !== undefined && !image,
+/** Converts a Dockerfile to the objects of an app with one service. */
+export async function readDockerfileApp(input: DeployInput, path: string): Promise<ReadResult> {
+  // The project already declares the port, which a Compose file would accept only together with a domain.
+  const options = { ...input, port: undefined };
+  try {
+    const project = dockerfileProject({
+      ...input,
+      name: input.project || input.defaultProject || "",
+      dockerfile: { path: toVirtualPath(path), text: new TextDecoder().decode(input.files.get(path)?.bytes) },
+      hasEnvFile: input.files.has(path.replace(/[^/]*$/, ".env")),
+    });
+    return await convert(options, project, path, new TreeFiles(input.files));
+  } catch (error) {
+    if (error instanceof ComposeError || error instanceof DeployError) return failedRead(error.message);
+    throw error;
+  }
+}
+
+async function convert(input: DeployInput, project: Project, source: string, files: TreeFiles): Promise<ReadResult> {
+  const images = imagesOrPlaceholders(project, input);
+  const { objects, notes, builds, domain, services, declared, generalNotes } = await composedObjects(
+    project,
+    { files, directories: files },
+    { images, host: input.host, port: input.port, tls: input.tls },
   );
-  if (buildOnlyService !== undefined)
-    throw new DeployError(
-      `services.${buildOnlyService[0]}.build: the cluster does not build Compose services. Build the image with wherry build or push it to a registry, and set image, or run wherry compose up --build on a host with Docker`,
-    );
-  const { objects, notes, builds, services, declared, generalNotes } = await composedObjects(project, {
-    files,
-    directories: files,
-  });
-  const source = [...texts.keys()].join(", ");
+  const isBuilt = ({ service }: ServiceBuild) => Object.hasOwn(images, service);
   return {
     objects: objects.map((object) => ({ source, object })),
     project: project.name,
     services,
     declared,
     generalNotes,
+    builds: builds.filter(isBuilt).map(withTreePaths),
+    domain,
     inactiveGuests: inactiveGuests(project),
     notes: [
       ...notes.map(withRelativePaths),
-      ...builds.map(({ image }) => `${image} is not built here, so the nodes use the image that they have or can pull`),
+      ...builds
+        .filter((build) => !isBuilt(build))
+        .map(({ image }) => `${image} is not built here, so the nodes use the image that they have or can pull`),
     ],
     variables: [],
     missingFiles: [],

@@ -3,7 +3,10 @@
  * must be JSON-serializable, because a server runs the reader in a child process.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
+import type { BuiltImages, Domain } from "../../compose/context.ts";
+import type { DomainOptions } from "../../compose/domain.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
+import type { ServiceBuild } from "../../compose/service_builds.ts";
 
 export type InputType = "compose" | "manifests";
 
@@ -15,15 +18,24 @@ export interface TreeFile {
 /** Regular files by relative path, such as "web/nginx.conf". */
 export type FileTree = ReadonlyMap<string, TreeFile>;
 
-export interface DeployInput {
+export interface DeployInput extends DomainOptions {
   readonly files: FileTree;
   /**
    * The files or directories to deploy (default: the root). For a directory, its Compose file is used if it has one,
-   * and otherwise all manifests below it.
+   * or else all manifests below it, or else its Dockerfile.
    */
   readonly paths?: readonly string[] | undefined;
   /** Reads only files of this type (default: Compose if there is a Compose file). */
   readonly type?: InputType | undefined;
+  /**
+   * If true, the Dockerfile is deployed, whatever other files there are. If false, or if only `type` is set, it never
+   * is, so that a project whose Compose file was deleted does not turn into a different app.
+   */
+  readonly isDockerfileApp?: boolean | undefined;
+  /** The images that were built for `ReadResult.builds`. A service that has none yet gets a placeholder. */
+  readonly images?: BuiltImages | undefined;
+  /** If true, a service that has both `image` and `build` is built. Otherwise it runs its `image`. */
+  readonly buildsNamedImages?: boolean | undefined;
   /** The variables to interpolate, used instead of a shell's environment. They override .env. */
   readonly variables?: Readonly<Record<string, string>> | undefined;
   readonly profiles?: readonly string[] | undefined;
@@ -65,6 +77,12 @@ export interface ReadResult {
   readonly project?: string | undefined;
   /** Undefined if no files could be selected. */
   readonly type?: InputType | undefined;
+  /** True if the project was derived from a Dockerfile. Its `type` is "compose". */
+  readonly isDockerfileApp?: boolean | undefined;
+  /** The images to build. They can contain the values of secrets. Undefined for manifests. */
+  readonly builds?: readonly ServiceBuild[] | undefined;
+  /** The service that receives the requests for `DeployInput.host`. */
+  readonly domain?: Domain | undefined;
   /** The Compose services. Undefined for manifests. */
   readonly services?: readonly ServiceInfo[] | undefined;
   /** The object names of all Compose services, including those in inactive profiles. Undefined for manifests. */

@@ -1,8 +1,8 @@
 import { DeployError } from "../context.ts";
-import { readCompose } from "./compose.ts";
+import { readCompose, readDockerfileApp } from "./compose.ts";
 import { type DeployInput, failedRead, limits, type ReadObject, type ReadResult, treeProblem } from "./input.ts";
 import { readManifests } from "./manifests.ts";
-import { selectFiles } from "./select.ts";
+import { selectInput } from "./select.ts";
 import { textOf } from "./text.ts";
 
 /**
@@ -13,10 +13,12 @@ export async function readInput(input: DeployInput): Promise<ReadResult> {
   try {
     const problem = treeProblem(input.files);
     if (problem !== undefined) return failedRead(problem);
-    const { type, paths, notes } = selectFiles(input.files, input.paths, input.type);
-    const result = type === "compose" ? await readCompose(input, paths) : await readAllManifests(input, paths);
+    const { type, paths, notes, isDockerfileApp } = selectInput(input);
+    const result = isDockerfileApp
+      ? await readDockerfileApp(input, paths[0] ?? "")
+      : await (type === "compose" ? readCompose : readAllManifests)(input, paths);
     checkSize(result.objects);
-    return { ...result, type, notes: [...notes, ...result.notes].slice(0, limits.objects) };
+    return { ...result, type, isDockerfileApp, notes: [...notes, ...result.notes].slice(0, limits.objects) };
   } catch (error) {
     if (error instanceof DeployError) return failedRead(error.message);
     if (error instanceof RangeError)
@@ -25,7 +27,9 @@ export async function readInput(input: DeployInput): Promise<ReadResult> {
   }
 }
 
-async function readAllManifests({ files }: DeployInput, paths: readonly string[]): Promise<ReadResult> {
+async function readAllManifests({ files, host, port }: DeployInput, paths: readonly string[]): Promise<ReadResult> {
+  if (host || port !== undefined)
+    throw new DeployError("a domain or a port cannot be added to manifests. Add an Ingress to them instead");
   const objects: ReadObject[] = [];
   for (const path of paths)
     objects.push(...(await readManifests(path, textOf(path, files.get(path)?.bytes ?? new Uint8Array()))));

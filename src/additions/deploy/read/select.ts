@@ -1,13 +1,19 @@
-/** Selects the Compose files or manifests to deploy from a set of uploaded files. */
+/** Selects the Compose files, the manifests or the Dockerfile to deploy from a set of uploaded files. */
+import { posix } from "node:path";
 import { DeployError } from "../context.ts";
-import type { FileTree, InputType } from "./input.ts";
+import type { DeployInput, FileTree, InputType } from "./input.ts";
 import { looksLikeComposeFile } from "./text.ts";
 
 export interface Selection {
   readonly type: InputType;
   readonly paths: readonly string[];
   readonly notes: readonly string[];
+  /** True if `paths` is one Dockerfile. */
+  readonly isDockerfileApp?: boolean;
 }
+
+/** The directory has no Compose file, and no manifests that can be applied as they are. */
+class NothingToApply extends DeployError {}
 
 /** The default Compose file names, in Docker Compose's order of preference. */
 const composeNames = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
@@ -27,7 +33,35 @@ const looksLikeManifest = (text: string) => /\bapiVersion\b|^["']?kind["']?\s*:/
 const isCompose = (text: string) =>
   looksLikeComposeFile(text) || (/(^|[{,])[ \t]*["']?services["']?[ \t]*:/m.test(text) && !looksLikeManifest(text));
 
-export function selectFiles(files: FileTree, paths: readonly string[] = [], requiredType?: InputType): Selection {
+export function selectInput({ files, paths = [], type, isDockerfileApp, host }: DeployInput): Selection {
+  const path = posix.normalize(paths[0] ?? "");
+  const namesDockerfile = files.has(path) && /(^|[/.])dockerfile(\.(?!ya?ml$|json$)[\w-]+)?$/i.test(path);
+  const candidates = namesDockerfile ? [path] : ["Dockerfile", "dockerfile"].map((name) => posix.join(path, name));
+  const dockerfile = paths.length > 1 ? undefined : candidates.find((candidate) => files.has(candidate));
+  if (dockerfile === undefined && isDockerfileApp)
+    throw new DeployError(
+      `there is no Dockerfile at ${path}, but this app is built from one. Restore it, or deploy the new files separately`,
+    );
+  if (dockerfile === undefined || !(isDockerfileApp ?? type === undefined)) return selectFiles(files, paths, type);
+  const dockerfileApp = (skipped?: string): Selection => ({
+    type: "compose",
+    paths: [dockerfile],
+    notes: skipped === undefined ? [] : [`${skipped} is skipped, because this app is deployed from ${dockerfile}`],
+    isDockerfileApp: true,
+  });
+  if (namesDockerfile || isDockerfileApp)
+    return dockerfileApp(composeNames.map((name) => posix.join(path, name)).find((name) => files.has(name)));
+  try {
+    const selection = selectFiles(files, paths);
+    // A domain cannot be added to manifests, so the user means the Dockerfile.
+    return selection.type === "manifests" && host ? dockerfileApp(selection.paths[0]) : selection;
+  } catch (error) {
+    if (error instanceof NothingToApply) return dockerfileApp();
+    throw error;
+  }
+}
+
+function selectFiles(files: FileTree, paths: readonly string[] = [], requiredType?: InputType): Selection {
   const selections = (paths.length === 0 ? [""] : paths).map((requestedPath): Selection => {
     const segments = requestedPath.split("/").filter((part) => part !== "" && part !== ".");
     if (requestedPath.startsWith("/") || segments.includes(".."))
@@ -69,7 +103,7 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
   );
   const template = candidates.find((path) => /(^|\/)(kustomization\.ya?ml|Chart\.yaml)$/.test(path));
   if (template !== undefined && requiredType !== "compose")
-    throw new DeployError(
+    throw new NothingToApply(
       `${template} needs ${template.endsWith("Chart.yaml") ? "Helm" : "Kustomize"}, which Wherry does not run: deploy the rendered manifests instead`,
     );
   const composeFiles = main === undefined ? [] : existingPaths([...composeNames, ...overrideNames]);
@@ -93,9 +127,9 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
       `there is no ${requiredType === "compose" ? "Compose file" : "manifest"} in ${location}, but this deployment ${typeTexts[requiredType]}. Restore its files, or deploy the new ones separately`,
     );
   if (detectedComposeFiles.length === 1) return { type: "compose", paths: detectedComposeFiles, notes: [] };
+  if (detectedComposeFiles.length === 0)
+    throw new NothingToApply(`there is no Compose file and no manifest in ${location}, and no Dockerfile either`);
   throw new DeployError(
-    detectedComposeFiles.length > 1
-      ? `there are several Compose files (${detectedComposeFiles.slice(0, 5).join(", ")}): name the one to deploy`
-      : `there is no Compose file and no manifest in ${location}`,
+    `there are several Compose files (${detectedComposeFiles.slice(0, 5).join(", ")}): name the one to deploy`,
   );
 }

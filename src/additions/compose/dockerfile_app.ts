@@ -1,0 +1,60 @@
+/** Describes a directory that has only a Dockerfile as a Compose project with one service. */
+import { posix } from "node:path";
+import { ComposeError } from "./compose_error.ts";
+import type { BuiltImages } from "./context.ts";
+import { type DomainOptions, likelyHttpPort } from "./domain.ts";
+import { normalisedProjectName } from "./namespace.ts";
+import type { Project, Source } from "./project.ts";
+
+export interface DockerfileApp extends DomainOptions {
+  readonly name: string;
+  /** The Dockerfile's directory is the build context. */
+  readonly dockerfile: Source;
+  /** The container's environment. */
+  readonly variables?: Readonly<Record<string, string>> | undefined;
+  readonly images?: BuiltImages | undefined;
+  /** Whether there is a .env file beside the Dockerfile. */
+  readonly hasEnvFile?: boolean | undefined;
+}
+
+/**
+ * The project has no volumes of its own, because nodes keep the data under an image's VOLUME for every Compose service.
+ */
+export function dockerfileProject(app: DockerfileApp): Project {
+  const name = normalisedProjectName(app.name);
+  if (name === "") throw new ComposeError("the app has no name with a letter or digit: give it one");
+  const { dir: directory, base: dockerfile } = posix.parse(app.dockerfile.path);
+  const { variables = {} } = app;
+  const ports = app.port === undefined ? exposedPorts(app) : [app.port];
+  const port = likelyHttpPort(ports);
+  const web = {
+    build: { context: directory, dockerfile },
+    restart: "unless-stopped",
+    expose: port === undefined ? [] : [port],
+    // A variable without a value is passed through from the project's variables, and is stored in a Secret.
+    environment: Object.fromEntries(Object.keys(variables).map((variable) => [variable, null])),
+  };
+  const notes = [
+    ports.length > 1 && `the image exposes ${ports.join(", ")}. The app uses ${port}; choose another with --port`,
+    !app.host && "the app has no domain, so it is reachable only inside the cluster. Add one with --host",
+    app.hasEnvFile === true &&
+      Object.keys(variables).length === 0 &&
+      ".env is not read without a Compose file. Give the app its variables, for example with --env-file .env",
+  ].filter((note) => note !== false);
+  const emptySections = { volumes: {}, configs: {}, secrets: {}, networks: {}, otherKeys: [] };
+  return { ...emptySections, name, directory, services: { web }, environment: variables, notes };
+}
+
+/**
+ * Returns the image's TCP ports. The image also has the ports of its base image, on which the app may not listen, so
+ * the ports that the Dockerfile itself mentions take precedence. They are also the estimate until the image is built.
+ */
+function exposedPorts({ dockerfile, images }: DockerfileApp): number[] {
+  const mentioned = (dockerfile.text.match(/^[ \t]*EXPOSE[ \t].*/gim) ?? [])
+    .flatMap((line) => line.split(/\s+/))
+    .flatMap((word) => (/^\d{1,5}(\/tcp)?$/i.test(word) ? Number.parseInt(word, 10) : []));
+  const inImage = images?.web?.ports?.flatMap(({ port, protocol }) => (protocol === "TCP" ? port : []));
+  if (inImage === undefined) return [...new Set(mentioned)];
+  const own = inImage.filter((port) => mentioned.includes(port));
+  return own.length > 0 ? own : inImage;
+}

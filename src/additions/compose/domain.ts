@@ -1,0 +1,88 @@
+/** Chooses the service and the port for a domain that the user gives outside the Compose file, as with `--host`. */
+import type { TlsMode } from "../wherry_api/networking/tls_annotation.ts";
+import { ComposeError } from "./compose_error.ts";
+import type { Context, Domain } from "./context.ts";
+import { isLoopback } from "./ports.ts";
+import { isHost } from "./routes.ts";
+import type { ServiceSpec } from "./service_spec.ts";
+
+export interface DomainOptions {
+  /** "HOSTNAME", or "SERVICE=HOSTNAME" to choose the service. */
+  readonly host?: string | undefined;
+  /** The container port that serves HTTP (default: from the service's ports, or else from its image's EXPOSE). */
+  readonly port?: number | undefined;
+  /** The issuer of the certificate (default: "auto"). */
+  readonly tls?: TlsMode | undefined;
+}
+
+type Services = Pick<Context, "specs" | "builtImages" | "note">;
+
+const commonHttpPorts = [80, 8080, 3000, 8000, 5000];
+
+/** Returns the port that most likely serves HTTP. */
+export const likelyHttpPort = (ports: readonly number[]): number | undefined =>
+  commonHttpPorts.find((port) => ports.includes(port)) ?? ports[0];
+
+export function resolveDomain(
+  services: Services,
+  { host: setting, port, tls = "auto" }: DomainOptions,
+): Domain | undefined {
+  if (!setting) {
+    if (port !== undefined) throw new ComposeError(`the port ${port} applies only to a domain: add one with --host`);
+    return undefined;
+  }
+  const separator = setting.indexOf("=");
+  const host = setting.slice(separator + 1).toLowerCase();
+  if (!isHost(host))
+    throw new ComposeError(`the domain ${JSON.stringify(host)} is not a hostname: use a name such as shop.example.com`);
+  const service = separator < 0 ? webService(services.specs, host) : setting.slice(0, separator);
+  const spec = services.specs.get(service);
+  if (spec === undefined)
+    throw new ComposeError(
+      `the domain ${host} is for the service ${JSON.stringify(service)}, which the project does not have. Use --host SERVICE=${host} with one of: ${[...services.specs.keys()].join(", ")}`,
+    );
+  return { service, host, tls, port: port ?? defaultPort(services, service, spec) };
+}
+
+function declaredTcpPorts({ ports = [], expose = [] }: ServiceSpec): number[] {
+  const published = ports.filter(({ protocol }) => protocol === "tcp").map(({ target }) => target);
+  const exposed = expose.filter((text) => !text.endsWith("/udp")).map((text) => Number.parseInt(text, 10));
+  return [...new Set([...published, ...exposed])];
+}
+
+/**
+ * Returns the only service that can be meant. A wrong guess could publish an admin tool, or bypass the project's own
+ * proxy, so the user must choose if there are several candidates.
+ */
+function webService(specs: Services["specs"], host: string): string {
+  const databasePorts = [3306, 5432, 6379, 27017];
+  const isPublished = ({ ports = [] }: ServiceSpec) =>
+    ports.some((port) => !isLoopback(port) && !databasePorts.includes(port.target));
+  const all = [...specs];
+  const built = all.filter(([, { build }]) => build !== undefined);
+  const builtWithPorts = built.filter(([, spec]) => declaredTcpPorts(spec).length > 0);
+  const published = all.filter(([, spec]) => isPublished(spec));
+  const likely = [...(builtWithPorts.length > 0 ? builtWithPorts : built), ...published];
+  const candidates = [...new Set((likely.length > 0 ? likely : all).map(([service]) => service))];
+  const [first] = candidates;
+  if (first !== undefined && candidates.length === 1) return first;
+  throw new ComposeError(
+    `the domain ${host} could be for any of the services ${candidates.join(", ")}. Name one before the domain, as in ${first}=${host}`,
+  );
+}
+
+/** Returns undefined if the image is not known here. The node then reports the image's port. */
+function defaultPort({ builtImages, note }: Services, service: string, spec: ServiceSpec): number | undefined {
+  const declared = declaredTcpPorts(spec);
+  const imagePorts = builtImages.get(service)?.ports?.flatMap(({ port, protocol }) => (protocol === "TCP" ? port : []));
+  const ports = declared.length > 0 ? declared : imagePorts;
+  if (ports === undefined) return undefined;
+  const port = likelyHttpPort(ports);
+  if (port === undefined)
+    throw new ComposeError(
+      `the domain needs a port, but the image of ${service} exposes none. Add EXPOSE to the Dockerfile, or use --port`,
+    );
+  if (ports.length > 1)
+    note(`${service} has the ports ${ports.join(", ")}. The domain uses ${port}; choose another with --port`);
+  return port;
+}

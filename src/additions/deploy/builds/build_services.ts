@@ -1,0 +1,121 @@
+/** Builds the images of a project's services in the cluster. The CLI, the console and Git sources all use this. */
+import { isAlreadyExists, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
+import { type BuildRequest, buildImage } from "../../builds/client.ts";
+import { type BuildEvent, BuildFailed, type BuiltImage } from "../../builds/protocol.ts";
+import type { ServiceBuild } from "../../compose/service_builds.ts";
+import { type Bundle, implicitNamespace } from "../bundle.ts";
+import type { DeployContext } from "../context.ts";
+import { createObject } from "../objects.ts";
+import type { BuildFiles } from "./build_files.ts";
+import { inBuildOrder, type PreparedService } from "./order.ts";
+import { prepareBuild } from "./prepare.ts";
+
+export interface BuildServicesOptions {
+  /** The project as it was read before the build. It gives the namespace and the project's name. */
+  readonly bundle: Bundle;
+  readonly builds: readonly ServiceBuild[];
+  readonly files: BuildFiles;
+  /** The services that are not built again, with the images that they keep. Other builds can be based on them. */
+  readonly existingImages?: Readonly<Record<string, { readonly image: string }>> | undefined;
+  /** The `log` events make up the whole log, including a heading for each service. */
+  onEvent?(event: Exclude<BuildEvent, { type: "done" }>, build: PreparedService): void | Promise<void>;
+  /** Replaces `build.context.archive()`, for example to show the upload's progress. */
+  archiveOf?(build: PreparedService): AsyncIterable<Uint8Array>;
+  /** Wraps each build. It can return the image of an earlier build with the same inputs, instead of calling `run`. */
+  withCache?(build: PreparedService, run: () => Promise<BuiltImage>): Promise<BuiltImage>;
+}
+
+export interface BuiltServices {
+  /** The new images, by the service's name in the Compose file. */
+  readonly images: Readonly<Record<string, BuiltImage>>;
+  readonly log: string;
+}
+
+export class ServiceBuildFailed extends BuildFailed {
+  readonly service: string;
+  /** The log of all builds so far. It ends with the error. */
+  readonly log: string;
+
+  constructor(service: string, { failure }: BuildFailed, log: string) {
+    super({ ...failure, message: `cannot build ${service}: ${failure.message}` });
+    this.service = service;
+    this.log = `${log}${this.message}\n`;
+  }
+}
+
+/** The number of characters that are kept from the end of the log. */
+const maxLogLength = 256 * 1024;
+
+/**
+ * Builds one service at a time, after it has checked the files of all of them. It changes no workload. Throws
+ * ServiceBuildFailed if a build fails, and StatusError if the server rejects the request.
+ */
+export async function buildServices(context: DeployContext, options: BuildServicesOptions): Promise<BuiltServices> {
+  const { bundle, builds, files, withCache = (_, run) => run() } = options;
+  let log = "";
+  const rethrowFor = (service: string) => (error: unknown) => {
+    throw error instanceof BuildFailed ? new ServiceBuildFailed(service, error, log) : error;
+  };
+  const run = async (build: PreparedService) => {
+    const onEvent: BuildRequest["onEvent"] = (event) => {
+      if (event.type === "log") log = (log + event.text).slice(-maxLogLength);
+      if (event.type === "warning") log += `Warning: ${event.message}\n`;
+      return options.onEvent?.(event, build);
+    };
+    await onEvent({ type: "log", text: `Building ${build.spec.name}\n` });
+    const archive = () => options.archiveOf?.(build) ?? build.context.archive();
+    return buildInNamespace(context, bundle, { spec: build.spec, archive, onEvent });
+  };
+
+  const existing = new Map(Object.entries(options.existingImages ?? {}));
+  const prepared: PreparedService[] = [];
+  for (const build of builds.filter(({ service }) => !existing.has(service))) {
+    const name = repositoryName(bundle, build.service);
+    prepared.push({ ...build, ...(await prepareBuild(files, name, build).catch(rethrowFor(build.service))) });
+  }
+  const images = new Map<string, BuiltImage>();
+  // Services with equal build sections, such as a web server and its worker, share one build.
+  const imagesBySection = new Map<string, BuiltImage>();
+  const alreadyBuilt = builds.filter(({ service }) => existing.has(service));
+  for (const { baseServices, ...unresolved } of inBuildOrder(prepared, alreadyBuilt)) {
+    const { service, spec } = unresolved;
+    const bases = [...baseServices].map(([name, base]) => ({
+      name,
+      image: (images.get(base) ?? existing.get(base))?.image,
+    }));
+    const key = `${bundle.project}/${spec.name}`;
+    const build = { ...unresolved, spec: { ...spec, key, contexts: [...spec.contexts, ...bases] } };
+    const section = JSON.stringify([build.build, bases]);
+    const image = imagesBySection.get(section) ?? (await withCache(build, () => run(build)).catch(rethrowFor(service)));
+    imagesBySection.set(section, image);
+    images.set(service, image);
+  }
+  return { images: Object.fromEntries(images), log };
+}
+
+/** The last part of the repository of a service's built images, such as "shop-web". */
+export function repositoryName({ project = "" }: Pick<Bundle, "project">, service: string): string {
+  const name = `${project}-${service}`.toLowerCase().slice(0, 128);
+  return name.match(/[a-z0-9]+/g)?.join("-") ?? "app";
+}
+
+/**
+ * Creates the namespace only after the server has reported it missing. The server checks the right to build first, so a
+ * user without that right leaves nothing behind.
+ */
+async function buildInNamespace(
+  { api, clock, signal }: DeployContext,
+  bundle: Bundle,
+  request: Pick<BuildRequest, "spec" | "archive" | "onEvent">,
+): Promise<BuiltImage> {
+  const build = () => buildImage(api, clock, { ...request, namespace: bundle.namespace, signal });
+  try {
+    return await build();
+  } catch (error) {
+    const namespace = implicitNamespace(bundle);
+    const isMissing = error instanceof StatusError && error.message.startsWith("namespaces ") && isNotFound(error);
+    if (!isMissing || namespace === undefined) throw error;
+    await createObject(api, namespace).catch((cause: unknown) => isAlreadyExists(cause) || Promise.reject(cause));
+    return build();
+  }
+}

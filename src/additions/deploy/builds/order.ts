@@ -1,0 +1,56 @@
+/** Orders a project's builds, so that an image is built before the images that are based on it. Pure. */
+import { mentionedImages } from "../../builds/node/base_images.ts";
+import { type ServiceBuild, shortImageName } from "../../compose/service_builds.ts";
+import { DeployError } from "../context.ts";
+import { type PreparedBuild, servicePrefix } from "./prepare.ts";
+
+export type PreparedService = ServiceBuild & PreparedBuild;
+
+export interface OrderedBuild extends PreparedService {
+  /** The services whose images this build uses, by the name that its Dockerfile uses for each image. */
+  readonly baseServices: ReadonlyMap<string, string>;
+}
+
+/** `alreadyBuilt` lists the services that have an image, and need no build of their own to serve as a base. */
+export function inBuildOrder(
+  builds: readonly PreparedService[],
+  alreadyBuilt: readonly Pick<ServiceBuild, "service" | "image">[],
+): OrderedBuild[] {
+  const available = [...builds, ...alreadyBuilt];
+  const ordered = new Map<string, OrderedBuild>();
+  const visit = (service: string, dependents: readonly string[]) => {
+    if (dependents.includes(service))
+      throw new DeployError(`the builds depend on each other in a cycle: ${[...dependents, service].join(", ")}`);
+    if (!available.some((other) => other.service === service))
+      throw new DeployError(
+        `services.${dependents.at(-1)}.build.additional_contexts: the service ${service} is not built. Give it a build section, and enable its profile if it has one`,
+      );
+    const build = builds.find((other) => other.service === service);
+    if (build === undefined || ordered.has(service)) return;
+    const baseServices = baseServicesOf(build, available);
+    for (const base of baseServices.values()) visit(base, [...dependents, service]);
+    ordered.set(service, { ...build, baseServices });
+  };
+  for (const { service } of builds) visit(service, []);
+  return [...ordered.values()];
+}
+
+/**
+ * A Dockerfile can use another service's image through a `service:` context, or simply by its Compose tag. The cluster
+ * never creates that tag, so BuildKit would otherwise pull an unrelated image of that name.
+ */
+function baseServicesOf(
+  { image, build, spec }: PreparedService,
+  available: readonly Pick<ServiceBuild, "service" | "image">[],
+): Map<string, string> {
+  const mentioned = mentionedImages({ ...spec, args: {}, contexts: [] }, "").map(shortImageName);
+  const bases = new Map<string, string>();
+  for (const other of available) {
+    const tag = shortImageName(other.image);
+    if (tag !== shortImageName(image) && mentioned.includes(tag)) bases.set(tag, other.service);
+  }
+  for (const [name, source] of Object.entries(build.additional_contexts ?? {}))
+    if (source.startsWith(servicePrefix)) bases.set(name, source.slice(servicePrefix.length));
+    else bases.delete(name);
+  return bases;
+}

@@ -1,0 +1,107 @@
+/** Reads a service's Dockerfile and secrets, and lists the files of its contexts. */
+import { posix } from "node:path";
+import { type ContextFiles, type PackedContext, packContext } from "../../builds/context/pack.ts";
+import { BuildSpec, buildFailed } from "../../builds/protocol.ts";
+import type { BuildSecret, ServiceBuild } from "../../compose/service_builds.ts";
+import { isLocalContext } from "../../compose/short_syntax.ts";
+import type { BuildFiles } from "./build_files.ts";
+
+export interface PreparedBuild {
+  readonly spec: BuildSpec;
+  readonly context: PackedContext;
+  /** The directories from which `context` was packed. */
+  readonly directories: readonly ContextFiles[];
+}
+
+const imagePrefix = "docker-image://";
+export const servicePrefix = "service:";
+
+const invalid = (message: string) => buildFailed("InvalidContext", message);
+
+/** Returns the build's first context that is a URL, such as a Git repository. The cluster does not download contexts. */
+export function remoteContextOf({ build }: Pick<ServiceBuild, "build">): string | undefined {
+  const additional = Object.values(build.additional_contexts ?? {}).filter(
+    (source) => !source.startsWith(imagePrefix) && !source.startsWith(servicePrefix),
+  );
+  return [build.context, ...additional].find((source) => !isLocalContext(source));
+}
+
+/**
+ * Throws BuildFailed if a file is missing or a limit is exceeded. Contexts that name another service are left out,
+ * because that service's image is not built yet.
+ */
+export async function prepareBuild(
+  files: BuildFiles,
+  name: string,
+  { build, secrets }: Pick<ServiceBuild, "build" | "secrets">,
+): Promise<PreparedBuild> {
+  const remote = remoteContextOf({ build })?.replace(/\/\/[^/]*@/, "//");
+  if (remote !== undefined)
+    throw invalid(`the context ${remote} is a URL. Use a directory, and fetch the URL with ADD in the Dockerfile`);
+  if (build.dockerfile && build.dockerfile_inline !== undefined)
+    throw invalid("dockerfile and dockerfile_inline are both set. Remove one of them");
+  const dockerfile = await dockerfilePath(files, build);
+  const ownIgnoreFile = build.dockerfile_inline === undefined ? [`${dockerfile}.dockerignore`] : [];
+  const directories = [await contextFiles(files, build.context, ownIgnoreFile)];
+  const contexts: BuildSpec["contexts"] = [];
+  for (const [contextName, source] of Object.entries(build.additional_contexts ?? {})) {
+    if (source.startsWith(servicePrefix)) continue;
+    const image = source.startsWith(imagePrefix) ? source.slice(imagePrefix.length) : undefined;
+    if (image === undefined) directories.push({ index: contexts.length, ...(await contextFiles(files, source)) });
+    contexts.push({ name: contextName, image });
+  }
+  const parsed = BuildSpec.safeParse({
+    name,
+    dockerfile: build.dockerfile_inline ?? (await readRequired(files, dockerfile)).toString(),
+    args: build.args,
+    target: build.target || undefined,
+    secrets: Object.fromEntries(await Promise.all(secrets.map((secret) => readSecret(files, secret)))),
+    contexts,
+    ...(build.labels && { labels: build.labels }),
+    ...(build.no_cache && { noCache: true }),
+    ...(build.pull && { pull: true }),
+  });
+  if (parsed.success) return { spec: parsed.data, directories, context: await packContext(directories) };
+  const problems = parsed.error.issues.map(
+    (issue) => `${issue.path.join(".")}: ${issue.code === "invalid_key" ? issue.issues[0]?.message : issue.message}`,
+  );
+  throw invalid(`invalid build: ${problems.join("; ")}`);
+}
+
+/** As in Docker, the default file may also be named in lower case. */
+async function dockerfilePath(files: BuildFiles, { context, dockerfile }: ServiceBuild["build"]): Promise<string> {
+  if (dockerfile) return posix.isAbsolute(dockerfile) ? dockerfile : posix.join(context, dockerfile);
+  const standardPath = posix.join(context, "Dockerfile");
+  return (await firstFile(files, [standardPath, posix.join(context, "dockerfile")])) ?? standardPath;
+}
+
+async function firstFile(files: BuildFiles, paths: readonly string[]): Promise<string | undefined> {
+  for (const path of paths) if ((await files.kindOf(path)) === "file") return path;
+  return undefined;
+}
+
+async function readRequired(files: BuildFiles, path: string): Promise<Buffer> {
+  if ((await files.kindOf(path)) !== "file") throw invalid(`the file ${path} does not exist`);
+  return Buffer.from(await files.readFile(path));
+}
+
+async function readSecret(files: BuildFiles, secret: BuildSecret): Promise<[id: string, base64: string]> {
+  if ("problem" in secret) throw invalid(`the secret ${secret.id} has no value: ${secret.problem}`);
+  const bytes = "file" in secret ? await readRequired(files, secret.file) : Buffer.from(secret.value);
+  return [secret.id, bytes.toString("base64")];
+}
+
+/** A file in `preferredIgnoreFiles` takes precedence over the directory's `.dockerignore`. */
+async function contextFiles(
+  files: BuildFiles,
+  directory: string,
+  preferredIgnoreFiles: readonly string[] = [],
+): Promise<ContextFiles> {
+  if ((await files.kindOf(directory)) !== "directory")
+    throw invalid(`the build context "${directory || "."}" is not a directory`);
+  const ignorePath = await firstFile(files, [...preferredIgnoreFiles, posix.join(directory, ".dockerignore")]);
+  return {
+    ignoreFile: ignorePath === undefined ? "" : Buffer.from(await files.readFile(ignorePath)).toString(),
+    walk: (shouldEnter) => files.walk(directory, shouldEnter),
+  };
+}

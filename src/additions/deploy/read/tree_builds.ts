@@ -1,0 +1,52 @@
+/** Selects the builds of an in-memory project, and confines their paths to its files. */
+import { posix } from "node:path";
+import type { BuiltImages } from "../../compose/context.ts";
+import type { Project } from "../../compose/project.ts";
+import type { ServiceBuild } from "../../compose/service_builds.ts";
+import { isLocalContext } from "../../compose/short_syntax.ts";
+import { DeployError } from "../context.ts";
+import type { DeployInput } from "./input.ts";
+import { toVirtualPath } from "./tree_files.ts";
+
+/** Stands in for an image until it is built. No registry can serve this name. */
+export const placeholderImage = "wherry.invalid/to-be-built";
+
+/** Returns the image of each service that the cluster builds, or a placeholder if the input has none yet. */
+export function imagesOrPlaceholders({ services }: Project, input: DeployInput): BuiltImages {
+  const images = new Map(Object.entries(input.images ?? {}));
+  return Object.fromEntries(
+    Object.entries(services)
+      .filter(([, { build, image }]) => build !== undefined && (!image || input.buildsNamedImages))
+      .map(([service]) => [service, images.get(service) ?? { image: placeholderImage }]),
+  );
+}
+
+/** Makes a build's paths relative to the root of the files. Throws DeployError if a path is outside it. */
+export function withTreePaths({ service, image, build, secrets }: ServiceBuild): ServiceBuild {
+  const relative = (key: string, path: string) => {
+    const result = posix.relative(toVirtualPath(""), path);
+    if (result.split("/")[0] !== "..") return result;
+    const shown = result.startsWith("../../") ? path : result;
+    throw new DeployError(
+      `services.${service}.build.${key}: ${shown} is outside the project's files. Use a relative path inside them`,
+    );
+  };
+  const relativeContext = (key: string, source: string) => (isLocalContext(source) ? relative(key, source) : source);
+  const context = relativeContext("context", build.context);
+  const contexts = Object.entries(build.additional_contexts ?? {}).map(([name, source]) => [
+    name,
+    relativeContext(`additional_contexts.${name}`, source),
+  ]);
+  const dockerfile =
+    build.dockerfile && isLocalContext(build.context)
+      ? posix.relative(`/${context}`, `/${relative("dockerfile", posix.resolve(build.context, build.dockerfile))}`)
+      : build.dockerfile;
+  return {
+    service,
+    image,
+    build: { ...build, context, dockerfile, additional_contexts: Object.fromEntries(contexts) },
+    secrets: secrets.map((secret) =>
+      "file" in secret ? { ...secret, file: relative("secrets", secret.file) } : secret,
+    ),
+  };
+}
