@@ -63,6 +63,8 @@ export interface ServiceInfo {
   readonly variables: Readonly<Record<string, boolean>>;
   /** The variables that get a value from an `env_file`. Undefined if the service has no `env_file`. */
   readonly fromEnvFiles?: readonly string[] | undefined;
+  /** The VOLUME paths of the image. They are known only if the cluster has built it. */
+  readonly imageVolumes?: readonly string[] | undefined;
   /** `deploy.update_config.order`, if the file sets it. */
   readonly updateOrder?: string | undefined;
 }

@@ -18,6 +18,7 @@ import type { ProjectFiles } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 import { PodVolumes } from "./volumes/collected.ts";
 import { mountsOf } from "./volumes/container_mounts.ts";
+import { cleanPath } from "./volumes/identity.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -57,12 +58,14 @@ export async function workloadOf(
     const { mounts, settings: mountSettings, data } = await mountsOf(context, volumes, member, memberSpec);
     const { variables, fromEnvFiles } = environment;
     const updateOrder = memberSpec.deploy?.update_config?.order;
+    const imageVolumes = context.builtImages.get(member)?.volumes?.map(cleanPath);
     services.push({
       name: context.names.get(member) ?? member,
       workload: name,
       mounts: data,
       variables,
       ...(fromEnvFiles && { fromEnvFiles }),
+      ...(imageVolumes && { imageVolumes }),
       ...(updateOrder && { updateOrder }),
     });
     const containerInputs = {

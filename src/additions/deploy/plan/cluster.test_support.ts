@@ -9,6 +9,7 @@ import { type AnyObject, anyObject } from "../../../client/rest/object.ts";
 import { matchesLabels, parseLabelSelector } from "../../../kinds/meta/label_selector.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import type { BuiltImages } from "../../compose/context.ts";
 import { composedObjects } from "../../compose/objects.ts";
 import { readProject } from "../../compose/project.ts";
 import { composeProjectLabel, imageVolumeKey } from "../../wherry_api/deploy/compose_label.ts";
@@ -27,6 +28,7 @@ export interface Version extends PlanOptions {
   readonly services?: string;
   readonly volumes?: string;
   readonly networks?: string;
+  readonly images?: BuiltImages;
   readonly manifests?: readonly string[];
   readonly name?: string;
   readonly namespace?: string;
@@ -182,7 +184,11 @@ async function project(version: Version): Promise<Bundle> {
     profiles: [],
     files: reader,
   });
-  const composed = await composedObjects(parsed, { files: reader, directories: { node: async () => node, read } });
+  const composed = await composedObjects(
+    parsed,
+    { files: reader, directories: { node: async () => node, read } },
+    version,
+  );
   return { ...composeBundle(composed, namespace, "compose.yaml"), projectName: name };
 }
 

@@ -67,7 +67,8 @@ export function nextServices({ manifests, services }: Bundle, { objects }: Obser
         ...service.mounts.filter(({ path }) => !info.mounts.some((mount) => mount.path === path)),
       ];
       const interpolated = Object.keys(info.variables).filter((name) => info.variables[name]);
-      return { manifest, next: { ...service, mounts, interpolated, fromEnvFiles: info.fromEnvFiles?.slice() } };
+      const [fromEnvFiles, imageVolumes] = [info.fromEnvFiles?.slice(), info.imageVolumes?.slice()];
+      return { manifest, next: { ...service, mounts, interpolated, fromEnvFiles, imageVolumes } };
     }),
   );
 }

@@ -90,8 +90,8 @@ test.each<[Readonly<Record<string, string | Uint8Array>>, string]>([
   [web("    user:\u00a0root"), 'line 4: "user:" is followed by a no-break space'],
   [{ "compose.yaml": "```yaml\nservices: {}\n```" }, "line 1 is a Markdown fence"],
   [
-    { "compose.yaml": "services:\n  web:\n    build: ." },
-    "compose.yaml, line 3: services.web.build: the cluster does not",
+    { "compose.yaml": "services:\n  web:\n    build: .." },
+    "compose.yaml, line 3: services.web.build.context: .. is outside",
   ],
   [{ "a.yaml": `${configMap("a")}---\nkind: Secret\n` }, "a.yaml, line 6: apiVersion is missing"],
   [{ "a.yaml": configMap("..") }, 'a.yaml, line 4: metadata.name cannot be ".."'],

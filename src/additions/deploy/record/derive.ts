@@ -170,6 +170,7 @@ function withStoredFields(
     mounts: [...mounts, ...(omittedMounts ?? [])],
     interpolated: stored?.interpolated,
     fromEnvFiles: stored?.fromEnvFiles,
+    imageVolumes: stored?.image === live.image ? stored.imageVolumes : undefined,
     isRemoved: stored?.isRemoved,
   };
 }

@@ -39,6 +39,7 @@ const StoredService = z.object({
   mounts: z.array(Mount),
   variables: z.record(z.string(), z.boolean()),
   fromEnvFiles: z.optional(z.array(z.string())),
+  imageVolumes: z.optional(z.array(z.string())),
   updateOrder: z.optional(z.string()),
 });
 

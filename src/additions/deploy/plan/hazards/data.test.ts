@@ -223,3 +223,11 @@ test.each([
     expect((await planAfter(history, cluster)).hazards.map(({ id }) => id)).toEqual(expected);
   },
 );
+
+test("reports a VOLUME that a new build lacks, until that change has been deployed", async () => {
+  const built = (image: string, volumes: string[]) => ({ ...withoutVolumes, images: { db: { image, volumes } } });
+  const history = [built("db:1", ["/data"]), addDockerfileVolume];
+  expect(await hazardsAfter([...history, built("db:2", ["/data/"])])).toEqual([]);
+  expect(await hazardsAfter([...history, built("db:2", ["/other"])])).toEqual(dataLossHazard);
+  expect(await hazardsAfter([...history, built("db:2", []), built("db:3", [])])).toEqual([]);
+});

@@ -42,6 +42,10 @@ const isImageVolumeClaim = ({ backing }: RecordedMount, workload: string) =>
 const isLeftInOldNamespace = ({ backing }: RecordedMount, from: RecordedService | undefined, to: RecordedService) =>
   backing.type === "claim" && (from?.namespace ?? to.namespace) !== to.namespace;
 
+/** Whether the new image is known to lack a VOLUME at `path`, and no earlier deploy has removed that VOLUME. */
+const dropsImageVolume = (before: RecordedService | undefined, next: RecordedService, path: string) =>
+  next.imageVolumes?.includes(path) === false && before?.imageVolumes?.includes(path) !== false;
+
 /** Whether the service loses the data at `old.path`, and the project's files cannot re-create it. */
 function isLost(
   { manifest, next, before, isRenamed }: ServiceChange,
@@ -57,7 +61,7 @@ function isLost(
       return isEmptyBind;
     case "imageVolume":
       if (isRenamed || before?.workload !== next.workload) return true;
-      return mount !== undefined && !isImageVolumeClaim(mount, next.workload);
+      return mount === undefined ? dropsImageVolume(before, next, old.path) : !isImageVolumeClaim(mount, next.workload);
     default:
   }
   if (isLeftInOldNamespace(old, before, next)) return true;
@@ -67,7 +71,8 @@ function isLost(
   }
 
   // The PVC of an image's VOLUME path is not lost: the node still mounts it if the image declares the path.
-  if (mount === undefined && !isRenamed && isImageVolumeClaim(old, next.workload)) return false;
+  if (mount === undefined && !isRenamed && isImageVolumeClaim(old, next.workload))
+    return dropsImageVolume(before, next, old.path);
   if (!old.isWritable) {
     const isVolume = old.backing.type !== "hostPath" && old.identity?.type !== "path";
     return isEmptyBind || (type === "claim" && isVolume);
@@ -157,6 +162,8 @@ function remedy(
   const { backing, identity } = old;
   if (backing.type === "copy" || mount?.omitsFiles)
     return "Restore the files or make them smaller, or add them to the image";
+  if (backing.type === "imageVolume" && mount === undefined && dropsImageVolume(before, next, old.path))
+    return `To keep the data, put VOLUME ${old.path} back into the Dockerfile`;
   if (backing.type === "imageVolume")
     return `To keep the data, undo the change, and copy it from ${before?.name ?? next.name} with wherry cp first`;
   if (backing.type === "hostPath" && bundle.project !== undefined)
