@@ -169,6 +169,11 @@ export interface ClientInit extends RequestInit {
   readonly isOutside?: boolean | undefined;
   /** Overrides the default limits of a request with `isOutside`. */
   readonly limits?: Partial<OutboundLimits>;
+  /**
+   * For a request with `isOutside`: fails it with the code EFORBIDDEN if the host has such an address. The connection
+   * uses the addresses that were checked, unless it goes through a proxy.
+   */
+  readonly isForbiddenAddress?: (address: string) => boolean;
 }
 
 export interface OutboundLimits {

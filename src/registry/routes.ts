@@ -42,6 +42,7 @@ const routesFor = (listener: Route["listener"], origin: "Wherry" | "Kubernetes",
 
 const createBackups = "`create` on `backups.wherry`";
 const callerRights = "The caller's rights for each object";
+const changeSource = "`update` and `create` on `sources.wherry`";
 const agentCertificate = "An agent's certificate";
 const signature = "Another server's signature of this request";
 const getOnUrl = "`get` on the URL";
@@ -98,6 +99,11 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/sources/:name/pause", "users", callerRights, "Pauses a source"],
     ["POST /wherry/v1/sources/:name/resume", "users", callerRights, "Resumes a source"],
     ["POST /wherry/v1/sources/:name/approve", "users", callerRights, "Approves a commit that may lose data"],
+    ["POST /wherry/v1/sources/:name/webhook", "users", changeSource, "Enables a source's webhook, and returns or replaces its secret"],
+    ["DELETE /wherry/v1/sources/:name/webhook", "users", changeSource, "Disables a source's webhook"],
+    ["PUT /wherry/v1/sources/:name/commit-status", "users", changeSource, "Stores a token, with which the servers send commit statuses to a Git provider"],
+    ["DELETE /wherry/v1/sources/:name/commit-status", "users", changeSource, "Deletes that token"],
+    ["POST /wherry/v1/webhooks/:name/:key", "anyone", "The key in the URL, and the webhook's signature or secret", "Makes a source poll its repository now"],
     ["GET /wherry/v1/source-checks", "servers", "`list` on `sources.wherry`", "Returns the times of the leader's last polls"],
 
     ["GET /wherry/v1/data/volumes", "users", "`list` on claims, for each namespace shown", "Lists volumes with their sizes and backups"],

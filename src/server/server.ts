@@ -113,6 +113,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
         ...buildRoutes(api, datastore, rpc, config, env, lifecycle),
         dataRoute(api, datastore, rpc.caller, config, env, lifecycle),
       ],
+      receiveWebhook: sources.receiveWebhook,
       upgrades: startUpgrades(api, datastore, rpc.caller, config, env, lifecycle),
     },
     config,

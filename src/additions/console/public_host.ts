@@ -12,8 +12,8 @@ import type { SessionCookie } from "./session_cookie.ts";
 const nodeRoutes = /\/wherry\/+v1\/+(join|agent)\b/;
 
 /**
- * Wraps the API port's HTTP handler, and must be the outermost wrapper. Requests for other hostnames pass through
- * unchanged.
+ * Wraps the API port's HTTP handler, and must be outside every wrapper that accepts cluster credentials. Requests for
+ * other hostnames pass through unchanged.
  */
 export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpHandler {
   /** Removes the Authorization header, and returns a response if the request must not reach the API. */

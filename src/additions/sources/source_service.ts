@@ -6,7 +6,7 @@
 
 import { nameSuffix } from "../../env/random.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { isAlreadyExists, isConflict, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import { isAlreadyExists, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { preview } from "../deploy/preview.ts";
 import {
@@ -36,6 +36,7 @@ import {
   signedData,
   typeOf,
 } from "./stored_source.ts";
+import { updateSource } from "./update_source.ts";
 
 const maxSources = 200;
 
@@ -110,7 +111,7 @@ export class SourceService {
 
   /** Updates a source's settings. From then on, the source runs with the caller's permissions. */
   async change(name: string, change: SourceChange, signal: AbortSignal): Promise<StoredSource> {
-    const source = await this.#getForUpdate(name);
+    const source = await this.getForUpdate(name);
     const user = await this.#nextUser(source, change.takeOver);
     const draft = withChange({ ...source.definition, user, type: typeOf(source) }, change);
     const revision = this.#newRevision();
@@ -123,7 +124,7 @@ export class SourceService {
    * confirmed.
    */
   async approve(name: string, request: Approval): Promise<StoredSource> {
-    const source = await this.#getForUpdate(name);
+    const source = await this.getForUpdate(name);
     // Keep the source's user if an administrator approves, so that the repository does not gain administrator
     // permissions.
     const keepsUser = this.#isAdmin() && request.takeOver !== true;
@@ -148,7 +149,7 @@ export class SourceService {
     return this.#replace(source, { ...source.definition, user, approval }, revision);
   }
 
-  async #getForUpdate(name: string): Promise<StoredSource> {
+  async getForUpdate(name: string): Promise<StoredSource> {
     const source = await this.get(name, "update");
     requireSignature(this.#context, source);
     this.#authorize("create", source.definition.namespace);
@@ -281,24 +282,17 @@ export class SourceService {
    * Updates the source's Secret. Retries on a conflict, which happens if the leader writes a status between the read
    * and the write.
    */
-  async #modify(
+  #modify(
     name: string,
     verb: string,
     plan: (current: StoredSource) => { readonly control: Control; readonly definition?: Definition },
   ): Promise<StoredSource> {
     const { client, signingKey } = this.#context;
-    for (let attempt = 1; ; attempt++) {
-      const current = await this.get(name, verb);
+    const read = () => this.get(name, verb);
+    return updateSource(client, read, (current) => {
       const { control, definition } = plan(current);
-      const data = { control: encodeValue(control), ...(definition && signedData(signingKey, name, definition)) };
-      const patch = { metadata: { resourceVersion: current.resourceVersion }, data };
-      try {
-        const secret = await client.patch(secretKind, secretOfSource(name), "application/merge-patch+json", patch);
-        return readStoredSource(secret) ?? current;
-      } catch (error) {
-        if (!isConflict(error) || attempt === 5) throw error;
-      }
-    }
+      return { control: encodeValue(control), ...(definition && signedData(signingKey, name, definition)) };
+    });
   }
 
   #newRevision(): string {

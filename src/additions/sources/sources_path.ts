@@ -4,3 +4,6 @@
  */
 export const sourcesPath = "/wherry/v1/sources";
 export const sourceInspectionPath = "/wherry/v1/source-inspection";
+
+/** The start of the paths to which Git providers send push webhooks. */
+export const webhooksPrefix = "/wherry/v1/webhooks/";

@@ -41,6 +41,16 @@ export const sourcesCommands: readonly CommandEntry[] = [
       },
       { name: "resume", summary: "Resume a paused source", load: () => import("../commands/source/resume.ts") },
       {
+        name: "webhook",
+        summary: "Deploy each push at once, with a webhook",
+        load: () => import("../commands/source/webhook.ts"),
+      },
+      {
+        name: "commit-status",
+        summary: "Report each commit's outcome to the Git provider",
+        load: () => import("../commands/source/commit_status.ts"),
+      },
+      {
         name: "remove",
         aliases: ["rm"],
         summary: "Remove a source, and keep its objects",

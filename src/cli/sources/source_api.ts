@@ -32,7 +32,7 @@ export const visibleSources = (cli: Cli): Promise<Source[]> => listSources(cli).
 
 export async function requestSource(
   cli: Cli,
-  method: "GET" | "POST" | "PATCH" | "DELETE",
+  method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE",
   path: readonly string[],
   body?: unknown,
 ): Promise<Source> {

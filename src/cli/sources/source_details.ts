@@ -46,6 +46,21 @@ export function sourceTable(sources: readonly Source[], nowMs: number): string {
   return alignTabs([head, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), kubectlTableTabStops);
 }
 
+function providerRows({ webhook, commitStatus }: Source, nowMs: number): [title: string, text: string | undefined][] {
+  const delivery = webhook?.lastDelivery;
+  const report = commitStatus?.lastReport;
+  return [
+    [
+      "Webhook",
+      webhook &&
+        (delivery ? `${delivery.result} (${delivery.provider}, ${ago(delivery.at, nowMs)})` : "no delivery yet"),
+    ],
+    ["Commit status", commitStatus && `${commitStatus.context} at ${commitStatus.apiUrl}`],
+    ["Last report", report && `${shortCommit({ id: report.commit })} ${report.state} (${ago(report.at, nowMs)})`],
+    ["Report error", commitStatus?.error],
+  ];
+}
+
 export function sourceDetails(source: Source, nowMs: number): string {
   const { name, namespace, spec, status, pausedBy } = source;
   const { applied, applying, error } = status;
@@ -92,6 +107,7 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Interval", durationText(spec.intervalSeconds * 1000)],
     ["Prune", String(spec.prune)],
     ["Auto rollback", String(spec.autoRollback === true)],
+    ...providerRows(source, nowMs),
     ["Last check", ago(source.checkedAt, nowMs)],
     ["Commit", commitText(applied?.commit) ?? "<none>"],
     ["Applied", applied && ago(applied.at, nowMs)],

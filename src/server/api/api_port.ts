@@ -38,6 +38,7 @@ import { externalEtcdClusterService } from "../datastore/external_etcd.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { createClusterService, type Datastore } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
+import { type ReceiveWebhook, withWebhooks } from "../sources/webhook_handler.ts";
 import { volumeMetricsText } from "../volumes/volume_metrics.ts";
 import { readAddedNames, saveAddedNames, watchAddedNames } from "./added_names.ts";
 import type { ApiServer } from "./api_server.ts";
@@ -68,6 +69,7 @@ export interface ApiPortOptions {
   readonly history: HistoryService | undefined;
   readonly images: () => ImageService | undefined;
   readonly routes: readonly CallerRoute[];
+  readonly receiveWebhook?: ReceiveWebhook | undefined;
 }
 
 /** Serves the API, and writes the admin kubeconfig. Throws if the port is in use. */
@@ -166,7 +168,10 @@ export async function serveApi(
       port: config.httpsListenPort,
       tls: { ...certificate, clientCaPem: ca.certificatePem },
     },
-    withPublicHost(rpc.serve(options.agents.handler(handlerWithConsole), handler), sessionCookie(cookieKey)),
+    withWebhooks(
+      withPublicHost(rpc.serve(options.agents.handler(handlerWithConsole), handler), sessionCookie(cookieKey)),
+      options.receiveWebhook,
+    ),
   );
   lifecycle.closeFirst("https", () => listening.close(1000));
   lifecycle.run(

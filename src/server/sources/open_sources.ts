@@ -3,9 +3,11 @@
  * Wherry polls and deploys from. The code is loaded when the first source is used.
  */
 
+import type { StatusReporters } from "../../additions/sources/commit_status/reporters.ts";
 import type { SourceContext } from "../../additions/sources/context.ts";
 import type { Poller } from "../../additions/sources/poller.ts";
 import { sourceSecrets } from "../../additions/sources/source_secrets.ts";
+import type { WebhookReceiver } from "../../additions/sources/webhooks/receiver.ts";
 import { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import { describeError } from "../../env/log.ts";
@@ -21,9 +23,11 @@ import type { Datastore } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import { readSourceChecks } from "../rpc/server_operations.ts";
 import type { ServerEnv } from "../server_env.ts";
+import type { ReceiveWebhook } from "./webhook_handler.ts";
 
 export interface Sources {
   readonly routes: readonly CallerRoute[];
+  readonly receiveWebhook?: ReceiveWebhook;
   /** Polls the repositories whenever this server is the leader. */
   start(clientAs: ClientAs): void;
 }
@@ -35,7 +39,7 @@ export function openSources(
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): Sources {
-  const { git, clock, random } = env;
+  const { git, clock, random, httpClient } = env;
   if (git === undefined) return { routes: [], start: () => {} };
   const log = env.log.with({ area: "sources" });
   const identity = componentIdentity("system:wherry", "system:masters");
@@ -71,7 +75,10 @@ export function openSources(
   const poll = async (clientAs: ClientAs, term: number, signal: AbortSignal) => {
     const client = new Client(inProcessTransport(api.core, identity, "wherry", term));
     const secrets = new Informer(secretKind, { client, clock, random, log, select: sourceSecrets });
+    let reporters: StatusReporters | undefined;
     const loadPoller = async () => {
+      const { StatusReporters } = await import("../../additions/sources/commit_status/reporters.ts");
+      reporters = new StatusReporters({ ...(await context()), client, httpClient }, signal);
       const { Poller } = await import("../../additions/sources/poller.ts");
       const asUser: SourceContext["clientAs"] = (user, stop) =>
         clientAs(user, { userAgent: "wherry-source", signal: stop });
@@ -82,12 +89,16 @@ export function openSources(
       loading ??= loadPoller().catch((error) =>
         log.error("cannot start polling Git sources", { error: describeError(error) }),
       );
-      void loading.then(() => poller?.update(secrets.list()));
+      void loading.then(() => {
+        poller?.update(secrets.list());
+        reporters?.update(secrets.list());
+      });
     };
     secrets.on({ add: onSecretsChanged, update: onSecretsChanged, delete: onSecretsChanged });
     await secrets.run(signal);
     await loading;
     await poller?.stopped();
+    await reporters?.stopped();
     poller = undefined;
   };
 
@@ -96,6 +107,17 @@ export function openSources(
     const options = { ...env, api, rpc, ownChecks: () => poller?.checks() };
     return serveSources({ ...options, context: { ...(await context()), clientAs: () => caller.api } }, request, caller);
   };
+  const handleProviderSettings: CallerRoute["handle"] = async (request, caller) => {
+    const { serveProviderSettings } = await import("./provider_routes.ts");
+    return serveProviderSettings({ ...(await context()), clientAs: () => caller.api, httpClient }, request, caller);
+  };
+  let receiver: Promise<WebhookReceiver> | undefined;
+  const receiveWebhook: ReceiveWebhook = async (request) => {
+    receiver ??= import("../../additions/sources/webhooks/receiver.ts").then(
+      async ({ WebhookReceiver }) => new WebhookReceiver(await context()),
+    );
+    return (await receiver).receive(request);
+  };
   const paths = [
     "/wherry/v1/sources",
     "/wherry/v1/sources/:name",
@@ -103,7 +125,12 @@ export function openSources(
     "/wherry/v1/source-checks",
   ];
   return {
-    routes: paths.map((path) => ({ path, handle })),
+    routes: [
+      { path: "/wherry/v1/sources/:name/webhook", handle: handleProviderSettings },
+      { path: "/wherry/v1/sources/:name/commit-status", handle: handleProviderSettings },
+      ...paths.map((path) => ({ path, handle })),
+    ],
+    receiveWebhook,
     start: (clientAs) => {
       serverClientAs = clientAs;
       lifecycle.run(

@@ -1,12 +1,12 @@
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { abortedWith } from "../../../lib/abort.ts";
 
-/** Tells a source's polling loop that a push has arrived. A push that arrives during a poll causes one more poll. */
+/** Wakes a polling loop early, for example after a push. If it fires while the loop works, the next sleep is skipped. */
 export class PollTrigger {
   #count = 0;
   readonly #sleepers = new Set<AbortController>();
 
-  /** The number of pushes so far. Read it before contacting the repository, and pass it to `sleep` afterwards. */
+  /** How often the trigger has fired. Read it before the loop's work, and pass it to `sleep` afterwards. */
   get count(): number {
     return this.#count;
   }

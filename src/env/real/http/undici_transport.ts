@@ -2,12 +2,14 @@
  * Sends one HTTP request with undici. The imports use paths inside the package, because Bun replaces the bare specifier
  * "undici" with a stub that ignores TLS options.
  */
+import { isIP, type LookupFunction } from "node:net";
 import { unescape as percentDecode } from "node:querystring";
 import { Readable } from "node:stream";
 import { Agent, type Dispatcher, Pool, ProxyAgent } from "undici/index.js";
 import { type ClientInit, type ClientTls, toNodeHeader } from "../../http.ts";
 import { OutboundError, type TransportLimits } from "../../outbound.ts";
 import { dialFailure } from "../net/pod_dialer.ts";
+import { resolveHost } from "../net/resolve_host.ts";
 import { tlsOptions } from "../pki/trust.ts";
 import { toWebStream } from "./readable_stream.ts";
 
@@ -26,9 +28,10 @@ export async function send(
   const target = new URL(url);
   const { method = "GET", tls = {}, signal } = init;
   const mapError = (error: unknown) => (signal?.aborted ? signal.reason : outboundError(error, target, limits, proxy));
+  const addresses = init.isForbiddenAddress && (await checkedAddresses(target, init.isForbiddenAddress, proxy));
   try {
     const body = bodyBytes(init.body);
-    const request = dispatcherFor(proxy, tls, limits.connectMs).request({
+    const request = dispatcherFor(proxy, tls, limits.connectMs, addresses).request({
       origin: target.origin,
       path: target.pathname + target.search,
       method,
@@ -45,9 +48,34 @@ export async function send(
   }
 }
 
-function dispatcherFor(proxy: string | undefined, tls: ClientTls, connectMs: number): Dispatcher {
-  const key = JSON.stringify([proxy, tls, connectMs]);
-  const dispatcher = dispatchers.get(key) ?? createDispatcher(proxy, tls, connectMs);
+async function checkedAddresses(
+  { hostname }: URL,
+  isForbidden: (address: string) => boolean,
+  proxy: string | undefined,
+): Promise<string[]> {
+  const addresses = await resolveHost(hostname.replace(/^\[|\]$/g, ""));
+  if (addresses.length === 0 && proxy === undefined)
+    throw new OutboundError(`${hostname}: no such host`, "ENOTFOUND", "unsent");
+  if (addresses.some(isForbidden))
+    throw new OutboundError(`${hostname}: its address is not allowed`, "EFORBIDDEN", "permanent");
+  return addresses;
+}
+
+/** Replaces a connection's DNS lookup, which might return other addresses than those that were checked. */
+function fixedLookup(addresses: readonly string[]): LookupFunction {
+  const all = addresses.map((address) => ({ address, family: isIP(address) }));
+  return (_host, options, callback) =>
+    queueMicrotask(() => (options.all ? callback(null, all) : callback(null, all[0]?.address ?? "", all[0]?.family)));
+}
+
+function dispatcherFor(
+  proxy: string | undefined,
+  tls: ClientTls,
+  connectMs: number,
+  addresses?: readonly string[],
+): Dispatcher {
+  const key = JSON.stringify([proxy, tls, connectMs, addresses]);
+  const dispatcher = dispatchers.get(key) ?? createDispatcher(proxy, tls, connectMs, addresses);
   dispatchers.delete(key);
   dispatchers.set(key, dispatcher);
   for (const [oldestKey, oldest] of dispatchers) {
@@ -60,11 +88,18 @@ function dispatcherFor(proxy: string | undefined, tls: ClientTls, connectMs: num
 }
 
 /** Creates a dispatcher with no connection limit, so that no request waits for another. */
-function createDispatcher(proxy: string | undefined, tls: ClientTls, connectMs: number): Dispatcher {
+function createDispatcher(
+  proxy: string | undefined,
+  tls: ClientTls,
+  connectMs: number,
+  addresses?: readonly string[],
+): Dispatcher {
   const connect = { timeout: connectMs, autoSelectFamily: true };
   // Close idle connections early, because NAT gateways silently drop them after a while.
   const keepAliveMaxTimeout = 10_000;
-  if (proxy === undefined) return new Agent({ connect: { ...connect, ...tlsOptions(tls) }, keepAliveMaxTimeout });
+  const lookup = addresses && { lookup: fixedLookup(addresses) };
+  if (proxy === undefined)
+    return new Agent({ connect: { ...connect, ...lookup, ...tlsOptions(tls) }, keepAliveMaxTimeout });
   return new ProxyAgent({
     uri: proxy,
     // Like curl and Go, use CONNECT only for https URLs.

@@ -1,11 +1,11 @@
 /** Runs the host's git as an unprivileged user, with limits on time, memory and file size. */
 import { spawn } from "node:child_process";
-import { lookup } from "node:dns/promises";
 import { existsSync } from "node:fs";
 import { chmod, chown, lstat, mkdir, mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { proxyFor } from "../../../../env/real/http/proxy_from_env.ts";
+import { resolveHost } from "../../../../env/real/net/resolve_host.ts";
 import { SourceError } from "../../source_error.ts";
 import type { Git, Remote } from "../git.ts";
 import {
@@ -159,7 +159,7 @@ async function checkedConnection({ url: text, credentials }: Remote, options: Ho
   const url = parseRepositoryUrl(text);
   const isHttp = url.transport === "https" || url.transport === "http";
   const proxy = isHttp && URL.canParse(url.text) ? proxyFor(url.text, options.environment) : undefined;
-  const resolvedAddresses = await addressesOf(url.host);
+  const resolvedAddresses = await resolveHost(url.host);
   if (resolvedAddresses.length === 0 && proxy === undefined)
     throw new SourceError(
       "Unreachable",
@@ -168,19 +168,6 @@ async function checkedConnection({ url: text, credentials }: Remote, options: Ho
   if (resolvedAddresses.some(isForbiddenAddress))
     throw new SourceError("Invalid", `${url.host} is a link-local or reserved address, which a source may not use`);
   return { url, credentials, proxy, addresses: proxy === undefined ? resolvedAddresses : [] };
-}
-
-/**
- * Resolves the host name. IPv4 addresses are sorted first, because SSH and the git protocol use only the first address.
- */
-async function addressesOf(host: string): Promise<string[]> {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const timedOut = new Promise<[]>((resolve) => {
-    timer = setTimeout(() => resolve([]), 10_000);
-  });
-  const found = await Promise.race([lookup(host, { all: true }).catch(() => []), timedOut]);
-  clearTimeout(timer);
-  return found.toSorted((a, b) => a.family - b.family).map(({ address }) => address);
 }
 
 /**

@@ -1,0 +1,148 @@
+/**
+ * Runs on the leader, with one loop for each source that reports commit statuses. The loops only observe the stored
+ * sources, so a slow or failing provider cannot affect a deployment.
+ */
+import { rfc3339 } from "../../../env/clock.ts";
+import type { HttpClient } from "../../../env/http.ts";
+import { describeError } from "../../../env/log.ts";
+import { type Secret, secretKind } from "../../../kinds/core/secret.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { abortedWith } from "../../../lib/abort.ts";
+import { backoffDelayMs } from "../../../lib/backoff.ts";
+import type { SourceContext } from "../context.ts";
+import { SourceError } from "../source_error.ts";
+import { secretOfSource } from "../source_secrets.ts";
+import { encodeValue, readStoredSource, type StoredSource } from "../stored_source.ts";
+import { PollTrigger } from "../webhooks/poll_trigger.ts";
+import type { StatusReports, StatusTarget } from "./commit_status.ts";
+import { sendStatus } from "./send_status.ts";
+import { currentStatuses, planStatuses } from "./status_plan.ts";
+
+interface ReporterContext extends Pick<SourceContext, "client" | "clock" | "log" | "signingKey"> {
+  readonly httpClient: HttpClient;
+}
+
+const firstRetryMs = 5000;
+const longestWaitMs = 15 * 60_000;
+
+export class StatusReporters {
+  readonly #context: ReporterContext;
+  readonly #signal: AbortSignal;
+  /** The running reporters, by the ID of their target. */
+  readonly #reporters = new Map<string, Reporter>();
+
+  constructor(context: ReporterContext, signal: AbortSignal) {
+    this.#context = context;
+    this.#signal = signal;
+  }
+
+  /** Starts, updates and stops reporters to match the stored sources. */
+  update(secrets: readonly Observed<Secret>[]): void {
+    const obsolete = new Map(this.#reporters);
+    for (const secret of secrets) {
+      const source = secret.data?.statusTarget === undefined ? undefined : readStoredSource(secret);
+      if (source?.statusTarget === undefined || !source.isSigned(this.#context.signingKey)) continue;
+      const { id } = source.statusTarget;
+      if (obsolete.delete(id)) this.#reporters.get(id)?.observe(source);
+      else if (!this.#reporters.has(id))
+        this.#reporters.set(id, new Reporter(this.#context, source, source.statusTarget, this.#signal));
+    }
+    for (const [id, reporter] of obsolete) {
+      reporter.stop.abort();
+      this.#reporters.delete(id);
+    }
+  }
+
+  /** Resolves after the signal is aborted and every reporter has stopped. */
+  async stopped(): Promise<void> {
+    await Promise.all([...this.#reporters.values()].map(({ stopped }) => stopped));
+  }
+}
+
+class Reporter {
+  readonly stop: AbortController;
+  readonly stopped: Promise<void>;
+  readonly #context: ReporterContext;
+  readonly #target: StatusTarget;
+  readonly #changes = new PollTrigger();
+  #source: StoredSource;
+  #statuses: StatusReports["statuses"];
+  #error: string | undefined;
+  #storedValue: string | undefined;
+
+  constructor(context: ReporterContext, source: StoredSource, target: StatusTarget, signal: AbortSignal) {
+    const stored = source.statusReports?.targetId === target.id ? source.statusReports : undefined;
+    this.#context = context;
+    this.#target = target;
+    this.#source = source;
+    this.#statuses = stored?.statuses ?? [];
+    this.#error = stored?.error;
+    this.#storedValue = stored && encodeValue(stored);
+    this.observe(source);
+    this.stop = abortedWith(signal);
+    this.stopped = this.#run(this.stop.signal);
+  }
+
+  observe(source: StoredSource): void {
+    const { url } = source.definition.spec;
+    const before = this.#statuses;
+    if (url === this.#target.sourceUrl) this.#statuses = planStatuses(source, before);
+    if (url !== this.#source.definition.spec.url || this.#statuses.some((status) => !before.includes(status)))
+      this.#changes.fire();
+    this.#source = source;
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#context;
+    for (let failures = 0; !signal.aborted; ) {
+      const seenChanges = this.#changes.count;
+      const error = await this.#report(signal).then(() => this.#error, describeError);
+      if (error !== undefined && failures === 0 && !signal.aborted)
+        log.warn("cannot report a commit status; retrying", { source: this.#source.name, error });
+      failures = error === undefined ? 0 : failures + 1;
+      const waitMs = failures === 0 ? longestWaitMs : backoffDelayMs(failures - 1, firstRetryMs, longestWaitMs);
+      await this.#changes.sleep(clock, waitMs, seenChanges, signal);
+    }
+  }
+
+  async #report(signal: AbortSignal): Promise<void> {
+    // Store the statuses first, so that the next leader knows every commit that may be pending at the provider.
+    await this.#store();
+    this.#error =
+      this.#source.definition.spec.url === this.#target.sourceUrl
+        ? await this.#sendUnsent(signal)
+        : "the source's URL has changed, so the token is no longer used. Give a token for the new URL";
+    if (!signal.aborted) await this.#store();
+  }
+
+  /** Returns the last error, if any. */
+  async #sendUnsent(signal: AbortSignal): Promise<string | undefined> {
+    const { httpClient, clock } = this.#context;
+    let lastError: string | undefined;
+    for (const status of this.#statuses.filter(({ sentAt }) => sentAt === undefined)) {
+      if (signal.aborted || !this.#statuses.includes(status)) continue;
+      try {
+        await sendStatus(httpClient, this.#target, status, signal);
+        const sent = { ...status, sentAt: rfc3339(clock.now()) };
+        this.#statuses = this.#statuses.map((one) => (one === status ? sent : one));
+      } catch (error) {
+        if (!(error instanceof SourceError)) throw error;
+        const isCurrent = currentStatuses(this.#source, this.#statuses).some(({ commit }) => commit === status.commit);
+        // A force push may have removed an older commit from the repository.
+        if (error.reason === "NotFound" && !isCurrent) this.#statuses = this.#statuses.filter((one) => one !== status);
+        else lastError = error.message;
+      }
+    }
+    return lastError;
+  }
+
+  async #store(): Promise<void> {
+    const { name, uid } = this.#source;
+    const statusReports = encodeValue({ targetId: this.#target.id, statuses: this.#statuses, error: this.#error });
+    if (statusReports === this.#storedValue) return;
+    // The UID prevents writing to a new source of the same name.
+    const patch = { metadata: { uid }, data: { statusReports } };
+    await this.#context.client.patch(secretKind, secretOfSource(name), "application/merge-patch+json", patch);
+    this.#storedValue = statusReports;
+  }
+}

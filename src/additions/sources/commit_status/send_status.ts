@@ -1,0 +1,74 @@
+/** Sends one commit status to the API of GitHub, GitLab, Gitea or Forgejo. */
+import type { HttpClient } from "../../../env/http.ts";
+import { OutboundError } from "../../../env/outbound.ts";
+import { isForbiddenAddress } from "../git/repository_url.ts";
+import { SourceError } from "../source_error.ts";
+import type { CommitStatus, StatusTarget } from "./commit_status.ts";
+
+const stateNames = {
+  github: { pending: "pending", success: "success", failure: "failure", superseded: "error" },
+  gitlab: { pending: "running", success: "success", failure: "failed", superseded: "canceled" },
+  gitea: { pending: "pending", success: "success", failure: "failure", superseded: "warning" },
+} as const;
+
+const permissions = {
+  github: 'write access to "Commit statuses"',
+  gitlab: 'the scope "api", and a role that may push to the branch',
+  gitea: 'the scope "write:repository"',
+} as const;
+
+/** Throws SourceError unless the provider has accepted the status. The error contains no text from the provider. */
+export async function sendStatus(
+  http: HttpClient,
+  target: StatusTarget,
+  { commit, state, description }: CommitStatus,
+  signal: AbortSignal,
+): Promise<void> {
+  const { provider, apiUrl, repository, token, context, ca } = target;
+  const project = provider === "gitlab" ? `projects/${encodeURIComponent(repository)}` : `repos/${repository}`;
+  const response = await http
+    .fetch(`${apiUrl}/${project}/statuses/${encodeURIComponent(commit)}`, {
+      method: "POST",
+      headers: { authorization: `Bearer ${token}`, "content-type": "application/json", accept: "application/json" },
+      body: JSON.stringify({ state: stateNames[provider][state], context, description }),
+      ...(ca === undefined ? {} : { tls: { caPem: ca } }),
+      isOutside: true,
+      isForbiddenAddress,
+      redirect: "manual",
+      limits: { totalMs: 15_000, maxBytes: 64 * 1024 },
+      signal,
+    })
+    .catch((error: unknown) => {
+      throw new SourceError("Unreachable", `cannot reach ${apiUrl}: ${connectionProblem(error)}`);
+    });
+  // Every provider responds with 201. A 200 would come from something else, such as a sign-in page.
+  if (response.status === 201) return;
+  // GitLab rejects "running" for a status that is already running.
+  if (provider === "gitlab" && response.status === 400 && (await response.text()).includes("via :run from :running"))
+    return;
+  throw rejection(target, response.status);
+}
+
+function connectionProblem(error: unknown): string {
+  const code = error instanceof OutboundError ? error.code : "";
+  if (code === "EFORBIDDEN") return "it has a link-local or reserved address, which a source may not use";
+  if (/CERT|ISSUER|SIGNATURE/.test(code)) return "its certificate is not trusted. If it has a private CA, give that CA";
+  return `the request failed${code && ` (${code})`}. Check the API URL and the network`;
+}
+
+function rejection({ provider, apiUrl, repository }: StatusTarget, status: number): SourceError {
+  const start = `${apiUrl} responded with HTTP status ${status}`;
+  if (status === 401 || status === 403)
+    return new SourceError(
+      "AuthenticationFailed",
+      `${start}. Check that the token is valid and has ${permissions[provider]}`,
+    );
+  if (status === 404 || status === 422)
+    return new SourceError("NotFound", `${start}. Check the API URL, and that the token has access to ${repository}`);
+  if (status === 409 || status === 429 || status >= 500)
+    return new SourceError("Unreachable", `${start}, so it is busy or has failed`);
+  return new SourceError(
+    "Invalid",
+    `${start}. Check the provider and the API URL, and whether the repository has moved`,
+  );
+}

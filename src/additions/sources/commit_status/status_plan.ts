@@ -1,0 +1,78 @@
+/**
+ * Derives commit statuses from a source's state. Does no I/O. Descriptions are fixed texts, because everyone who can
+ * read the repository can read them.
+ */
+import type { Failure } from "../source.ts";
+import type { StoredSource } from "../stored_source.ts";
+import type { CommitStatus, StatusReports } from "./commit_status.ts";
+
+type SourceState = Pick<StoredSource, "status" | "pausedBy">;
+type Statuses = StatusReports["statuses"];
+type Outcome = Omit<CommitStatus, "commit">;
+
+const maxStatuses = 10;
+
+const pending = (description: string): Outcome => ({ state: "pending", description });
+const paused = pending("The source is paused");
+const superseded: Outcome = { state: "superseded", description: "Superseded by another commit" };
+
+const failureTexts: Readonly<Record<string, string>> = {
+  BuildFailed: "The build failed",
+  Invalid: "The commit's files were rejected",
+  Degraded: "The commit was applied, but it does not run",
+  RolledBack: "The commit did not run, and was rolled back",
+};
+
+function outcomeOfFailure({ reason }: Failure): Outcome {
+  if (reason === "NeedsApproval") return pending("Waiting for approval");
+  return { state: "failure", description: failureTexts[reason] ?? "The deployment failed" };
+}
+
+/** The status of the commit that was applied last. Undefined if another commit has begun to replace it. */
+function appliedStatus({ status, pausedBy }: SourceState, before: Statuses): CommitStatus | undefined {
+  const { applied, error, trial, rollouts = [], drift } = status;
+  if (applied === undefined || applied.revision === "") return undefined;
+  const commit = applied.commit.id;
+  if (applied.error !== undefined) return { commit, ...outcomeOfFailure(applied.error) };
+  const previous = before.find((one) => one.commit === commit);
+  // A status describes the deployment. A later outage, such as a failed node, does not change it.
+  if (previous?.state === "success" && trial === undefined) return previous;
+  if (error?.commit?.id === commit) return { commit, ...outcomeOfFailure(error) };
+  if (rollouts.some(({ isFailing }) => isFailing))
+    return { commit, ...outcomeOfFailure({ reason: "Degraded", message: "" }) };
+  if (pausedBy !== undefined) return { commit, ...paused };
+  // After an error that concerns no commit, the workloads may not have been checked.
+  if (error !== undefined && error.commit === undefined) return previous ?? { commit, ...pending("Deploying") };
+  if (drift.some(({ override, isMissing }) => isMissing || override !== undefined))
+    return { commit, ...pending("The app is stopped or overridden in the cluster") };
+  if (trial !== undefined || rollouts.length > 0) return { commit, ...pending("Deploying") };
+  return { commit, state: "success", description: "Deployed and running" };
+}
+
+/** The statuses of the applied commit and of a newer one, in that order. */
+export function currentStatuses(source: SourceState, before: Statuses): CommitStatus[] {
+  const { applying, error, unfinished } = source.status;
+  const applied = appliedStatus(source, before);
+  const inProgress = source.pausedBy === undefined ? pending("Deploying") : paused;
+  let newest: CommitStatus | undefined;
+  if (applying !== undefined) newest = { commit: applying.id, ...inProgress };
+  else if (error?.commit !== undefined && error.commit.id !== applied?.commit)
+    newest = { commit: error.commit.id, ...outcomeOfFailure(error) };
+  else if (unfinished !== undefined) newest = { commit: unfinished.commitId, ...inProgress };
+  return [applied?.commit === newest?.commit ? undefined : applied, newest].filter((one) => one !== undefined);
+}
+
+/** Returns the list with each changed status moved to its end. A status without `sentAt` still has to be sent. */
+export function planStatuses(source: SourceState, before: Statuses): Statuses {
+  const current = currentStatuses(source, before);
+  const isCurrent = ({ commit }: CommitStatus) => current.some((one) => one.commit === commit);
+  const { error } = source.status;
+  // While the repository cannot be read, a pending commit may still be the newest one.
+  const isNewestKnown = error === undefined || error.commit !== undefined;
+  const abandoned = before.filter((one) => isNewestKnown && one.state === "pending" && !isCurrent(one));
+  const changed = [...abandoned.map(({ commit }) => ({ commit, ...superseded })), ...current].filter(
+    ({ commit, description }) => !before.some((one) => one.commit === commit && one.description === description),
+  );
+  const all = [...before.filter(({ commit }) => !changed.some((one) => one.commit === commit)), ...changed];
+  return all.filter((one, index) => isCurrent(one) || index >= all.length - maxStatuses);
+}

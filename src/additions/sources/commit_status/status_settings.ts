@@ -1,0 +1,53 @@
+/** Enables and disables a source's commit statuses. `read` returns the source, and must authorize the caller. */
+import { rfc3339 } from "../../../env/clock.ts";
+import type { HttpClient } from "../../../env/http.ts";
+import { nameSuffix } from "../../../env/random.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { SourceContext } from "../context.ts";
+import { encodeValue, type StoredSource } from "../stored_source.ts";
+import { updateSource } from "../update_source.ts";
+import type { CommitStatusRequest, StatusTarget } from "./commit_status.ts";
+import { sendStatus } from "./send_status.ts";
+import { currentStatuses } from "./status_plan.ts";
+import { locateApi } from "./status_target.ts";
+
+/** Sends the newest commit's status to check the token, and stores nothing if that fails. */
+export async function enableCommitStatus(
+  { client, clock, random, httpClient }: SourceContext & { readonly httpClient: HttpClient },
+  read: () => Promise<StoredSource>,
+  request: CommitStatusRequest,
+  signal: AbortSignal,
+): Promise<StoredSource> {
+  const source = await read();
+  const { spec, credentials } = source.definition;
+  // The stored API URL and CA are not reused, because another user may have chosen them to obtain this token.
+  const old = source.statusTarget?.sourceUrl === spec.url ? source.statusTarget : undefined;
+  const target: StatusTarget = {
+    ...locateApi(spec.url, { ...request, provider: request.provider ?? old?.provider }),
+    id: nameSuffix(random, 10),
+    sourceUrl: spec.url,
+    context: request.context ?? old?.context ?? `wherry/${source.name}`,
+    token: request.token,
+    ca: request.ca ?? credentials.ca,
+  };
+  const continues = old?.apiUrl === target.apiUrl && old.context === target.context;
+  let statuses = (continues ? source.statusReports?.statuses : undefined) ?? [];
+  const newest = currentStatuses(source, statuses).at(-1);
+  if (newest !== undefined) {
+    await sendStatus(httpClient, target, newest, signal);
+    statuses = [
+      ...statuses.filter(({ commit }) => commit !== newest.commit),
+      { ...newest, sentAt: rfc3339(clock.now()) },
+    ];
+  }
+  return updateSource(client, read, ({ uid }) => {
+    if (uid !== source.uid)
+      throw new StatusError(409, "Conflict", "the source was replaced by another request. Try again");
+    return { statusTarget: encodeValue(target), statusReports: encodeValue({ targetId: target.id, statuses }) };
+  });
+}
+
+export const disableCommitStatus = (
+  { client }: SourceContext,
+  read: () => Promise<StoredSource>,
+): Promise<StoredSource> => updateSource(client, read, () => ({ statusTarget: null, statusReports: null }));

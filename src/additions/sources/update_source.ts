@@ -1,0 +1,36 @@
+/** Changes the Secret that stores a Git source, without overwriting a concurrent change. */
+import type { Client } from "../../client/client.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { isConflict } from "../../kinds/meta/status_error.ts";
+import { secretOfSource } from "./source_secrets.ts";
+import { readStoredSource, type StoredSource } from "./stored_source.ts";
+
+const maxAttempts = 10;
+
+/**
+ * Reads the source, and writes the Secret keys that `plan` returns. A null value removes its key. Both steps are
+ * repeated if the Secret has changed between them, for example because the leader has written a status.
+ */
+export async function updateSource(
+  client: Client,
+  read: () => Promise<StoredSource>,
+  plan: (current: StoredSource) => Readonly<Record<string, string | null>>,
+): Promise<StoredSource> {
+  for (let attempt = 1; ; attempt++) {
+    const current = await read();
+    const data = plan(current);
+    if (Object.keys(data).length === 0) return current;
+    const patch = { metadata: { resourceVersion: current.resourceVersion }, data };
+    try {
+      const secret = await client.patch(
+        secretKind,
+        secretOfSource(current.name),
+        "application/merge-patch+json",
+        patch,
+      );
+      return readStoredSource(secret) ?? current;
+    } catch (error) {
+      if (!isConflict(error) || attempt === maxAttempts) throw error;
+    }
+  }
+}

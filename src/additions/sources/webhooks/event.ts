@@ -1,0 +1,65 @@
+/** Reads a webhook's headers and payload, and decides whether the source should poll its repository. Does no I/O. */
+import { z } from "zod";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { Provider } from "./webhook.ts";
+
+export interface WebhookEvent {
+  readonly provider: Provider;
+  readonly type: "push" | "ping" | "other";
+  /** True if the JSON payload is in the form field `payload`. */
+  readonly isForm: boolean;
+}
+
+/** GitHub's header is last, because Gitea and Forgejo send it too. */
+const eventHeaders = [
+  ["x-forgejo-event", "gitea"],
+  ["x-gitea-event", "gitea"],
+  ["x-gitlab-event", "gitlab"],
+  ["x-github-event", "github"],
+] as const;
+
+const pushEvents = ["push", "Push Hook", "Tag Push Hook"];
+
+/** Throws StatusError if the headers are not those of a supported webhook. */
+export function readEvent(headers: Headers): WebhookEvent {
+  const [header, provider] = eventHeaders.find(([name]) => headers.has(name)) ?? [];
+  if (header === undefined)
+    throw new StatusError(400, "BadRequest", "the request has no event header of GitHub, GitLab, Gitea or Forgejo");
+  const contentType = headers.get("content-type")?.split(";")[0]?.trim().toLowerCase();
+  // Forms are GitHub's default. Gitea's forms are not supported, because its signature does not cover the bytes sent.
+  const isForm = provider === "github" && contentType === "application/x-www-form-urlencoded";
+  if (!isForm && contentType !== "application/json")
+    throw new StatusError(
+      415,
+      "UnsupportedMediaType",
+      "the content type is not supported. Set the webhook's content type to application/json",
+    );
+  const name = headers.get(header) ?? "";
+  return { provider, isForm, type: pushEvents.includes(name) ? "push" : name === "ping" ? "ping" : "other" };
+}
+
+const Repository = z.object({ default_branch: z.string().nullish() }).nullish();
+const Push = z.object({ ref: z.string(), after: z.string(), repository: Repository, project: Repository });
+
+function parsePush(body: string, isForm: boolean): z.infer<typeof Push> | undefined {
+  try {
+    return Push.parse(JSON.parse(isForm ? (new URLSearchParams(body).get("payload") ?? "") : body));
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Returns why the event needs no poll, or undefined if it needs one. `sourceRef` is empty for the default branch. A push
+ * with a missing or unknown payload needs a poll, because only the repository can tell what has changed.
+ */
+export function reasonToIgnore(event: WebhookEvent, body: string | undefined, sourceRef: string): string | undefined {
+  if (event.type === "ping") return "ping received; the webhook works";
+  if (event.type === "other") return "ignored, because the event is not a push";
+  const push = body === undefined ? undefined : parsePush(body, event.isForm);
+  if (push === undefined) return undefined;
+  if (/^0+$/.test(push.after)) return "ignored, because the push deletes a branch or tag";
+  const ref = sourceRef === "" || sourceRef === "HEAD" ? (push.project ?? push.repository)?.default_branch : sourceRef;
+  if (!ref || [ref, `refs/heads/${ref}`, `refs/tags/${ref}`].includes(push.ref)) return undefined;
+  return "ignored, because the source deploys another branch or tag";
+}

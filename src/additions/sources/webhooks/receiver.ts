@@ -1,0 +1,152 @@
+/**
+ * Receives push webhooks on any server. An authentic delivery is stored in its source's Secret, which the leader
+ * watches. The caller has no cluster credentials, so a response never describes the cluster.
+ */
+import { rfc3339 } from "../../../env/clock.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { TokenBucket } from "../../../lib/token_bucket.ts";
+import type { SourceContext } from "../context.ts";
+import { secretOfSource } from "../source_secrets.ts";
+import { encodeValue, readStoredSource, type StoredSource } from "../stored_source.ts";
+import { updateSource } from "../update_source.ts";
+import { BodyReader } from "./body_reader.ts";
+import { readEvent, reasonToIgnore } from "./event.ts";
+import { createVerifier } from "./signature.ts";
+import type { Provider } from "./webhook.ts";
+import { sourceOfPath } from "./webhook_path.ts";
+
+type ReceiverContext = Pick<SourceContext, "client" | "clock" | "signingKey">;
+
+interface AuthenticDelivery {
+  readonly provider: Provider;
+  readonly fingerprint: string;
+  /** Why the delivery needs no poll. */
+  readonly ignored: string | undefined;
+}
+
+/** Limits and orders the writes to one source. Ignored events have a separate limit, so they cannot displace pushes. */
+interface WriteQueue {
+  readonly pushes: TokenBucket;
+  readonly ignoredEvents: TokenBucket;
+  last: Promise<unknown>;
+}
+
+const maxFingerprints = 100;
+const maxQueues = 1000;
+const storeTimeoutMs = 8000;
+
+const respond = (status: number, message: string, headers: Record<string, string> = {}) =>
+  Response.json({ message }, { status, headers: { ...headers, "cache-control": "no-store" } });
+const unauthorized = () =>
+  respond(
+    401,
+    "the URL or the secret is wrong, or the webhook is disabled. To see both values, run: wherry source webhook NAME",
+  );
+// Repeated and ignored deliveries get a 2xx status, because GitLab disables a webhook that keeps failing.
+const repeated = () => respond(200, "ignored, because this delivery was already received");
+const unavailable = () =>
+  new StatusError(503, "ServiceUnavailable", "the delivery cannot be stored now. The next regular poll finds the push");
+
+export class WebhookReceiver {
+  readonly #context: ReceiverContext;
+  readonly #bodies: BodyReader;
+  readonly #queues = new Map<string, WriteQueue>();
+
+  constructor(context: ReceiverContext) {
+    this.#context = context;
+    this.#bodies = new BodyReader(context.clock);
+  }
+
+  async receive(request: Request): Promise<Response> {
+    if (request.method !== "POST") return respond(405, "a webhook must use the method POST", { allow: "POST" });
+    const name = sourceOfPath(this.#context.signingKey, new URL(request.url).pathname);
+    if (name === undefined) return unauthorized();
+    try {
+      return await this.#receiveFor(name, request);
+    } catch (error) {
+      if (error instanceof StatusError) return respond(error.code, error.message);
+      throw error;
+    }
+  }
+
+  async #receiveFor(name: string, request: Request): Promise<Response> {
+    const event = readEvent(request.headers);
+    const known = await this.#useStore(() => this.#readCached(name));
+    // Read the body even if there is no webhook, so that the response is the same as for a wrong secret.
+    const verifier = createVerifier(event.provider, request.headers, known?.secret ?? "none");
+    const body = await this.#bodies.read(request, verifier.update);
+    const fingerprint = verifier.finish();
+    if (known === undefined || fingerprint === undefined) return unauthorized();
+    if (known.fingerprints.includes(fingerprint)) return repeated();
+    const ignored = reasonToIgnore(event, body, known.ref);
+    const queue = this.#queueOf(name);
+    if (ignored !== undefined && !queue.ignoredEvents.take()) return respond(200, ignored);
+    if (ignored === undefined && !queue.pushes.take())
+      return respond(429, "the source receives too many pushes. The next poll finds this one", { "retry-after": "1" });
+    const delivery = { provider: event.provider, fingerprint, ignored };
+    const stored = this.#useStore(() => queue.last.then(() => this.#store(name, known.secret, delivery)));
+    queue.last = stored.catch(() => undefined);
+    return stored;
+  }
+
+  /** Reads from this server's cache, so that a forged request causes no traffic between the servers. */
+  async #readCached(sourceName: string) {
+    const { namespace, name } = secretOfSource(sourceName);
+    const selection = { namespace, fieldSelector: `metadata.name=${name}`, resourceVersion: "0" };
+    const [secret] = (await this.#context.client.list(secretKind, selection)).items;
+    const source = secret && readStoredSource(secret);
+    return source?.webhook && { ...source.webhook, ref: source.definition.spec.ref };
+  }
+
+  async #store(name: string, secret: string, delivery: AuthenticDelivery): Promise<Response> {
+    const { client, clock } = this.#context;
+    const { provider, fingerprint } = delivery;
+    const read = async (): Promise<StoredSource> => {
+      const source = readStoredSource(await client.get(secretKind, secretOfSource(name)));
+      if (source === undefined) throw unavailable();
+      return source;
+    };
+    let response = unauthorized();
+    await updateSource(client, read, ({ webhook, pausedBy }) => {
+      // Check both again, because the cache may be out of date.
+      if (webhook?.secret !== secret || webhook.fingerprints.includes(fingerprint)) {
+        response = webhook?.secret === secret ? repeated() : unauthorized();
+        return {};
+      }
+      const ignored =
+        delivery.ignored ?? (pausedBy === undefined ? undefined : "ignored, because the source is paused");
+      const result = ignored ?? "push accepted";
+      response = respond(ignored === undefined ? 202 : 200, result);
+      return {
+        webhook: encodeValue({
+          secret,
+          pushCount: webhook.pushCount + (ignored === undefined ? 1 : 0),
+          fingerprints: [fingerprint, ...webhook.fingerprints].slice(0, maxFingerprints),
+          lastDelivery: { at: rfc3339(clock.now()), provider, result },
+        }),
+      };
+    });
+    return response;
+  }
+
+  /** Runs a store operation with a timeout. Its error is replaced, because it may name servers. */
+  #useStore<T>(operation: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const fail = () => reject(unavailable());
+      const timer = this.#context.clock.schedule(storeTimeoutMs, fail);
+      void operation()
+        .then(resolve, fail)
+        .finally(() => timer.cancel());
+    });
+  }
+
+  #queueOf(name: string): WriteQueue {
+    // There are far fewer sources than this, so most of the queues belong to removed sources.
+    if (this.#queues.size >= maxQueues) this.#queues.clear();
+    const bucket = () => new TokenBucket(30, 1, () => this.#context.clock.monotonicMs());
+    const queue = this.#queues.get(name) ?? { pushes: bucket(), ignoredEvents: bucket(), last: Promise.resolve() };
+    this.#queues.set(name, queue);
+    return queue;
+  }
+}

@@ -1,0 +1,15 @@
+/** The URL path of a source's webhook. It ends in a key that only this cluster's servers can derive from the name. */
+import { createHmac } from "node:crypto";
+import { webhooksPrefix } from "../sources_path.ts";
+import { equalSecrets } from "./signature.ts";
+
+export function webhookPath(signingKey: Uint8Array, name: string): string {
+  const key = createHmac("sha256", signingKey).update(`webhook path of ${name}`).digest("hex").slice(0, 32);
+  return `${webhooksPrefix}${name}/${key}`;
+}
+
+/** Returns the source's name, or undefined if the path has the wrong key. The source does not have to exist. */
+export function sourceOfPath(signingKey: Uint8Array, path: string): string | undefined {
+  const [name = ""] = path.slice(webhooksPrefix.length).split("/", 1);
+  return equalSecrets(path.replace(/\/$/, ""), webhookPath(signingKey, name)) ? name : undefined;
+}

@@ -1,0 +1,25 @@
+/** Enables and disables a source's push webhook. `read` returns the source, and must authorize the caller. */
+import type { SourceContext } from "../context.ts";
+import { encodeValue, type StoredSource } from "../stored_source.ts";
+import { updateSource } from "../update_source.ts";
+import type { WebhookChange, WebhookSetup } from "./webhook.ts";
+import { webhookPath } from "./webhook_path.ts";
+
+export async function enableWebhook(
+  { client, random, signingKey }: SourceContext,
+  read: () => Promise<StoredSource>,
+  change: WebhookChange,
+): Promise<WebhookSetup> {
+  // GitLab requires this format for a signing token. The other providers accept any text.
+  const secret = change.secret ?? `whsec_${Buffer.from(random.bytes(32)).toString("base64")}`;
+  const keepsSecret = !change.rotate && change.secret === undefined;
+  const { name, webhook } = await updateSource(client, read, ({ webhook: before }) =>
+    before !== undefined && (keepsSecret || before.secret === secret)
+      ? {}
+      : { webhook: encodeValue({ secret, pushCount: before?.pushCount ?? 0, fingerprints: [] }) },
+  );
+  return { path: webhookPath(signingKey, name), secret: webhook?.secret ?? secret };
+}
+
+export const disableWebhook = ({ client }: SourceContext, read: () => Promise<StoredSource>): Promise<StoredSource> =>
+  updateSource(client, read, () => ({ webhook: null }));

@@ -1,0 +1,48 @@
+/** The HTTP routes that connect a Git source with its provider: the settings of its webhook and its commit statuses. */
+import { CommitStatusRequest } from "../../additions/sources/commit_status/commit_status.ts";
+import { disableCommitStatus, enableCommitStatus } from "../../additions/sources/commit_status/status_settings.ts";
+import type { SourceContext } from "../../additions/sources/context.ts";
+import { SourceError } from "../../additions/sources/source_error.ts";
+import { SourceService } from "../../additions/sources/source_service.ts";
+import { publicSource, type StoredSource } from "../../additions/sources/stored_source.ts";
+import { WebhookChange } from "../../additions/sources/webhooks/webhook.ts";
+import { disableWebhook, enableWebhook } from "../../additions/sources/webhooks/webhook_settings.ts";
+import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
+import { readJson } from "../../api/http/wherry/json_body.ts";
+import type { HttpClient } from "../../env/http.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { Caller } from "../api/caller_routes.ts";
+import { readConsoleHost } from "../console/console_host.ts";
+
+export async function serveProviderSettings(
+  context: SourceContext & { readonly httpClient: HttpClient },
+  request: Request,
+  { identity }: Caller,
+): Promise<Response> {
+  const service = new SourceService(context, { ...identity, groups: [...identity.groups] });
+  const [name = "", setting] = new URL(request.url).pathname.split("/").slice(4);
+  const read = () => service.getForUpdate(name);
+  const sourceResponse = (source: StoredSource) => jsonResponse(200, publicSource(source));
+  try {
+    switch (`${request.method} ${setting}`) {
+      case "POST webhook": {
+        const setup = await enableWebhook(context, read, await readJson(request, WebhookChange));
+        const host = await readConsoleHost(context.client, context.clock.now());
+        return jsonResponse(200, { ...setup, url: host && `https://${host}${setup.path}` });
+      }
+      case "DELETE webhook":
+        return sourceResponse(await disableWebhook(context, read));
+      case "PUT commit-status": {
+        const body = await readJson(request, CommitStatusRequest);
+        return sourceResponse(await enableCommitStatus(context, read, body, request.signal));
+      }
+      case "DELETE commit-status":
+        return sourceResponse(await disableCommitStatus(context, read));
+      default:
+        throw methodNotAllowed();
+    }
+  } catch (error) {
+    if (!(error instanceof SourceError)) throw error;
+    throw new StatusError(error.reason === "Forbidden" ? 403 : 422, error.reason, error.message);
+  }
+}
