@@ -109,6 +109,8 @@ export class SimulatedNode {
   dockerVolumes: DockerVolumes | undefined;
   /** The Git server. A test that needs Git sources sets this before `start`. */
   git: Git | undefined;
+  /** Responds to the requests that the server sends to targets outside the cluster. */
+  internet: HttpClient | undefined;
   /** The console's files. A test that needs the console sets this before `start`. */
   consoleApp: AppFiles | undefined;
   /** The node's upgradable executable. A test that needs the upgrade routes sets this before `start`. */
@@ -397,6 +399,7 @@ export class SimulatedNode {
   /** Sends a request to another host's API, or a probe to a pod. */
   async #fetch(url: string, { tls: _tls, ...init }: Parameters<HttpClient["fetch"]>[1] = {}): Promise<Response> {
     await sleep(this.#sim.clock, 1);
+    if (init.isOutside && this.internet !== undefined) return this.internet.fetch(url, init);
     const { hostname, port } = new URL(url);
     const neighbour = this.sharedNetwork.at(hostname);
     if (neighbour !== undefined) {

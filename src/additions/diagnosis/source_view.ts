@@ -29,6 +29,7 @@ interface SourceDrift {
 export interface SourceView {
   readonly name: string;
   readonly state: string;
+  readonly commitStatus?: { readonly error?: string | undefined } | undefined;
   readonly status: {
     readonly error?: SourceFailure | undefined;
     readonly drift: readonly SourceDrift[];

@@ -41,6 +41,7 @@ const apps = {
   SourceDegraded: alert("medium", "A source's commit is applied, but its rollout, pods or Jobs fail", "Revert the commit"),
   SourceRolledBack: alert("medium", "A source's commit failed, and [was rolled back](../guides/releases.md#automatic-rollback)", "Push a fix"),
   SourceOverridden: alert("medium", "A source's app is stopped or deleted, or a setting outranks Git", showSource),
+  CommitStatusFails: alert("low", "A source cannot report commit statuses", "`wherry source show NAME`"),
   SourceDrifted: alert("low", "Objects differ from their source", "`wherry source sync NAME`"),
 };
 

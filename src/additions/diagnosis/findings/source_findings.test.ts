@@ -29,3 +29,8 @@ test("a finding includes only the first item of a multi-line error", () => {
   const [found] = sourceFindings([{ name: "shop", state: "", status: { drift: [], objects: [], error } }]);
   expect(found?.finding).toEndWith("because: first");
 });
+
+test("a failure to report commit statuses is a finding", () => {
+  const failing = { name: "shop", state: "Synced", status: { drift: [], objects: [] }, commitStatus: { error: "401" } };
+  expect(sourceFindings([failing])).toMatchObject([{ id: "CommitStatusFails", about: "shop" }]);
+});

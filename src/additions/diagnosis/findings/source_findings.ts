@@ -23,7 +23,26 @@ export function sourceFindings(sources: readonly SourceView[], hasGit?: boolean)
   const findings = sources.flatMap((source) =>
     problemsOf(source, () => true).map((problem) => ({ ...problem, about: source.name, autoFixable: false })),
   );
-  return [...(hasGit === false && sources.length > 0 ? [missingGit] : []), ...findings];
+  return [
+    ...(hasGit === false && sources.length > 0 ? [missingGit] : []),
+    ...findings,
+    ...sources.flatMap(commitStatusFindings),
+  ];
+}
+
+function commitStatusFindings({ name, commitStatus }: SourceView): Finding[] {
+  if (commitStatus?.error === undefined) return [];
+  return [
+    {
+      id: "CommitStatusFails",
+      severity: "low",
+      about: name,
+      finding: `the Git source ${name} cannot report commit statuses: ${commitStatus.error}`,
+      risk: "commits are deployed, but the Git provider shows a missing or outdated status",
+      command: `wherry source show ${name}`,
+      autoFixable: false,
+    },
+  ];
 }
 
 const remedies = {

@@ -4,6 +4,7 @@ import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import { send } from "./undici_transport.ts";
 
 const deno = join(import.meta.dirname, `../../../../node_modules/@deno/linux-${process.arch}-glibc/deno`);
 
@@ -60,3 +61,22 @@ test.concurrent.each([
   },
   60_000,
 );
+
+test("a request is sent only if none of the host's addresses is forbidden", async () => {
+  const hosts: (string | undefined)[] = [];
+  const server = createHttpServer((request, response) => {
+    hosts.push(request.headers.host);
+    response.writeHead(204, { connection: "close" }).end();
+  });
+  const host = (await listen(server)).replace("127.0.0.1", "localhost");
+  const limits = { connectMs: 30_000, headersMs: 30_000, bodyIdleMs: 30_000 };
+  const sendWith = (isForbiddenAddress: (address: string) => boolean) =>
+    send(`http://${host}/`, { isForbiddenAddress }, limits, undefined);
+  try {
+    await expect(sendWith((address) => address === "127.0.0.1")).rejects.toMatchObject({ code: "EFORBIDDEN" });
+    expect((await sendWith(() => false)).status).toBe(204);
+    expect(hosts).toEqual([host]);
+  } finally {
+    server.close();
+  }
+});

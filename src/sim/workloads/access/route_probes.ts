@@ -125,6 +125,8 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
       }));
     case "sources":
       return method === "GET" ? { "": {} } : { "": { body: { url: "https://git.example/app.git" } } };
+    case "sources/:name/commit-status":
+      return { "": { body: { token: "token" } } };
     case "sources/:name/approve":
       return { "": { body: { commit: "0123456", hazards: [] } } };
     case "data/trash/undelete":

@@ -1,0 +1,34 @@
+import { expect, test } from "bun:test";
+import { SourceStatus } from "../source.ts";
+import type { StatusReports } from "./commit_status.ts";
+import { planStatuses } from "./status_plan.ts";
+
+const commit = (id: string) => ({ id, subject: "", author: "", time: "" });
+const failed = (reason: string, id?: string) => ({ error: { reason, message: "", commit: id && commit(id) } });
+const object = { apiVersion: "apps/v1", kind: "Deployment", name: "web" };
+const trial = { trial: { startedAt: "", workloads: [] } };
+const waiting = failed("NeedsApproval", "b");
+
+// In each sequence of source statuses, "a" is the applied commit.
+test.each<[string, object[], string]>([
+  ["a commit that may still be rolled back is pending", [trial], "a pending"],
+  [
+    "a stopped app is pending",
+    [{ drift: [{ object, isMissing: false, fields: [], override: { message: "", command: "" } }] }],
+    "a pending",
+  ],
+  ["unchecked workloads are pending", [failed("Forbidden")], "a pending"],
+  ["a later outage does not change a success", [{}, failed("Degraded", "a")], "a success"],
+  ["a commit that recovers succeeds", [failed("Degraded", "a"), {}], "a success"],
+  ["a rejected commit does not supersede the running one", [trial, failed("Invalid", "b")], "a success, b failure"],
+  ["an unreachable repository supersedes nothing", [waiting, failed("Unreachable")], "a success, b pending"],
+  ["a commit that is removed from the branch is superseded", [waiting, {}], "a success, b superseded"],
+])("%s", (_, sequence, expected) => {
+  let statuses: StatusReports["statuses"] = [];
+  for (const fields of sequence) {
+    const status = SourceStatus.parse({ applied: { commit: commit("a"), revision: "1", at: "" }, ...fields });
+    statuses = planStatuses({ status }, statuses).map((one) => ({ ...one, sentAt: "now" }));
+    expect(planStatuses({ status }, statuses)).toEqual(statuses);
+  }
+  expect(statuses.map(({ commit, state }) => `${commit} ${state}`).join(", ")).toBe(expected);
+});

@@ -1,0 +1,37 @@
+import { expect, test } from "bun:test";
+import { readEvent, reasonToIgnore } from "./event.ts";
+
+const eventOf = (headers: object) =>
+  readEvent(new Headers({ "content-type": "application/json; charset=utf-8", ...headers }));
+const github = { "x-github-event": "push" };
+const main = { default_branch: "main" };
+
+test.each<[string, object, object, string, string]>([
+  ["the default branch", github, { ref: "refs/heads/main", repository: main }, "", "poll"],
+  ["another branch", github, { ref: "refs/heads/x/main", repository: main }, "", "another branch"],
+  [
+    "another GitLab branch",
+    { "x-gitlab-event": "Push Hook" },
+    { ref: "refs/heads/x", project: main, repository: {} },
+    "",
+    "another branch",
+  ],
+  ["the source's tag", { "x-gitlab-event": "Tag Push Hook" }, { ref: "refs/tags/live" }, "live", "poll"],
+  ["a full ref", github, { ref: "refs/tags/live" }, "refs/tags/live", "poll"],
+  ["a deletion", github, { ref: "refs/heads/main", after: "0".repeat(64) }, "main", "deletes"],
+  ["an unknown payload", github, {}, "main", "poll"],
+  ["a ping", { "x-github-event": "ping" }, {}, "", "works"],
+  ["another event", { "x-gitea-event": "delete" }, {}, "", "not a push"],
+])("a delivery for %s is recognized", (_, headers, payload, ref, expected) => {
+  expect(reasonToIgnore(eventOf(headers), JSON.stringify({ after: "a", ...payload }), ref) ?? "poll").toContain(
+    expected,
+  );
+});
+
+test("only GitHub may send a form", () => {
+  const form = { ...github, "content-type": "application/x-www-form-urlencoded" };
+  const body = String(new URLSearchParams({ payload: '{"ref": "refs/heads/x", "after": "a"}' }));
+  expect(reasonToIgnore(eventOf(form), body, "main")).toContain("another branch");
+  expect(() => eventOf({ ...form, "x-gitea-event": "push" })).toThrow("application/json");
+  expect(() => eventOf({})).toThrow("no event header");
+});

@@ -1,0 +1,169 @@
+/** Tests the push webhooks and commit statuses of Git sources, on a simulated server with a fake Git provider. */
+import { expect } from "bun:test";
+import { createHmac } from "node:crypto";
+import { WebhookSetup } from "../../additions/sources/webhooks/webhook.ts";
+import { consoleHostHeader } from "../../additions/wherry_api/networking/console_ingress.ts";
+import { checkout, composeFile, type Shop, scenario, service } from "./shop.test_support.ts";
+
+const version = (level: string, fields: object = {}) =>
+  composeFile(service("web", { environment: { PROJECT: "shop", SERVICE: "web", LEVEL: level }, ...fields }));
+const crashing = { command: "sim print private-text exit 1" };
+
+const push = (shop: Shop, files: Record<string, string>) => shop.cluster.push("team/shop", files);
+const enable = async (shop: Shop, flags = "") =>
+  WebhookSetup.parse(JSON.parse((await shop.run(`source webhook shop -o json${flags}`)).stdout));
+const storedVersion = (shop: Shop) =>
+  shop.must("get secret wherry-source-shop -n kube-system -o jsonpath={.metadata.resourceVersion}");
+
+async function addSource(shop: Shop): Promise<WebhookSetup> {
+  await shop.must(`source add ${await push(shop, version("1"))} --interval 24h`);
+  await shop.cluster.sleep(150_000);
+  return enable(shop);
+}
+
+/** Sends a delivery as GitHub does, through the console's hostname. Returns the status and the body. */
+async function deliver(shop: Shop, { path, secret }: WebhookSetup, after: string, event = "push"): Promise<string> {
+  const body = JSON.stringify({ ref: "refs/heads/main", after });
+  const headers = {
+    [consoleHostHeader]: "1",
+    "content-type": "application/json",
+    "x-github-event": event,
+    "x-hub-signature-256": `sha256=${createHmac("sha256", secret).update(body).digest("hex")}`,
+  };
+  const request = new Request(`https://console.example.com${path}`, { method: "POST", headers, body });
+  const response = await shop.cluster.node.http.fetch(6443, request);
+  return `${response.status} ${await response.text()}`;
+}
+
+/** Enables commit statuses, and returns the fake provider. `states` lists the states that each commit has had. */
+async function connectProvider(shop: Shop) {
+  const received: { url: string; body: string }[] = [];
+  const states = () =>
+    [...Map.groupBy(received, ({ url }) => url).values()].map((all) =>
+      [...new Set(all.map(({ body }) => JSON.parse(body).state))].join(" "),
+    );
+  const provider = { status: 201, received, states };
+  shop.cluster.node.internet = {
+    fetch: async (url, init) => {
+      if (provider.status === 201) received.push({ url, body: String(init?.body) });
+      return new Response("private-text", { status: provider.status });
+    },
+  };
+  await shop.cluster.checkOut(checkout, { token: "\ufeffprivate-token\r\n" });
+  await shop.must("source commit-status shop --token-file token --provider forgejo");
+  return provider;
+}
+
+scenario("only an authentic, new delivery makes a source poll", async (shop, cluster) => {
+  const hook = await addSource(shop);
+  expect(await enable(shop)).toEqual(hook);
+  expect(await deliver(shop, hook, "a")).toStartWith("202");
+  await cluster.sleep(5000);
+  await push(shop, version("2"));
+  const before = await storedVersion(shop);
+  const denied = await deliver(shop, { ...hook, path: hook.path.replace("shop", "absent") }, "b");
+  expect(denied).toStartWith("401");
+  for (let count = 0; count < 100; count++) {
+    expect(await deliver(shop, { ...hook, secret: "wrong" }, "b")).toBe(denied);
+    expect(await deliver(shop, hook, "a")).toMatch(/^200.*already received/);
+  }
+  expect([await shop.levels(), await storedVersion(shop)]).toEqual([{ web: "1" }, before]);
+  for (let count = 0; count < 70; count++) await deliver(shop, hook, `c${count}`, "issues");
+  const twins = await Promise.all([deliver(shop, hook, "b"), deliver(shop, hook, "b")]);
+  expect(twins.map((text) => text.slice(0, 3)).sort()).toEqual(["200", "202"]);
+  await cluster.sleep(40_000);
+  expect(await shop.levels()).toEqual({ web: "2" });
+  expect(await shop.must("source show shop")).toMatch(/Webhook: +push accepted \(github/);
+
+  const rotated = await enable(shop, " --rotate");
+  expect(await deliver(shop, hook, "d")).toBe(denied);
+  const burst = await Promise.all(Array.from({ length: 70 }, (_, index) => deliver(shop, rotated, `e${index}`)));
+  expect(new Set(burst.map((text) => text.slice(0, 3)))).toEqual(new Set(["202", "429"]));
+  await shop.must("source webhook shop --disable");
+  expect(await deliver(shop, rotated, "f")).toBe(denied);
+  expect(await deliver(shop, { ...hook, secret: "none" }, "f")).toBe(denied);
+});
+
+scenario("a delivery that arrives during an apply is not lost, and supersedes that commit", async (shop, cluster) => {
+  const hook = await addSource(shop);
+  const provider = await connectProvider(shop);
+  const withStep = (level: string) =>
+    composeFile(
+      service("step", { restart: "no", command: "sim sleep 20000 exit 0" }),
+      service("web", {
+        environment: { PROJECT: "shop", SERVICE: "web", LEVEL: level },
+        depends_on: { step: { condition: "service_completed_successfully" } },
+      }),
+    );
+  await push(shop, withStep("2"));
+  await deliver(shop, hook, "a");
+  await cluster.sleep(5000);
+  expect((await shop.source("shop")).status.applying).toBeDefined();
+  await push(shop, withStep("3"));
+  await deliver(shop, hook, "b");
+  await cluster.sleep(240_000);
+  expect(await shop.levels()).toEqual({ web: "3" });
+  expect(provider.states()).toEqual(["success", "pending warning", "pending success"]);
+});
+
+scenario("a delivery neither repeats a rolled-back commit nor resumes a source", async (shop, cluster) => {
+  const hook = await addSource(shop);
+  const provider = await connectProvider(shop);
+  const { revision } = await shop.source("shop");
+  await push(shop, version("2", crashing));
+  await deliver(shop, hook, "a");
+  await cluster.sleep(300_000);
+  const outcomes = await shop.outcomes();
+  await deliver(shop, hook, "b");
+  await cluster.sleep(30_000);
+  expect(await shop.source("shop")).toMatchObject({ revision, status: { error: { reason: "RolledBack" } } });
+  await shop.must("source pause shop");
+  await push(shop, version("3"));
+  expect(await deliver(shop, hook, "c")).toMatch(/^200.*paused/);
+  expect([await shop.levels(), await shop.outcomes()]).toEqual([{ web: "1" }, outcomes]);
+  expect(provider.states()).toEqual(["success", "pending failure"]);
+  expect(JSON.stringify(provider.received)).not.toContain("private");
+});
+
+scenario(
+  "a failed report is visible, does not affect the deploy, and is sent after a restart",
+  async (shop, cluster) => {
+    const hook = await addSource(shop);
+    const provider = await connectProvider(shop);
+    provider.status = 401;
+    expect((await shop.run("source commit-status shop --token-file token --status-name other")).code).toBe(1);
+    await push(shop, version("2"));
+    await deliver(shop, hook, "a");
+    await cluster.sleep(150_000);
+    expect(await shop.source("shop")).toMatchObject({ state: "Synced", commitStatus: { context: "wherry/shop" } });
+    expect(await shop.must("source show shop")).toMatch(/Report error:.*HTTP status 401/);
+    provider.status = 201;
+    await cluster.restartServer();
+    await cluster.sleep(30_000);
+    expect((await shop.source("shop")).commitStatus?.error).toBeUndefined();
+    await shop.must(`source set shop --url ${await cluster.push("team/other", version("3"))}`);
+    expect((await shop.source("shop")).commitStatus?.error).toContain("URL has changed");
+    expect(provider.states()).toEqual(["success", "success"]);
+    await shop.must("source commit-status shop --disable");
+    expect((await shop.source("shop")).commitStatus).toBeUndefined();
+  },
+);
+
+scenario("a user who may only read and sync a source cannot see or change its secrets", async (shop, cluster) => {
+  const hook = await addSource(shop);
+  await connectProvider(shop);
+  const rules = [{ apiGroups: ["wherry"], resources: ["sources"], verbs: ["get", "list", "patch"] }];
+  await cluster.post("/apis/rbac.authorization.k8s.io/v1/namespaces/shop/roles", { metadata: { name: "sync" }, rules });
+  await shop.must("create rolebinding sync -n shop --role sync --user reader");
+  for (const command of [
+    "webhook shop",
+    "webhook shop --disable",
+    "commit-status shop --token-file token",
+    "commit-status shop --disable",
+  ]) {
+    expect((await shop.run(`source ${command} --as reader`)).stderr).toContain("cannot update");
+    expect((await shop.run(`source ${command} --as stranger`)).stderr).toContain("there is no source");
+  }
+  const shown = await shop.must("source show shop -o json --as reader");
+  for (const secret of [hook.secret, hook.path, "private-token"]) expect(shown).not.toContain(secret);
+});
