@@ -34,7 +34,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   alerts: ["diagnosis", "inventory", "kinds", "env"],
   builds: ["client", "node", "policy", "rpc", "kinds", "env"],
   compose: ["kinds"],
-  deploy: ["client", "builds", "compose", "kinds", "env"],
+  deploy: ["client", "builds", "compose", "diagnosis", "kinds", "env"],
   sources: ["client", "deploy", "diagnosis", "kinds", "env"],
   upgrade: ["client", "installation", "kinds", "env"],
   volumes: ["backup", "client", "control", "inventory", "node", "rpc", "kinds", "env"],

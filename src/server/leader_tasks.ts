@@ -1,6 +1,7 @@
 /** The tasks that run only on the leader. */
 
-import { publishKeptImages } from "../additions/deploy/releases/publish_images.ts";
+import { publishKeptImages, recordInformer } from "../additions/deploy/releases/publish_images.ts";
+import { monitorTrials } from "../additions/deploy/releases/trial_monitor.ts";
 import type { NodeCaller } from "../additions/rpc/operation.ts";
 import { DeletionRecorder } from "../additions/volumes/trash/deletion_recorder.ts";
 import { Client } from "../client/client.ts";
@@ -16,6 +17,7 @@ import type { AgentHub } from "./agent_hub/agent_hub.ts";
 import { alertFindings, type FindingSources } from "./alerts/alert_findings.ts";
 import { runAlerts } from "./alerts/alert_loop.ts";
 import type { ApiServer } from "./api/api_server.ts";
+import type { ClientAs } from "./api/identity_client.ts";
 import { componentIdentity, inProcessTransport } from "./api/in_process_transport.ts";
 import type { RequestFilters } from "./api/request_filters.ts";
 import type { Config } from "./config/config.ts";
@@ -111,6 +113,27 @@ export function startAlerts(
   );
 }
 
+/** Lists the images that releases need, and marks the releases whose pods fail. */
+export function startReleaseTasks(
+  { core }: ApiServer,
+  { store }: Datastore,
+  clientAs: ClientAs,
+  { clock, random, log }: ServerEnv,
+  lifecycle: Lifecycle,
+): void {
+  const identity = componentIdentity("system:wherry", "system:masters");
+  const run = async (term: number, signal: AbortSignal) => {
+    const client = new Client(inProcessTransport(core, identity, "wherry", term));
+    const options = { client, clock, random, log: log.with({ area: "releases" }) };
+    const records = recordInformer(options);
+    await Promise.all([
+      monitorTrials({ ...options, records, api: clientAs(identity, { signal }) }, signal),
+      publishKeptImages(options, records, signal),
+    ]);
+  };
+  lifecycle.run("releases", runWhileLeader(store, lifecycle.stopSignal, run));
+}
+
 /**
  * Runs the controllers and the scheduler on the leader. Their writes are accepted only during the leadership term in
  * which they were started.
@@ -147,11 +170,7 @@ export function startControlLoops(
       log: log.with({ area: "trash" }),
       retentionMs: config.trashRetentionMs,
     });
-    const client = new Client(
-      inProcessTransport(api.core, componentIdentity("system:wherry", "system:masters"), "wherry", term),
-    );
-    const keptImagesTask = publishKeptImages({ client, clock, random, log: log.with({ area: "releases" }) }, signal);
-    await Promise.all([runControllers(term, deletions, signal), deletions.run(signal), keptImagesTask]);
+    await Promise.all([runControllers(term, deletions, signal), deletions.run(signal)]);
   };
   const runControllers = (term: number, deletions: DeletionRecorder, signal: AbortSignal) =>
     startControllers(

@@ -23,7 +23,13 @@ import { openExternalEtcd } from "./datastore/external_etcd.ts";
 import { recordAgentCrashLogs } from "./history/agent_crash_logs.ts";
 import { recordCrashLogs } from "./history/crash_logs.ts";
 import { runHistory } from "./history/run_history.ts";
-import { startAlerts, startControlLoops, startReencryption, startScheduledBackups } from "./leader_tasks.ts";
+import {
+  startAlerts,
+  startControlLoops,
+  startReencryption,
+  startReleaseTasks,
+  startScheduledBackups,
+} from "./leader_tasks.ts";
 import { runWhileLeader } from "./leadership.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import { serverAccess } from "./node/server_access.ts";
@@ -142,6 +148,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   // On a new cluster, wait for the default RBAC roles: the components started below get their permissions from them.
   await api.defaultRoles;
   startControlLoops(api, requestFilters, datastore, agents, controllerMetrics, config, env, lifecycle);
+  startReleaseTasks(api, datastore, clientAs, env, lifecycle);
   sources.start(clientAs);
   if (!config.disable.includes("controllers"))
     startReplicaController(api, datastore, rpc.caller, config, env, lifecycle);

@@ -17,7 +17,7 @@ import { createObject, deleteObject } from "./objects.ts";
 import { checkBundle, type Preview, type PreviewOptions } from "./preview.ts";
 import { type DeploymentRecord, recordLabel } from "./record/record.ts";
 import { isWorkload } from "./record/workloads.ts";
-import { type ReleaseOrigin, ReleaseRecorder } from "./releases/recorder.ts";
+import { type ReleaseOrigin, ReleaseRecorder, type StartedTrial } from "./releases/recorder.ts";
 
 export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions, "onRecorded"> {
   /**
@@ -49,6 +49,8 @@ export interface ApplyResult {
   readonly record: DeploymentRecord | undefined;
   /** The number of the new release. Undefined if none was recorded, for example because nothing has changed. */
   readonly release?: number | undefined;
+  /** The trial of the new release, which `concludeRelease` waits for. */
+  readonly trial?: StartedTrial | undefined;
 }
 
 /**
@@ -68,7 +70,7 @@ export async function applyBundle(
   };
   try {
     const result = await checkAndExecute({ ...context, report }, bundle, options, recorder);
-    return { ...result, release: await recorder.finish(result.isOk ? "deployed" : "failed") };
+    return { ...result, trial: recorder.trial, release: await recorder.finish(result.isOk ? "deployed" : "failed") };
   } catch (error) {
     recorder.events.push({ type: "error", text: describeError(error) });
     await recorder.finish("unfinished");

@@ -57,3 +57,11 @@ export function podSpecOf(object: AnyObject): DeepReadonly<PodSpec> | undefined 
   const spec = object.spec as { readonly template?: { readonly spec?: DeepReadonly<PodSpec> } } | undefined;
   return spec?.template?.spec;
 }
+
+/** Drops all other fields, such as a UID. */
+export const objectReference = ({ apiVersion, kind, namespace, name }: ObjectRef): ObjectRef => ({
+  apiVersion,
+  kind,
+  namespace,
+  name,
+});

@@ -3,12 +3,11 @@ import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
 import type { Bundle } from "../deploy/bundle.ts";
 import { stoppedBy } from "../deploy/execute/stopped.ts";
-import { keyOf, type Manifest, podSpecOf, refOf } from "../deploy/manifest.ts";
+import { keyOf, type Manifest, objectReference, podSpecOf, refOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
+import type { LiveWorkload } from "../deploy/releases/workloads.ts";
 import { command } from "../diagnosis/command_text.ts";
-import { objectReference } from "./inventory.ts";
 import type { Drift, SourceStatus } from "./source.ts";
-import type { LiveWorkload } from "./workloads.ts";
 
 type Override = NonNullable<Drift["override"]> & { readonly field: string };
 

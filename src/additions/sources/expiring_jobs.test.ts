@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { Cluster } from "../deploy/plan/cluster.test_support.ts";
+import type { LiveWorkload } from "../deploy/releases/workloads.ts";
 import { checkExpiringJobs } from "./expiring_jobs.ts";
-import type { LiveWorkload } from "./workloads.ts";
 
 test.each([
   [[], 1],

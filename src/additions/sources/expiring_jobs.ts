@@ -9,12 +9,11 @@ import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { Bundle } from "../deploy/bundle.ts";
 import { isFinished, isStopped } from "../deploy/execute/stopped.ts";
-import { keyOf, refOf } from "../deploy/manifest.ts";
+import { keyOf, objectReference, refOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
 import type { RecordedObject } from "../deploy/record/record.ts";
-import { objectReference } from "./inventory.ts";
+import type { LiveWorkload } from "../deploy/releases/workloads.ts";
 import type { AwaitedJob, Rollout } from "./source.ts";
-import type { LiveWorkload } from "./workloads.ts";
 
 /** How long to wait for a deleted Job's event, which the controller writes shortly after the Job's status. */
 const eventDelayMs = 15_000;

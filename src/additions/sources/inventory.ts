@@ -2,19 +2,12 @@
  * The inventory of a Git source: the list of objects that it has applied. It is stored in the source's Secret, so it
  * can be trusted, unlike the deployment record, which users of the namespace can edit.
  */
-import { keyOf } from "../deploy/manifest.ts";
+import { keyOf, objectReference } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
 import type { RecordedObject } from "../deploy/record/record.ts";
-import type { SourceObject, SourceStatus } from "./source.ts";
+import type { SourceStatus } from "./source.ts";
 
 export type Inventory = SourceStatus["objects"];
-
-export const objectReference = ({ apiVersion, kind, namespace, name }: SourceObject): SourceObject => ({
-  apiVersion,
-  kind,
-  namespace,
-  name,
-});
 
 /**
  * Returns the inventory after an apply. `recorded` lists the objects that now exist, and supplies the UIDs of newly

@@ -10,12 +10,22 @@ import { canonicalJson } from "../../lib/json/fields.ts";
 import { applyBundle } from "../deploy/apply.ts";
 import { DeployError, HazardError } from "../deploy/context.ts";
 import { LockLostError, sourceHolder } from "../deploy/execute/lock.ts";
-import { keyOf } from "../deploy/manifest.ts";
+import { keyOf, objectReference } from "../deploy/manifest.ts";
 import { deploymentIdOf } from "../deploy/plan/comparison.ts";
 import { type Preview, type PreviewOptions, preview } from "../deploy/preview.ts";
 import { recordApplied } from "../deploy/record/adopt.ts";
 import { restoreMembership } from "../deploy/record/restore_membership.ts";
 import { readRecord } from "../deploy/record/store.ts";
+import { lastLogLines } from "../deploy/releases/last_log_lines.ts";
+import { requireNoNewStop, StoppedError, stopsOf } from "../deploy/releases/stops.ts";
+import { verdictOf } from "../deploy/releases/trial.ts";
+import {
+  hostAndPortConflicts,
+  type LiveWorkload,
+  readWorkloads,
+  rolloutsOf,
+  vanishedFailures,
+} from "../deploy/releases/workloads.ts";
 import { command } from "../diagnosis/command_text.ts";
 import { markTrialReleases, nextTrial, rollBack } from "./auto_rollback.ts";
 import { requireConfirmed, requireNoProblems, switchHazards } from "./commit_check.ts";
@@ -24,14 +34,7 @@ import { driftOf } from "./drift.ts";
 import { earlierDeployment, recordWithoutCommit, withCreatedUids } from "./earlier_release.ts";
 import { checkExpiringJobs, expiringJobs } from "./expiring_jobs.ts";
 import type { Commit } from "./git/git.ts";
-import {
-  appliedObjects,
-  inventoryAfterRollback,
-  nextInventory,
-  objectReference,
-  previousObjects,
-} from "./inventory.ts";
-import { lastLogLines } from "./last_log_lines.ts";
+import { appliedObjects, inventoryAfterRollback, nextInventory, previousObjects } from "./inventory.ts";
 import {
   type Attempt,
   createAttempt,
@@ -47,11 +50,8 @@ import { SourceError } from "./source_error.ts";
 import { secretOfSource } from "./source_secrets.ts";
 import { objectText, shortCommit } from "./source_text.ts";
 import { authorizeSource } from "./source_user.ts";
-import { requireNoNewStop, StoppedError, stopsOf } from "./stops.ts";
 import { encodeValue, type StoredSource, typeOf } from "./stored_source.ts";
-import { verdictOf } from "./trial.ts";
 import { PollTrigger } from "./webhooks/poll_trigger.ts";
-import { hostAndPortConflicts, type LiveWorkload, readWorkloads, rolloutsOf, vanishedFailures } from "./workloads.ts";
 
 export interface SyncContext extends SourceContext {
   /** The statuses of all other sources. */

@@ -35,6 +35,7 @@ export function releaseDetails(release: Release, log: string, buildLog: string):
   const rows: [title: string, lines: readonly string[]][] = [
     ["Release", [String(release.number)]],
     ["Outcome", [release.outcome]],
+    ["Failure", release.failure === undefined ? [] : [release.failure]],
     ["Started", [release.at]],
     ["User", [release.user]],
     ["Via", [release.source === undefined ? release.via : `the Git source ${release.source}`]],

@@ -1,35 +1,33 @@
 /** Turns BuildKit's output into the build's log: masks secrets, removes control characters and limits the size. */
 import { formatBytes } from "../../../lib/byte_size.ts";
+import { SecretMasker } from "../../../lib/secret_masker.ts";
 
 const maxLogLength = 4_000_000;
 const maxLineLength = 16_000;
 const maxTailLength = 64_000;
-/** Shorter lines of a secret are not masked, because they would match ordinary text. */
 const minMaskedLength = 4;
 // biome-ignore lint/suspicious/noControlCharactersInRegex: it matches terminal escape sequences
 const controlCharacters = /\u001b\[[0-9;?]*[A-Za-z]|[\u0000-\u0008\u000b-\u001f\u007f-\u009f]/g;
 
 export class BuildLog {
   readonly #decoder = new TextDecoder();
-  readonly #secretLines: readonly string[];
+  readonly #masker: SecretMasker;
   #partialLine = "";
   #unread = "";
   #length = 0;
   #tail = "";
 
-  /** `secrets` are in base64. Each of their lines is masked separately, because BuildKit prefixes every line. */
+  /** `secrets` are in base64. */
   constructor(secrets: readonly string[]) {
-    const lines = secrets.flatMap((secret) => Buffer.from(secret, "base64").toString().split("\n"));
-    this.#secretLines = [...new Set(lines.map((line) => line.trim()))]
-      .filter((line) => line.length >= minMaskedLength)
-      .sort((a, b) => b.length - a.length);
+    const values = secrets.map((secret) => Buffer.from(secret, "base64").toString());
+    this.#masker = new SecretMasker(values, minMaskedLength);
   }
 
   write(bytes: Uint8Array): void {
     const text = this.#partialLine + this.#decoder.decode(bytes, { stream: true });
     const end = text.lastIndexOf("\n") + 1;
     // Keep enough of a long line to recognize a secret that starts in the part that is shown.
-    this.#partialLine = text.slice(end, end + maxLineLength + (this.#secretLines[0]?.length ?? 0));
+    this.#partialLine = text.slice(end, end + maxLineLength + this.#masker.maxLength);
     if (end > 0) this.#append(text.slice(0, end));
   }
 
@@ -62,8 +60,8 @@ export class BuildLog {
   }
 
   #clean(lines: string): string {
-    return this.#secretLines
-      .reduce((masked, secret) => masked.replaceAll(secret, "***"), lines.replace(controlCharacters, ""))
+    return this.#masker
+      .mask(lines.replace(controlCharacters, ""))
       .split("\n")
       .map((line) => line.slice(0, maxLineLength))
       .join("\n");

@@ -29,7 +29,7 @@ export function undefinedIfHidden(error: unknown): undefined {
   throw error;
 }
 
-function parse(object: AnyObject | undefined): DeploymentRecord | undefined {
+export function parseRecord(object: AnyObject | undefined): DeploymentRecord | undefined {
   try {
     const record = DeploymentRecord.parse(JSON.parse(String(fieldOf(object, "data", recordKey))));
     if (recordName(record.id) !== object?.metadata?.name) return undefined;
@@ -50,7 +50,7 @@ function parse(object: AnyObject | undefined): DeploymentRecord | undefined {
  * my-app.
  */
 export async function readRecord(api: RestClient, id: DeploymentId): Promise<DeploymentRecord | undefined> {
-  return parse(await findObject(api, recordPath(id)).catch(undefinedIfHidden));
+  return parseRecord(await findObject(api, recordPath(id)).catch(undefinedIfHidden));
 }
 
 /**
@@ -65,7 +65,7 @@ export async function listRecords(
   const labelSelector = recordLabel;
   const list = await readAnyList(api, configMapKind, namespace, { labelSelector }).catch(undefinedIfHidden);
   if (list === undefined) return (await Promise.all(fallback.map((one) => listRecords(api, one)))).flat();
-  return list.items.flatMap((item) => parse(item) ?? []);
+  return list.items.flatMap((item) => parseRecord(item) ?? []);
 }
 
 /**

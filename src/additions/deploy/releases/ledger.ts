@@ -7,6 +7,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { recordLabel, releasesKey } from "../record/keys.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { recordPath } from "../record/store.ts";
+import { listAt } from "../record/workloads.ts";
 import { keptImages, keptReleases, parseReleases, type Release } from "./release.ts";
 
 const maxAttempts = 5;
@@ -47,4 +48,14 @@ export function updateRelease(api: RestClient, id: DeploymentId, number: number,
 export async function listKeptImages(api: RestClient): Promise<string[]> {
   const { items } = await readAnyList(api, configMapKind, undefined, { labelSelector: recordLabel });
   return items.flatMap((record) => keptImages(parseReleases(fieldOf(record, "data", releasesKey))));
+}
+
+/** Returns when the record was last written, by the server's clock. */
+export async function lastWriteTime(api: RestClient, id: DeploymentId): Promise<string | undefined> {
+  const writes = listAt(await findObject(api, recordPath(id)), "metadata", "managedFields");
+  return writes
+    .flatMap((write) => fieldOf(write, "time") ?? [])
+    .map(String)
+    .sort()
+    .at(-1);
 }

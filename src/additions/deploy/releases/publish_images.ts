@@ -52,9 +52,17 @@ async function publish(client: Client, text: string): Promise<void> {
   else await client.create(configMapKind, { metadata: keptImagesConfigMap, data });
 }
 
-export async function publishKeptImages(options: PublishOptions, signal: AbortSignal): Promise<void> {
+/** Creates an informer for the ConfigMaps of all deployment records. */
+export const recordInformer = (options: PublishOptions): Informer<ConfigMap> =>
+  new Informer(configMapKind, { ...options, select: { labelSelector: recordLabel } });
+
+/** Also runs the informer `records`. */
+export async function publishKeptImages(
+  options: PublishOptions,
+  records: Informer<ConfigMap>,
+  signal: AbortSignal,
+): Promise<void> {
   const { client, clock, log } = options;
-  const records = new Informer(configMapKind, { ...options, select: { labelSelector: recordLabel } });
   let isOutdated = false;
   let publishing: Promise<void> | undefined;
   const publishChanges = async () => {

@@ -8,6 +8,7 @@ import type { Bundle } from "../bundle.ts";
 import type { DeployContext, DeployEvent } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { missingRight } from "../failure_text.ts";
+import { type ObjectRef, refOf } from "../manifest.ts";
 import { deploymentIdOf } from "../plan/comparison.ts";
 import type { PlanOptions } from "../plan/plan.ts";
 import { observe } from "../record/observe.ts";
@@ -15,10 +16,13 @@ import type { DeploymentId } from "../record/record.ts";
 import { readRecord, undefinedIfHidden, writeRecord } from "../record/store.ts";
 import { logOf } from "../route/history.ts";
 import { deleteUnlistedContent, type ReleaseContent, writeContent } from "./content.ts";
-import { readReleases, updateReleases } from "./ledger.ts";
+import { lastWriteTime, readReleases, updateReleases } from "./ledger.ts";
 import { listWorkloads, withImageIds, withPodStates } from "./pods.ts";
-import { appliedReleases, type Release, withCurrentRelease } from "./release.ts";
+import { appliedReleases, maxTrialWorkloads, type Release, withCurrentRelease } from "./release.ts";
+import { titleOfObject } from "./scope.ts";
 import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
+import { newImageOnVolume, type Trial, watchedWorkloads } from "./trial.ts";
+import { checkTrial } from "./trial_outcome.ts";
 
 /** Describes where a deploy comes from. */
 export interface ReleaseOrigin extends Pick<Release, "source" | "commit" | "restores"> {
@@ -41,7 +45,14 @@ export interface ReleaseOrigin extends Pick<Release, "source" | "commit" | "rest
  */
 const maxLogLength = 15_000;
 
+export interface StartedTrial extends Trial {
+  /** How far the server's clock is ahead of the deploying client's. */
+  readonly clockOffsetMs: number;
+}
+
 export class ReleaseRecorder {
+  /** Set when a user's release has started. A Git source starts its own trials. */
+  trial: StartedTrial | undefined;
   /** The deploy's events, which become the release's log. */
   readonly events: DeployEvent[] = [];
   readonly #context: DeployContext;
@@ -95,7 +106,7 @@ export class ReleaseRecorder {
 
   async #start(id: DeploymentId, { observed, preview, isIdle }: CheckedPlan): Promise<void> {
     const { api } = this.#context;
-    const { restores } = this.#origin;
+    const { restores, source } = this.#origin;
     // Without the right to read ConfigMaps there is no record either, which the executor has already reported.
     const previousReleases = await readReleases(api, id).catch(undefinedIfHidden);
     if (previousReleases === undefined) return;
@@ -104,17 +115,51 @@ export class ReleaseRecorder {
     const isSameRelease = restores === undefined || restores === (latest?.restores ?? latest?.number);
     if (isIdle && isSameRelease && latest?.outcome === "deployed") return;
     const snapshot = snapshotOf(this.#bundle, observed, this.#only);
+    await checkTrial(this.#context, id).catch(undefinedIfHidden);
+    const [previous] = appliedReleases(await readReleases(api, id));
+    const workloads = watchedWorkloads(this.#stillOnTrial(previous), preview.changes);
+    const onTrial = workloads
+      .flatMap(({ namespace, apiVersion, kind, name }) =>
+        namespace === id.namespace ? { apiVersion, kind, name } : [],
+      )
+      .slice(0, maxTrialWorkloads);
     const entry = {
       ...(await originFields(this.#context, this.#origin)),
       outcome: "unfinished" as const,
+      onTrial: source === undefined && onTrial.length > 0 ? onTrial : undefined,
       images: [...snapshot.images],
       changes: changeSummary(id.namespace, preview.changes),
     };
     const releases = await updateReleases(api, id, (earlier) => [
       { number: nextNumber(earlier), ...entry },
-      ...withCurrentRelease(earlier, (current) => withPodStates(current, observed.objects)),
+      ...withCurrentRelease(earlier, (current) => ({
+        ...withPodStates(current, observed.objects),
+        onTrial: undefined,
+      })),
     ]);
-    if (releases?.[0] !== undefined) this.#currentRelease = { id, number: releases[0].number, snapshot };
+    const [started, replaced] = appliedReleases(releases ?? []);
+    if (started === undefined) return;
+    this.#currentRelease = { id, number: started.number, snapshot };
+    if (source !== undefined) return;
+    // Do not fall back past a failed release, because it may have migrated data.
+    const fallback = replaced?.outcome === "deployed" ? replaced : undefined;
+    const startedAt = (await lastWriteTime(api, id)) ?? started.at;
+    this.trial = {
+      startedAt,
+      workloads,
+      fallback: fallback?.number,
+      migration: fallback && newImageOnVolume(workloads, fallback, observed.objects),
+      clockOffsetMs: Date.parse(startedAt) - this.#context.clock.now(),
+    };
+  }
+
+  /** The bundle's workloads that have not passed the previous trial, except for the steps that a rollback skips. */
+  #stillOnTrial(previous: Release | undefined): ObjectRef[] {
+    const titles = (previous?.onTrial ?? []).map(titleOfObject);
+    return this.#bundle.manifests
+      .filter((one) => this.#origin.restores === undefined || this.#only?.(one) !== false)
+      .map(refOf)
+      .filter((one) => titles.includes(titleOfObject(one)));
   }
 
   async #runAndReportFailure(work: () => Promise<void>): Promise<void> {
@@ -174,13 +219,14 @@ export async function recordFailedBuild(
 }
 
 /** Updates the newest applied release from its pods. Call this before the pods are stopped or removed. */
-export async function recordPodStates({ api, report, signal }: DeployContext, id: DeploymentId): Promise<void> {
+export async function recordPodStates({ api, clock, report, signal }: DeployContext, id: DeploymentId): Promise<void> {
   try {
     if ((await readReleases(api, id)).length === 0) return;
     const { objects } = await listWorkloads(api, id.namespace);
     await updateReleases(api, id, (releases) =>
       withCurrentRelease(releases, (current) => withPodStates(current, objects)),
     );
+    await checkTrial({ api, clock }, id);
   } catch (error) {
     signal?.throwIfAborted();
     if (!isForbidden(error))

@@ -16,6 +16,15 @@ export const ReleaseImage = z.object({
 });
 export type ReleaseImage = z.infer<typeof ReleaseImage>;
 
+export const [maxTrialWorkloads, maxFailureLength] = [100, 300];
+
+/** A workload in the release's namespace. */
+const TrialWorkload = z.object({
+  apiVersion: text(100),
+  kind: text(100),
+  name: text(253).check(z.regex(/^[a-z0-9][a-z0-9.-]*$/)),
+});
+
 export const Release = z.object({
   number: z.int().check(z.minimum(1), z.maximum(1e9)),
   /** When the deploy started, as RFC 3339. */
@@ -31,6 +40,10 @@ export const Release = z.object({
   outcome: z.enum(["unfinished", "deployed", "failed"]),
   /** Set if the release failed while its images were built, so nothing was applied. */
   isFailedBuild: z.optional(z.boolean()),
+  /** The workloads that have not passed the release's trial yet. A Git source lists them in its status instead. */
+  onTrial: z.optional(z.array(TrialWorkload).check(z.maxLength(maxTrialWorkloads))),
+  /** Set if the release was applied completely, but a workload in `onTrial` failed. It quotes no logs. */
+  failure: z.optional(text(maxFailureLength)),
   images: z.array(ReleaseImage),
   /** The Compose services that are not Jobs, but had exited with 0 before they were replaced, stopped or removed. */
   completed: z.optional(z.array(text(300))),
@@ -63,6 +76,10 @@ export function parseReleases(stored: unknown): Release[] {
 /** Leaves out failed builds. The first release of the result is the one that the cluster has. */
 export const appliedReleases = (releases: readonly Release[]): Release[] =>
   releases.filter(({ isFailedBuild }) => !isFailedBuild);
+
+/** Whether the pods can still change the release's outcome. They cannot if the apply itself failed. */
+export const isOnTrial = ({ onTrial = [], outcome, failure }: Release): boolean =>
+  onTrial.length > 0 && (outcome === "deployed" || failure !== undefined);
 
 /** Changes the newest applied release. */
 export function withCurrentRelease(releases: readonly Release[], change: (current: Release) => Release): Release[] {

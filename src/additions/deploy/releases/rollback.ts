@@ -68,6 +68,7 @@ export async function prepareRollback(
   await live.list([{ kind: persistentVolumeClaimKind, namespace }]);
   const skippedJobs = request.runsJobs ? [] : storedBundle.manifests.filter((one) => isOneShotStep(one, release));
   const notes = skippedNotes(skippedJobs, content);
+  if (release.failure !== undefined) notes.push(`release ${release.number} failed when it ran: ${release.failure}`);
   const manifests: Manifest[] = [];
   for (const manifest of storedBundle.manifests) {
     const shouldPinImages = isTopWorkload(manifest) && !skippedJobs.includes(manifest) && !request.usesTags;
@@ -107,15 +108,19 @@ export async function applyRollback(
   context: DeployContext,
   { id, release, content, bundle, options: planOptions }: Rollback,
   origin: Pick<ReleaseOrigin, "via" | "user" | "source">,
-  options: Omit<ApplyBundleOptions, "only" | "scope" | "release" | "onChecked">,
+  options: Omit<ApplyBundleOptions, "only" | "release">,
 ): Promise<ApplyResult> {
   const user = origin.user ?? (await currentUser(context.api));
   const { commit, number, restores = number } = release;
   const { request, omitted } = content;
-  const onChecked = (preview: Preview) => restoreSavedFiles(context, id, request, preview);
+  const onChecked = async (preview: Preview) => {
+    await options.onChecked?.(preview);
+    await restoreSavedFiles(context, id, request, preview);
+  };
   const result = await applyBundle({ manager: userManager(user, "rollback"), ...context }, bundle, {
     ...options,
     ...planOptions,
+    scope: (target) => [planOptions, options].every(({ scope }) => scope?.(target) !== false),
     onChecked,
     release: { ...origin, user, commit, restores, request, omitted },
   });
@@ -152,7 +157,8 @@ function chooseRelease(releases: readonly Release[], { id, number }: RollbackReq
     );
   if (release.isFailedBuild)
     throw new DeployError(`release ${number} cannot be restored, because its build failed. ${listHint}`);
-  if (release.outcome !== "deployed")
+  // A release whose pods failed was applied completely, and the cause may have been elsewhere.
+  if (release.outcome !== "deployed" && release.failure === undefined)
     throw new DeployError(
       `release ${number} cannot be restored, because it ${release.outcome === "failed" ? "failed" : "did not finish"}. ${listHint}`,
     );

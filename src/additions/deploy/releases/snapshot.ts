@@ -50,7 +50,12 @@ export function snapshotOf(bundle: Bundle, observed: Observed, only: PlanOptions
       kind: kind.kind,
       metadata: { ...object.metadata, name, namespace: undefined },
     })),
-    services: services.map((one) => ({ ...one, mounts: [...one.mounts], fromEnvFiles: one.fromEnvFiles?.slice() })),
+    services: services.map((one) => ({
+      ...one,
+      mounts: [...one.mounts],
+      fromEnvFiles: one.fromEnvFiles?.slice(),
+      imageVolumes: one.imageVolumes?.slice(),
+    })),
     declared: [...bundle.declared],
     overlapsVersions: bundle.overlapsVersions,
     omitted: all

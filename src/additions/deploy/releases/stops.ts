@@ -1,13 +1,13 @@
 /**
- * Detects whether a user stopped a Compose project after a Git sync started applying it, so that retrying the apply
- * does not restart the project.
+ * Detects whether a user stopped a Compose project after a deploy started, so that a retry or an automatic
+ * rollback does not restart the project.
  */
-import type { RestClient } from "../../client/rest/api_connection.ts";
-import type { Bundle } from "../deploy/bundle.ts";
-import { recordedImages } from "../deploy/execute/pinned_images.ts";
-import { refOf } from "../deploy/manifest.ts";
-import { observeObjects } from "../deploy/record/observe.ts";
-import { isWorkload } from "../deploy/record/workloads.ts";
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import type { Bundle } from "../bundle.ts";
+import { recordedImages } from "../execute/pinned_images.ts";
+import { refOf } from "../manifest.ts";
+import { observeObjects } from "../record/observe.ts";
+import { isWorkload } from "../record/workloads.ts";
 
 export class StoppedError extends Error {
   override readonly name = "StoppedError";

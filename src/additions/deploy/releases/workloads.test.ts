@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { Health } from "../diagnosis/app_health.ts";
+import type { Health } from "../../diagnosis/app_health.ts";
 import { rolloutsOf, vanishedFailures } from "./workloads.ts";
 
 function job(state: Health["state"]) {

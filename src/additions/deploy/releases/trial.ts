@@ -1,43 +1,48 @@
 /**
- * A trial monitors the workloads that a commit has changed, until they are ready or have failed. See "Automatic
- * rollback" in DESIGN.md. Does no I/O.
+ * A trial monitors the workloads that a deploy has changed, until they are ready or have failed. See "Trials" in
+ * DESIGN.md. Does no I/O.
  */
-import type { AnyObject } from "../../client/rest/object.ts";
-import { equalJson } from "../../lib/json/fields.ts";
-import { fieldOf } from "../../lib/record.ts";
-import { keyOf, refOf } from "../deploy/manifest.ts";
-import { lastApplied } from "../deploy/patch/last_applied.ts";
-import type { LiveObject } from "../deploy/plan/plan.ts";
-import { dataOf, podTemplateOf, uses } from "../deploy/plan/usage.ts";
-import type { Change } from "../deploy/preview.ts";
-import { imageVolumeClaims } from "../deploy/record/services.ts";
-import { containersOf, findIn, isKind, listAt, projectOf } from "../deploy/record/workloads.ts";
-import { containerStatuses, imageIdOf, isOneShotStep, podsOf } from "../deploy/releases/pods.ts";
-import type { Release } from "../deploy/releases/release.ts";
-import { titleOfObject } from "../deploy/releases/scope.ts";
-import { hasProblem } from "../diagnosis/diagnosis.ts";
-import { objectReference } from "./inventory.ts";
-import type { Rollout, SourceObject, Trial } from "./source.ts";
-import type { LiveWorkload } from "./workloads.ts";
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { hasProblem } from "../../diagnosis/diagnosis.ts";
+import { keyOf, type ObjectRef, refOf } from "../manifest.ts";
+import { lastApplied } from "../patch/last_applied.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import { dataOf, podTemplateOf, uses } from "../plan/usage.ts";
+import type { Change } from "../preview.ts";
+import { imageVolumeClaims } from "../record/services.ts";
+import { containersOf, findIn, isKind, listAt, projectOf } from "../record/workloads.ts";
+import { containerStatuses, imageIdOf, isOneShotStep, podsOf } from "./pods.ts";
+import type { Release } from "./release.ts";
+import { titleOfObject } from "./scope.ts";
+import type { LiveWorkload, Rollout } from "./workloads.ts";
+
+export interface Trial {
+  /** By the server's clock, as RFC 3339. */
+  readonly startedAt: string;
+  /** The number of the release that a rollback restores. */
+  readonly fallback?: number | undefined;
+  readonly workloads: readonly ObjectRef[];
+  /** Describes a change that may have migrated the data. If it is set, the trial cannot end in a rollback. */
+  readonly migration?: string | undefined;
+}
 
 /** The minimum duration of a trial, because a container can crash soon after it has become ready. */
 const minTrialMs = 60_000;
 const workloadKinds: readonly string[] = ["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "Pod"];
 
-/** Returns the workloads to monitor: those of the unfinished trial, if any, and those that the new commit changes. */
-export function watchedWorkloads(
-  previousWorkloads: readonly SourceObject[],
-  changes: readonly Change[],
-): SourceObject[] {
+/** Returns the workloads to monitor: those of the unfinished trial, if any, and those that the new deploy changes. */
+export function watchedWorkloads(previousWorkloads: readonly ObjectRef[], changes: readonly Change[]): ObjectRef[] {
   const changed = changes
     .filter(({ object, action }) => workloadKinds.includes(object.kind) && /^(create|change|replace)$/.test(action))
-    .map(({ object }) => objectReference(object));
+    .map(({ object }) => object);
   return [...new Map([...previousWorkloads, ...changed].map((one) => [keyOf(one), one])).values()];
 }
 
 /** Returns the failing rollout, if there is one. Otherwise returns "passed", or "open" if the trial must continue. */
 export function verdictOf(
-  trial: Trial,
+  trial: Pick<Trial, "workloads">,
   rollouts: readonly Rollout[],
   workloads: readonly LiveWorkload[],
   ageMs: number,
@@ -108,7 +113,7 @@ export function pendingStep(trial: Trial, fallback: Release, objects: readonly L
 
 /** Names a workload whose pod can write to a volume, and has started with another image than in `fallback`. */
 export function newImageOnVolume(
-  workloads: readonly SourceObject[],
+  workloads: readonly ObjectRef[],
   fallback: Release,
   objects: readonly LiveObject[],
 ): string | undefined {

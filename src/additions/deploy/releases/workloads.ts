@@ -1,34 +1,41 @@
 /**
- * Reads the workloads that a Git source has deployed, and finds those that are failing or still rolling out. Workload
- * health is computed in diagnosis/.
+ * Reads deployed workloads, and finds those that are failing or still rolling out. Workload health is computed in
+ * diagnosis/.
  */
 
-import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
-import { type AnyObject, findObject, readList } from "../../client/rest/object.ts";
-import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
-import { deploymentKind } from "../../kinds/apps/deployment.ts";
-import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
-import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
-import { cronJobKind } from "../../kinds/batch/cron_job.ts";
-import { jobKind } from "../../kinds/batch/job.ts";
-import { podKind } from "../../kinds/core/pod.ts";
-import type { AnyKind } from "../../kinds/kind.ts";
-import { isForbidden } from "../../kinds/meta/status_error.ts";
-import { entranceOutcome } from "../deploy/execute/entrance_outcome.ts";
-import { keyOf } from "../deploy/manifest.ts";
-import type { Health } from "../diagnosis/app_health.ts";
-import { type ClusterObjects, clusterApps } from "../diagnosis/apps.ts";
-import { hasProblem } from "../diagnosis/diagnosis.ts";
-import type { RolloutStatus } from "../diagnosis/observation.ts";
-import { hasCrashed, isReady, isWithinGrace, statusesOf } from "../diagnosis/pod_view.ts";
-import { objectReference } from "./inventory.ts";
-import type { Rollout, SourceObject } from "./source.ts";
+import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, findObject, readList } from "../../../client/rest/object.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import { jobKind } from "../../../kinds/batch/job.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
+import { isForbidden } from "../../../kinds/meta/status_error.ts";
+import type { Health } from "../../diagnosis/app_health.ts";
+import { type ClusterObjects, clusterApps } from "../../diagnosis/apps.ts";
+import { hasProblem } from "../../diagnosis/diagnosis.ts";
+import type { RolloutStatus } from "../../diagnosis/observation.ts";
+import { hasCrashed, isReady, isWithinGrace, statusesOf } from "../../diagnosis/pod_view.ts";
+import { entranceOutcome } from "../execute/entrance_outcome.ts";
+import { keyOf, type ObjectRef, objectReference } from "../manifest.ts";
+
+/** A workload that is failing or not ready yet, or an object whose host or port is in use. */
+export interface Rollout {
+  readonly object: ObjectRef;
+  readonly isFailing: boolean;
+  readonly message: string;
+  /** True if a Job or a pod has failed and will not be retried. */
+  readonly isFinal?: boolean | undefined;
+}
 
 export interface LiveWorkload {
-  readonly ref: SourceObject;
+  readonly ref: ObjectRef;
   readonly object: AnyObject;
   readonly rollout?: RolloutStatus | undefined;
-  /** Undefined if the source's user may not list pods. */
+  /** Undefined if the caller may not list pods. */
   readonly health?: Health | undefined;
 }
 
@@ -36,7 +43,7 @@ const kinds: readonly AnyKind[] = [deploymentKind, statefulSetKind, daemonSetKin
 
 export async function readWorkloads(
   api: RestClient,
-  objects: readonly SourceObject[],
+  objects: readonly ObjectRef[],
   nowMs: number,
 ): Promise<LiveWorkload[]> {
   const found: LiveWorkload[] = [];
@@ -110,7 +117,7 @@ function isBroken({ state, ready, wanted, failingPods }: Health, nowMs: number):
 }
 
 /** Returns a failure for each Ingress or Service whose host or port is already in use elsewhere. */
-export async function hostAndPortConflicts(api: RestClient, objects: readonly SourceObject[]): Promise<Rollout[]> {
+export async function hostAndPortConflicts(api: RestClient, objects: readonly ObjectRef[]): Promise<Rollout[]> {
   const conflicts: Rollout[] = [];
   for (const object of objects) {
     const outcome = await entranceOutcome(api, object);

@@ -1,19 +1,22 @@
-/** Reads the end of a failing workload's log, for the source's status and its alert. */
-import { query, resourcePath } from "../../client/rest/api_connection.ts";
-import { readAnyList } from "../../client/rest/object.ts";
-import { readLines } from "../../client/rest/watch.ts";
-import { abortAfter } from "../../env/clock.ts";
-import { podKind } from "../../kinds/core/pod.ts";
-import { secretKind } from "../../kinds/core/secret.ts";
-import { fieldOf } from "../../lib/record.ts";
-import type { DeployContext } from "../deploy/context.ts";
-import { uses } from "../deploy/plan/usage.ts";
-import { valuesIn } from "../deploy/record/variables.ts";
-import { findIn } from "../deploy/record/workloads.ts";
-import { containerStatuses, currentPodsOf, listWorkloads } from "../deploy/releases/pods.ts";
-import type { SourceObject } from "./source.ts";
+/** Reads the end of a failing workload's log, to explain a failed release. */
+import { query, resourcePath } from "../../../client/rest/api_connection.ts";
+import { readAnyList } from "../../../client/rest/object.ts";
+import { readLines } from "../../../client/rest/watch.ts";
+import { abortAfter } from "../../../env/clock.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { SecretMasker } from "../../../lib/secret_masker.ts";
+import type { DeployContext } from "../context.ts";
+import type { ObjectRef } from "../manifest.ts";
+import { uses } from "../plan/usage.ts";
+import { valuesIn } from "../record/variables.ts";
+import { findIn } from "../record/workloads.ts";
+import { containerStatuses, currentPodsOf, listWorkloads } from "./pods.ts";
 
 const [maxLines, maxLineLength, timeoutMs] = [10, 300, 5000];
+/** Variables also hold ordinary words, such as "true" and "error". */
+const minMaskedLength = 6;
 
 /**
  * Returns the last log lines of the workload's least healthy container, with Secret values and `variables` masked.
@@ -21,7 +24,7 @@ const [maxLines, maxLineLength, timeoutMs] = [10, 300, 5000];
  */
 export async function lastLogLines(
   context: DeployContext,
-  { kind, namespace = "", name }: SourceObject,
+  { kind, namespace = "", name }: ObjectRef,
   variables: Readonly<Record<string, string>>,
 ) {
   const { api, clock } = context;
@@ -46,8 +49,10 @@ export async function lastLogLines(
     const secrets = (await readAnyList(api, secretKind, namespace, {})).items.filter((secret) => uses(pod, secret));
     // A variable can also be in the pod's command, or be only a part of a Secret's value.
     const values = [...Object.values(variables), ...secrets.flatMap((secret) => [...valuesIn(secret).values()])];
+    const masker = new SecretMasker(values, minMaskedLength);
     return lines.map((line) =>
-      maskSecrets(line, values)
+      masker
+        .mask(line)
         .replace(/\p{Cc}/gu, " ")
         .slice(0, maxLineLength),
     );
@@ -64,13 +69,4 @@ const restartsOf = (status: unknown) => Number(fieldOf(status, "restartCount") ?
 function failureRank(status: unknown): number {
   if (restartsOf(status) > 0 || fieldOf(status, "state", "terminated", "exitCode")) return 2;
   return fieldOf(status, "state", "running") && !fieldOf(status, "ready") ? 1 : 0;
-}
-
-/** Replaces Secret values with "***". Short values are not masked, because they could match unrelated text. */
-function maskSecrets(line: string, values: readonly string[]): string {
-  return values
-    .flatMap((value) => value.split("\n"))
-    .filter((value) => value.length >= 6)
-    .sort((a, b) => b.length - a.length)
-    .reduce((text, value) => text.replaceAll(value, "***"), line);
 }

@@ -1,0 +1,174 @@
+/** Waits for the rollout of a user's deploy, and rolls the deploy back if its workloads fail. */
+import { rfc3339, sleep } from "../../../env/clock.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { humanDuration } from "../../../lib/duration.ts";
+import { hasProblem } from "../../diagnosis/diagnosis.ts";
+import type { ApplyResult } from "../apply.ts";
+import type { Bundle } from "../bundle.ts";
+import type { DeployContext } from "../context.ts";
+import { recordedImages } from "../execute/pinned_images.ts";
+import { keyOf, type ObjectRef, refOf, type Target } from "../manifest.ts";
+import { undefinedIfHidden } from "../record/store.ts";
+import { lastLogLines } from "./last_log_lines.ts";
+import type { ReleaseOrigin } from "./recorder.ts";
+import { watchedWorkloads } from "./trial.ts";
+import { failureText, storeVerdict } from "./trial_outcome.ts";
+import { noFallback, rollBackTrial, visibleReleases } from "./trial_rollback.ts";
+import { type LiveWorkload, type Rollout, readWorkloads, rolloutsOf } from "./workloads.ts";
+
+export interface ConcludeOptions extends Pick<ReleaseOrigin, "via" | "user"> {
+  /** How long the workloads may take to become ready. A rollback gets the same time again. */
+  readonly timeoutMs: number;
+  /** Whether a failed release is rolled back (default: true). */
+  readonly rollsBack?: boolean | undefined;
+  /** Values to mask in the log lines, besides those of the pod's Secrets. */
+  readonly variables?: Readonly<Record<string, string>> | undefined;
+}
+
+interface Recovery {
+  /** The number of the restored release. Set only if its workloads are ready. */
+  readonly rolledBackTo?: number;
+  /** Completes "it was not rolled back, because ...". */
+  readonly notRolledBack?: string;
+}
+
+export type Conclusion =
+  | { readonly outcome: "deployed" }
+  | ({ readonly outcome: "failed"; readonly message: string; readonly logLines: readonly string[] } & Recovery);
+
+const pollMs = 500;
+/** How long the pods must stay ready, because a container without a probe is ready between two crashes. */
+const [stableMs, stableAfterCrashMs] = [5000, 30_000];
+/** How long the API may be unavailable, for example during a leader change. */
+const maxOutageMs = 30_000;
+
+/** Call this after `applyBundle`, even if the apply had errors. */
+export async function concludeRelease(
+  context: DeployContext,
+  bundle: Bundle,
+  result: ApplyResult,
+  options: ConcludeOptions,
+): Promise<Conclusion> {
+  const failed = async (failure: Rollout) => ({
+    outcome: "failed" as const,
+    message: failureText(failure),
+    logLines: await lastLogLines(context, failure.object, { ...bundle.generated, ...options.variables }),
+  });
+  const failure = await awaitTrial(context, result, options.timeoutMs);
+  if (typeof failure === "string") return { outcome: "failed", message: failure, logLines: [] };
+  if (failure !== undefined) {
+    // Read the log first, because the rollback deletes the pod.
+    const conclusion = await failed(failure);
+    return options.rollsBack === false ? conclusion : { ...conclusion, ...(await rollBack(context, result, options)) };
+  }
+  if (!result.isOk) {
+    const notRolledBack = "none of the changed services is failing";
+    return { outcome: "failed", message: "the release was not applied completely", logLines: [], notRolledBack };
+  }
+  const unchanged = result.preview.changes.flatMap(({ object, action }) => (action === "unchanged" ? object : []));
+  const otherFailure = await awaitWorkloads(context, result, unchanged, { ...options, minStableMs: 0 });
+  if (typeof otherFailure === "string") return { outcome: "failed", message: otherFailure, logLines: [] };
+  if (otherFailure === undefined) return { outcome: "deployed" };
+  return { ...(await failed(otherFailure)), notRolledBack: `it did not change ${otherFailure.object.name}` };
+}
+
+/** The workload that failed, or a message if another command has interfered. Undefined if all workloads run. */
+type WaitResult = Rollout | string | undefined;
+
+/** Waits for the changed workloads, and marks the release if one fails. */
+async function awaitTrial(context: DeployContext, result: ApplyResult, timeoutMs: number): Promise<WaitResult> {
+  const { trial, preview, record, release } = result;
+  const workloads = trial?.workloads ?? watchedWorkloads([], preview.changes);
+  if (workloads.length === 0) return undefined;
+  const failure = await awaitWorkloads(context, result, workloads, { timeoutMs, minStableMs: stableMs });
+  if (typeof failure === "object" && record !== undefined && release !== undefined)
+    await storeVerdict(context, record.id, release, failure).catch(undefinedIfHidden);
+  return failure;
+}
+
+async function awaitWorkloads(
+  context: DeployContext,
+  result: ApplyResult,
+  workloads: readonly ObjectRef[],
+  { timeoutMs, minStableMs }: { readonly timeoutMs: number; readonly minStableMs: number },
+): Promise<WaitResult> {
+  const { api, clock, signal } = context;
+  const serverNow = () => clock.now() + (result.trial?.clockOffsetMs ?? 0);
+  const startedMs = serverNow();
+  const reported = new Set<string>();
+  for (let readySinceMs = startedMs; ; await sleep(clock, pollMs, signal)) {
+    signal?.throwIfAborted();
+    const live = await withRetries(context, () => readWorkloads(api, workloads, serverNow()));
+    const interference = await withRetries(context, () => findInterference(context, result, workloads, live));
+    if (interference !== undefined) return interference;
+    const nowMs = serverNow();
+    const rollouts = rolloutsOf(live, rfc3339(startedMs), nowMs);
+    const pending = rollouts.find(({ isFailing }) => isFailing) ?? rollouts[0];
+    if (pending === undefined) {
+      const hasCrashed = minStableMs > 0 && live.some(({ health }) => health && hasProblem(health.state));
+      if (nowMs - readySinceMs >= (hasCrashed ? stableAfterCrashMs : minStableMs)) return undefined;
+      continue;
+    }
+    if (pending.isFailing) return pending;
+    if (nowMs - startedMs >= timeoutMs)
+      return { ...pending, message: `not ready after ${humanDuration(timeoutMs)} (${pending.message})` };
+    readySinceMs = nowMs;
+    const text = `waiting for ${failureText(pending)}`;
+    if (!reported.has(text)) await context.report({ type: "progress", text });
+    reported.add(text);
+  }
+}
+
+/** Describes a newer deploy, a stop or a removal, after which the pods show nothing about this deploy. */
+async function findInterference(
+  context: DeployContext,
+  { record, release, isOk }: ApplyResult,
+  workloads: readonly ObjectRef[],
+  live: readonly LiveWorkload[],
+): Promise<string | undefined> {
+  const [current] = record === undefined ? [] : await visibleReleases(context, record.id);
+  if (release !== undefined && current !== undefined && current.number !== release)
+    return `release ${current.number} has replaced release ${release} in the meantime`;
+  // After a failed apply, a workload may never have been created or started.
+  if (!isOk) return undefined;
+  const isActive = (workload: ObjectRef) =>
+    live.some(({ ref, object }) => keyOf(ref) === keyOf(workload) && recordedImages(object) === undefined);
+  const inactive = workloads.find((one) => one.apiVersion === "apps/v1" && one.kind !== "ReplicaSet" && !isActive(one));
+  return inactive && `${inactive.name} was stopped or removed in the meantime`;
+}
+
+async function withRetries<T>({ clock, signal }: DeployContext, read: () => Promise<T>): Promise<T> {
+  const untilMs = clock.monotonicMs() + maxOutageMs;
+  for (;;)
+    try {
+      return await read();
+    } catch (error) {
+      const isPermanent = error instanceof StatusError && error.code < 429;
+      if (isPermanent || signal?.aborted || clock.monotonicMs() >= untilMs) throw error;
+      await sleep(clock, 2 * pollMs, signal);
+    }
+}
+
+async function rollBack(
+  context: DeployContext,
+  { trial, record, release, preview }: ApplyResult,
+  { via, user, timeoutMs }: ConcludeOptions,
+): Promise<Recovery> {
+  if (trial === undefined || record === undefined) return { notRolledBack: noFallback.obstacle };
+  // Remove what the failed deploy added, and nothing else.
+  const added = preview.changes.flatMap(({ object, action }) => (action === "create" ? keyOf(object) : []));
+  const scope = (target: Target) => added.includes(keyOf(refOf(target)));
+  const outcome = await rollBackTrial(context, {
+    id: record.id,
+    owner: record.owner,
+    trial,
+    origin: { via, user },
+    isOwn: ({ number }) => number === release,
+    options: { prunes: true, scope },
+  });
+  if ("obstacle" in outcome) return { notRolledBack: outcome.obstacle };
+  const failure = outcome.result.errors[0] ?? (await awaitTrial(context, outcome.result, timeoutMs));
+  if (failure === undefined) return { rolledBackTo: outcome.release };
+  const cause = typeof failure === "string" ? failure : failureText(failure);
+  return { notRolledBack: `release ${outcome.release} was applied again and failed too: ${cause}` };
+}

@@ -1,0 +1,73 @@
+/**
+ * Runs on the leader, and checks the releases that are on trial, because `compose up` and the console do not wait for
+ * the result. It changes only their outcome.
+ */
+import type { Informer } from "../../../client/informer.ts";
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import type { ConfigMap } from "../../../kinds/core/config_map.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { releasesKey } from "../record/keys.ts";
+import { appliedReleases, isOnTrial, parseReleases } from "./release.ts";
+
+export interface MonitorOptions {
+  /** The ConfigMaps of the deployment records. */
+  readonly records: Pick<Informer<ConfigMap>, "on">;
+  readonly api: RestClient;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const intervalMs = 16_000;
+/** Longer than a Deployment's default progress deadline. After this time, only the next deploy checks the release. */
+const maxTrialMs = 20 * 60_000;
+
+interface OpenTrial {
+  readonly record: Observed<ConfigMap>;
+  readonly number: number;
+  /** When this leader first saw the release as applied. The release's own time comes from the client's clock. */
+  readonly atMs: number;
+}
+
+/** Resolves when `signal` is aborted and the last check has ended. */
+export async function monitorTrials(options: MonitorOptions, signal: AbortSignal): Promise<void> {
+  const { records, clock } = options;
+  const trialsByUid = new Map<string, OpenTrial>();
+  let changed = Promise.withResolvers<void>();
+  const update = (record: Observed<ConfigMap>) => {
+    const { uid } = record.metadata;
+    const [release] = appliedReleases(parseReleases(record.data?.[releasesKey]));
+    if (release === undefined || !isOnTrial(release)) trialsByUid.delete(uid);
+    else if (trialsByUid.get(uid)?.number !== release.number)
+      trialsByUid.set(uid, { record, number: release.number, atMs: clock.now() });
+    changed.resolve();
+  };
+  records.on({
+    add: update,
+    update,
+    delete: ({ metadata }) => trialsByUid.delete(metadata.uid),
+  });
+  signal.addEventListener("abort", () => changed.resolve(), { once: true });
+  const recentTrials = () => [...trialsByUid.values()].filter(({ atMs }) => clock.now() - atMs < maxTrialMs);
+  while (!signal.aborted) {
+    if (recentTrials().length === 0) {
+      changed = Promise.withResolvers();
+      await changed.promise;
+      continue;
+    }
+    await sleep(clock, intervalMs, signal);
+    for (const trial of recentTrials()) if (!signal.aborted) await check(options, trial);
+  }
+}
+
+async function check(options: MonitorOptions, trial: OpenTrial): Promise<void> {
+  try {
+    const { parseRecord } = await import("../record/store.ts");
+    const { checkTrial } = await import("./trial_outcome.ts");
+    const id = parseRecord(trial.record)?.id;
+    if (id !== undefined) await checkTrial(options, id, trial);
+  } catch (error) {
+    options.log.debug("cannot check the pods of a release; retrying", { error: describeError(error) });
+  }
+}
