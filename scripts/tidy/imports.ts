@@ -35,7 +35,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   builds: ["client", "node", "policy", "rpc", "kinds", "env"],
   compose: ["kinds"],
   deploy: ["client", "builds", "compose", "diagnosis", "kinds", "env"],
-  sources: ["client", "deploy", "diagnosis", "kinds", "env"],
+  sources: ["builds", "client", "compose", "deploy", "diagnosis", "kinds", "env"],
   upgrade: ["client", "installation", "kinds", "env"],
   volumes: ["backup", "client", "control", "inventory", "node", "rpc", "kinds", "env"],
   cli: [

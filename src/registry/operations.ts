@@ -63,6 +63,7 @@ export const operations: readonly NodeOperation[] = [
     "build-copy-image": "Makes a server fetch a built image",
     "build-image-archive": "Streams a built image",
     "build-remove-images": "Removes old built images",
+    "source-build-log": "Returns the log of a Git source's running build from the leader",
     "source-checks": "Returns the times of the leader's last polls of Git sources",
     "encryption-keys": "Gives a server the keys for encryption at rest",
     quorum: "Confirms that a server has a quorum",

@@ -96,6 +96,8 @@ export const routes: readonly Route[] = [
     ["PATCH /wherry/v1/sources/:name", "users", callerRights, "Changes a source"],
     ["DELETE /wherry/v1/sources/:name", "users", callerRights, "Removes a source"],
     ["POST /wherry/v1/sources/:name/sync", "users", callerRights, "Polls a source now"],
+    ["POST /wherry/v1/sources/:name/rebuild", "users", callerRights, "Polls a source now, and builds its images again"],
+    ["GET /wherry/v1/sources/:name/build-log", "users", "`get` on the source; also on Secrets, except for its user", "Returns the log of the running or last build"],
     ["POST /wherry/v1/sources/:name/pause", "users", callerRights, "Pauses a source"],
     ["POST /wherry/v1/sources/:name/resume", "users", callerRights, "Resumes a source"],
     ["POST /wherry/v1/sources/:name/approve", "users", callerRights, "Approves a commit that may lose data"],
@@ -104,6 +106,7 @@ export const routes: readonly Route[] = [
     ["PUT /wherry/v1/sources/:name/commit-status", "users", changeSource, "Stores a token, with which the servers send commit statuses to a Git provider"],
     ["DELETE /wherry/v1/sources/:name/commit-status", "users", changeSource, "Deletes that token"],
     ["POST /wherry/v1/webhooks/:name/:key", "anyone", "The key in the URL, and the webhook's signature or secret", "Makes a source poll its repository now"],
+    ["POST /wherry/v1/source-inspection", "admins", "`create` on `sources.wherry`", "Reports what a repository would deploy, and stores nothing"],
     ["GET /wherry/v1/source-checks", "servers", "`list` on `sources.wherry`", "Returns the times of the leader's last polls"],
 
     ["GET /wherry/v1/data/volumes", "users", "`list` on claims, for each namespace shown", "Lists volumes with their sizes and backups"],

@@ -17,11 +17,13 @@ export function withChange(before: Draft, change: SourceChange): Draft {
   const { spec } = before;
   const { url = spec.url, ref = spec.ref, path = spec.path, profiles = spec.profiles, prune = spec.prune } = change;
   const { intervalSeconds = spec.intervalSeconds, autoRollback = spec.autoRollback } = change;
-  const { host = spec.host, port = spec.port, buildsNamedImages = spec.buildsNamedImages } = change;
+  const { host = spec.host, tls = spec.tls, port = spec.port, buildsNamedImages = spec.buildsNamedImages } = change;
+  if (change.tls !== undefined && !host) throw invalid("the TLS setting applies only to a host. Give one with --host");
   const optionalSettings = {
     ...(autoRollback === undefined ? {} : { autoRollback }),
     ...(buildsNamedImages === undefined ? {} : { buildsNamedImages }),
     ...(host ? { host } : {}),
+    ...(host && tls ? { tls } : {}),
     ...(port ? { port } : {}),
   };
   const credentials = { ...keptCredentials(before, url, change), ...change.credentials };

@@ -10,12 +10,15 @@ import { userManager } from "../deploy/change_author.ts";
 import { withRunningGuestsPreserved } from "../deploy/compose/running_services.ts";
 import { type DeployContext, DeployError } from "../deploy/context.ts";
 import { readWithGenerated } from "../deploy/generated_values.ts";
-import { limits } from "../deploy/read/input.ts";
+import { withGenerated } from "../deploy/read/generated.ts";
+import { limits, type ReadResult } from "../deploy/read/input.ts";
 import { withEventLoopYield } from "../deploy/route/service.ts";
+import type { Images } from "./builds/stored_builds.ts";
 import { NeedsApproval } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
-import { commitFiles } from "./git/commit_files.ts";
-import type { Commit, RemoteRef } from "./git/git.ts";
+import { CommitFiles } from "./git/commit_files.ts";
+import { CommitTree } from "./git/commit_tree.ts";
+import type { Commit, FetchedCommit, RemoteRef } from "./git/git.ts";
 import type { Failure } from "./source.ts";
 import { SourceError } from "./source_error.ts";
 import type { Definition } from "./stored_source.ts";
@@ -24,6 +27,10 @@ export interface LoadedCommit {
   readonly commit: Commit;
   readonly bundle: Bundle;
   readonly notes: readonly string[];
+  readonly images: Images;
+  /** True if the bundle has placeholder images. It can then be previewed, but not applied. */
+  readonly lacksImages: boolean;
+  readonly isDockerfileApp: boolean;
 }
 
 /** A commit whose content is invalid, so fetching it again would not help. */
@@ -62,41 +69,79 @@ export function newestCommit({ git }: SourceContext, draft: Draft, signal: Abort
   return git.resolve(remoteOf(draft), draft.spec.ref || undefined, signal);
 }
 
-export async function loadCommit(
+/** A commit that has been read once. It can be used only until its download is deleted. */
+export interface OpenCommit {
+  readonly fetched: FetchedCommit;
+  readonly tree: CommitTree;
+  readonly read: ReadResult;
+  /** Without `images`, the services that are built get placeholder images. Throws DeployError for invalid files. */
+  convert(images?: Images): Promise<LoadedCommit>;
+}
+
+export interface CommitRequest {
+  readonly name: string;
+  readonly draft: Draft;
+  readonly ref: RemoteRef;
+  readonly defaultNamespace?: string | undefined;
+}
+
+/** Fetches and reads a commit, and passes it to `use`. An error in the commit's content is returned, not thrown. */
+export function withCommit<T>(
   context: SourceContext,
   attempt: Attempt,
-  name: string,
-  draft: Draft,
-  ref: RemoteRef,
-  defaultNamespace = "default",
-): Promise<LoadedCommit | RejectedCommit> {
-  const { spec, variables, namespace, type } = draft;
+  request: CommitRequest,
+  use: (open: OpenCommit) => Promise<T>,
+): Promise<T | RejectedCommit> {
+  const { draft, ref } = request;
   return context.git.fetch(remoteOf(draft), ref, attempt.signal, async (fetched) => {
     const { commit } = fetched;
-    let notes: readonly string[] = [];
+    let files: CommitFiles | undefined;
     try {
-      const tree = await commitFiles(fetched, spec.path, fileLimits);
-      notes = tree.notes;
-      const paths = tree.path === "" ? undefined : [tree.path];
-      const input = { files: tree.files, paths, type, profiles: spec.profiles, defaultProject: name };
-      const reader = withRunningGuestsPreserved(attempt.api, context.read ?? readInThisProcess, namespace);
-      const readWith = (values: Draft["variables"]) => reader({ ...input, variables: values });
-      const { read, generated } = await readWithGenerated(attempt.api, context.random, readWith, variables, namespace);
-      // Unlike a Compose project, manifests may span several namespaces.
-      const requiredNamespace = read.project === undefined ? undefined : namespace;
-      const bundle = await resolveBundle(attempt.api, read, requiredNamespace, namespace ?? defaultNamespace);
-      const owner = { type: "source", name } as const;
-      const bundleWithOwner =
-        bundle.project === undefined
-          ? { ...bundle, name, owner }
-          : { ...bundle, generated, owner, overlapsVersions: spec.autoRollback };
-      return { commit, bundle: bundleWithOwner, notes: [...notes, ...otherNamespaceNotes(bundle)] };
+      const tree = await CommitTree.read(fetched);
+      files = new CommitFiles(fetched, tree, draft.spec.path, fileLimits);
+      return await use({ fetched, tree, ...(await readCommit(context, attempt, request, commit, files)) });
     } catch (error) {
       if (error instanceof SourceError && error.reason !== "Unreachable") return { commit, error };
       if (!(error instanceof DeployError)) throw error;
-      return { commit, error: new SourceError("Invalid", [error.message, ...notes].join("\n")) };
+      return { commit, error: new SourceError("Invalid", [error.message, ...(files?.notes ?? [])].join("\n")) };
     }
   });
+}
+
+async function readCommit(
+  context: SourceContext,
+  { api }: Attempt,
+  { name, draft, defaultNamespace = "default" }: CommitRequest,
+  commit: Commit,
+  files: CommitFiles,
+): Promise<Pick<OpenCommit, "read" | "convert">> {
+  const { spec, variables, namespace, type, isDockerfileApp } = draft;
+  const { profiles, host, tls, port, buildsNamedImages } = spec;
+  const input = { type, isDockerfileApp, profiles, host, tls, port, buildsNamedImages, defaultProject: name };
+  const reader = withRunningGuestsPreserved(api, context.read ?? readInThisProcess, namespace);
+  const readWith = (values: Draft["variables"], images?: Images) =>
+    files.read(reader, { ...input, variables: values, images });
+  const { read: firstRead, generated } = await readWithGenerated(api, context.random, readWith, variables, namespace);
+  files.unloadUnused(firstRead);
+  const convert = async (images?: Images): Promise<LoadedCommit> => {
+    const read = images === undefined ? firstRead : await readWith(withGenerated(variables, generated), images);
+    // Unlike a Compose project, manifests may span several namespaces.
+    const requiredNamespace = read.project === undefined ? undefined : namespace;
+    const bundle = await resolveBundle(api, read, requiredNamespace, namespace ?? defaultNamespace);
+    const owner = { type: "source", name } as const;
+    return {
+      commit,
+      bundle:
+        bundle.project === undefined
+          ? { ...bundle, name, owner }
+          : { ...bundle, generated, owner, overlapsVersions: spec.autoRollback },
+      notes: [...files.notes, ...otherNamespaceNotes(bundle)],
+      images: images ?? {},
+      lacksImages: images === undefined && (read.builds ?? []).length > 0,
+      isDockerfileApp: read.isDockerfileApp === true,
+    };
+  };
+  return { read: firstRead, convert };
 }
 
 function otherNamespaceNotes({ namespace, manifests }: Bundle): string[] {

@@ -5,9 +5,12 @@ import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { abortedWith } from "../../lib/abort.ts";
 import { equalJson } from "../../lib/json/fields.ts";
+import { type LogPosition, logPage } from "./builds/build_log.ts";
 import type { SourceContext } from "./context.ts";
-import { SourceSync, type SyncContext } from "./source_sync.ts";
+import type { BuildLogPage } from "./source.ts";
+import { SourceSync } from "./source_sync.ts";
 import { readStoredSource, type StoredSource } from "./stored_source.ts";
+import type { SyncContext } from "./sync/sync_state.ts";
 
 interface Loop {
   source: StoredSource;
@@ -30,6 +33,7 @@ export class Poller {
     this.#signal = signal;
     this.#context = {
       ...context,
+      wake: ({ uid }) => this.#loops.get(uid)?.sync.trigger.fire(),
       others: ({ uid }) => [...this.#loops.values()].flatMap(({ source }) => (source.uid === uid ? [] : source.status)),
     };
   }
@@ -41,13 +45,15 @@ export class Poller {
       if (sources.some((source) => source.uid === uid)) continue;
       loop.stop.abort();
       this.#loops.delete(uid);
-      void loop.stopped.then(() => this.#releaseRecords(loop.source.name));
+      void loop.stopped
+        .then(() => loop.sync.cancelBuild("the source was removed"))
+        .then(() => this.#releaseRecords(loop.source.name));
     }
     for (const source of sources) {
       const existingLoop = this.#loops.get(source.uid);
       if (existingLoop !== undefined && this.#isSame(existingLoop.source, source)) {
         if ((source.webhook?.pushCount ?? 0) > (existingLoop.source.webhook?.pushCount ?? 0))
-          existingLoop.sync.pushes.fire();
+          existingLoop.sync.trigger.fire();
         existingLoop.source = source;
         continue;
       }
@@ -66,9 +72,17 @@ export class Poller {
     );
   }
 
+  buildLog(uid: string, position: LogPosition): BuildLogPage {
+    return logPage(this.#loops.get(uid)?.sync.buildLog, position);
+  }
+
   /** Resolves after the signal is aborted and every loop has stopped. */
   async stopped(): Promise<void> {
-    await Promise.all([...this.#loops.values()].map(({ stopped }) => stopped));
+    await Promise.all(
+      [...this.#loops.values()].map(({ stopped, sync }) =>
+        stopped.then(() => sync.cancelBuild("the leader has changed")),
+      ),
+    );
   }
 
   /**
@@ -97,7 +111,7 @@ export class Poller {
     const { clock, log } = this.#context;
     for (let lastError = ""; !signal.aborted; await sleep(clock, workloadCheckIntervalMs, signal)) {
       const attempt = abortedWith(signal);
-      const error = await sync.adoptWhilePaused(source, attempt.signal).then(() => "", describeError);
+      const error = await sync.settlePaused(source, attempt.signal).then(() => "", describeError);
       attempt.abort();
       if (error === "" || signal.aborted) return;
       if (error !== lastError) log.warn("cannot record a paused Git source; retrying", { source: source.name, error });
@@ -115,7 +129,7 @@ export class Poller {
       // Give each iteration its own signal. Aborting it afterwards frees the signals that the iteration's requests
       // derived from it.
       const poll = abortedWith(signal);
-      const seenPushes = sync.pushes.count;
+      const seenCount = sync.trigger.count;
       const isDue = nextPollMs <= clock.monotonicMs();
       const error = await sync[isDue ? "poll" : "follow"](source, poll.signal).then(() => "", describeError);
       poll.abort();
@@ -123,13 +137,14 @@ export class Poller {
         log.warn("cannot store the status of a Git source; retrying", { source: source.name, error });
       lastError = error;
       if (error !== "") nextPollMs = clock.monotonicMs() + storeRetryDelayMs;
-      else if (isDue) nextPollMs = clock.monotonicMs() + source.definition.spec.intervalSeconds * 1000;
+      else if (isDue)
+        nextPollMs = clock.monotonicMs() + Math.min(source.definition.spec.intervalSeconds * 1000, sync.untilRetryMs);
       progressChecks = sync.isProgressing ? progressChecks + 1 : 0;
       const waitMs = progressChecks === 0 ? workloadCheckIntervalMs : Math.min(progressChecks * 200, 5000);
       const untilPollMs = nextPollMs - clock.monotonicMs();
-      await sync.pushes.sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), seenPushes, signal);
+      await sync.trigger.sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), seenCount, signal);
       // Make the poll due now, because a timer may fire slightly early.
-      if (untilPollMs <= waitMs || sync.pushes.count !== seenPushes) nextPollMs = clock.monotonicMs();
+      if (untilPollMs <= waitMs || sync.trigger.count !== seenCount) nextPollMs = clock.monotonicMs();
     }
   }
 }

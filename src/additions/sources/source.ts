@@ -27,14 +27,8 @@ const RepositoryPath = z
   )
   .transform((path) => pathParts(path).join("/"));
 
-const Host = z
-  .string()
-  .toLowerCase()
-  .max(253)
-  .regex(
-    /^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z]([a-z0-9-]{0,61}[a-z0-9])?$/,
-    "must be a domain name such as shop.example.com, without a scheme, port or path",
-  );
+/** "HOST" or "SERVICE=HOST". The Compose converter validates it. */
+const Host = z.string().min(1).max(400);
 const Port = z.number().refine((port) => Number.isInteger(port) && port >= 1 && port <= 65_535, "must be 1 to 65535");
 
 const settings = {
@@ -60,9 +54,11 @@ const settings = {
    * lacks this field, and runs the `image`.
    */
   buildsNamedImages: z.boolean().optional(),
-  /** The domain of an app that has only a Dockerfile. It is served with TLS. */
+  /** A domain for the app, which is served with TLS. Manifests cannot have one. */
   host: Host.optional(),
-  /** The port on which that app listens (default: from EXPOSE). */
+  /** How `host` gets its certificate, as in the Ingress annotation wherry.io/tls (default: auto). */
+  tls: z.enum(["auto", "internal"]).optional(),
+  /** The port on which the app listens (default: from EXPOSE). */
   port: Port.optional(),
 };
 
@@ -167,7 +163,7 @@ const Failure = z.object({
   commit: Commit.optional(),
   /** The commit's hazards. Set if the reason is "NeedsApproval". */
   hazards: z.array(SourceHazard).optional(),
-  /** The end of the log of the failing container or build, with secret values masked. */
+  /** The end of the failing container's log, with the values of its Secrets masked. */
   logLines: z.array(z.string()).optional(),
   /** Why a failed commit was not rolled back automatically. */
   notRolledBack: z.string().optional(),
@@ -232,7 +228,7 @@ const SourceBuild = z.object({
   id: z.string(),
   commit: Commit,
   revision: z.string(),
-  /** The services whose inputs have changed. */
+  /** The services whose builds have started, in order. */
   services: z.array(z.string()),
   state: z.enum(["running", "succeeded", "failed", "cancelled"]).catch("failed"),
   startedAt: z.string(),
@@ -305,6 +301,8 @@ export const Source = z.object({
   /** The Compose project, if the source had a Compose file when it was added or changed. */
   project: z.string().optional(),
   type: SourceType.optional(),
+  /** True if the project is derived from a Dockerfile. */
+  isDockerfileApp: z.boolean().optional(),
   /** The user whose permissions the source runs with. */
   user: z.string(),
   spec: SourceSpec,

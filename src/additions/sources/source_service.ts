@@ -19,13 +19,14 @@ import {
 import { type SourceContext, sourcePermission, type User } from "./context.ts";
 import { deploysSameObjects, withChange } from "./definition_change.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
+import { inspectRepository } from "./inspect.ts";
 import { previousObjects } from "./inventory.ts";
-import { createAttempt, type Draft, failureOf, loadCommit, newestCommit } from "./load_commit.ts";
-import { type Approval, defaultSettings, type NewSource, type SourceChange } from "./source.ts";
+import { createAttempt, type Draft, failureOf, newestCommit, withCommit } from "./load_commit.ts";
+import { type Approval, defaultSettings, type NewSource, type SourceChange, type SourceInspection } from "./source.ts";
 import { SourceError } from "./source_error.ts";
 import { secretOfSource, sourceSecretType } from "./source_secrets.ts";
 import { nameFromUrl, shortCommit } from "./source_text.ts";
-import { requireSignature, userToRecord } from "./source_user.ts";
+import { requireRightToBuild, requireSignature, userToRecord } from "./source_user.ts";
 import {
   type Control,
   type Definition,
@@ -82,13 +83,7 @@ export class SourceService {
   /** Adds a source. Fails unless the repository's newest commit could be applied now. */
   async add(request: NewSource, signal: AbortSignal): Promise<StoredSource> {
     const { client, signingKey } = this.#context;
-    const { url, name = nameFromUrl(url), namespace, defaultNamespace = "default" } = request;
-    // Authorize before connecting to the repository. Without an explicit namespace, this check is preliminary: `#check`
-    // repeats it for the namespace that the files specify.
-    if (namespace !== undefined) this.#authorize("create", namespace);
-    else if (name === "" || !this.#may("create", name)) this.#authorize("create", defaultNamespace);
-    parseRepositoryUrl(url);
-    if (name === "") throw invalid("the URL does not end in a usable name. Give the source a name");
+    const { name, draft, defaultNamespace } = await this.#draftOf(request);
     const others = await listStoredSources(client);
     const nameTakenError = new StatusError(
       409,
@@ -97,9 +92,6 @@ export class SourceService {
     );
     if (others.some((other) => other.name === name)) throw nameTakenError;
     if (others.length >= maxSources) throw conflict(`the cluster already has ${maxSources} sources. Remove one first`);
-    const user = await userToRecord(this.#context, this.#caller);
-    const baseDefinition = { version: 1 as const, namespace, type: request.type, user, credentials: {}, variables: {} };
-    const draft = withChange({ ...baseDefinition, spec: { ...defaultSettings, url } }, request);
     const revision = this.#newRevision();
     const definition = await this.#check({ name, draft, defaultNamespace, revision, allow: request.allow }, signal);
     const data = { ...signedData(signingKey, name, definition), control: encodeValue({ revision }) };
@@ -107,6 +99,38 @@ export class SourceService {
       throw isAlreadyExists(error) ? nameTakenError : error;
     });
     return this.get(name, "create");
+  }
+
+  /** Reports what `add` would deploy. Nothing is stored or built. */
+  async inspect(request: NewSource, signal: AbortSignal): Promise<SourceInspection> {
+    return inspectRepository(this.#context, await this.#draftOf(request), signal);
+  }
+
+  async #draftOf(request: NewSource) {
+    const { url, name = nameFromUrl(url), namespace, defaultNamespace = "default" } = request;
+    // Authorize before connecting to the repository. Without an explicit namespace, this check is preliminary: `#check`
+    // repeats it for the namespace that the files specify.
+    if (namespace !== undefined) this.#authorize("create", namespace);
+    else if (name === "" || !this.#may("create", name)) this.#authorize("create", defaultNamespace);
+    parseRepositoryUrl(url);
+    if (name === "") throw invalid("the URL does not end in a usable name. Give the source a name");
+    const user = await userToRecord(this.#context, this.#caller);
+    const baseDefinition = { version: 1 as const, namespace, type: request.type, user, credentials: {}, variables: {} };
+    const draft = withChange({ ...baseDefinition, spec: { ...defaultSettings, url } }, request);
+    return { name, draft, defaultNamespace };
+  }
+
+  /** Returns the source if the caller may read its build log, which can quote secret values. */
+  async getForBuildLog(name: string): Promise<StoredSource> {
+    const source = await this.get(name);
+    const { user, namespace } = source.definition;
+    const isOwner = user.name === this.#caller.name && user.uid === (this.#caller.uid ?? user.uid);
+    if (!isOwner && !this.#context.isAllowed(this.#caller, { verb: "get", group: "", resource: "secrets", namespace }))
+      throw new SourceError(
+        "Forbidden",
+        `a build log can contain secret values, so you need the right to get Secrets in the namespace ${namespace}`,
+      );
+    return source;
   }
 
   /** Updates a source's settings. From then on, the source runs with the caller's permissions. */
@@ -182,10 +206,11 @@ export class SourceService {
     });
   }
 
-  sync(name: string): Promise<StoredSource> {
+  /** With `rebuilds`, the images are built again even if their inputs are unchanged. */
+  sync(name: string, rebuilds = false): Promise<StoredSource> {
     return this.#modify(name, "patch", ({ pausedBy }) => {
       if (pausedBy !== undefined) throw conflict(`the source is paused. Run: wherry source resume ${name}`);
-      return { control: { revision: this.#newRevision() } };
+      return { control: { revision: this.#newRevision() }, rebuilds };
     });
   }
 
@@ -231,16 +256,18 @@ export class SourceService {
     const attempt = createAttempt(this.#context, draft, signal);
     try {
       const ref = await newestCommit(this.#context, draft, signal);
-      const load = (one: Draft) => loadCommit(this.#context, attempt, name, one, ref, defaultNamespace);
+      const load = (one: Draft) =>
+        withCommit(this.#context, attempt, { name, draft: one, ref, defaultNamespace }, (open) => open.convert());
       let loaded = await load(draft);
       // If the path changed, retry without the stored type, because the new path may hold manifests instead of a
       // Compose file or vice versa. Such a switch is then reported as a hazard.
       if ("error" in loaded && source !== undefined && source.definition.spec.path !== draft.spec.path)
-        loaded = await load({ ...draft, type: undefined });
+        loaded = await load({ ...draft, type: undefined, isDockerfileApp: undefined });
       if ("error" in loaded) throw loaded.error;
       const { bundle, commit } = loaded;
       const { namespace, project } = bundle;
       this.#authorize("create", namespace);
+      if (loaded.lacksImages) requireRightToBuild(this.#context, draft.user, namespace);
       if (project === undefined && Object.keys(draft.variables).length + draft.spec.profiles.length > 0)
         throw invalid("variables and profiles apply only to Compose files, but the path has manifests. Remove them");
       const others = (await listStoredSources(this.#context.client)).filter((other) => other.name !== name);
@@ -261,7 +288,12 @@ export class SourceService {
       // A settings change that does not affect the deployed objects ignores the commit's hazards. It needs no
       // confirmation of them, and does not confirm them.
       const isUnrelated = source !== undefined && allow.length === 0 && deploysSameObjects(source.definition, draft);
-      const allHazards = isUnrelated ? [] : [...sourceHazards, ...previewResult.hazards];
+      // The volumes and ports of a Dockerfile app are known only after its build. The leader checks them then.
+      const { isDockerfileApp } = loaded;
+      const knownHazards = previewResult.hazards.filter(
+        ({ id, kind }) => !isDockerfileApp || kind === "owner" || allow.includes(id),
+      );
+      const allHazards = isUnrelated ? [] : [...sourceHazards, ...knownHazards];
       const hazards = [...new Map(allHazards.map((hazard) => [hazard.id, hazard])).values()];
       const ids = hazards.map(({ id }) => id);
       const flags = ids.map((id) => `--allow ${id}`).join(" ");
@@ -270,7 +302,8 @@ export class SourceService {
       if (isUnrelated && sourceHazards.length > 0)
         return { ...source.definition, ...draft, namespace, approval: undefined };
       const approval = ids.length === 0 ? undefined : { commit: commit.id, revision, hazards: ids };
-      return { ...draft, namespace, project, type: project === undefined ? "manifests" : "compose", approval };
+      const type = project === undefined ? "manifests" : "compose";
+      return { ...draft, namespace, project, type, isDockerfileApp: isDockerfileApp || undefined, approval };
     } catch (error) {
       if (error instanceof NeedsApproval || (error instanceof StatusError && error.code >= 500)) throw error;
       const { reason, message } = failureOf(error, draft);
@@ -285,13 +318,21 @@ export class SourceService {
   #modify(
     name: string,
     verb: string,
-    plan: (current: StoredSource) => { readonly control: Control; readonly definition?: Definition },
+    plan: (current: StoredSource) => {
+      readonly control: Control;
+      readonly definition?: Definition;
+      readonly rebuilds?: boolean;
+    },
   ): Promise<StoredSource> {
     const { client, signingKey } = this.#context;
     const read = () => this.get(name, verb);
     return updateSource(client, read, (current) => {
-      const { control, definition } = plan(current);
-      return { control: encodeValue(control), ...(definition && signedData(signingKey, name, definition)) };
+      const { control, definition, rebuilds } = plan(current);
+      return {
+        control: encodeValue(control),
+        ...(rebuilds && { rebuild: btoa(control.revision) }),
+        ...(definition && signedData(signingKey, name, definition)),
+      };
     });
   }
 

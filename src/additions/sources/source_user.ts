@@ -58,3 +58,11 @@ export async function authorizeSource(context: SourceContext, source: StoredSour
       `the source runs as ${user.name}, who may no longer create sources in the namespace ${namespace}. ${takeOverHint}`,
     );
 }
+
+export function requireRightToBuild(context: SourceContext, user: User, namespace: string): void {
+  if (!context.isAllowed(user, { verb: "create", group: "wherry", resource: "builds", namespace }))
+    throw new SourceError(
+      "Forbidden",
+      `the commit needs an image build, but ${user.name} cannot create resource "builds" in API group "wherry" in the namespace "${namespace}". Ask an administrator for a Role that allows it`,
+    );
+}

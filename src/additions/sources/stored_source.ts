@@ -7,6 +7,7 @@ import { z } from "zod";
 import type { Client } from "../../client/client.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { StoredBuilds } from "./builds/stored_builds.ts";
 import { commitStatusSummary, StatusReports, StatusTarget } from "./commit_status/commit_status.ts";
 import { Credentials, type Source, SourceSpec, type SourceState, SourceStatus, SourceType } from "./source.ts";
 import { sourceOfSecret, sourceSecrets, sourceSecretType } from "./source_secrets.ts";
@@ -18,6 +19,8 @@ const Definition = z.object({
   project: z.string().optional(),
   /** Missing if an older Wherry release wrote the definition. */
   type: SourceType.optional(),
+  /** True if the Compose project is derived from a Dockerfile. */
+  isDockerfileApp: z.boolean().optional(),
   user: z.object({ name: z.string(), groups: z.array(z.string()), uid: z.string().exactOptional() }),
   spec: SourceSpec,
   credentials: Credentials,
@@ -41,6 +44,9 @@ export interface StoredSource extends Control {
   readonly webhook?: StoredWebhook | undefined;
   readonly statusTarget?: StatusTarget | undefined;
   readonly statusReports?: StatusReports | undefined;
+  /** A random ID that `sync --rebuild` replaces. Images that were built under another ID are not reused. */
+  readonly rebuildId: string;
+  readBuilds(): StoredBuilds;
   /** Whether a server of this cluster wrote this definition under this name. */
   isSigned(key: Uint8Array): boolean;
 }
@@ -57,7 +63,7 @@ const signatureOf = (key: Uint8Array, name: string, definition: string) =>
   createHmac("sha256", key).update(`${name}\n${definition}`).digest();
 
 export const encodeValue = (
-  value: Definition | Control | SourceStatus | StoredWebhook | StatusTarget | StatusReports,
+  value: Definition | Control | SourceStatus | StoredBuilds | StoredWebhook | StatusTarget | StatusReports,
 ): string => Buffer.from(JSON.stringify(value)).toString("base64");
 
 function decodeValue<T>(schema: z.ZodType<T>, text = ""): T | undefined {
@@ -89,6 +95,8 @@ export function readStoredSource({ metadata, type, data = {} }: Observed<Secret>
     webhook: decodeValue(StoredWebhook, data.webhook),
     statusTarget: decodeValue(StatusTarget, data.statusTarget),
     statusReports: decodeValue(StatusReports, data.statusReports),
+    rebuildId: data.rebuild ?? "",
+    readBuilds: () => decodeValue(StoredBuilds, data.builds) ?? { images: [] },
     isSigned(key) {
       const [actual, expected] = [
         Buffer.from(data.signature ?? "", "base64"),
@@ -128,6 +136,7 @@ export function publicSource(stored: StoredSource, checkedAt?: string): Source {
     namespace,
     project,
     type: typeOf(stored),
+    isDockerfileApp: definition.isDockerfileApp,
     user: user.name,
     spec,
     credentials: Object.keys(credentials),

@@ -20,6 +20,11 @@ export const sourcesCommands: readonly CommandEntry[] = [
         load: () => import("../commands/source/show.ts"),
       },
       {
+        name: "logs",
+        summary: "Print the log of the running or last build",
+        load: () => import("../commands/source/logs.ts"),
+      },
+      {
         name: "set",
         summary: "Change a source's settings, variables or credentials",
         load: () => import("../commands/source/set.ts"),

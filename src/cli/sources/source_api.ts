@@ -5,17 +5,20 @@
 import { Option } from "@commander-js/extra-typings";
 import { Source, SourceList, sourcesPath } from "../../additions/sources/source.ts";
 import { shortCommit } from "../../additions/sources/source_text.ts";
-import { ConnectionFailed } from "../../client/rest/errors.ts";
 import { sleep } from "../../env/clock.ts";
-import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { durationMs } from "../flags.ts";
+import { BuildLogReader, isFailover } from "./build_log_reader.ts";
 import { overrideLines, printableLines, removedText, rolloutLines } from "./source_details.ts";
 
 export const jsonOption = new Option("-o, --output <format>", "Output format").choices(["json"] as const);
 
-export const timeoutOption = new Option("--timeout <duration>", "How long to wait for the apply; 0 does not wait")
+export const timeoutOption = new Option(
+  "--timeout <duration>",
+  "How long to wait for the build and the apply; 0 does not wait",
+)
   .argParser(durationMs)
   .default(600_000, "10m");
 
@@ -49,6 +52,29 @@ interface SyncOptions {
   readonly mayWait?: boolean;
 }
 
+/** Whether a failed build is tried again within seconds, for example after a failover. */
+const retriesSoon = ({ state, status: { build, error } }: Source) =>
+  state === "Failed" && error?.reason === "BuildFailed" && build?.retryAt !== undefined && build.attempt < 3;
+
+/** Returns a function that prints the new lines of the build log. Builds that had already finished are skipped. */
+function buildLogPrinter(cli: Cli, { name, status }: Source): (source: Source) => Promise<void> {
+  const reader = new BuildLogReader(cli, name);
+  let printedBuild = status.build?.state === "running" ? undefined : status.build?.id;
+  return async ({ status: { build } }) => {
+    if (build === undefined || build.id === printedBuild) return;
+    try {
+      const { text } = await reader.next();
+      if (text !== "") await cli.warn(text);
+      if (build.state !== "running") printedBuild = build.id;
+    } catch (error) {
+      if (isFailover(error)) return;
+      if (!isForbidden(error)) throw error;
+      printedBuild = build.id;
+      await cli.warn(`building ${shortCommit(build.commit)}; you may not read the build log`);
+    }
+  };
+}
+
 /**
  * Waits until the leader has applied the source's current revision and the pods are running. Prints the result, and
  * exits with 1 if the apply failed.
@@ -63,20 +89,25 @@ export async function reportSync(
   const deadlineMs = clock.monotonicMs() + timeout;
   let source = initialSource;
   let lastPrintedStep: string | undefined;
-  while (source.state === "Syncing" && clock.monotonicMs() < deadlineMs) {
+  const printBuildLog = buildLogPrinter(cli, initialSource);
+  while ((source.state === "Syncing" || retriesSoon(source)) && clock.monotonicMs() < deadlineMs) {
     const { applying, revision } = source.status;
     const [rollout] = revision === source.revision ? rolloutLines(source) : [];
+    const isBuilding = source.status.build?.state === "running";
     const step = applying
       ? `applying ${shortCommit(applying)} ${applying.subject}`
-      : rollout && `waiting for ${rollout}`;
+      : isBuilding
+        ? undefined
+        : rollout && `waiting for ${rollout}`;
     if (step !== undefined && step !== lastPrintedStep) await cli.warn(printableLines(step));
     lastPrintedStep = step;
     await sleep(clock, 250);
     source = await requestSource(cli, "GET", [name]).catch((error: unknown) => {
       // Keep polling during a failover, because the next leader continues the apply.
-      if (error instanceof ConnectionFailed || (error instanceof StatusError && error.code >= 500)) return source;
+      if (isFailover(error)) return source;
       throw error;
     });
+    await printBuildLog(source);
   }
   if (output === "json") await printJson(cli, source);
   if (source.state === "Paused")
@@ -103,6 +134,11 @@ export async function reportSync(
     if (error.logLines?.length) await cli.warn(printableLines(["Last log lines:", ...error.logLines].join("\n  ")));
     throw new ExitError(1);
   }
-  if (output === undefined && applied !== undefined)
-    await cli.print(printableLines(`source/${name} is at ${shortCommit(applied.commit)} ${applied.commit.subject}`));
+  if (output !== undefined || applied === undefined) return;
+  await cli.print(printableLines(`source/${name} is at ${shortCommit(applied.commit)} ${applied.commit.subject}`));
+  for (const url of source.status.urls ?? []) await cli.print(printableLines(url));
+  if (source.isDockerfileApp && source.spec.host === undefined)
+    await cli.warn(
+      `note: the app is reachable only in the cluster. To publish it, run: wherry source set ${name} --host DOMAIN`,
+    );
 }

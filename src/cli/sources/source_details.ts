@@ -63,7 +63,7 @@ function providerRows({ webhook, commitStatus }: Source, nowMs: number): [title:
 
 export function sourceDetails(source: Source, nowMs: number): string {
   const { name, namespace, spec, status, pausedBy } = source;
-  const { applied, applying, error } = status;
+  const { applied, applying, build, error } = status;
   const commitText = (commit: Commit | undefined) =>
     commit && `${shortCommit(commit)} ${commit.subject} (${commit.author}, ${ago(commit.time, nowMs)})`;
   const driftLines = status.drift.flatMap(({ object, isMissing, fields, override }) =>
@@ -100,6 +100,9 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Path", spec.path || "."],
     ["Type", source.type],
     ["Compose project", source.project],
+    ["Host", spec.host],
+    ["Port", spec.port?.toString()],
+    ["URL", status.urls?.join("\n")],
     ["Profiles", spec.profiles.join(", ")],
     ["Variables", source.variables.join(", ")],
     ["Credentials", source.credentials.join(", ")],
@@ -112,6 +115,10 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Commit", commitText(applied?.commit) ?? "<none>"],
     ["Applied", applied && ago(applied.at, nowMs)],
     ["Applying", pausedBy === undefined ? commitText(applying) : undefined],
+    [
+      "Last build",
+      build && `${shortCommit(build.commit)}, ${build.state}. For its log, run: wherry source logs ${name}`,
+    ],
     ...outcome,
     ["Rollout", error?.reason === "Degraded" ? undefined : rolloutLines(source).join("\n")],
     ["Drift", [...driftLines, ...revertHint, ...overrideLines(source)].join("\n") || "<none>"],

@@ -1,5 +1,5 @@
 /** The flags that `wherry source add` and `wherry source set` share. */
-import { Command } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
 import { parseEnvFile } from "../../additions/compose/env_file.ts";
 import type { Credentials, SourceChange } from "../../additions/sources/source.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
@@ -15,15 +15,27 @@ import { jsonOption, timeoutOption } from "./source_api.ts";
 export function commandWithSettings() {
   return new Command()
     .option("--ref <name>", "Branch or tag (default: the repository's default branch)")
-    .option("--path <path>", "Compose file, manifest or directory in the repository (default: its root)")
+    .option("--path <path>", "Compose file, Dockerfile, manifest or directory in the repository (default: its root)")
+    .option("--host <domain>", "Serve the app at this domain with TLS; SERVICE=DOMAIN selects a Compose service")
+    .option("--no-host", "Remove the domain")
+    .addOption(
+      new Option("--tls <mode>", "How the domain gets its certificate (default: auto)").choices([
+        "auto",
+        "internal",
+      ] as const),
+    )
+    .option("--port <port>", "Port on which the app listens (default: from EXPOSE)")
+    .option("--no-port", "Use the default port again")
+    .option("--build", "Build a service that has both image and build (the default for a new source)")
+    .option("--no-build", "Run the image of such a service instead")
     .option("--interval <duration>", "How often to check the repository (default: 1m)", durationMs)
     .option("--prune", "Delete objects that the source created when they are removed from Git, except volumes")
     .option("--no-prune", "Keep objects that are removed from Git (the default)")
     .option("--auto-rollback", "Roll back a commit whose pods fail (the default for a new source)")
     .option("--no-auto-rollback", "Leave a commit whose pods fail in place")
     .option("--profile <name>", "Enable a Compose profile; can be repeated", collect)
-    .option("--env-file <file>", "Read Compose variables from a local file; can be repeated", collect)
-    .option("-e, --env <name=value>", "Set a Compose variable, or remove it with NAME-; can be repeated", collect)
+    .option("--env-file <file>", "Read variables from a local file; can be repeated", collect)
+    .option("-e, --env <name=value>", "Set a variable, or remove it with NAME-; can be repeated", collect)
     .option("--username <name>", "User name for the token (default: git)")
     .option("--token-file <file>", "File with an access token or password, for https")
     .option("--ca-file <file>", "File with the certificate of the Git server's private CA")
@@ -44,6 +56,9 @@ type SettingFlags = ReturnType<ReturnType<typeof commandWithSettings>["opts"]>;
 export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceChange> {
   if (flags.path === "")
     throw new UsageError('--path is empty: specify a file or directory. For the root of the repository, use "."');
+  if (flags.host === "") throw new UsageError("--host is empty: specify a domain, or remove it with --no-host");
+  if (typeof flags.port === "string" && !/^\d{1,5}$/.test(flags.port))
+    throw new UsageError(`--port must be a number from 1 to 65535, but it is "${flags.port}"`);
   const read = async (file: string) =>
     new TextDecoder().decode(await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file)));
   const flagVariables: Record<string, string | null> = {};
@@ -67,6 +82,10 @@ export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceC
     ref: flags.ref,
     path: flags.path,
     intervalSeconds: flags.interval === undefined ? undefined : flags.interval / 1000,
+    host: flags.host === false ? null : flags.host,
+    tls: flags.tls,
+    port: flags.port === undefined ? undefined : flags.port === false ? null : Number(flags.port),
+    buildsNamedImages: flags.build,
     prune: flags.prune,
     autoRollback: flags.autoRollback,
     allow: flags.allow,

@@ -47,6 +47,15 @@ export const readSourceChecks = {
   result: z.record(z.string(), z.string()),
 } as const;
 
+/** Returns a Git source's build log after a position. Fails with 404 on a server that does not poll. */
+export const readSourceBuildLog = {
+  name: "source-build-log",
+  allowed: "servers",
+  isAlwaysAvailable: true,
+  request: z.object({ uid: z.string(), build: z.string(), offset: z.number() }),
+  result: z.object({ build: z.string(), text: z.string(), offset: z.number(), isRunning: z.boolean() }),
+} as const;
+
 export const adoptEncryptionKeys = {
   name: "encryption-keys",
   allowed: "servers",

@@ -21,7 +21,7 @@ import { runWhileLeader } from "../leadership.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
-import { readSourceChecks } from "../rpc/server_operations.ts";
+import { readSourceBuildLog, readSourceChecks } from "../rpc/server_operations.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { ReceiveWebhook } from "./webhook_handler.ts";
 
@@ -71,6 +71,10 @@ export function openSources(
     if (poller === undefined) throw new StatusError(404, "NotFound", "this server does not poll Git sources");
     return poller.checks();
   });
+  rpc.handlers.handle(readSourceBuildLog, async ({ uid, ...position }) => {
+    if (poller === undefined) throw new StatusError(404, "NotFound", "this server does not poll Git sources");
+    return poller.buildLog(uid, position);
+  });
 
   const poll = async (clientAs: ClientAs, term: number, signal: AbortSignal) => {
     const client = new Client(inProcessTransport(api.core, identity, "wherry", term));
@@ -104,7 +108,7 @@ export function openSources(
 
   const handle: CallerRoute["handle"] = async (request, caller) => {
     const { serveSources } = await import("./source_routes.ts");
-    const options = { ...env, api, rpc, ownChecks: () => poller?.checks() };
+    const options = { ...env, api, rpc, ownPoller: () => poller };
     return serveSources({ ...options, context: { ...(await context()), clientAs: () => caller.api } }, request, caller);
   };
   const handleProviderSettings: CallerRoute["handle"] = async (request, caller) => {
@@ -123,6 +127,7 @@ export function openSources(
     "/wherry/v1/sources/:name",
     "/wherry/v1/sources/:name/:action",
     "/wherry/v1/source-checks",
+    "/wherry/v1/source-inspection",
   ];
   return {
     routes: [

@@ -4,7 +4,10 @@ import { type SourceRouteOptions, serveSources } from "./source_routes.ts";
 
 test("the source-checks route accepts only GET", async () => {
   const authorizer = { decide: () => ({ allowed: true }) };
-  const options = { api: { core: { authorizer } }, ownChecks: () => ({}) } as unknown as SourceRouteOptions;
+  const options = {
+    api: { core: { authorizer } },
+    ownPoller: () => ({ checks: () => ({}) }),
+  } as unknown as SourceRouteOptions;
   const caller = { identity: { name: "admin", groups: [] } } as unknown as Caller;
   const statusOf = (method: string) =>
     serveSources(options, new Request("https://n1/wherry/v1/source-checks", { method }), caller).then(

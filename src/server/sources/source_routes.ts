@@ -5,9 +5,11 @@
 
 import type { z } from "zod";
 import { hazardText } from "../../additions/deploy/plan/hazard.ts";
+import { logPage } from "../../additions/sources/builds/build_log.ts";
 import { NeedsApproval } from "../../additions/sources/commit_check.ts";
 import type { SourceContext } from "../../additions/sources/context.ts";
-import { Approval, NewSource, SourceChange } from "../../additions/sources/source.ts";
+import type { Poller } from "../../additions/sources/poller.ts";
+import { Approval, NewSource, SourceChange, sourceInspectionPath } from "../../additions/sources/source.ts";
 import { SourceError } from "../../additions/sources/source_error.ts";
 import { SourceService } from "../../additions/sources/source_service.ts";
 import { publicSource, type StoredSource } from "../../additions/sources/stored_source.ts";
@@ -15,12 +17,12 @@ import { authorize } from "../../api/authorization.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound } from "../../api/http/respond.ts";
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
 import type { Env } from "../../env/env.ts";
-import { StatusError } from "../../kinds/meta/status_error.ts";
+import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { abortedWith } from "../../lib/abort.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
-import { readSourceChecks } from "../rpc/server_operations.ts";
+import { readSourceBuildLog, readSourceChecks } from "../rpc/server_operations.ts";
 
 type PollTimes = z.infer<typeof readSourceChecks.result>;
 
@@ -28,8 +30,8 @@ export interface SourceRouteOptions extends Pick<Env, "clock"> {
   readonly context: SourceContext;
   readonly api: Pick<ApiServer, "core">;
   readonly rpc: Pick<Rpc, "callServers">;
-  /** Returns when each source was last polled, or undefined if this server does not poll. */
-  ownChecks(): PollTimes | undefined;
+  /** Returns undefined if this server does not poll. */
+  ownPoller(): Pick<Poller, "checks" | "buildLog"> | undefined;
 }
 
 /** The route from which servers of earlier releases read the poll times. */
@@ -46,16 +48,23 @@ const checkTimeoutMs = 55_000;
 
 export async function serveSources(options: SourceRouteOptions, request: Request, caller: Caller): Promise<Response> {
   const { identity } = caller;
-  const { pathname } = new URL(request.url);
+  const { pathname, searchParams } = new URL(request.url);
   if (pathname.startsWith(pollTimesPath)) {
     authorize(options.api.core.authorizer, { identity, verb: "list", group: "wherry", resource: "sources" });
     if (request.method !== "GET") throw methodNotAllowed();
-    const pollTimes = options.ownChecks();
+    const pollTimes = options.ownPoller()?.checks();
     return pollTimes === undefined ? pathNotFound() : jsonResponse(200, pollTimes);
   }
   const service = new SourceService(options.context, { ...identity, groups: [...identity.groups] });
   const [name = "", action = ""] = pathname.split("/").slice(4);
   try {
+    if (pathname.startsWith(sourceInspectionPath)) {
+      if (request.method !== "POST") throw methodNotAllowed();
+      const body = await readJson(request, NewSource, bodyOptions);
+      return jsonResponse(200, await withTimeout(options.clock, request, (signal) => service.inspect(body, signal)));
+    }
+    if (request.method === "GET" && action === "build-log")
+      return jsonResponse(200, await buildLogPage(options, await service.getForBuildLog(name), searchParams));
     if (name === "" && request.method === "GET") {
       const sources = await service.list();
       const pollTimes = sources.length === 0 ? {} : await lastPollTimes(options);
@@ -79,35 +88,22 @@ async function handleSourceRequest(
   name: string,
   action: string,
 ): Promise<StoredSource> {
-  const withTimeout = async (work: (signal: AbortSignal) => Promise<StoredSource>) => {
-    const stop = abortedWith(request.signal);
-    const timer = clock.schedule(checkTimeoutMs, () => stop.abort());
-    try {
-      return await work(stop.signal);
-    } catch (error) {
-      if (!stop.signal.aborted) throw error;
-      const message = `the repository could not be checked within ${checkTimeoutMs / 1000} s. Check the network, and try again`;
-      throw new SourceError("Unreachable", message);
-    } finally {
-      timer.cancel();
-      stop.abort();
-    }
-  };
   const { method } = request;
   if (name === "" && method === "POST") {
     const body = await readJson(request, NewSource, bodyOptions);
-    return withTimeout((signal) => service.add(body, signal));
+    return withTimeout(clock, request, (signal) => service.add(body, signal));
   }
   if (name !== "" && action === "") {
     if (method === "GET") return service.get(name);
     if (method === "DELETE") return service.remove(name);
     if (method === "PATCH") {
       const body = await readJson(request, SourceChange, bodyOptions);
-      return withTimeout((signal) => service.change(name, body, signal));
+      return withTimeout(clock, request, (signal) => service.change(name, body, signal));
     }
   }
   if (method === "POST" && (action === "sync" || action === "pause" || action === "resume"))
     return service[action](name);
+  if (method === "POST" && action === "rebuild") return service.sync(name, true);
   if (method === "POST" && action === "approve")
     return service.approve(name, await readJson(request, Approval, bodyOptions));
   throw methodNotAllowed();
@@ -117,9 +113,41 @@ async function handleSourceRequest(
  * Returns when each source was last polled. A follower requests the times from the leader. If no server responds, the
  * result is empty, and clients show when the status last changed instead.
  */
-async function lastPollTimes({ ownChecks, rpc }: SourceRouteOptions): Promise<PollTimes> {
-  const localPollTimes = ownChecks();
+async function lastPollTimes({ ownPoller, rpc }: SourceRouteOptions): Promise<PollTimes> {
+  const localPollTimes = ownPoller()?.checks();
   if (localPollTimes !== undefined) return localPollTimes;
   for await (const outcome of rpc.callServers(readSourceChecks, {}, 1000)) if (outcome.ok) return outcome.result;
   return {};
+}
+
+async function withTimeout<T>(
+  clock: Env["clock"],
+  request: Request,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const stop = abortedWith(request.signal);
+  const timer = clock.schedule(checkTimeoutMs, () => stop.abort());
+  try {
+    return await work(stop.signal);
+  } catch (error) {
+    if (!stop.signal.aborted) throw error;
+    const message = `the repository could not be checked within ${checkTimeoutMs / 1000} s. Check the network, and try again`;
+    throw new SourceError("Unreachable", message);
+  } finally {
+    timer.cancel();
+    stop.abort();
+  }
+}
+
+/** The log of a running build is only in the leader's memory. A finished one is stored with the source. */
+async function buildLogPage({ ownPoller, rpc }: SourceRouteOptions, source: StoredSource, query: URLSearchParams) {
+  const offset = query.get("offset") || "0";
+  if (!/^\d{1,15}$/.test(offset)) throw badRequest(`the offset must be a whole number, but it is "${offset}"`);
+  const position = { build: query.get("build") ?? "", offset: Number(offset) };
+  if (source.status.build?.state !== "running") return logPage(source.readBuilds().log, position);
+  const poller = ownPoller();
+  if (poller !== undefined) return poller.buildLog(source.uid, position);
+  for await (const outcome of rpc.callServers(readSourceBuildLog, { uid: source.uid, ...position }, 3000))
+    if (outcome.ok) return outcome.result;
+  throw new StatusError(503, "ServiceUnavailable", "the leader has the build log, but does not respond. Try again");
 }

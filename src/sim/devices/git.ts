@@ -1,5 +1,6 @@
 /** A Git server in memory. Each repository has one branch. */
 import { createHash } from "node:crypto";
+import { commitInMemory } from "../../additions/sources/git/commit_in_memory.ts";
 import type { Commit, FetchedCommit, Git, Remote, RemoteRef } from "../../additions/sources/git/git.ts";
 import { SourceError } from "../../additions/sources/source_error.ts";
 import { type Clock, rfc3339, sleep } from "../../env/clock.ts";
@@ -26,20 +27,17 @@ export class SimGit implements Git {
     this.#heads.set(url, { commit, files });
   }
 
+  remove(url: string): void {
+    this.#heads.delete(url);
+  }
+
   async resolve(remote: Remote): Promise<RemoteRef> {
     return { name: "refs/heads/main", commitId: (await this.#head(remote)).commit.id };
   }
 
   async fetch<T>(remote: Remote, _ref: RemoteRef, _signal: AbortSignal, use: (fetched: FetchedCommit) => Promise<T>) {
     const { commit, files } = await this.#head(remote);
-    const bytesOf = (path: string) => Buffer.from(files[path] ?? "");
-    // A blob's ID is its path.
-    const entryOf = (id: string) => ({ type: "file", id, size: bytesOf(id).length, isExecutable: false }) as const;
-    return use({
-      commit,
-      entries: new Map(Object.keys(files).map((path) => [path, entryOf(path)])),
-      readBlobs: async (blobs) => new Map(blobs.map(({ id }) => [id, bytesOf(id)])),
-    });
+    return use(commitInMemory(commit, files));
   }
 
   async #head({ url }: Remote) {

@@ -57,6 +57,14 @@ export async function recordLeftover(client: Client, build: RecordedBuild): Prom
   );
 }
 
+/** Whether an image that was built earlier has since been removed from the nodes. */
+export async function isRemovedImage(client: Client, { namespace, name, image }: RecordedBuild): Promise<boolean> {
+  const tags = (await findConfigMap(client, recordOf(namespace)))?.data?.[name]?.match(/\S+/g) ?? [];
+  return !tags.some((tag) => builtImageName(namespace, name, tag) === image);
+}
+
+const recordOf = (namespace: string) => ({ namespace: "kube-system", name: `wherry-built-images-${namespace}` });
+
 const findConfigMap = (client: Client, metadata: { readonly namespace: string; readonly name: string }) =>
   client.get(configMapKind, metadata).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
@@ -71,7 +79,7 @@ async function updateRecord(
   { namespace, name }: RecordedBuild,
   change: (images: readonly string[]) => string[],
 ): Promise<string[]> {
-  const metadata = { namespace: "kube-system", name: `wherry-built-images-${namespace}` };
+  const metadata = recordOf(namespace);
   for (let attempt = 1; ; attempt++) {
     const record = await findConfigMap(client, metadata);
     const tags = record?.data?.[name]?.match(/\S+/g) ?? [];

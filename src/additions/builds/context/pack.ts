@@ -68,7 +68,7 @@ function largestPart(entries: readonly LocalEntry[]): string {
  * Yields the entries that .dockerignore does not exclude. An excluded directory is still yielded if something below it
  * is included.
  */
-async function* includedEntries({ ignoreFile, walk }: ContextFiles): AsyncGenerator<LocalEntry> {
+export async function* includedEntries({ ignoreFile, walk }: ContextFiles): AsyncGenerator<LocalEntry> {
   const rules = new IgnoreRules(ignoreFile);
   const excludedDirectories = new Map<string, LocalEntry>();
   for await (const entry of walk((path) => path === "" || !rules.excludes(path) || rules.mayIncludeBelow(path))) {

@@ -41,6 +41,7 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
     ...result,
     variables: variablesIn([...texts.values(), ...included], files.texts.get(envFile) ?? ""),
     missingFiles: [...missingTexts, ...files.missingMounts],
+    requestedPaths: files.requestedPaths,
     // A build may read any file.
     unusedFiles: result.builds?.length
       ? []

@@ -98,6 +98,8 @@ export interface ReadResult {
   readonly variables: readonly Variable[];
   /** Paths that the project refers to and that are not in the tree. */
   readonly missingFiles: readonly string[];
+  /** The files and directories that a Compose project reads or mounts, whether or not they exist. */
+  readonly requestedPaths?: readonly string[] | undefined;
   /** The files of the tree that were not read. */
   readonly unusedFiles?: readonly string[] | undefined;
 }

@@ -70,6 +70,10 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
     return { kind: file === undefined ? "directory" : "file", files: isLarge ? "large" : files };
   }
 
+  get requestedPaths(): string[] {
+    return [...this.texts.keys(), ...this.missingTexts, ...this.#mounted];
+  }
+
   isUsed(path: string): boolean {
     return this.texts.has(path) || [...this.#mounted].some((name) => name === "" || `${path}/`.startsWith(`${name}/`));
   }

@@ -1,25 +1,28 @@
 import { expect, test } from "bun:test";
-import { commitFiles } from "./commit_files.ts";
-import type { TreeEntry } from "./git.ts";
+import { failedRead, type Reader } from "../../deploy/read/input.ts";
+import { readInput } from "../../deploy/read/read.ts";
+import { CommitFiles } from "./commit_files.ts";
+import { commitInMemory } from "./commit_in_memory.ts";
+import { CommitTree } from "./commit_tree.ts";
 import { parseTree } from "./git_output.ts";
 
-/**
- * Reads a fake commit. In `tree`, a value that starts with "->" is a symlink, the value "submodule" is a submodule, and
- * any other value is a file's content.
- */
-async function read(tree: Record<string, string>, path = "", limits = { bytes: 1000, files: 100 }) {
-  const entries = Object.entries(tree).map(([name, text]): [string, TreeEntry] => {
-    const type = text.startsWith("->") ? "symlink" : text === "submodule" ? "submodule" : "file";
-    return [name, { type, id: text.replace(/^->/, ""), size: text.length, isExecutable: false }];
-  });
-  const fetched = {
-    commit: { id: "", subject: "", author: "", time: "" },
-    entries: new Map(entries),
-    readBlobs: async (blobs: readonly TreeEntry[]) => new Map(blobs.map(({ id }) => [id, Buffer.from(id)])),
+const acceptAll: Reader = async () => ({ ...failedRead(""), problem: undefined });
+
+/** Returns the reader's result, and the files that it was given. */
+async function read(tree: Record<string, string>, path = "", reader = acceptAll) {
+  const fetched = commitInMemory({ id: "", subject: "", author: "", time: "" }, tree);
+  const commitFiles = new CommitFiles(fetched, await CommitTree.read(fetched), path, { bytes: 1000, files: 100 });
+  let files: Record<string, string> = {};
+  const recordingReader: Reader = (input) => {
+    files = Object.fromEntries([...input.files].map(([name, { bytes }]) => [name, `${bytes}`]));
+    return reader(input);
   };
-  const result = await commitFiles(fetched, path, limits);
-  return { ...result, files: Object.fromEntries([...result.files].map(([name, { bytes }]) => [name, `${bytes}`])) };
+  const result = await commitFiles.read(recordingReader, { defaultProject: "shop" });
+  return { result, files, notes: [...commitFiles.notes] };
 }
+
+const composeFile = (web: object) => JSON.stringify({ services: { web } });
+const large = "x".repeat(2000);
 
 test("symlinks to files and directories within the commit are followed", async () => {
   const { files } = await read({
@@ -49,15 +52,37 @@ test("skips submodules and unusable symlinks with a note", async () => {
   expect(notes).toContain("app/theme is a submodule, so it is left out");
 });
 
-test("reads only the requested directory if the repository is too large", async () => {
-  const tree = { "video.mp4": "x".repeat(2000), "deploy/compose.yaml": "C", "deploy/conf/a": "A" };
-  expect(await read(tree, "deploy/compose.yaml")).toMatchObject({
-    files: { "compose.yaml": "C", "conf/a": "A" },
-    path: "compose.yaml",
-  });
-  expect((await read(tree, "deploy")).path).toBe("");
-  await expect(read(tree)).rejects.toThrow("Move the files to deploy into a smaller directory");
-  await expect(read(tree, "missing")).rejects.toThrow("the commit has no file or directory missing");
+test("a project converts to the same objects, whatever the size of its repository and its directory", async () => {
+  const web = {
+    image: "web",
+    env_file: [{ path: "conf/vars", required: false }],
+    volumes: ["./site:/site:ro", "./data:/data"],
+  };
+  const project = { "compose.yaml": composeFile(web), "conf/vars": "A=1", "site/a.json": "{}", "site/b": "B" };
+  const nested = Object.fromEntries(Object.entries(project).map(([path, text]) => [`app/${path}`, text]));
+  const convert = async (tree: Record<string, string>, path: string) => {
+    const { problem, objects, services } = (await read(tree, path, readInput)).result;
+    return { problem, objects: objects.map(({ object }) => object), services };
+  };
+  const expected = await convert(project, "");
+  expect(expected.problem).toBeUndefined();
+  for (const largeFile of ["video", "app/video", "app/lock.json"])
+    for (const path of ["app", "app/compose.yaml"])
+      expect(await convert({ ...nested, [largeFile]: large }, path)).toEqual(expected);
+});
+
+test("manifests and mounted directories are never read in part", async () => {
+  const manifests = { "a.yaml": "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}", "more/b.yaml": large };
+  await expect(read(manifests, "", readInput)).rejects.toThrow("the repository has more than");
+  const project = { "compose.yaml": composeFile({ image: "web", volumes: ["./site:/site"] }), "site/video": large };
+  await expect(read(project, "", readInput)).rejects.toThrow("site has more than");
+  await expect(read(project, "missing")).rejects.toThrow("the commit has no file or directory missing");
+});
+
+test("a symlink to outside the commit may be built into an image, but not mounted", async () => {
+  const tree = (volumes: string[]) => ({ "compose.yaml": composeFile({ build: ".", volumes }), storage: "->/data" });
+  expect((await read(tree([]), "", readInput)).result.builds).toHaveLength(1);
+  await expect(read(tree(["./storage:/s"]), "", readInput)).rejects.toThrow("storage is a symlink to outside");
 });
 
 test("counts files reached through directory symlinks against the limits", async () => {

@@ -44,6 +44,10 @@ export interface FetchedCommit {
   readonly entries: ReadonlyMap<string, TreeEntry>;
   /** Reads the contents of the blobs, keyed by blob ID. */
   readBlobs(blobs: readonly TreeEntry[]): Promise<ReadonlyMap<string, Uint8Array>>;
+  /** Reads one blob in chunks, without holding all of it in memory. */
+  streamBlob(blob: TreeEntry): AsyncIterable<Uint8Array>;
+  /** Stops counting this commit towards the limit of concurrent fetches. Call it before a long wait, such as a build. */
+  releaseSlot?(): void;
 }
 
 /** A Git client. Each method has a timeout, and throws SourceError on failure. */

@@ -5,22 +5,29 @@ export function limitedGit(git: Git): Git {
   const [lookups, fetches] = [semaphore(8), semaphore(2)];
   return {
     resolve: (...args) => lookups(() => git.resolve(...args)),
-    fetch: (...args) => fetches(() => git.fetch(...args)),
+    fetch: (remote, ref, signal, use) =>
+      fetches((releaseSlot) => git.fetch(remote, ref, signal, (fetched) => use({ ...fetched, releaseSlot }))),
   };
 }
 
 function semaphore(permits: number) {
   let free = permits;
   const waiting: (() => void)[] = [];
-  return async <T>(work: () => Promise<T>): Promise<T> => {
+  return async <T>(work: (release: () => void) => Promise<T>): Promise<T> => {
     if (free > 0) free--;
     else await new Promise<void>((resolve) => waiting.push(resolve));
-    try {
-      return await work();
-    } finally {
+    let isHeld = true;
+    const release = () => {
+      if (!isHeld) return;
+      isHeld = false;
       const next = waiting.shift();
       if (next === undefined) free++;
       else next();
+    };
+    try {
+      return await work(release);
+    } finally {
+      release();
     }
   };
 }

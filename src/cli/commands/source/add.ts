@@ -7,7 +7,7 @@ import { commandWithSettings, settingsOf } from "../../sources/source_flags.ts";
 
 export function define(cli: Cli) {
   return commandWithSettings()
-    .description("Deploy the Compose file or the manifests in a Git repository, and every later push")
+    .description("Build and deploy the Compose file, Dockerfile or manifests in a Git repository, and every later push")
     .argument("<url>", "Clone URL: https://HOST/PATH, USER@HOST:PATH, or an ssh://, git:// or http:// URL")
     .option("--name <name>", "Name of the source (default: the name of the repository)")
     .addOption(
@@ -17,7 +17,7 @@ export function define(cli: Cli) {
     )
     .addHelpText(
       "after",
-      "\nThe source runs with your rights. If the repository cannot be read or its files are rejected, nothing is changed.\nWithout -n, a Compose project gets its own namespace.\n\nExamples:\n  wherry source add https://git.example.com/team/shop.git\n  wherry source add https://git.example.com/team/shop.git --token-file token --env-file production.env\n  wherry source add git@git.example.com:team/ops.git --path manifests --ssh-key-file key --known-hosts-file hosts",
+      "\nThe source runs with your rights. If the repository cannot be read or its files are rejected, nothing is changed.\nWithout -n, a Compose project gets its own namespace.\n\nExamples:\n  wherry source add https://git.example.com/team/shop.git --host shop.example.com\n  wherry source add https://git.example.com/team/shop.git --token-file token --env-file production.env\n  wherry source add git@git.example.com:team/ops.git --path manifests --ssh-key-file key --known-hosts-file hosts",
     )
     .action(async (url, flags) => {
       rejectEmptyNamespace(cli.flags);

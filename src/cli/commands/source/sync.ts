@@ -6,8 +6,11 @@ export function define(cli: Cli) {
   return new Command()
     .description("Apply a source's newest commit now, and revert changes that were made in the cluster")
     .argument("<name>", "Name of the source")
+    .option("--rebuild", "Build the images again, even if their files have not changed")
     .addOption(timeoutOption)
     .addOption(jsonOption)
     .addHelpText("after", "\nExamples:\n  wherry source sync shop")
-    .action(async (name, flags) => reportSync(cli, await requestSource(cli, "POST", [name, "sync"]), flags));
+    .action(async (name, flags) =>
+      reportSync(cli, await requestSource(cli, "POST", [name, flags.rebuild ? "rebuild" : "sync"]), flags),
+    );
 }

@@ -31,7 +31,7 @@ export class SimCluster implements DeployCluster {
   readonly node: SimulatedNode;
   readonly #sim: Simulation;
   readonly #laptop = new SimPodFiles();
-  readonly #git: SimGit;
+  readonly git: SimGit;
   readonly #volumes: SimDockerVolumes;
   /** The paths that were last written to each checkout. */
   readonly #writtenPaths = new Map<string, string[]>();
@@ -44,9 +44,9 @@ export class SimCluster implements DeployCluster {
     this.#volumes = new SimDockerVolumes(node.engine, node.files, (image) =>
       isStore(image) ? imageVolumePath : undefined,
     );
-    this.#git = new SimGit(sim.clock);
+    this.git = new SimGit(sim.clock);
     node.dockerVolumes = this.#volumes;
-    node.git = this.#git;
+    node.git = this.git;
     this.node = node;
   }
 
@@ -89,7 +89,7 @@ export class SimCluster implements DeployCluster {
 
   async push(repository: string, files: Files): Promise<string> {
     const url = `https://git.example.com/${repository}.git`;
-    this.#git.push(url, files);
+    this.git.push(url, files);
     return url;
   }
 

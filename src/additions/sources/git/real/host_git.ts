@@ -1,7 +1,7 @@
 /** Runs the host's git as an unprivileged user, with limits on time, memory and file size. */
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
-import { chmod, chown, lstat, mkdir, mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
+import { chmod, chown, lstat, mkdir, mkdtemp, open, readdir, rm, utimes, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { proxyFor } from "../../../../env/real/http/proxy_from_env.ts";
@@ -33,6 +33,8 @@ export interface HostGitOptions {
 const resolveTimeoutMs = 20_000;
 const fetchTimeoutMs = 120_000;
 const maxMemoryBytes = 512 * 1024 * 1024;
+const chunkBytes = 256 * 1024;
+const abandonedAfterMs = 3_600_000;
 const maxListingBytes = 16 * 1024 * 1024;
 /**
  * The UID of the user "nobody", which git runs as. ssh requires a user that is in /etc/passwd, and every distribution
@@ -68,6 +70,7 @@ export function hostGit(options: HostGitOptions): Git {
           const listing = await gitInRepository(["ls-tree", "-r", "-l", "-z", "refs/fetched"], {
             outputLimitError: tooManyFilesError,
           });
+          let blobCount = 0;
           return use({
             commit,
             entries: parseTree(String(listing)),
@@ -76,13 +79,39 @@ export function hostGit(options: HostGitOptions): Git {
               const maxBytes = blobs.reduce((sum, { size }) => sum + size + 128, 0);
               return parseBlobs(await gitInRepository(["cat-file", "--batch"], { input, maxBytes }));
             },
+            streamBlob: ({ id }) =>
+              throughFile(join(directory, "..", `blob-${blobCount++}`), (outputFd) =>
+                gitInRepository(["cat-file", "blob", id], { outputFd }),
+              ),
           });
         },
       ),
   });
 }
 
+/**
+ * Yields what `write` has written to a temporary file. With a pipe, a slow consumer would make git exceed its time
+ * limit.
+ */
+async function* throughFile(path: string, write: (fd: number) => Promise<unknown>): AsyncGenerator<Uint8Array> {
+  const file = await open(path, "wx+", 0o600);
+  try {
+    await rm(path);
+    await write(file.fd);
+    for (let position = 0; ; ) {
+      const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(chunkBytes), 0, chunkBytes, position);
+      if (bytesRead === 0) return;
+      position += bytesRead;
+      yield buffer.subarray(0, bytesRead);
+    }
+  } finally {
+    await file.close();
+  }
+}
+
 interface RunOptions {
+  /** A file that receives git's standard output. */
+  readonly outputFd?: number;
   readonly input?: string;
   readonly maxBytes?: number;
   readonly outputLimitError?: () => SourceError;
@@ -116,6 +145,10 @@ async function withSandbox<T>(
     if (isRoot) await chmod(directory, 0o711);
     return directory;
   };
+  // A build can use a download for hours, and `removeAbandoned` must not take it for a leftover.
+  const touchTimer = setInterval(() => {
+    for (const directory of temporaryDirectories) void utimes(directory, new Date(), new Date()).catch(() => undefined);
+  }, abandonedAfterMs / 6);
   try {
     // Put the home directory on tmpfs, so that polling causes no disk writes and credentials are never stored on disk.
     const home = await temporaryDirectory("/dev/shm");
@@ -143,6 +176,7 @@ async function withSandbox<T>(
       },
     });
   } finally {
+    clearInterval(touchTimer);
     for (const directory of temporaryDirectories) await rm(directory, { recursive: true, force: true, maxRetries: 3 });
   }
 }
@@ -171,14 +205,14 @@ async function checkedConnection({ url: text, credentials }: Remote, options: Ho
 }
 
 /**
- * Removes temporary directories left behind by a killed server. Only directories older than an hour are removed,
- * because no fetch takes that long.
+ * Removes temporary directories left behind by a killed server. A running server keeps updating the modification time
+ * of the directories that it uses.
  */
 async function removeAbandoned(parent: string): Promise<void> {
   for (const name of await readdir(parent).catch(() => [])) {
     if (!name.startsWith(directoryPrefix) || name.length !== directoryPrefix.length + 6) continue;
     const stats = await lstat(join(parent, name)).catch(() => undefined);
-    if (stats?.isDirectory() && stats.uid === process.getuid?.() && Date.now() - stats.mtimeMs > 3_600_000)
+    if (stats?.isDirectory() && stats.uid === process.getuid?.() && Date.now() - stats.mtimeMs > abandonedAfterMs)
       await rm(join(parent, name), { recursive: true, force: true }).catch(() => undefined);
   }
 }
@@ -202,7 +236,12 @@ function run(args: readonly string[], options: ProcessOptions): Promise<Buffer> 
   return new Promise((resolve, reject) => {
     // Start a new session, so that git has no terminal to prompt on, and so that ssh and git's helpers can be killed as
     // one process group.
-    const child = spawn("prlimit", args, { env, cwd, detached: true, stdio: "pipe" });
+    const child = spawn("prlimit", args, {
+      env,
+      cwd,
+      detached: true,
+      stdio: ["pipe", options.outputFd ?? "pipe", "pipe"],
+    });
     const chunks: Buffer[] = [];
     let size = 0;
     let stderr = "";
@@ -230,17 +269,17 @@ function run(args: readonly string[], options: ProcessOptions): Promise<Buffer> 
       if (error === undefined) resolve(Buffer.concat(chunks));
       else reject(error);
     };
-    child.stdout.on("data", (chunk: Buffer) => {
+    child.stdout?.on("data", (chunk: Buffer) => {
       size += chunk.length;
       if (size > maxBytes) kill(outputLimitError());
       else chunks.push(chunk);
     });
-    child.stderr.on("data", (chunk: Buffer) => {
+    child.stderr?.on("data", (chunk: Buffer) => {
       stderr = (stderr + chunk.toString()).slice(-8192);
     });
     child.on("error", (cause) => finish(new Error("cannot start git", { cause })));
     child.on("close", (code) => finish(failure ?? (code === 0 ? undefined : gitFailure(stderr, url))));
-    child.stdin.on("error", () => child.stdin.destroy());
-    child.stdin.end(input);
+    child.stdin?.on("error", () => child.stdin?.destroy());
+    child.stdin?.end(input);
   });
 }

@@ -1,0 +1,46 @@
+/** The end of a build's log, which clients read from an offset. This module does no I/O. */
+import { z } from "zod";
+import type { BuildLogPage } from "../source.ts";
+
+export const BuildLog = z.object({
+  build: z.string(),
+  /** The number of characters that were dropped before `text`. */
+  start: z.number(),
+  text: z.string(),
+  isRunning: z.boolean(),
+});
+export type BuildLog = z.infer<typeof BuildLog>;
+
+export interface LogPosition {
+  readonly build: string;
+  readonly offset: number;
+}
+
+const maxRunningLength = 500_000;
+/** A finished log is stored in the source's Secret, which is rewritten with each change of the status. */
+const maxFinishedLength = 60_000;
+
+function lastLines(log: BuildLog, maxLength: number): BuildLog {
+  const excess = log.text.length - maxLength;
+  if (excess <= 0) return log;
+  const dropped = log.text.indexOf("\n", excess - 1) + 1 || excess;
+  return { ...log, start: log.start + dropped, text: log.text.slice(dropped) };
+}
+
+export function appendToLog(log: BuildLog, lines: string): BuildLog {
+  const longer = { ...log, text: log.text + lines };
+  // Drop half at once, so that the text is not copied for each line.
+  return longer.text.length > maxRunningLength ? lastLines(longer, maxRunningLength / 2) : longer;
+}
+
+export const finishLog = (log: BuildLog, lines: string): BuildLog =>
+  lastLines({ ...log, text: log.text + lines, isRunning: false }, maxFinishedLength);
+
+/** Returns the text after `position`, or all text if the position is in another build's log. */
+export function logPage(log: BuildLog | undefined, position?: LogPosition): BuildLogPage {
+  if (log === undefined) return { build: "", text: "", offset: 0, isRunning: false };
+  const { build, start, text, isRunning } = log;
+  const offset = position?.build === build ? position.offset : 0;
+  const rest = offset < start ? `[${start - offset} characters are omitted]\n${text}` : text.slice(offset - start);
+  return { build, text: rest, offset: start + text.length, isRunning };
+}

@@ -1,0 +1,68 @@
+/** Provides the images of a commit's services. An image is built only if its inputs have not been built before. */
+import { createHash } from "node:crypto";
+import { canonicalJson } from "../../../lib/json/fields.ts";
+import { isRemovedImage } from "../../builds/cluster/retention.ts";
+import { includedEntries } from "../../builds/context/pack.ts";
+import type { BuildEvent } from "../../builds/protocol.ts";
+import { buildServices } from "../../deploy/builds/build_services.ts";
+import type { PreparedService } from "../../deploy/builds/order.ts";
+import type { Bundle } from "../../deploy/bundle.ts";
+import type { SourceContext } from "../context.ts";
+import type { Attempt, OpenCommit } from "../load_commit.ts";
+import { type CommitEntry, ContextFiles } from "./context_files.ts";
+import { findImage, type Images, type StoredBuilds, withImage } from "./stored_builds.ts";
+
+export interface ImageRequest {
+  readonly open: OpenCommit;
+  /** The commit's objects, with placeholder images. */
+  readonly bundle: Bundle;
+  readonly rebuildId: string;
+  /** Each new image is added to `builds` at once, so that it is not built again if a later build fails. */
+  readonly cache: { builds: StoredBuilds };
+  /** Called before each build. If it throws, the build does not start. */
+  beforeBuild(service: string): Promise<void>;
+  log(lines: string): void;
+}
+
+export async function commitImages(context: SourceContext, attempt: Attempt, request: ImageRequest): Promise<Images> {
+  const { client, clock, signingKey } = context;
+  const { open, bundle, cache } = request;
+  const { namespace } = bundle;
+  const { images } = await buildServices(attempt, {
+    bundle,
+    builds: open.read.builds ?? [],
+    files: new ContextFiles(open.fetched, open.tree, clock),
+    onEvent: (event) => request.log(eventLines(event)),
+    async withCache(build, run) {
+      const digest = await inputsDigest(build, request.rebuildId);
+      const known = findImage(cache.builds, signingKey, digest)?.built;
+      if (known && !(await isRemovedImage(client, { namespace, name: build.spec.name, image: known.image })))
+        return known;
+      await request.beforeBuild(build.service);
+      const built = await run();
+      cache.builds = withImage(cache.builds, signingKey, digest, built);
+      return built;
+    },
+  });
+  return images;
+}
+
+/** Hashes everything that is sent to the builder, except modification times. No file is read. */
+async function inputsDigest({ spec, directories }: PreparedService, rebuildId: string): Promise<string> {
+  const hash = createHash("sha256")
+    .update(rebuildId)
+    .update(canonicalJson(JSON.parse(JSON.stringify(spec))));
+  for (const directory of directories)
+    for await (const entry of includedEntries(directory)) {
+      const { path, type, mode, target, blobId }: CommitEntry = entry;
+      hash.update(JSON.stringify([directory.index, path, type, mode, target, blobId]));
+    }
+  return hash.digest("hex");
+}
+
+function eventLines(event: BuildEvent): string {
+  if (event.type === "log") return event.text;
+  if (event.type === "warning") return `Warning: ${event.message}\n`;
+  if (event.type === "placed" && event.ahead > 0) return `Queued on ${event.node}, at position ${event.ahead}\n`;
+  return "";
+}

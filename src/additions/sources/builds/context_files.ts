@@ -1,0 +1,118 @@
+/** Serves a fetched commit as build contexts. There is no work tree, and only a few megabytes are in memory at a time. */
+import { type Clock, sleep } from "../../../env/clock.ts";
+import type { LocalEntry } from "../../../env/local_files.ts";
+import { buildFailed, maxRequestBytes } from "../../builds/protocol.ts";
+import type { BuildFiles } from "../../deploy/builds/build_files.ts";
+import { type CommitTree, outsideRepository } from "../git/commit_tree.ts";
+import type { FetchedCommit, TreeEntry } from "../git/git.ts";
+import { maxDownloadBytes } from "../git/git_output.ts";
+
+/** Smaller files are read in batches, because each read starts a git process. */
+const batchBytes = 2 * 1024 * 1024;
+const batchFiles = 500;
+/** How many entries are listed before other work on the event loop, such as Raft, gets a turn. */
+const entriesPerTurn = 200;
+const lfsPointerPattern = /^version https:\/\/git-lfs\.github\.com\/spec\/v1\r?\n.*^oid sha256:/ms;
+const maxLfsPointerBytes = 1024;
+
+const unsupported = (path: string, reason: string) =>
+  buildFailed("InvalidContext", `${path} ${reason}. If the build does not need it, list it in .dockerignore`);
+
+export interface CommitEntry extends LocalEntry {
+  /** Git's hash of a file's content. */
+  readonly blobId?: string;
+}
+
+export class ContextFiles implements BuildFiles {
+  readonly #fetched: FetchedCommit;
+  readonly #tree: CommitTree;
+  readonly #clock: Clock;
+  #batch: ReadonlyMap<string, Uint8Array> = new Map();
+
+  constructor(fetched: FetchedCommit, tree: CommitTree, clock: Clock) {
+    this.#fetched = fetched;
+    this.#tree = tree;
+    this.#clock = clock;
+  }
+
+  async kindOf(path: string): Promise<"file" | "directory" | undefined> {
+    const resolved = this.#resolve(path);
+    return resolved === undefined ? undefined : this.#tree.isDirectory(resolved) ? "directory" : "file";
+  }
+
+  async readFile(path: string): Promise<Uint8Array> {
+    const entry = this.#fetched.entries.get(this.#resolve(path) ?? "");
+    if (entry === undefined) throw buildFailed("InvalidContext", `the commit has no file ${path}`);
+    if (entry.size > maxRequestBytes)
+      throw buildFailed("InvalidContext", `${path} is too large: the limit is ${maxRequestBytes} bytes`);
+    return this.#readSmallFile(path, [entry], 0);
+  }
+
+  /** As in a new clone, the files have the current time, so that a web server's Last-Modified never goes back. */
+  async *walk(directory: string, shouldEnter: (directory: string) => boolean): AsyncGenerator<CommitEntry> {
+    const root = this.#resolve(directory);
+    if (root === undefined) throw buildFailed("InvalidContext", `the commit has no directory ${directory}`);
+    const modifiedAt = Math.floor(this.#clock.now() / 1000);
+    const files: TreeEntry[] = [];
+    const pending = [root];
+    for (let count = 1, fullPath = pending.pop(); fullPath !== undefined; count++, fullPath = pending.pop()) {
+      if (count % entriesPerTurn === 0) await sleep(this.#clock, 0);
+      const path = root === "" ? fullPath : fullPath.slice(root.length + 1);
+      const entry = this.#fetched.entries.get(fullPath);
+      const base = { path, modifiedAt, size: 0, read: async function* () {} };
+      if (entry?.type === "file") {
+        const read = this.#read.bind(this, fullPath, files, files.push(entry) - 1);
+        yield {
+          ...base,
+          type: "file",
+          mode: entry.isExecutable ? 0o755 : 0o644,
+          size: entry.size,
+          blobId: entry.id,
+          read,
+        };
+      } else if (entry?.type === "symlink") {
+        yield { ...base, type: "symlink", mode: 0o777, target: this.#tree.targetOf(fullPath) ?? "" };
+      } else {
+        yield { ...base, type: "directory", mode: 0o755 };
+        if (!shouldEnter(path)) continue;
+        if (entry?.type === "submodule") throw unsupported(fullPath, "is a submodule, which Wherry does not fetch");
+        for (const child of [...this.#tree.childrenOf(fullPath)].reverse()) pending.push(child);
+      }
+    }
+  }
+
+  #resolve(path: string): string | undefined {
+    const resolved = path.startsWith("/") ? outsideRepository : this.#tree.resolve("", path);
+    if (resolved === outsideRepository)
+      throw buildFailed("InvalidContext", `${path} leads outside the repository. Use a path inside it`);
+    if (this.#fetched.entries.get(path)?.type === "submodule")
+      throw buildFailed("InvalidContext", `${path} is a submodule, which Wherry does not fetch. Commit its files`);
+    return resolved;
+  }
+
+  async *#read(path: string, files: readonly TreeEntry[], index: number): AsyncGenerator<Uint8Array> {
+    const entry = files[index];
+    if (entry === undefined || entry.size <= batchBytes) yield await this.#readSmallFile(path, files, index);
+    else if (entry.size <= maxDownloadBytes) yield* this.#fetched.streamBlob(entry);
+    else throw unsupported(path, `is larger than the limit of ${maxDownloadBytes / 2 ** 20} MiB for one file`);
+  }
+
+  /** Reads `files[index]`. The files after it are read ahead. */
+  async #readSmallFile(path: string, files: readonly TreeEntry[], index: number): Promise<Uint8Array> {
+    const id = files[index]?.id ?? "";
+    if (!this.#batch.has(id))
+      this.#batch = await this.#fetched.readBlobs(firstBatch(files.slice(index, index + batchFiles)));
+    const bytes = this.#batch.get(id) ?? new Uint8Array();
+    if (bytes.length < maxLfsPointerBytes && new TextDecoder().decode(bytes).search(lfsPointerPattern) === 0)
+      throw unsupported(path, "is stored in Git LFS, which Wherry does not fetch");
+    return bytes;
+  }
+}
+
+function firstBatch(files: readonly TreeEntry[]): TreeEntry[] {
+  let bytes = 0;
+  return files.filter(({ size }) => {
+    bytes += size;
+    return bytes <= batchBytes;
+  });
+}

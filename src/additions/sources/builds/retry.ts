@@ -1,0 +1,29 @@
+/** Decides whether and when a Git source repeats a failed build. */
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { BuildFailed, type FailureReason } from "../../builds/protocol.ts";
+import { DeployError } from "../../deploy/context.ts";
+import { SourceError } from "../source_error.ts";
+
+/** The number is limited, because the build itself may be what takes its node down. */
+const maxAttempts = 10;
+const firstDelayMs = 5000;
+const maxDelayMs = 600_000;
+
+const transientReasons: readonly string[] = [
+  "NodeLost",
+  "NoNode",
+  "BuilderFailed",
+  "Superseded",
+] satisfies FailureReason[];
+
+/** Whether the same commit may build at the next attempt. */
+export function isTransient(error: unknown): boolean {
+  if (error instanceof BuildFailed) return transientReasons.includes(error.failure.reason);
+  if (error instanceof SourceError) return error.reason === "Unreachable";
+  if (error instanceof StatusError) return ![400, 413, 422].includes(error.code);
+  return !(error instanceof DeployError);
+}
+
+/** Returns undefined after the last attempt. */
+export const retryDelayMs = (attempt: number): number | undefined =>
+  attempt < maxAttempts ? Math.min(firstDelayMs * 2 ** (attempt - 1), maxDelayMs) : undefined;

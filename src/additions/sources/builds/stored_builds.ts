@@ -1,0 +1,48 @@
+/** The images that a Git source has built, so that it does not build the same inputs twice. This module does no I/O. */
+import { createHmac } from "node:crypto";
+import { z } from "zod";
+import { canonicalJson } from "../../../lib/json/fields.ts";
+import { BuiltImage } from "../../builds/protocol.ts";
+import { BuildLog } from "./build_log.ts";
+
+/** Built images, by the name of their Compose service. */
+export type Images = Readonly<Record<string, BuiltImage>>;
+
+export const StoredBuilds = z.object({
+  /** Newest first. `signature` covers the image and its inputs, so an edited entry matches no inputs. */
+  images: z.array(z.object({ signature: z.string(), built: BuiltImage, isApplied: z.boolean() })),
+  /** The log of the last finished build. */
+  log: BuildLog.optional(),
+  /** The ID of the last build before the last apply. */
+  releasedBuild: z.string().optional(),
+});
+export type StoredBuilds = z.infer<typeof StoredBuilds>;
+
+/** How many images are remembered in addition to those of the applied commit. */
+const maxOtherImages = 50;
+
+const signatureOf = (key: Uint8Array, inputsDigest: string, { image, ports, volumes }: BuiltImage) =>
+  createHmac("sha256", key).update(canonicalJson({ inputsDigest, image, ports, volumes })).digest("base64");
+
+export const findImage = ({ images }: StoredBuilds, key: Uint8Array, inputsDigest: string) =>
+  images.find(({ signature, built }) => signature === signatureOf(key, inputsDigest, built));
+
+export function withImage(
+  stored: StoredBuilds,
+  key: Uint8Array,
+  inputsDigest: string,
+  built: BuiltImage,
+): StoredBuilds {
+  const entry = { signature: signatureOf(key, inputsDigest, built), built, isApplied: false };
+  const replaced = findImage(stored, key, inputsDigest);
+  const images = [entry, ...stored.images.filter((one) => one !== replaced)];
+  return { ...stored, images: images.filter(({ isApplied }, index) => isApplied || index < maxOtherImages) };
+}
+
+export function afterApply(stored: StoredBuilds, applied: Images): StoredBuilds {
+  if (stored.images.length === 0) return stored;
+  const names = new Set(Object.values(applied).map(({ image }) => image));
+  // Many inputs can produce one image. Only its newest entry is marked, so that the list stays bounded.
+  const images = stored.images.map((entry) => ({ ...entry, isApplied: names.delete(entry.built.image) }));
+  return { ...stored, images, releasedBuild: stored.log?.build };
+}

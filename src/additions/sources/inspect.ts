@@ -1,0 +1,41 @@
+/** Reports what a Git repository would deploy, before a source is added for it. */
+import { objectName } from "../compose/names.ts";
+import { DeployError } from "../deploy/context.ts";
+import { refOf } from "../deploy/manifest.ts";
+import type { SourceContext } from "./context.ts";
+import { type CommitRequest, createAttempt, newestCommit, type OpenCommit, withCommit } from "./load_commit.ts";
+import type { SourceInspection } from "./source.ts";
+
+/** Throws SourceError if the repository cannot be read. A problem with its files is part of the result. */
+export async function inspectRepository(
+  context: SourceContext,
+  request: Omit<CommitRequest, "ref">,
+  signal: AbortSignal,
+): Promise<SourceInspection> {
+  const { name, draft } = request;
+  const ref = await newestCommit(context, draft, signal);
+  const result = await withCommit(context, createAttempt(context, draft, signal), { ...request, ref }, describe);
+  const empty = { name, services: [], objects: [], variables: [], notes: [] };
+  return "error" in result
+    ? { ...empty, commit: result.commit, problem: result.error.message }
+    : { ...empty, ...result };
+}
+
+async function describe({ fetched: { commit }, read, convert }: OpenCommit) {
+  const { isDockerfileApp, type, variables, builds = [] } = read;
+  const detection = { commit, detected: isDockerfileApp ? ("dockerfile" as const) : type, variables: [...variables] };
+  try {
+    const { bundle, notes } = await convert();
+    const builtNames = builds.map(({ service }) => objectName(service));
+    return {
+      ...detection,
+      namespace: bundle.namespace,
+      services: bundle.services.map(({ name }) => ({ name, isBuilt: builtNames.includes(name) })),
+      objects: bundle.manifests.map(refOf),
+      notes: [...notes, ...bundle.notes],
+    };
+  } catch (error) {
+    if (!(error instanceof DeployError)) throw error;
+    return { ...detection, problem: error.message };
+  }
+}

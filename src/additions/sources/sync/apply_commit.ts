@@ -1,0 +1,184 @@
+/**
+ * Applies a commit of a Git source, and records the result in its status. A "record" is the stored list of a
+ * deployment's objects. A "hazard" is a risky change that a user must approve.
+ */
+import { rfc3339 } from "../../../env/clock.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { applyBundle } from "../../deploy/apply.ts";
+import type { Bundle } from "../../deploy/bundle.ts";
+import { DeployError, HazardError } from "../../deploy/context.ts";
+import { LockLostError, sourceHolder } from "../../deploy/execute/lock.ts";
+import { deploymentIdOf } from "../../deploy/plan/comparison.ts";
+import { type Preview, preview } from "../../deploy/preview.ts";
+import { recordApplied } from "../../deploy/record/adopt.ts";
+import { readRecord } from "../../deploy/record/store.ts";
+import { listAt } from "../../deploy/record/workloads.ts";
+import { requireNoNewStop, StoppedError, stopsOf } from "../../deploy/releases/stops.ts";
+import { nextTrial } from "../auto_rollback.ts";
+import { logPage } from "../builds/build_log.ts";
+import { afterApply } from "../builds/stored_builds.ts";
+import { requireConfirmed, requireNoProblems, switchHazards } from "../commit_check.ts";
+import { driftOf } from "../drift.ts";
+import { earlierDeployment } from "../earlier_release.ts";
+import { expiringJobs } from "../expiring_jobs.ts";
+import type { Commit } from "../git/git.ts";
+import { nextInventory } from "../inventory.ts";
+import { type Attempt, failureOf, type LoadedCommit, withoutSecrets } from "../load_commit.ts";
+import { SourceError } from "../source_error.ts";
+import { shortCommit } from "../source_text.ts";
+import type { StoredSource } from "../stored_source.ts";
+import type { SyncState } from "./sync_state.ts";
+
+const historyLength = 10;
+
+/** Adopts a commit that a previous leader or an older release has already applied. Only its record is written. */
+export async function adoptCommit(
+  state: SyncState,
+  source: StoredSource,
+  attempt: Attempt,
+  loaded: LoadedCommit,
+): Promise<void> {
+  if (state.status.applied?.error?.reason === "RolledBack" || loaded.lacksImages) return;
+  state.appliedCommit = loaded;
+  if (state.hasRecord) return;
+  const { deployment } = state.status;
+  if (deployment === undefined || (await readRecord(attempt.api, deployment)) === undefined)
+    await recordApplied(attempt, loaded.bundle, state.previewOptions(source));
+  state.hasRecord = true;
+  state.update({ deployment: deploymentIdOf(loaded.bundle) });
+}
+
+/**
+ * Returns the IDs of the approved hazards. An approval is valid for one commit, and only until the next completed
+ * apply.
+ */
+function approvedHazardIds(
+  state: SyncState,
+  { definition: { approval }, revision }: StoredSource,
+  commit: Commit,
+): readonly string[] {
+  const isUnused = approval?.revision === revision && state.status.applied?.revision !== revision;
+  return isUnused && approval.commit === commit.id ? approval.hazards : [];
+}
+
+/**
+ * Applies a commit. If this throws, the next poll retries. An apply that ran to completion is never repeated, because
+ * it may have run a Job.
+ */
+export async function applyCommit(
+  state: SyncState,
+  source: StoredSource,
+  attempt: Attempt,
+  loaded: LoadedCommit,
+): Promise<void> {
+  const { clock, log } = state.context;
+  const { name, definition, revision } = source;
+  const { commit, bundle } = loaded;
+  const { applied: before, objects, deployment, history = [] } = state.status;
+  const allow = approvedHazardIds(state, source, commit);
+  const options = { ...state.previewOptions(source), allow };
+  const { unfinished } = state.status;
+  const isRetry = unfinished?.commitId === commit.id && unfinished.revision === revision;
+  if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
+  const previewResult = await preview(attempt, bundle, options);
+  const switchingHazards = switchHazards(deployment ?? earlierDeployment(state.earlierProject, bundle), bundle);
+  requireNoProblems(previewResult, switchingHazards);
+  const nextStep = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
+  requireConfirmed([...switchingHazards, ...previewResult.hazards], allow, nextStep);
+  const onChecked = async ({ changes }: Preview) => {
+    const trial = await nextTrial(attempt, { name, status: state.status }, deploymentIdOf(bundle), changes);
+    // Check again, because a user may have stopped a service between the first check and taking the deploy lock.
+    if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
+    else state.update({ unfinished: { commitId: commit.id, revision, stops: await stopsOf(attempt.api, bundle) } });
+    if (switchingHazards.length > 0) await state.context.releaseRecords(name);
+    // Clear the earlier commit's revision, because that commit is no longer fully applied if this apply is
+    // interrupted.
+    const applied = before && { ...before, revision: "" };
+    state.update({ applying: commit, applied, trial, error: undefined, deployment: deploymentIdOf(bundle) });
+    await state.store(source);
+  };
+  const holder = sourceHolder(name, shortCommit(commit));
+  const release = releaseOrigin(source, commit, unreleasedBuildLog(state, commit));
+  const applyOptions = { ...options, onChecked, release };
+  const result = await applyBundle({ ...attempt, holder }, bundle, applyOptions).catch((cause) => {
+    if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], nextStep);
+    // Admission rejected the commit in a new namespace. Do not retry, because each retry would create and delete that
+    // namespace.
+    if (cause instanceof DeployError && createsNamespace(previewResult))
+      state.newestCommit = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };
+    // Reload the commit at the next poll, because a concurrent deploy may have stored different generated variable
+    // values.
+    else if (cause instanceof DeployError) state.newestCommit = undefined;
+    throw cause;
+  });
+  attempt.signal.throwIfAborted();
+  const { changes, notes } = result.preview;
+  const retryHint = `To try again, run: wherry source sync ${name}`;
+  const failure = new SourceError("ApplyFailed", [...result.errors, retryHint].join("\n"));
+  const at = rfc3339(clock.now());
+  state.appliedCommit = loaded;
+  state.hasRecord = true;
+  state.builds = afterApply(state.builds, loaded.images);
+  state.update({
+    urls: urlsOf(bundle),
+    objects: nextInventory(objects, changes, result.record?.objects ?? []),
+    unfinished: undefined,
+    rollouts: undefined,
+    awaitedJobs: expiringJobs(bundle, changes, result.record?.objects ?? [], state.status.awaitedJobs),
+    removed: driftOf(name, bundle, changes, []).removed,
+    notes: [...loaded.notes, ...notes].slice(0, 50).map((note) => withoutSecrets(note, definition).slice(0, 1000)),
+    applied: {
+      commit,
+      revision,
+      at,
+      error: result.isOk ? undefined : failureOf(failure, definition, commit),
+      // An apply that changes nothing is not a release, so the previous apply decides.
+      hasRelease: result.release !== undefined || before === undefined || before.hasRelease,
+    },
+    history: [{ commit, at, isOk: result.isOk, release: result.release }, ...history].slice(0, historyLength),
+  });
+  log.info("applied a commit", { source: name, commit: commit.id, user: definition.user.name });
+}
+
+/** Records an apply as failed if a user interrupted it, so that it is not retried. Rethrows any other error. */
+export function recordInterruptedApply(
+  state: SyncState,
+  { name, definition, revision }: StoredSource,
+  loaded: LoadedCommit,
+  cause: unknown,
+): void {
+  if (!(cause instanceof LockLostError || cause instanceof StoppedError)) throw cause;
+  const { commit } = loaded;
+  const text = `it is not completely applied, because the project was stopped, removed or deployed in the meantime\nTo apply it, which starts its services, run: wherry source sync ${name}`;
+  const at = rfc3339(state.context.clock.now());
+  state.appliedCommit = loaded;
+  state.update({
+    unfinished: undefined,
+    trial: undefined,
+    applied: { commit, revision, at, error: failureOf(new SourceError("ApplyFailed", text), definition, commit) },
+    history: [{ commit, at, isOk: false }, ...(state.status.history ?? [])].slice(0, historyLength),
+  });
+}
+
+export const releaseOrigin = ({ name, definition }: StoredSource, commit: Commit, buildLog: string | undefined) =>
+  ({ via: "git", user: definition.user.name, source: name, commit, buildLog }) as const;
+
+/** Returns the log of the commit's build, unless an earlier release already has it. */
+function unreleasedBuildLog({ status: { build }, builds }: SyncState, commit: Commit): string | undefined {
+  const isNew = build?.commit.id === commit.id && build.state === "succeeded" && builds.releasedBuild !== build.id;
+  return isNew ? logPage(builds.log).text : undefined;
+}
+
+const createsNamespace = ({ changes }: Preview) =>
+  changes.some(({ object, action }) => object.kind === "Namespace" && action === "create");
+
+function urlsOf({ manifests }: Bundle): string[] | undefined {
+  const urls = manifests
+    .filter(({ kind }) => kind.kind === "Ingress")
+    .flatMap(({ object }) => {
+      const hasTls = listAt(object, "spec", "tls").length > 0 || object.metadata?.annotations?.["wherry.io/tls"];
+      const hosts = listAt(object, "spec", "rules").map((rule) => String(fieldOf(rule, "host") ?? "*"));
+      return hosts.filter((host) => !host.includes("*")).map((host) => `${hasTls ? "https" : "http"}://${host}`);
+    });
+  return urls.length === 0 ? undefined : [...new Set(urls)].slice(0, 20);
+}

@@ -1,0 +1,159 @@
+/**
+ * Loads the newest commit of a Git source, and maintains `status.build`. A build runs in the background, so the polls
+ * still notice a newer commit or a failing workload. Only a poll copies the build's result into the status, and then
+ * applies the commit. Clients therefore never see a finished build and an idle source with the old commit.
+ */
+import { rfc3339 } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { aborted } from "../../../lib/abort.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
+import { recordFailedBuild } from "../../deploy/releases/recorder.ts";
+import { type BuildLog, finishLog, logPage } from "../builds/build_log.ts";
+import { isTransient, retryDelayMs } from "../builds/retry.ts";
+import { switchHazards } from "../commit_check.ts";
+import type { RemoteRef } from "../git/git.ts";
+import {
+  type Attempt,
+  failureOf,
+  type LoadedCommit,
+  newestCommit,
+  type RejectedCommit,
+  withoutSecrets,
+} from "../load_commit.ts";
+import type { Failure, SourceBuild } from "../source.ts";
+import { shortCommit } from "../source_text.ts";
+import type { StoredSource } from "../stored_source.ts";
+import { releaseOrigin } from "./apply_commit.ts";
+import { type JobBuild, LoadJob, requireBuildable } from "./load_job.ts";
+import type { SyncState } from "./sync_state.ts";
+
+export class CommitLoader {
+  readonly #state: SyncState;
+  #job: LoadJob | undefined;
+
+  constructor(state: SyncState) {
+    this.#state = state;
+  }
+
+  get runningLog(): BuildLog | undefined {
+    return this.#job?.build?.log;
+  }
+
+  /** Returns the newest commit, or why it has no images. Returns undefined while it is being built. */
+  async newest(source: StoredSource, attempt: Attempt): Promise<LoadedCommit | RejectedCommit | Failure | undefined> {
+    const started = this.#job?.source;
+    if (started && (started.rebuildId !== source.rebuildId || !equalJson(started.definition, source.definition)))
+      await this.cancel("the source was changed");
+    await this.#collect(source, attempt);
+    const ref = await newestCommit(this.#state.context, source.definition, attempt.signal);
+    if (this.#job !== undefined && this.#job.build?.commit.id === ref.commitId) return undefined;
+    await this.cancel(`the commit ${shortCommit({ id: ref.commitId })} is newer`);
+    return (await this.#knownResult(source, attempt, ref.commitId)) ?? this.#load(source, attempt, ref);
+  }
+
+  /** `reason` completes "the build was cancelled, because ...". */
+  async cancel(reason: string): Promise<void> {
+    await this.#job?.cancel();
+    this.#finishBuild({ state: "cancelled" }, `The build was cancelled, because ${reason}\n`);
+    this.#job = undefined;
+  }
+
+  /** Returns undefined if the commit has to be fetched. */
+  async #knownResult(source: StoredSource, attempt: Attempt, commitId: string) {
+    const { context, status, newestCommit: cached } = this.#state;
+    const { build } = status;
+    const isApplied = this.#state.isApplied(source, commitId);
+    if (!isApplied && build?.error && build.commit.id === commitId && build.revision === source.revision) {
+      const isRetryDue = build.retryAt !== undefined && Date.parse(build.retryAt) <= context.clock.now();
+      if (!isRetryDue) return build.error;
+    }
+    if (cached?.revision !== source.revision || cached.loaded.commit.id !== commitId) return undefined;
+    const { loaded } = cached;
+    if ("error" in loaded || !loaded.lacksImages || isApplied) return loaded;
+    return requireBuildable(this.#state, source, attempt, loaded.bundle).then(
+      () => undefined,
+      (error: unknown) => failureOf(error, source.definition, loaded.commit),
+    );
+  }
+
+  async #load(source: StoredSource, attempt: Attempt, ref: RemoteRef) {
+    const state = this.#state;
+    const job = new LoadJob(state, source, ref);
+    await Promise.race([job.finishedOrBuilding, aborted(attempt.signal)]);
+    if (attempt.signal.aborted) await job.cancel();
+    attempt.signal.throwIfAborted();
+    this.#job = job;
+    state.newestCommit = undefined;
+    if (job.build !== undefined) this.#startBuild(source, job.build);
+    const { result } = job;
+    if (result === undefined) return undefined;
+    await this.#collect(source, attempt);
+    if ("error" in result) return job.build ? state.status.build?.error : Promise.reject(result.error);
+    const known = await this.#knownResult(source, attempt, result.loaded.commit.id);
+    if (known === undefined) throw new Error("the commit could not be checked. The next poll tries again");
+    return known;
+  }
+
+  /** Copies the job's progress or result into the state. */
+  async #collect(source: StoredSource, attempt: Attempt): Promise<void> {
+    const state = this.#state;
+    const { revision } = source;
+    const { build, result } = this.#job ?? {};
+    const running = state.status.build?.state === "running" ? state.status.build : undefined;
+    if (this.#job === undefined && running !== undefined)
+      this.#failBuild(source, "the build was interrupted, because the leader has restarted or changed", true);
+    // A sync changes the revision, and takes over the running build.
+    if (running && build) state.update({ build: { ...running, revision, services: [...build.services] } });
+    if (result === undefined) return;
+    if ("loaded" in result) {
+      state.newestCommit = { revision, loaded: result.loaded };
+      this.#finishBuild({ state: "succeeded" }, "");
+    } else if (build !== undefined) {
+      const variables = { ...build.bundle.generated, ...source.definition.variables };
+      this.#failBuild(source, withoutSecrets(describeError(result.error), { variables }), isTransient(result.error));
+    }
+    this.#job = undefined;
+    if (build !== undefined) await this.#recordFinalFailure(source, attempt, build);
+  }
+
+  #startBuild({ revision }: StoredSource, { commit, startedAt, services, log }: JobBuild): void {
+    const before = this.#state.status.build;
+    const isRetry = before?.retryAt !== undefined && before.commit.id === commit.id && before.revision === revision;
+    const attempt = isRetry ? before.attempt + 1 : 1;
+    this.#state.update({
+      build: { id: log.build, commit, revision, services: [...services], state: "running", startedAt, attempt },
+    });
+  }
+
+  #failBuild({ name }: StoredSource, cause: string, mayRetry: boolean): void {
+    const { context, status } = this.#state;
+    if (status.build === undefined) return;
+    const delayMs = mayRetry ? retryDelayMs(status.build.attempt) : undefined;
+    const retryAt = delayMs === undefined ? undefined : rfc3339(context.clock.now() + delayMs);
+    const nextStep = retryAt
+      ? "The build will be tried again"
+      : `Push a fix, or try again with: wherry source sync ${name}`;
+    const message = `${cause.slice(0, 3000)}\nNothing was changed. ${nextStep}`;
+    const error = { reason: "BuildFailed", message, commit: status.build.commit } as const;
+    this.#finishBuild({ state: "failed", error, retryAt }, `${cause}\n`);
+  }
+
+  #finishBuild(outcome: Pick<SourceBuild, "state" | "error" | "retryAt">, lastLines: string): void {
+    const state = this.#state;
+    const { build } = state.status;
+    if (build?.state !== "running") return;
+    // If the log was lost with the previous leader, a different ID makes clients read from the start.
+    const log = this.runningLog ?? { build: `${build.id}-interrupted`, start: 0, text: "", isRunning: false };
+    state.builds = { ...state.builds, log: finishLog(log, lastLines) };
+    state.update({ build: { ...build, ...outcome, finishedAt: rfc3339(state.context.clock.now()) } });
+  }
+
+  /** Lists the build as a failed release, if it has failed and will not be tried again. */
+  async #recordFinalFailure(source: StoredSource, attempt: Attempt, { bundle, commit }: JobBuild): Promise<void> {
+    const { status, builds } = this.#state;
+    if (status.build?.state !== "failed" || status.build.retryAt !== undefined) return;
+    // A commit that renames the project must not write to another project's releases without an approval.
+    if (switchHazards(status.deployment, bundle).length > 0) return;
+    await recordFailedBuild(attempt, bundle, releaseOrigin(source, commit, logPage(builds.log).text));
+  }
+}

@@ -1,0 +1,175 @@
+/** Checks whether the applied commit of a Git source runs and matches the cluster, and rolls it back if it fails. */
+import { rfc3339 } from "../../../env/clock.ts";
+import { applyBundle } from "../../deploy/apply.ts";
+import { keyOf, objectReference } from "../../deploy/manifest.ts";
+import { preview } from "../../deploy/preview.ts";
+import { lastLogLines } from "../../deploy/releases/last_log_lines.ts";
+import { verdictOf } from "../../deploy/releases/trial.ts";
+import {
+  hostAndPortConflicts,
+  type LiveWorkload,
+  readWorkloads,
+  rolloutsOf,
+  vanishedFailures,
+} from "../../deploy/releases/workloads.ts";
+import { command } from "../../diagnosis/command_text.ts";
+import { markTrialReleases, rollBack } from "../auto_rollback.ts";
+import { requireNoProblems } from "../commit_check.ts";
+import { driftOf } from "../drift.ts";
+import { checkExpiringJobs } from "../expiring_jobs.ts";
+import { appliedObjects, inventoryAfterRollback } from "../inventory.ts";
+import { type Attempt, failureOf, withoutSecrets } from "../load_commit.ts";
+import type { Failure, Trial } from "../source.ts";
+import { SourceError } from "../source_error.ts";
+import { objectText } from "../source_text.ts";
+import type { StoredSource } from "../stored_source.ts";
+
+import type { SyncState } from "./sync_state.ts";
+
+export async function checkWorkloads(state: SyncState, { api }: Attempt): Promise<LiveWorkload[]> {
+  const nowMs = state.context.clock.now();
+  const appliedAt = state.status.applied?.at ?? "";
+  const workloads = await readWorkloads(api, appliedObjects(state.status), nowMs);
+  const failures = vanishedFailures(state.status.rollouts, workloads);
+  const unresolvedJobs = (state.status.awaitedJobs ?? []).filter(
+    ({ object }) => !failures.some((one) => keyOf(one.object) === keyOf(object)),
+  );
+  const jobs = await checkExpiringJobs(api, unresolvedJobs, workloads, nowMs);
+  const portConflicts = await hostAndPortConflicts(api, appliedObjects(state.status));
+  const rollouts = [...failures, ...jobs.rollouts, ...portConflicts, ...rolloutsOf(workloads, appliedAt, nowMs)].slice(
+    0,
+    100,
+  );
+  state.update({
+    rollouts: rollouts.length === 0 ? undefined : rollouts,
+    awaitedJobs: jobs.awaited.length === 0 ? undefined : jobs.awaited,
+  });
+  return workloads;
+}
+
+/**
+ * Checks the applied commit's trial, the period in which it may still be rolled back (see trial.ts). Ends the trial
+ * if the workloads run, and rolls the commit back if they fail.
+ */
+export async function checkTrial(
+  state: SyncState,
+  source: StoredSource,
+  attempt: Attempt,
+  workloads: readonly LiveWorkload[],
+): Promise<void> {
+  const { name, definition } = source;
+  const { applied, unfinished, rollouts = [] } = state.status;
+  let { trial } = state.status;
+  if (trial === undefined || trial.hasPassed || applied === undefined || unfinished !== undefined) return;
+  const verdict = verdictOf(trial, rollouts, workloads, state.context.clock.now() - Date.parse(applied.at));
+  if (typeof verdict === "object" && trial.failure === undefined) {
+    const message = `${objectText(verdict.object, definition.namespace)}: ${verdict.message}`;
+    trial = {
+      ...trial,
+      failure: { message, logLines: await lastLogLines(attempt, verdict.object, definition.variables) },
+    };
+    await markTrialReleases(attempt, { name, status: state.status }, "failed");
+    // Store the failure first, so that the next leader finishes an interrupted rollback.
+    state.update({ trial });
+    await state.store(source);
+  }
+  const { failure } = trial;
+  if (failure !== undefined && failure.notRolledBack === undefined && definition.spec.autoRollback)
+    return rollBackTrial(state, source, attempt, trial, failure);
+  if (verdict !== "passed") return;
+  if (applied.error !== undefined) return state.update({ trial: { ...trial, hasPassed: true } });
+  if (failure !== undefined) await markTrialReleases(attempt, { name, status: state.status }, "deployed");
+  state.update({ trial: undefined });
+}
+
+async function rollBackTrial(
+  state: SyncState,
+  source: StoredSource,
+  attempt: Attempt,
+  trial: Trial,
+  failure: NonNullable<Trial["failure"]>,
+) {
+  const { name, definition } = source;
+  const { applied, objects, history = [] } = state.status;
+  if (applied === undefined) return;
+  const outcome = await rollBack(attempt, source, state.status, state.previewOptions(source));
+  attempt.signal.throwIfAborted();
+  if ("obstacle" in outcome) {
+    const notRolledBack = withoutSecrets(outcome.obstacle, definition).slice(0, 1000);
+    return state.update({
+      trial: { ...trial, migration: outcome.migration, failure: { ...failure, notRolledBack } },
+    });
+  }
+  const { result, release } = outcome;
+  const { changes } = result.preview;
+  const message = [
+    result.isOk
+      ? `it was rolled back to release ${release}, because ${failure.message}`
+      : `${failure.message}, and the rollback to release ${release} failed too:`,
+    ...result.errors,
+    `Data was left as it is. Push a fix, or try the commit again with: wherry source sync ${name}`,
+  ].join("\n");
+  const error = {
+    ...failureOf(new SourceError("RolledBack", message), definition, applied.commit),
+    logLines: failure.logLines,
+  };
+  // Keep the error of a newer commit that was rejected.
+  if (state.failure === undefined || state.failure === applied.error) state.failure = error;
+  state.appliedCommit = undefined;
+  state.update({
+    trial: undefined,
+    rollouts: undefined,
+    drift: [],
+    objects: inventoryAfterRollback(objects, changes, result.record?.objects ?? []),
+    removed: changes.flatMap(({ object, action }) => (action === "orphan" ? objectReference(object) : [])),
+    // The commit stays the applied one, so that later polls do not try it again.
+    applied: { ...applied, at: rfc3339(state.context.clock.now()), error },
+    history: history.map((entry, index) => (index === 0 ? { ...entry, isOk: false } : entry)),
+  });
+  state.context.log.warn("rolled back a commit", { source: name, commit: applied.commit.id, release });
+}
+
+/** Adds the log lines, and the reason why there was no rollback, to an error of the applied commit. */
+export function withTrialFailure(state: SyncState, error: Failure): Failure {
+  const { trial, applied } = state.status;
+  if (trial?.failure === undefined || error.commit?.id !== applied?.commit.id) return error;
+  const { logLines, notRolledBack } = trial.failure;
+  return { ...error, logLines, notRolledBack };
+}
+
+export function degradedFailure(state: SyncState, { definition }: StoredSource): Failure | undefined {
+  const failing = state.status.rollouts?.filter(({ isFailing }) => isFailing) ?? [];
+  const [first] = failing;
+  if (first === undefined) return undefined;
+  const lines = failing.map(({ object, message }) => `${objectText(object, definition.namespace)}: ${message}`);
+  const { kind, name, namespace } = first.object;
+  const whyHint = `For the cause, run: ${command(["why", `${kind.toLowerCase()}/${name}`], namespace)}`;
+  const error = new SourceError("Degraded", [...lines.slice(0, 10), whyHint].join("\n"));
+  return failureOf(error, definition, state.status.applied?.commit);
+}
+
+/**
+ * Measures drift, and prunes the removed objects that could not be deleted earlier because old pods still used them.
+ */
+export async function measureDrift(
+  state: SyncState,
+  source: StoredSource,
+  attempt: Attempt,
+  workloads: readonly LiveWorkload[],
+): Promise<void> {
+  if (state.appliedCommit === undefined) return state.update({ drift: [] });
+  const { bundle } = state.appliedCommit;
+  const options = state.previewOptions(source);
+  let previewResult = await preview(attempt, bundle, options);
+  const removed = new Set(state.status.removed.map(keyOf));
+  const canPrune = previewResult.changes.some(
+    ({ object, action }) => action === "delete" && removed.has(keyOf(object)),
+  );
+  const isSettled = (state.failure ?? state.status.rollouts) === undefined && previewResult.problems.length === 0;
+  if (canPrune && isSettled && options.prunes) {
+    await applyBundle(attempt, bundle, { ...options, only: () => false });
+    previewResult = await preview(attempt, bundle, options);
+  }
+  state.update(driftOf(source.name, bundle, previewResult.changes, workloads));
+  requireNoProblems(previewResult);
+}

@@ -1,0 +1,133 @@
+/** Fetches one commit of a Git source, builds its missing images, and converts it. It does not change the status. */
+import { rfc3339 } from "../../../env/clock.ts";
+import { nameSuffix } from "../../../env/random.ts";
+import type { Bundle } from "../../deploy/bundle.ts";
+import { preview } from "../../deploy/preview.ts";
+import { appendToLog, type BuildLog } from "../builds/build_log.ts";
+import { commitImages } from "../builds/commit_images.ts";
+import { requireNoProblems, switchHazards } from "../commit_check.ts";
+import type { Commit, RemoteRef } from "../git/git.ts";
+import {
+  type Attempt,
+  createAttempt,
+  type LoadedCommit,
+  type OpenCommit,
+  type RejectedCommit,
+  withCommit,
+  withoutSecrets,
+} from "../load_commit.ts";
+import { requireRightToBuild } from "../source_user.ts";
+import { type StoredSource, typeOf } from "../stored_source.ts";
+import type { SyncState } from "./sync_state.ts";
+
+export interface JobBuild {
+  readonly commit: Commit;
+  readonly bundle: Bundle;
+  readonly startedAt: string;
+  readonly services: string[];
+  log: BuildLog;
+}
+
+export type JobResult = { readonly loaded: LoadedCommit | RejectedCommit } | { readonly error: unknown };
+
+/** Carries an error past `withCommit`, which would otherwise take it for an invalid commit. */
+class BuildError extends Error {}
+class BuildNotAllowed extends Error {}
+
+/** Throws if the commit could not be applied anyway, so that it is not built in vain. */
+export async function requireBuildable(state: SyncState, source: StoredSource, attempt: Attempt, bundle: Bundle) {
+  requireRightToBuild(state.context, source.definition.user, bundle.namespace);
+  const result = await preview(attempt, bundle, state.previewOptions(source));
+  requireNoProblems(result, switchHazards(state.status.deployment, bundle));
+}
+
+export class LoadJob {
+  readonly source: StoredSource;
+  /** Resolves when the job has finished and its download is deleted. */
+  readonly finished: Promise<void>;
+  /** Resolves when the job has finished or has started a build. */
+  readonly finishedOrBuilding: Promise<void>;
+  build: JobBuild | undefined;
+  result: JobResult | undefined;
+  readonly #state: SyncState;
+  readonly #stop = new AbortController();
+  readonly #building = Promise.withResolvers<void>();
+
+  constructor(state: SyncState, source: StoredSource, ref: RemoteRef) {
+    this.source = source;
+    this.#state = state;
+    this.finished = this.#run(ref);
+    this.finishedOrBuilding = Promise.race([this.finished, this.#building.promise]);
+  }
+
+  cancel(): Promise<void> {
+    this.#stop.abort();
+    return this.finished;
+  }
+
+  async #run(ref: RemoteRef): Promise<void> {
+    const { context, status } = this.#state;
+    const { name, definition } = this.source;
+    // Older releases chose between Compose and manifests for each commit and did not store the choice. For a commit
+    // that they applied, leave the type undefined so that it is detected again.
+    const isTypeUnknown =
+      this.#state.isApplied(this.source, ref.commitId) && (definition.type ?? status.deployment) === undefined;
+    const draft = { ...definition, type: isTypeUnknown ? undefined : typeOf({ definition, status }) };
+    const attempt = createAttempt(context, definition, this.#stop.signal);
+    this.result = await withCommit(context, attempt, { name, draft, ref }, (open) => this.#load(attempt, open)).then(
+      (loaded) => ({ loaded }),
+      (error: unknown) => ({ error: error instanceof BuildError ? error.cause : error }),
+    );
+    if (this.build?.services.length && !attempt.signal.aborted) context.wake(this.source);
+    this.#stop.abort();
+  }
+
+  /** Returns the commit with placeholder images if it may not be built. */
+  async #load(attempt: Attempt, open: OpenCommit): Promise<LoadedCommit> {
+    const unbuilt = await open.convert();
+    if (!unbuilt.lacksImages) return unbuilt;
+    const [state, { source }, { bundle, commit }] = [this.#state, this, unbuilt];
+    const isApplied = state.isApplied(source, commit.id);
+    const isBuildable = () =>
+      requireBuildable(state, source, attempt, bundle).then(
+        () => true,
+        () => false,
+      );
+    const variables = { ...bundle.generated, ...source.definition.variables };
+    const images = await commitImages(state.context, attempt, {
+      open,
+      bundle,
+      rebuildId: source.rebuildId,
+      cache: state,
+      beforeBuild: async (service) => {
+        // A poll stores the images that are already built, so that the next leader would not build them again.
+        if (this.build !== undefined) state.context.wake(source);
+        else if (isApplied || !(await isBuildable())) throw new BuildNotAllowed();
+        this.#beginBuild(unbuilt).services.push(service);
+        open.fetched.releaseSlot?.();
+        this.#building.resolve();
+      },
+      log: (lines) => {
+        if (this.build) this.build.log = appendToLog(this.build.log, withoutSecrets(lines, { variables }));
+      },
+    }).catch((cause: unknown) => {
+      if (cause instanceof BuildNotAllowed) return undefined;
+      // A missing Dockerfile fails before any build has started, and counts as a failed build too.
+      if (!isApplied && !attempt.signal.aborted) this.#beginBuild(unbuilt);
+      throw new BuildError("the build failed", { cause });
+    });
+    return images === undefined ? unbuilt : open.convert(images);
+  }
+
+  #beginBuild({ commit, bundle }: LoadedCommit): JobBuild {
+    const { clock, random } = this.#state.context;
+    this.build ??= {
+      commit,
+      bundle,
+      startedAt: rfc3339(clock.now()),
+      services: [],
+      log: { build: nameSuffix(random, 10), start: 0, text: "", isRunning: true },
+    };
+    return this.build;
+  }
+}

@@ -1,0 +1,80 @@
+/** What the leader knows about one Git source. */
+import { rfc3339 } from "../../../env/clock.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { canonicalJson } from "../../../lib/json/fields.ts";
+import type { PreviewOptions } from "../../deploy/preview.ts";
+import type { StoredBuilds } from "../builds/stored_builds.ts";
+import type { SourceContext } from "../context.ts";
+import { previousObjects } from "../inventory.ts";
+import type { LoadedCommit, RejectedCommit } from "../load_commit.ts";
+import type { Failure, SourceStatus } from "../source.ts";
+import { secretOfSource } from "../source_secrets.ts";
+import { encodeValue, type StoredSource } from "../stored_source.ts";
+
+export interface SyncContext extends SourceContext {
+  /** The statuses of all other sources. */
+  others(source: StoredSource): readonly SourceStatus[];
+  /** Polls the source as soon as possible. */
+  wake(source: StoredSource): void;
+}
+
+const comparableStatusJson = ({ changedAt: _, ...status }: SourceStatus) =>
+  canonicalJson(JSON.parse(JSON.stringify(status)));
+
+export class SyncState {
+  readonly context: SyncContext;
+  /** The remembered images and the last build log. Replace the value to have it stored with the status. */
+  builds: StoredBuilds;
+  newestCommit: { readonly revision: string; readonly loaded: LoadedCommit | RejectedCommit } | undefined;
+  /** The applied commit, which drift is measured against. */
+  appliedCommit: LoadedCommit | undefined;
+  /** Why the newest commit is not applied, as of the last poll. */
+  failure: Failure | undefined;
+  /** True once the stored list of the deployment's objects is known to exist. */
+  hasRecord = false;
+  /** The Compose project that was running when an earlier release's objects were adopted. */
+  earlierProject: string | undefined;
+  #status: SourceStatus;
+  #storedStatusJson: string;
+  #storedBuilds: StoredBuilds;
+
+  constructor(context: SyncContext, source: StoredSource) {
+    this.context = context;
+    this.builds = source.readBuilds();
+    this.#storedBuilds = this.builds;
+    this.#status = source.status;
+    this.#storedStatusJson = comparableStatusJson(source.status);
+  }
+
+  /** Only this instance writes the status, so this copy is never older than the stored status. */
+  get status(): SourceStatus {
+    return this.#status;
+  }
+
+  isApplied({ revision }: StoredSource, commitId: string): boolean {
+    const { applied } = this.#status;
+    return applied?.commit.id === commitId && applied.revision === revision;
+  }
+
+  previewOptions(source: StoredSource): PreviewOptions {
+    const previous = previousObjects(this.#status.objects, this.context.others(source));
+    return { previous, prunes: source.definition.spec.prune };
+  }
+
+  update(change: Partial<SourceStatus>): void {
+    this.#status = { ...this.#status, ...change };
+  }
+
+  async store({ name, uid }: StoredSource): Promise<void> {
+    const { client, clock } = this.context;
+    const { builds } = this;
+    const text = comparableStatusJson(this.#status);
+    if (text === this.#storedStatusJson && builds === this.#storedBuilds) return;
+    const status = encodeValue({ ...this.#status, changedAt: rfc3339(clock.now()) });
+    const data = builds === this.#storedBuilds ? { status } : { status, builds: encodeValue(builds) };
+    // The UID prevents writing to a new source of the same name.
+    await client.patch(secretKind, secretOfSource(name), "application/merge-patch+json", { metadata: { uid }, data });
+    this.#storedStatusJson = text;
+    this.#storedBuilds = builds;
+  }
+}

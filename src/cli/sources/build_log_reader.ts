@@ -1,0 +1,30 @@
+import { BuildLogPage, sourcesPath } from "../../additions/sources/source.ts";
+import { query } from "../../client/rest/api_connection.ts";
+import { ConnectionFailed } from "../../client/rest/errors.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { Cli } from "../cli.ts";
+import { printableLines } from "./source_details.ts";
+
+/** Whether the request may succeed after a new leader is elected. */
+export const isFailover = (error: unknown): boolean =>
+  error instanceof ConnectionFailed || (error instanceof StatusError && error.code >= 500);
+
+/** Reads the build log of a Git source in parts. */
+export class BuildLogReader {
+  readonly #cli: Cli;
+  readonly #path: string;
+  #position = { build: "", offset: "0" };
+
+  constructor(cli: Cli, sourceName: string) {
+    this.#cli = cli;
+    this.#path = `${sourcesPath}/${encodeURIComponent(sourceName)}/build-log`;
+  }
+
+  /** Returns the lines since the last call. The text is safe to print, and has no final line break. */
+  async next(): Promise<BuildLogPage> {
+    const { api } = await this.#cli.session();
+    const page = BuildLogPage.parse(await api.json({ method: "GET", path: this.#path, query: query(this.#position) }));
+    this.#position = { build: page.build, offset: String(page.offset) };
+    return { ...page, text: printableLines(page.text.replace(/\n$/, "").replaceAll("\t", "    ")) };
+  }
+}

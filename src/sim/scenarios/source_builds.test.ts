@@ -1,0 +1,171 @@
+/** Tests Git sources (repositories that Wherry polls and deploys from) whose images are built in the cluster. */
+import { expect } from "bun:test";
+import { SourceInspection, sourceInspectionPath } from "../../additions/sources/source.ts";
+import { composeFile, type Shop, scenario, service } from "./shop.test_support.ts";
+
+const dockerfile = (level: number, ...steps: string[]) =>
+  ["FROM scratch", "COPY . /", `ENV PROJECT=shop SERVICE=web LEVEL=${level}`, "EXPOSE 3000", ...steps].join("\n");
+const pushApp = ({ cluster }: Shop, level: number, ...steps: string[]) =>
+  cluster.push("shop", { Dockerfile: dockerfile(level, ...steps) });
+const builtNames = ({ cluster }: Shop) => cluster.node.builder.builds.map(({ spec }) => spec.name);
+
+scenario(
+  "a Dockerfile becomes an app with a domain, and is built only when its files change",
+  async (shop, cluster) => {
+    const url = await pushApp(shop, 1, "RUN echo compiled", "VOLUME /data");
+    const output = await shop.must(`source add ${url} --host shop.example.com --tls internal`);
+    expect(output).toContain("https://shop.example.com");
+    expect(output.match(/#\d compiled/g)).toHaveLength(1);
+    const before = await shop.containerIds();
+    await cluster.restartServer();
+    await shop.must("source sync shop");
+    expect(await shop.containerIds()).toEqual(before);
+    expect(await cluster.respondent({ host: "shop.example.com" })).toBe("shop/web");
+    expect(await shop.must("source logs shop")).toContain("compiled");
+    expect(await shop.must("source set shop -e LEVEL=2")).not.toContain("compiled");
+    expect([await shop.levels(), builtNames(shop)]).toEqual([{ web: "2" }, ["shop-web"]]);
+    expect(await shop.must("source sync shop --rebuild")).toContain("compiled");
+    await shop.must("source set shop --no-host");
+    await cluster.sleep(5000);
+    expect(await cluster.respondent({ host: "shop.example.com" })).toBeUndefined();
+
+    cluster.git.remove(url);
+    await cluster.restartServer();
+    await shop.must("delete pods --all -n shop");
+    await cluster.sleep(30_000);
+    expect(await shop.levels()).toEqual({ web: "2" });
+  },
+);
+
+scenario("a commit rebuilds only the services whose inputs it changes", async (shop, cluster) => {
+  const built = (name: string) => service(name, { image: undefined, build: { context: `../${name}`, args: ["KEY"] } });
+  const files = {
+    "deploy/compose.yaml": composeFile(built("web"), built("api"))["compose.yaml"],
+    "web/Dockerfile": dockerfile(1),
+    "api/Dockerfile": dockerfile(1, "ARG KEY", "RUN echo $KEY"),
+    "api/.dockerignore": "*.md",
+  };
+  const url = await cluster.push("shop", { ...files, "web/page": "one" });
+  expect(await shop.must(`source add ${url} --path deploy -e KEY=hunter22`)).not.toContain("hunter22");
+  const before = await shop.containerIds();
+  await cluster.push("shop", { ...files, "web/page": "two", "api/README.md": "text" });
+  await cluster.sleep(120_000);
+  expect(builtNames(shop).slice(2)).toEqual(["shop-web"]);
+  expect((await shop.containerIds()).filter((id) => before.includes(id))).toHaveLength(1);
+  await shop.must("source set shop -e KEY=other");
+  expect(builtNames(shop)).toHaveLength(5);
+});
+
+scenario("a commit that does not build is one failed release, and the old version stays", async (shop, cluster) => {
+  await shop.must(`source add ${await pushApp(shop, 1)} --interval 10s`);
+  const before = await shop.containerIds();
+  await pushApp(shop, 2, "RUN exit 3");
+  await cluster.sleep(40_000);
+  await cluster.restartServer();
+  await cluster.sleep(40_000);
+  expect([builtNames(shop).length, await shop.outcomes()]).toEqual([2, ["2 failed", "1 deployed"]]);
+  expect(await shop.containerIds()).toEqual(before);
+  expect((await shop.run("status")).stdout).toMatch(
+    /cannot deploy the commit \w+: cannot build web: Dockerfile line 5/,
+  );
+  expect((await shop.run("source sync shop")).code).toBe(1);
+  await pushApp(shop, 1);
+  await shop.must("source sync shop");
+  expect([builtNames(shop).length, await shop.containerIds()]).toEqual([3, before]);
+});
+
+scenario("a newer commit, a pause and a removal cancel a build, but a sync does not", async (shop, cluster) => {
+  await shop.must(`source add ${await pushApp(shop, 1, "RUN hang")} --interval 10s --timeout 0`);
+  await cluster.sleep(5000);
+  expect((await shop.run("source sync shop --timeout 5s")).stderr).toContain("RUN hang");
+  expect([builtNames(shop).length, await shop.must("source list")]).toEqual([1, expect.stringContaining("Building")]);
+  await pushApp(shop, 2);
+  await cluster.sleep(30_000);
+  await pushApp(shop, 3, "RUN hang");
+  for (const command of ["pause", "remove"]) {
+    await shop.run("source resume shop --timeout 0");
+    await cluster.sleep(15_000);
+    expect(cluster.node.builder.hasBuilder).toBe(true);
+    await shop.must(`source ${command} shop`);
+    await cluster.sleep(2000);
+    expect(cluster.node.builder.hasBuilder).toBe(false);
+  }
+  expect([await shop.levels(), await shop.outcomes()]).toEqual([{ web: "2" }, ["1 deployed"]]);
+});
+
+scenario("a build is retried after a restart, and with backoff if its builder dies", async (shop, cluster) => {
+  await shop.must(`source add ${await pushApp(shop, 1, "RUN sleep 20")} --interval 24h --timeout 0`);
+  await cluster.sleep(5000);
+  await cluster.restartServer();
+  await cluster.sleep(50_000);
+  expect([await shop.levels(), (await shop.source("shop")).status.build?.attempt]).toEqual([{ web: "1" }, 2]);
+  await pushApp(shop, 2, "RUN crash");
+  await shop.must("source sync shop --timeout 0");
+  await cluster.sleep(60_000);
+  expect([(await shop.source("shop")).status.build?.attempt, await shop.outcomes()]).toEqual([4, ["1 deployed"]]);
+});
+
+scenario("a commit that crashes is rolled back while the next one builds", async (shop, cluster) => {
+  await shop.must(`source add ${await pushApp(shop, 1)} --interval 5s`);
+  await cluster.sleep(70_000);
+  await pushApp(shop, 2, "CMD sim sleep 10000 exit 1");
+  await cluster.sleep(9000);
+  await pushApp(shop, 3, "RUN hang");
+  await cluster.sleep(200_000);
+  expect(await shop.outcomes()).toEqual(["3 deployed", "2 failed", "1 deployed"]);
+  expect([await shop.levels(), cluster.node.builder.hasBuilder]).toEqual([{ web: "1" }, true]);
+});
+
+scenario("an approval uses the image that was built before it", async (shop, cluster) => {
+  await shop.must(`source add ${await pushApp(shop, 1, "VOLUME /data")}`);
+  await pushApp(shop, 2, "VOLUME /other");
+  await shop.run("source sync shop");
+  await cluster.restartServer();
+  await shop.must(`source approve shop ${(await shop.source("shop")).status.error?.commit?.id}`);
+  expect([await shop.levels(), builtNames(shop).length]).toEqual([{ web: "2" }, 2]);
+});
+
+scenario(
+  "a source builds only while its user may, and its log needs the right to read Secrets",
+  async (shop, cluster) => {
+    const grant = async (user: string, resource: string) => {
+      const rules = [{ apiGroups: ["wherry"], resources: [resource], verbs: ["*"] }];
+      await cluster.post("/apis/rbac.authorization.k8s.io/v1/namespaces/shop/roles", {
+        metadata: { name: resource },
+        rules,
+      });
+      await shop.must(`create rolebinding ${user}-${resource} -n shop --role ${resource} --user ${user}`);
+    };
+    await shop.must("create namespace shop");
+    await shop.must("create rolebinding ann -n shop --clusterrole edit --user ann");
+    for (const user of ["ann", "bob"]) await grant(user, "sources");
+    const add = `source add ${await pushApp(shop, 1)} -n shop --interval 10s --as ann`;
+    expect((await shop.run(add)).stderr).toContain('ann cannot create resource "builds"');
+    await grant("ann", "builds");
+    await shop.must(add);
+    expect((await shop.run("source logs shop --as bob")).stderr).toContain("the right to get Secrets");
+    await shop.must("delete rolebinding ann-builds -n shop");
+    await pushApp(shop, 2);
+    await cluster.sleep(30_000);
+    expect([(await shop.source("shop")).status.error?.reason, builtNames(shop).length]).toEqual(["Forbidden", 1]);
+    await grant("ann", "builds");
+    await cluster.sleep(60_000);
+    expect(await shop.levels()).toEqual({ web: "2" });
+  },
+);
+
+scenario("an inspection reports the variables and builds, and stores nothing", async (shop, cluster) => {
+  const files = composeFile(
+    service("web", { build: "." }),
+    service("db", { command: `sim print \${KEY:?}`, image: "db" }),
+  );
+  const url = await cluster.push("shop", { ...files, Dockerfile: dockerfile(1) });
+  const inspect = async (request: object) =>
+    SourceInspection.parse(JSON.parse(await cluster.post(sourceInspectionPath, { url, ...request })));
+  const { problem, detected, variables } = await inspect({});
+  expect([problem, detected, variables[0]?.name]).toEqual([expect.stringContaining("KEY"), "compose", "KEY"]);
+  const builtServices = async (buildsNamedImages?: boolean) =>
+    (await inspect({ variables: { KEY: "a" }, buildsNamedImages })).services.filter(({ isBuilt }) => isBuilt);
+  expect([await builtServices(), await builtServices(false)]).toEqual([[{ name: "web", isBuilt: true }], []]);
+  expect(await shop.must("get namespaces,secrets -A -o name")).not.toContain("shop");
+});
