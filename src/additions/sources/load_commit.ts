@@ -151,13 +151,15 @@ function otherNamespaceNotes({ namespace, manifests }: Bundle): string[] {
     : [`some objects are not deployed to ${namespace}, because they name their own namespace: ${others.join(", ")}`];
 }
 
+export const minSecretLength = 6;
+
 /**
  * Masks variable values in the text by replacing them with the variables' names, because an error may quote a value.
  * Short values are not masked, because they could match unrelated text.
  */
 export function withoutSecrets(text: string, { variables }: Pick<Draft, "variables">): string {
   return Object.entries(variables)
-    .filter(([, value]) => value.length >= 6)
+    .filter(([, value]) => value.length >= minSecretLength)
     .sort(([, a], [, b]) => b.length - a.length)
     .reduce((rest, [name, value]) => rest.replaceAll(value, () => `\${${name}}`), text);
 }

@@ -288,10 +288,10 @@ export class SourceService {
       // A settings change that does not affect the deployed objects ignores the commit's hazards. It needs no
       // confirmation of them, and does not confirm them.
       const isUnrelated = source !== undefined && allow.length === 0 && deploysSameObjects(source.definition, draft);
-      // The volumes and ports of a Dockerfile app are known only after its build. The leader checks them then.
+      // The volumes of a Dockerfile app are known only after its build. The leader checks them then.
       const { isDockerfileApp } = loaded;
       const knownHazards = previewResult.hazards.filter(
-        ({ id, kind }) => !isDockerfileApp || kind === "owner" || allow.includes(id),
+        ({ id, kind }) => !isDockerfileApp || kind !== "data" || allow.includes(id),
       );
       const allHazards = isUnrelated ? [] : [...sourceHazards, ...knownHazards];
       const hazards = [...new Map(allHazards.map((hazard) => [hazard.id, hazard])).values()];

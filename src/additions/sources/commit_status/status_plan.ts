@@ -51,11 +51,13 @@ function appliedStatus({ status, pausedBy }: SourceState, before: Statuses): Com
 
 /** The statuses of the applied commit and of a newer one, in that order. */
 export function currentStatuses(source: SourceState, before: Statuses): CommitStatus[] {
-  const { applying, error, unfinished } = source.status;
+  const { applying, build, error, unfinished } = source.status;
   const applied = appliedStatus(source, before);
   const inProgress = source.pausedBy === undefined ? pending("Deploying") : paused;
   let newest: CommitStatus | undefined;
   if (applying !== undefined) newest = { commit: applying.id, ...inProgress };
+  else if (build?.state === "running" || (build?.retryAt !== undefined && error?.reason === "BuildFailed"))
+    newest = { commit: build.commit.id, ...(source.pausedBy === undefined ? pending("Building") : paused) };
   else if (error?.commit !== undefined && error.commit.id !== applied?.commit)
     newest = { commit: error.commit.id, ...outcomeOfFailure(error) };
   else if (unfinished !== undefined) newest = { commit: unfinished.commitId, ...inProgress };

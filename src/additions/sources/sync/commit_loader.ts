@@ -12,14 +12,7 @@ import { type BuildLog, finishLog, logPage } from "../builds/build_log.ts";
 import { isTransient, retryDelayMs } from "../builds/retry.ts";
 import { switchHazards } from "../commit_check.ts";
 import type { RemoteRef } from "../git/git.ts";
-import {
-  type Attempt,
-  failureOf,
-  type LoadedCommit,
-  newestCommit,
-  type RejectedCommit,
-  withoutSecrets,
-} from "../load_commit.ts";
+import { type Attempt, failureOf, type LoadedCommit, newestCommit, type RejectedCommit } from "../load_commit.ts";
 import type { Failure, SourceBuild } from "../source.ts";
 import { shortCommit } from "../source_text.ts";
 import type { StoredSource } from "../stored_source.ts";
@@ -109,8 +102,7 @@ export class CommitLoader {
       state.newestCommit = { revision, loaded: result.loaded };
       this.#finishBuild({ state: "succeeded" }, "");
     } else if (build !== undefined) {
-      const variables = { ...build.bundle.generated, ...source.definition.variables };
-      this.#failBuild(source, withoutSecrets(describeError(result.error), { variables }), isTransient(result.error));
+      this.#failBuild(source, build.masker.mask(describeError(result.error)), isTransient(result.error));
     }
     this.#job = undefined;
     if (build !== undefined) await this.#recordFinalFailure(source, attempt, build);

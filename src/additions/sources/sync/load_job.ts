@@ -1,6 +1,7 @@
 /** Fetches one commit of a Git source, builds its missing images, and converts it. It does not change the status. */
 import { rfc3339 } from "../../../env/clock.ts";
 import { nameSuffix } from "../../../env/random.ts";
+import { SecretMasker } from "../../../lib/secret_masker.ts";
 import type { Bundle } from "../../deploy/bundle.ts";
 import { preview } from "../../deploy/preview.ts";
 import { appendToLog, type BuildLog } from "../builds/build_log.ts";
@@ -11,10 +12,10 @@ import {
   type Attempt,
   createAttempt,
   type LoadedCommit,
+  minSecretLength,
   type OpenCommit,
   type RejectedCommit,
   withCommit,
-  withoutSecrets,
 } from "../load_commit.ts";
 import { requireRightToBuild } from "../source_user.ts";
 import { type StoredSource, typeOf } from "../stored_source.ts";
@@ -25,6 +26,8 @@ export interface JobBuild {
   readonly bundle: Bundle;
   readonly startedAt: string;
   readonly services: string[];
+  /** Hides the values of variables, which a build argument can bring into the log. */
+  readonly masker: SecretMasker;
   log: BuildLog;
 }
 
@@ -93,7 +96,6 @@ export class LoadJob {
         () => true,
         () => false,
       );
-    const variables = { ...bundle.generated, ...source.definition.variables };
     const images = await commitImages(state.context, attempt, {
       open,
       bundle,
@@ -108,7 +110,7 @@ export class LoadJob {
         this.#building.resolve();
       },
       log: (lines) => {
-        if (this.build) this.build.log = appendToLog(this.build.log, withoutSecrets(lines, { variables }));
+        if (this.build) this.build.log = appendToLog(this.build.log, this.build.masker.mask(lines));
       },
     }).catch((cause: unknown) => {
       if (cause instanceof BuildNotAllowed) return undefined;
@@ -126,6 +128,10 @@ export class LoadJob {
       bundle,
       startedAt: rfc3339(clock.now()),
       services: [],
+      masker: new SecretMasker(
+        Object.values({ ...bundle.generated, ...this.source.definition.variables }),
+        minSecretLength,
+      ),
       log: { build: nameSuffix(random, 10), start: 0, text: "", isRunning: true },
     };
     return this.build;

@@ -1,0 +1,75 @@
+import { expect, test } from "bun:test";
+import type { Clock } from "../../../env/clock.ts";
+import { readTar } from "../../../lib/tar.ts";
+import { packContext } from "../../builds/context/pack.ts";
+import { commitInMemory } from "../git/commit_in_memory.ts";
+import { CommitTree } from "../git/commit_tree.ts";
+import { limitedGit } from "../git/limited_git.ts";
+import { appendToLog, finishLog, logPage } from "./build_log.ts";
+import { ContextFiles } from "./context_files.ts";
+import { afterApply, findImage, withImage } from "./stored_builds.ts";
+
+const commit = { id: "", subject: "", author: "", time: "" };
+
+/** Packs a directory of a commit, and describes each entry of the archive. */
+async function archiveOf(texts: Record<string, string>, directory: string, ignoreFile = "") {
+  const fetched = commitInMemory(commit, texts);
+  const files = new ContextFiles(fetched, await CommitTree.read(fetched), { now: () => 0 } as Clock);
+  const context = await packContext([{ ignoreFile, walk: (shouldEnter) => files.walk(directory, shouldEnter) }]);
+  const entries: string[] = [];
+  for await (const { path, type, mode, size, target } of readTar(context.archive()))
+    if (type !== "directory") entries.push(`${path} ${mode.toString(8)} ${target || size}`);
+  return entries;
+}
+
+test("a context keeps executable bits and symlinks, and can itself be a symlink", async () => {
+  const texts = { "app/bin/run": "#!sh", "app/large": "x".repeat(3e6), "app/link": "->/data", other: "", web: "->app" };
+  expect(await archiveOf(texts, "web")).toEqual([
+    "context/bin/run 755 4",
+    "context/large 644 3000000",
+    "context/link 777 /data",
+  ]);
+});
+
+test.each(["..", "/", "up", "root/etc"])("the context %s is outside the repository", async (directory) => {
+  await expect(archiveOf({ up: "->..", root: "->/" }, directory)).rejects.toThrow("leads outside the repository");
+});
+
+test.each([
+  ["a submodule", "submodule"],
+  ["stored in Git LFS", "version https://git-lfs.github.com/spec/v1\noid sha256:4d7a\nsize 12345\n"],
+])("a path that is %s fails the build unless it is ignored", async (reason, theme) => {
+  await expect(archiveOf({ a: "", theme }, "")).rejects.toThrow(`theme is ${reason}`);
+  expect(await archiveOf({ a: "", theme }, "", "theme")).toEqual(["context/a 644 0"]);
+});
+
+test("commits that are being built do not block other fetches", async () => {
+  const ref = { name: "HEAD", commitId: "" };
+  const git = limitedGit({ resolve: async () => ref, fetch: (_, __, ___, use) => use(commitInMemory(commit, {})) });
+  const allStarted = Promise.withResolvers<void>();
+  let started = 0;
+  const build = () =>
+    git.fetch({ url: "", credentials: {} }, ref, new AbortController().signal, (fetched) => {
+      fetched.releaseSlot?.();
+      if (++started === 5) allStarted.resolve();
+      return allStarted.promise;
+    });
+  expect(await Promise.all(Array.from({ length: 5 }, build))).toHaveLength(5);
+});
+
+test("the applied image outlasts many later builds, and an edited entry is not used", () => {
+  const key = new Uint8Array(32);
+  const built = (image: string) => ({ image, architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] });
+  let stored = afterApply(withImage({ images: [] }, key, "inputs", built("applied")), { web: built("applied") });
+  for (let index = 0; index < 60; index++) stored = withImage(stored, key, `${index}`, built(`${index}`));
+  expect([stored.images.length, findImage(stored, key, "inputs")?.built.image]).toEqual([51, "applied"]);
+  const edited = stored.images.map((entry) => ({ ...entry, built: built("other") }));
+  expect(findImage({ images: edited }, key, "inputs")).toBeUndefined();
+});
+
+test("a reader keeps its position when the start of the log is dropped", () => {
+  const running = appendToLog({ build: "a", start: 0, text: "", isRunning: true }, "line\n".repeat(200_000));
+  const finished = finishLog(running, "end\n");
+  expect(logPage(finished, logPage(running)).text).toBe("end\n");
+  expect(logPage(finished, { build: "b", offset: 1e6 }).text).toStartWith("[940005 characters are omitted]\nline\n");
+});
